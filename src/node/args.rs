@@ -9,8 +9,8 @@ mod subcluster;
 use std::path::PathBuf;
 
 pub use changing::{
-    AcceptedSide, AddOptions, CommitOptions, CopyDirectoryOptions, PutOptions, ResolveOptions,
-    RestoreOptions, UndoOptions,
+    AcceptedSide, AddOptions, CommitOptions, CopyDirectoryOptions, GoingLiveOptions, PutOptions,
+    ResolveOptions, RestoreOptions, UndoOptions,
 };
 use clap::{Args, Parser, Subcommand};
 pub use looking::{BlameOptions, CheckOptions, DiffOptions, ListOptions, LogOptions, OutputFormat};

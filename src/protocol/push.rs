@@ -12,6 +12,10 @@ use super::{Error, Id, Pkt, PktReader, Sideband};
 pub const FORCE_INVALID: &str = "force-invalid";
 /// The option of a push that has all nodes run the new revision at once.
 pub const NOW: &str = "now";
+/// The push option that names the waves in which this revision goes out, separated by commas.
+pub const WAVES: &str = "waves";
+/// The push option that says for how many seconds each wave of this revision is watched.
+pub const BAKE: &str = "bake";
 
 /// A request for a push.
 #[derive(Debug, Default, PartialEq, Eq)]

@@ -23,6 +23,15 @@ pub struct Plan {
     pub is_frozen: bool,
 }
 
+/// What the author of one revision wants in place of the settings.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PlanRequest {
+    /// Shares of the nodes, such as `10%`, and names of groups. Empty if the settings decide.
+    pub waves: Vec<String>,
+    /// See [`Plan::bake`].
+    pub bake: Option<u32>,
+}
+
 /// The nodes of one wave. Those of the waves before it have the revision already.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Wave {

@@ -14,6 +14,8 @@ const MAX_ROLLOUTS: usize = 6;
 const MAX_WITHDRAWN: usize = 32;
 /// Maximum number of nodes that are held at once.
 const MAX_HELD: usize = 1000;
+/// Maximum number of plans for commits that are being pushed. The oldest go first.
+const MAX_REQUESTED: usize = 16;
 
 /// A revision that nodes are to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,6 +40,20 @@ pub struct Rollouts {
     /// Nodes that an administrator holds, by their names in lower case, with the revision that each keeps.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub held: BTreeMap<String, Target>,
+    /// Plans that authors have asked for. Each is here before its commit is, so that no node gets that too early.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub requested: Vec<RequestedPlan>,
+}
+
+/// The plan for a commit that is being pushed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RequestedPlan {
+    /// The newest revision before the push. Once there is another one, the push has succeeded or never will.
+    pub after: Id,
+    /// The commit.
+    pub commit: Id,
+    /// How it goes out.
+    pub plan: Plan,
 }
 
 /// One revision on its way.
@@ -98,7 +114,34 @@ pub enum Order {
 impl Rollouts {
     /// The state in which all nodes are to run this revision, or the newest one whatever that is.
     pub fn all_at(&self, stable: Option<Target>) -> Self {
-        Self { serial: self.serial + 1, stable, held: self.held.clone(), ..Self::default() }
+        let (held, requested) = (self.held.clone(), self.requested.clone());
+        Self { serial: self.serial + 1, stable, held, requested, ..Self::default() }
+    }
+
+    /// The state in which no node gets what is pushed upon the revision `newest` before its turn. None if it is so
+    /// already.
+    pub fn before_push(&self, newest: Target, request: Option<RequestedPlan>) -> Option<Self> {
+        let mut next = match (self.newest(), &request) {
+            (None, _) => self.all_at(Some(newest)),
+            (Some(_), Some(_)) => Self { serial: self.serial + 1, ..self.clone() },
+            (Some(_), None) => return None,
+        };
+        next.requested.extend(request);
+        next.requested.drain(..next.requested.len().saturating_sub(MAX_REQUESTED));
+        Some(next)
+    }
+
+    /// The plan that the author of a commit has asked for.
+    pub fn requested_for(&self, commit: Id) -> Option<&Plan> {
+        self.requested.iter().rfind(|request| request.commit == commit).map(|it| &it.plan)
+    }
+
+    /// The state in which the revision `newest` goes to all nodes at once. None if it is so already.
+    pub fn without_waves(&self, newest: Target) -> Option<Self> {
+        let mut next = self.all_at(None);
+        next.requested.retain(|request| request.after == newest.commit);
+        next.stable = (!next.requested.is_empty()).then_some(newest);
+        (next.stable != self.stable || !self.underway.is_empty()).then_some(next)
     }
 
     /// The revision that a node is to run; none if that is the newest one.
@@ -175,6 +218,7 @@ impl Rollouts {
 
 impl Rollouts {
     fn begin(&mut self, rollout: Rollout) {
+        self.requested.retain(|request| request.after == rollout.target.commit);
         self.withdrawn.retain(|withdrawn| *withdrawn != rollout.target.commit);
         self.underway.retain(|rollout| !rollout.released.iter().all(Option::is_none));
         if self.underway.len() >= MAX_ROLLOUTS {

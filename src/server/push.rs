@@ -38,12 +38,17 @@ struct Pushed<'a> {
     quarantine: Option<&'a Quarantine>,
     of_others: Option<&'a OthersRevisions>,
     forced: Option<&'a str>,
+    options: &'a PushOptions,
 }
 
 impl<'a> Pushed<'a> {
-    fn new(quarantine: Option<&'a Quarantine>, judgement: &'a Judgement) -> Self {
+    fn new(
+        quarantine: Option<&'a Quarantine>,
+        judgement: &'a Judgement,
+        options: &'a PushOptions,
+    ) -> Self {
         let (of_others, forced) = (of_others(&judgement.verdicts), judgement.forced.as_deref());
-        Self { quarantine, of_others, forced }
+        Self { quarantine, of_others, forced, options }
     }
 }
 
@@ -93,17 +98,8 @@ impl Push<'_> {
         let pusher = Pusher { force_invalid, ..self.pusher(&keyed) };
         let mut judgement =
             self.judge(quarantine.as_ref(), &request.commands, pusher, is_wanted)?;
-        judgement.findings.text.extend(options.unknown);
-        let outcomes = self.decide(&request, &judgement, quarantine.as_ref());
-        let is_live = |(command, outcome): (&RefCommand, &CommandOutcome)| {
-            command.name == BOOT && outcome.is_ok()
-        };
-        if options.now && request.commands.iter().zip(&outcomes).any(is_live) {
-            rollouts::skip_waves(self.app, self.subcluster, &self.caller.author())?;
-            let what =
-                format!("let all nodes of {} have a revision at once", self.subcluster.name());
-            self.app.log.audit(self.caller.audit_record(what));
-        }
+        judgement.findings.text.push_str(&options.unknown.concat());
+        let outcomes = self.decide(&request, &judgement, quarantine.as_ref(), &options);
         if outcomes.iter().any(Result::is_ok) {
             *used_quarantine = quarantine;
         }
@@ -115,7 +111,11 @@ impl Push<'_> {
         let refused = |_: &RefCommand| Verdict::Refused(reason.to_owned());
         let verdicts = request.commands.iter().map(refused).collect();
         let judgement = Judgement { verdicts, ..Judgement::default() };
-        self.report_of(request, &judgement, self.decide(request, &judgement, None))
+        self.report_of(
+            request,
+            &judgement,
+            self.decide(request, &judgement, None, &PushOptions::default()),
+        )
     }
 
     fn judge(
@@ -185,12 +185,13 @@ impl Push<'_> {
         request: &PushRequest,
         judgement: &Judgement,
         quarantine: Option<&Quarantine>,
+        options: &PushOptions,
     ) -> Vec<CommandOutcome> {
         let verdicts = &judgement.verdicts;
         let judged = request.commands.iter().zip(verdicts);
         let allowed = judged.filter(|(_, verdict)| matches!(verdict, Verdict::Allowed { .. }));
         let allowed: Vec<RefCommand> = allowed.map(|(command, _)| command.clone()).collect();
-        let pushed = Pushed::new(quarantine, judgement);
+        let pushed = Pushed::new(quarantine, judgement, options);
         let changed = match request.atomic {
             false => self.change_each(&allowed, pushed),
             true if allowed.len() < verdicts.len() => {
@@ -257,7 +258,10 @@ impl Push<'_> {
                 return Err(repository::Error::BadRef(reason.clone()).into());
             }
         }
-        let applied = self.propose(&commands, Pushed::new(Some(quarantine), &judgement))?;
+        let applied = self.propose(
+            &commands,
+            Pushed::new(Some(quarantine), &judgement, &PushOptions::default()),
+        )?;
         for (command, verdict) in commands.iter().zip(&judgement.verdicts) {
             self.log(command, verdict, &Ok(applied));
         }
@@ -271,14 +275,39 @@ impl Push<'_> {
         commands: &[RefCommand],
         pushed: Pushed<'_>,
     ) -> Result<Applied, repository::Error> {
-        if commands.iter().any(|command| command.name == BOOT) {
-            rollouts::hold_nodes(self.app, self.subcluster, self.caller.author())?;
+        let boot = commands.iter().find(|command| command.name == BOOT);
+        if let Some(boot) = boot {
+            let request = pushed.options.plan.as_ref();
+            rollouts::hold_nodes(self.app, self.subcluster, boot, request, &self.caller.author())?;
         }
         let applied = self.app.log.propose(&self.entry(commands, pushed), pushed.quarantine)?;
         if applied.renumbered > 0 {
             self.warn_renumbered(applied.renumbered);
         }
+        if boot.is_some() {
+            self.deviate_from_waves(pushed.options);
+        }
         Ok(applied)
+    }
+
+    /// Skips the waves of a new revision if that is asked for, and records who has deviated from the settings.
+    fn deviate_from_waves(&self, options: &PushOptions) {
+        let Self { app, subcluster, caller } = *self;
+        let name = subcluster.name();
+        let record = |what| app.log.audit(caller.audit_record(what));
+        if options.plan.is_some() {
+            record(format!("gave a revision of {name} waves of its own"));
+        }
+        if options.now {
+            match rollouts::skip_waves(app, subcluster, &caller.author()) {
+                Ok(()) => record(format!("let all nodes of {name} have a revision at once")),
+                // The revision is committed, and the client must be told so.
+                Err(error) => tracing::error!(
+                    subcluster = %name,
+                    "the waves of the new revision of {name} could not be skipped; eccfg rollout promote does that: {error}",
+                ),
+            }
+        }
     }
 
     /// The outcome that the client is told.

@@ -1,9 +1,13 @@
-//! What a person may say with a push: `git push -o force-invalid=REASON` and `-o now`.
+//! What a person may say with a push: `git push -o force-invalid=REASON`, `-o now`, `-o waves=…` and `-o bake=…`.
 
-use crate::protocol::{FORCE_INVALID, NOW};
+use crate::protocol::{BAKE, FORCE_INVALID, NOW, WAVES};
+use crate::rollout::PlanRequest;
+use crate::validation::MAX_BAKE;
 
 /// Maximum number of characters of a reason, which is kept with the revision.
 const MAX_REASON: usize = 200;
+/// Maximum number of waves that can be asked for.
+const MAX_WAVES: usize = 16;
 
 /// The options of a push.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -12,6 +16,8 @@ pub(super) struct PushOptions {
     pub(super) force_invalid: Option<String>,
     /// Whether all nodes are to have the new revision at once, although there are waves.
     pub(super) now: bool,
+    /// How the new revision is to go out, if not as the settings say.
+    pub(super) plan: Option<PlanRequest>,
     /// Options that this server does not have, a sentence for each.
     pub(super) unknown: Vec<String>,
 }
@@ -20,33 +26,53 @@ impl PushOptions {
     /// Reads them.
     ///
     /// # Errors
-    /// A sentence for the person, if the reason is missing or too long.
+    /// A sentence for the person, if a value is missing or wrong.
     pub(super) fn read(options: &[String]) -> Result<Self, String> {
         let mut read = Self::default();
         for option in options {
-            let (name, value) = option.split_once('=').unwrap_or((option, ""));
-            if option == NOW {
-                read.now = true;
-                continue;
+            match option.split_once('=').unwrap_or((option, "")) {
+                (NOW, "") => read.now = true,
+                (FORCE_INVALID, text) => read.force_invalid = Some(reason(text)?),
+                (WAVES, text) => read.plan.get_or_insert_default().waves = waves(text)?,
+                (BAKE, text) => read.plan.get_or_insert_default().bake = Some(bake(text)?),
+                (name, _) => read.unknown.push(unknown(name)),
             }
-            if name != FORCE_INVALID {
-                let name: String = name.chars().take(40).collect();
-                read.unknown.push(format!(
-                    "the push option {name:?} has no effect here; there is {FORCE_INVALID}=REASON and {NOW}\n"
-                ));
-                continue;
-            }
-            let reason = value.replace(char::is_control, " ").trim().to_owned();
-            if reason.is_empty() {
-                return Err(format!("say why: {FORCE_INVALID}=REASON"));
-            }
-            if reason.chars().count() > MAX_REASON {
-                return Err(format!("the reason has more than {MAX_REASON} characters"));
-            }
-            read.force_invalid = Some(reason);
         }
-        Ok(read)
+        match read.now && read.plan.is_some() {
+            true => Err(format!("{NOW} contradicts {WAVES} and {BAKE}: leave one out")),
+            false => Ok(read),
+        }
     }
+}
+
+fn reason(text: &str) -> Result<String, String> {
+    let reason = text.replace(char::is_control, " ").trim().to_owned();
+    match reason.chars().count() {
+        0 => Err(format!("say why: {FORCE_INVALID}=REASON")),
+        1..=MAX_REASON => Ok(reason),
+        _ => Err(format!("the reason has more than {MAX_REASON} characters")),
+    }
+}
+
+fn waves(text: &str) -> Result<Vec<String>, String> {
+    let words = text.split([',', ' ']).filter(|word| !word.is_empty());
+    let waves: Vec<String> = words.map(str::to_owned).collect();
+    match waves.len() {
+        1..=MAX_WAVES => Ok(waves),
+        _ => Err(format!("name 1 to {MAX_WAVES} waves, such as {WAVES}=canary,10%,50%")),
+    }
+}
+
+fn bake(text: &str) -> Result<u32, String> {
+    let seconds = text.parse().ok().filter(|seconds| *seconds <= MAX_BAKE);
+    seconds.ok_or_else(|| format!("{BAKE} is a number of seconds from 0 to {MAX_BAKE}"))
+}
+
+fn unknown(name: &str) -> String {
+    let name: String = name.chars().take(40).collect();
+    format!(
+        "the push option {name:?} has no effect here; there is {FORCE_INVALID}=REASON, {NOW}, {WAVES}=LIST and {BAKE}=SECONDS\n"
+    )
 }
 
 #[cfg(test)]

@@ -36,6 +36,6 @@ pub use node_settings::{NodeSettings, allows_shared_password};
 pub use policy::{Action, Policy};
 pub use render::{Content, Look, ReportFormat, human, human_in};
 pub use report::{FileDiagnostic, Report, counted};
-pub use rollout_settings::read_plan;
+pub use rollout_settings::{MAX_BAKE, read_plan, requested_plan};
 pub use settings::SETTINGS_FILE;
 pub use site::{Files, RestartNeeded, Site, may_need_restart, restarts};

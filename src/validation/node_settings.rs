@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::settings;
+use super::settings::{self, Settings};
 use crate::momentum::config::ParseError;
 
 /// What holds for the nodes of one subcluster.
@@ -29,15 +29,17 @@ impl NodeSettings {
     /// # Errors
     /// The first mistake in the file.
     pub fn read(content: &[u8], subcluster: &str) -> Result<Self, ParseError> {
-        settings::read(content, subcluster, |settings| {
-            let default = Self::default();
-            let seconds = |option| settings.number("nodes", option).map(Duration::from_secs);
-            let restores = settings.word("nodes", "drift") == Some("restore");
-            Self {
-                confirm: seconds("confirm").unwrap_or(default.confirm),
-                restore_after: restores.then(|| seconds("restore_after").unwrap_or(RESTORE_AFTER)),
-            }
-        })
+        settings::read(content, subcluster, Self::of)
+    }
+
+    pub(super) fn of(settings: &Settings<'_>) -> Self {
+        let default = Self::default();
+        let seconds = |option| settings.number("nodes", option).map(Duration::from_secs);
+        let restores = settings.word("nodes", "drift") == Some("restore");
+        Self {
+            confirm: seconds("confirm").unwrap_or(default.confirm),
+            restore_after: restores.then(|| seconds("restore_after").unwrap_or(RESTORE_AFTER)),
+        }
     }
 }
 

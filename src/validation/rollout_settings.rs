@@ -1,44 +1,73 @@
 //! In which waves revisions go out: the stanzas `rollout` and `group` of the [settings](super::settings).
 
 use super::NodeSettings;
-use super::settings::{self, Settings, invalid};
+use super::settings::{self, SETTINGS_FILE, Settings, invalid};
 use crate::momentum::config::{Diagnostic, ParseError, Scope, Value};
-use crate::rollout::{Plan, Wave};
+use crate::rollout::{Plan, PlanRequest, Wave};
 
 /// The time that a node has beyond that of its mail server, in seconds: its check may take half of it.
 const NODE_PATIENCE: u32 = 60;
 
+/// Maximum number of seconds for which a wave is watched.
+pub const MAX_BAKE: u32 = 86_400;
+
 /// Reads the plan for new revisions of a subcluster from the content of
-/// [`SETTINGS_FILE`](super::SETTINGS_FILE). None if each goes to all
+/// [`SETTINGS_FILE`]. None if each goes to all
 /// nodes at once.
 ///
 /// # Errors
 /// The first mistake in the file.
 pub fn read_plan(content: &[u8], subcluster: &str) -> Result<Option<Plan>, ParseError> {
-    let confirm = NodeSettings::read(content, subcluster)?.confirm.as_secs() as u32;
-    settings::read(content, subcluster, |settings| {
-        let number = |option: &str, default: u32| {
-            settings.number("rollout", option).map_or(default, |number| number as u32)
-        };
-        let waves = settings.list("rollout", "waves");
-        let mut waves: Vec<Wave> = waves.iter().map(|word| wave(word, settings)).collect();
-        let is_frozen = settings.word("rollout", "freeze") == Some("yes");
-        if waves.is_empty() && !is_frozen {
-            return None;
+    settings::read(content, subcluster, |settings| plan(settings, &PlanRequest::default()))
+}
+
+/// The plan for one revision: what its author asks for, and the rest from the settings.
+///
+/// # Errors
+/// A sentence for the author, if a wave has no nodes or there are no waves.
+pub fn requested_plan(
+    content: &[u8],
+    subcluster: &str,
+    request: &PlanRequest,
+) -> Result<Plan, String> {
+    let read = settings::read(content, subcluster, |settings| {
+        let is_empty = |word: &&String| wave(word, settings) == Wave::Nodes(Vec::new());
+        if let Some(word) = request.waves.iter().find(is_empty) {
+            let word: String = word.chars().take(40).collect();
+            return Err(format!(
+                "the wave {word:?} is neither a share of the nodes, such as 10%, nor a group of {SETTINGS_FILE}"
+            ));
         }
-        if waves.last() != Some(&Wave::Share(100)) {
-            waves.push(Wave::Share(100));
-        }
-        Some(Plan {
-            waves,
-            bake: number("bake", 300),
-            max_failed: number("max_failed", 0),
-            at_once: number("at_once", 20),
-            // The reload may take as long as the mail server then has to become healthy.
-            patience: 2 * confirm + NODE_PATIENCE,
-            goes_back: settings.word("rollout", "on_failure") != Some("stop"),
-            is_frozen,
-        })
+        plan(settings, request)
+            .ok_or_else(|| format!("{SETTINGS_FILE} has no waves to be watched: name them, too"))
+    });
+    read.map_err(|error| format!("{SETTINGS_FILE} has a mistake: {error}"))?
+}
+
+fn plan(settings: &Settings<'_>, request: &PlanRequest) -> Option<Plan> {
+    let number = |option: &str, default: u32| {
+        settings.number("rollout", option).map_or(default, |number| number as u32)
+    };
+    let usual = settings.list("rollout", "waves");
+    let words = if request.waves.is_empty() { &usual } else { &request.waves };
+    let mut waves: Vec<Wave> = words.iter().map(|word| wave(word, settings)).collect();
+    let is_frozen = settings.word("rollout", "freeze") == Some("yes");
+    if waves.is_empty() && !is_frozen {
+        return None;
+    }
+    if waves.last() != Some(&Wave::Share(100)) {
+        waves.push(Wave::Share(100));
+    }
+    let confirm = NodeSettings::of(settings).confirm.as_secs() as u32;
+    Some(Plan {
+        waves,
+        bake: request.bake.unwrap_or_else(|| number("bake", 300)),
+        max_failed: number("max_failed", 0),
+        at_once: number("at_once", 20),
+        // The reload may take as long as the mail server then has to become healthy.
+        patience: 2 * confirm + NODE_PATIENCE,
+        goes_back: settings.word("rollout", "on_failure") != Some("stop"),
+        is_frozen,
     })
 }
 

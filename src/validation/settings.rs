@@ -5,7 +5,7 @@
 //! that reads its values, such as [`Policy::read`](super::Policy::read).
 
 use super::options::similar;
-use super::rollout_settings::check_waves;
+use super::rollout_settings::{MAX_BAKE, check_waves};
 use crate::momentum::config::{
     Assignment, Code, Diagnostic, ParseError, Scope, Span, Stanza, Statement, Value, Word, decode,
     parse,
@@ -57,7 +57,7 @@ const STANZAS: &[StanzaForm] = &[
         name: "rollout",
         options: &[
             ("waves", Form::List),
-            ("bake", Form::Number { from: 0, to: 86_400, example: 300 }),
+            ("bake", Form::Number { from: 0, to: MAX_BAKE as u64, example: 300 }),
             ("max_failed", Form::Number { from: 0, to: 20_000, example: 0 }),
             ("at_once", Form::Number { from: 1, to: 20_000, example: 20 }),
             ("on_failure", Form::OneOf(&["back", "stop"])),

@@ -15,11 +15,15 @@ struct Site {
 
 impl Site {
     fn new(rollout: &str) -> Self {
+        Self::with_settings(&format!("rollout {{ waves = ( \"canary\" ) {rollout} }}"))
+    }
+
+    fn with_settings(rollout: &str) -> Self {
         let server = Server::start();
         let settings = format!(
             "validation {{ errors = off warnings = off }}\nnodes {{ confirm = 1 }}\n\
              group \"canary\" {{ nodes = ( \"mta1\" ) }}\n\
-             rollout {{ waves = ( \"canary\" ) {rollout} }}\n"
+             {rollout}\n"
         );
         let clone = server.git().clone_of("default");
         clone.push_file("a.conf", "first\n");
@@ -263,4 +267,37 @@ fn who_is_in_a_hurry_skips_the_waves() {
     let mut pull = site.nodes[1].eccfg(&["pull", "--now"]);
     assert!(pull.env("ECCFG_RELOAD", "true").status().unwrap().success());
     assert_eq!(site.files()[1], "mine");
+}
+
+#[test]
+fn a_commit_has_waves_of_its_own_where_the_settings_have_none() {
+    let site = Site::with_settings("");
+    site.nodes[2].write("a.conf", "second\n");
+    let told = site.nodes[2].fails(1, "commit --waves canery -m Second");
+    assert!(told.contains("the wave \"canery\" is neither a share"), "{told}");
+    assert!(site.nodes[2].fails(1, "commit --bake 5 -m Second").contains("has no waves"));
+    site.nodes[2].ok("commit --waves canary,100% --bake 3600 -m Second");
+    eventually("the first wave has it", || {
+        site.pull_all();
+        site.files()[0] == "second"
+    });
+    site.pull_all();
+    assert_eq!(site.files()[1], "first");
+    site.server.wait_for_log("gave a revision of default waves of its own");
+    site.nodes[2].commit_file("a.conf", "third\n");
+    eventually("the next one has none", || site.status().contains("there are no waves"));
+    site.pull_all();
+    assert_eq!(site.files(), ["third"; 3]);
+}
+
+#[test]
+fn a_push_says_how_long_its_waves_are_watched() {
+    let site = Site::new("bake = 3600");
+    site.clone.write("a.conf", "second\n");
+    site.clone.commit("Second");
+    assert!(site.clone.git(&["push", "-o", "bake=0"]).status.success());
+    eventually("all nodes have it", || {
+        site.pull_all();
+        site.files() == ["second"; 3]
+    });
 }

@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 
+use crate::protocol::{BAKE, FORCE_INVALID, NOW, WAVES};
+
 #[derive(Debug, Args)]
 pub struct CommitOptions {
     /// Add all unknown files without asking.
@@ -15,15 +17,41 @@ pub struct CommitOptions {
     /// Why [default without a terminal: the names of the files].
     #[arg(short, long, value_name = "TEXT", allow_hyphen_values = true)]
     pub message: Option<String>,
+    #[command(flatten)]
+    pub going_live: GoingLiveOptions,
+    /// Files and directories [default: all local changes]. An ignored file is sent only if it is named.
+    #[arg(value_name = "FILE")]
+    pub files: Vec<PathBuf>,
+}
+
+#[derive(Debug, Args)]
+pub struct GoingLiveOptions {
     /// Send the configuration although the mail server cannot read it. The reason is recorded.
     #[arg(long, value_name = "REASON", value_parser = reason)]
     pub force_invalid: Option<String>,
     /// Let all nodes have the change at once, although revisions go out in waves. It is recorded.
-    #[arg(long)]
+    #[arg(long, conflicts_with_all = ["waves", "bake"])]
     pub now: bool,
-    /// Files and directories [default: all local changes]. An ignored file is sent only if it is named.
-    #[arg(value_name = "FILE")]
-    pub files: Vec<PathBuf>,
+    /// The waves in which this change goes out: groups and shares of the nodes, such as canary,10%,50%. It is
+    /// recorded.
+    #[arg(long, value_name = "LIST")]
+    pub waves: Option<String>,
+    /// How long each wave of this change is watched. It is recorded.
+    #[arg(long, value_name = "SECONDS")]
+    pub bake: Option<u32>,
+}
+
+impl GoingLiveOptions {
+    /// The same as `git push -o` says it.
+    pub fn push_options(&self) -> Vec<String> {
+        let options = [
+            self.force_invalid.as_ref().map(|reason| format!("{FORCE_INVALID}={reason}")),
+            self.now.then(|| NOW.to_owned()),
+            self.waves.as_ref().map(|waves| format!("{WAVES}={waves}")),
+            self.bake.map(|seconds| format!("{BAKE}={seconds}")),
+        ];
+        options.into_iter().flatten().collect()
+    }
 }
 
 /// A reason, on one line.

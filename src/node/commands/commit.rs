@@ -4,7 +4,7 @@ use git2::Oid;
 
 use super::commit_selection::changes_to_commit;
 use crate::node::Error;
-use crate::node::args::CommitOptions;
+use crate::node::args::{CommitOptions, GoingLiveOptions};
 use crate::node::check::Comparison;
 use crate::node::commit_and_push::{NewCommit, commit_and_push, print_revision};
 use crate::node::commit_message::message_or_prompt;
@@ -14,6 +14,7 @@ use crate::node::mistakes::tell_mistakes;
 use crate::node::node_status::is_of_node;
 use crate::node::printable::{printable, printable_beginning, printable_list};
 use crate::node::reload::reload_command;
+use crate::node::remote::Remote;
 use crate::node::session::Session;
 use crate::node::working_copy::{
     BOOT, Checkout, FileEdits, FileStatus, FileVersion, LocalChange, TreeFiles, WorkingCopy,
@@ -70,7 +71,7 @@ fn judge_changes(
     let comparison = Comparison::of_changes(working_copy, changes)?;
     let report = comparison.judge_change()?;
     tell_mistakes(session, &comparison, &report);
-    match report.has_errors() && options.force_invalid.is_none() {
+    match report.has_errors() && options.going_live.force_invalid.is_none() {
         false => Ok(()),
         true => Err(Error::Invalid(
             "nothing was committed, because the mail server cannot read this: correct the files and repeat the \
@@ -159,17 +160,7 @@ fn commit_checkout(
     let base = checkout.files(Some(working_copy.head(checkout)?))?;
     let edits = store_edits(working_copy, changes)?;
     let mut remote = session.connect(working_copy, checkout, LoginAs::Caller)?;
-    if let Some(reason) = &options.force_invalid
-        && !remote.force_invalid(&checkout.subcluster, reason)?
-    {
-        session.output.warn(format_args!(
-            "{} has an older ecconfigd, which checks nothing and does not record the reason for --force-invalid",
-            remote.address()
-        ));
-    }
-    if options.now {
-        remote.skip_waves(&checkout.subcluster)?;
-    }
+    set_push_options(session, &mut remote, checkout, &options.going_live)?;
     let new = NewCommit { checkout, branch: BOOT, author: session.author(), message };
     let mut is_printed = false;
     let pushed = commit_and_push(session, &mut remote, &new, |newest| {
@@ -192,6 +183,31 @@ fn commit_checkout(
     }
     if head.is_none() {
         session.output.info("Others have committed as well: eccfg pull brings their changes here.");
+    }
+    Ok(())
+}
+
+/// Tells the server how the change is to go live, if it understands that.
+fn set_push_options(
+    session: &Session,
+    remote: &mut Remote,
+    checkout: &Checkout,
+    options: &GoingLiveOptions,
+) -> Result<(), Error> {
+    let words = options.push_options();
+    if words.is_empty() || remote.set_push_options(&checkout.subcluster, words)? {
+        return Ok(());
+    }
+    let server = remote.address();
+    if options.waves.is_some() || options.bake.is_some() {
+        return Err(Error::Refused(format!(
+            "nothing was committed, because {server} has an older ecconfigd, which knows no waves: upgrade it first"
+        )));
+    }
+    if options.force_invalid.is_some() {
+        session.output.warn(format_args!(
+            "{server} has an older ecconfigd, which checks nothing and does not record the reason for --force-invalid"
+        ));
     }
     Ok(())
 }

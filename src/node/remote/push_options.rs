@@ -6,27 +6,19 @@ use super::limits::MAX_REPORT_BYTES;
 use super::request::{HttpRequest, percent_encode};
 use super::response::protocol_error;
 use super::{Error, Remote};
-use crate::protocol::{FORCE_INVALID, NOW, PUSH_OPTIONS, read_capabilities};
+use crate::protocol::{PUSH_OPTIONS, read_capabilities};
 
 impl Remote {
-    /// Has the following pushes go live although the configuration is invalid, for this reason. Returns whether
-    /// the server knows such options. Older ones do not, and check nothing.
+    /// Sends these options with the following pushes. Returns whether the server knows such options. Older ones do
+    /// not: they check nothing, and have no waves.
     ///
     /// # Errors
     /// The error that the server reports.
-    pub fn force_invalid(&mut self, subcluster: &str, reason: &str) -> Result<bool, Error> {
-        self.add_push_option(subcluster, format!("{FORCE_INVALID}={reason}"))
-    }
-
-    /// Has all nodes run what the following pushes bring, at once. Returns whether the server knows such options.
-    ///
-    /// # Errors
-    /// The error that the server reports.
-    pub fn skip_waves(&mut self, subcluster: &str) -> Result<bool, Error> {
-        self.add_push_option(subcluster, NOW.to_owned())
-    }
-
-    fn add_push_option(&mut self, subcluster: &str, option: String) -> Result<bool, Error> {
+    pub fn set_push_options(
+        &mut self,
+        subcluster: &str,
+        options: Vec<String>,
+    ) -> Result<bool, Error> {
         let name = percent_encode(subcluster);
         let path = format!("/config/{name}/info/refs?service=git-receive-pack");
         let request = HttpRequest::get(path);
@@ -37,7 +29,7 @@ impl Remote {
             .map_err(|error| protocol_error(&address, error))?;
         let is_known = capabilities.iter().any(|word| word == PUSH_OPTIONS);
         if is_known {
-            self.push_options.push(option);
+            self.push_options = options;
         }
         Ok(is_known)
     }

@@ -2,7 +2,7 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use git2::{ErrorCode, Oid};
+use git2::{ErrorCode, ObjectType, Oid};
 
 use super::site_files::Revision;
 use crate::momentum::GLOBAL;
@@ -71,9 +71,23 @@ impl Store {
     /// # Errors
     /// If `global` cannot be read.
     pub fn rollout_plan(&self, subcluster: &str) -> Result<Option<Plan>, Error> {
-        self.with_global(|global| {
-            let read = read_settings(global, |content| read_plan(content, subcluster))?;
-            Ok(read.and_then(Result::ok).flatten())
+        Ok(read_plan(&self.settings()?, subcluster).ok().flatten())
+    }
+
+    /// The content of the newest settings; empty if there are none. Blocks.
+    ///
+    /// # Errors
+    /// If `global` cannot be read. What the settings forbid must not be allowed because of that.
+    pub fn settings(&self) -> Result<Vec<u8>, Error> {
+        let global = match self.get(GLOBAL) {
+            Err(Error::NoSubcluster(_)) => return Ok(Vec::new()),
+            global => global?,
+        };
+        let Some(head) = global.snapshot().head else { return Ok(Vec::new()) };
+        global.read(|repository| {
+            let files = Revision::of(repository, head.commit)?;
+            let content = read_settings(Some(files), |content| Ok(content.to_vec()))?;
+            Ok(content.and_then(Result::ok).unwrap_or_default())
         })
     }
 }
@@ -104,11 +118,14 @@ fn read_settings<T>(
     let name = SETTINGS_FILE.trim_start_matches("global/");
     let file = match repository.find_tree(tree)?.get_path(name.as_ref()) {
         Err(error) if error.code() == ErrorCode::NotFound => return Ok(None),
-        file => file?.id(),
+        file => file?,
     };
-    let settings = match repository.find_blob(file) {
-        Ok(blob) => read(blob.content()).map_err(|error| error.to_string()),
-        Err(_) => Err("it is no file".to_owned()),
+    let (kind, file) = (file.kind(), file.id());
+    let settings = match kind {
+        Some(ObjectType::Blob) => {
+            read(repository.find_blob(file)?.content()).map_err(|error| error.to_string())
+        }
+        _ => Err("it is no file".to_owned()),
     };
     Ok(Some(settings.map_err(|error| BrokenFile { file, error })))
 }

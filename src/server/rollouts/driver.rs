@@ -95,11 +95,13 @@ async fn with_new_revision(
     let (worker, name) = (app.clone(), subcluster.name().to_string());
     let plan = task::spawn_blocking(move || worker.store.rollout_plan(&name)).await;
     let plan = plan.map_err(|error| Error::Io(std::io::Error::other(error)))??;
-    let newest = newest(&subcluster.snapshot());
-    Ok(match (plan, newest) {
-        (None, _) => Some(rollouts.all_at(None)),
-        (Some(plan), _) if plan.is_frozen => None,
-        (Some(plan), Some(newest)) if rollouts.newest() != Some(newest) => {
+    let Some(newest) = newest(&subcluster.snapshot()) else { return Ok(None) };
+    let is_new = rollouts.newest() != Some(newest);
+    let is_frozen = plan.as_ref().is_some_and(|plan| plan.is_frozen);
+    let requested = rollouts.requested_for(newest.commit).filter(|_| is_new);
+    Ok(match requested.cloned().or(plan) {
+        None => rollouts.without_waves(newest),
+        Some(plan) if is_new && !is_frozen => {
             let reports = app.all_nodes.collect(&app.log, &app.nodes).await;
             let fleet = count_nodes(&trusted_reports(app, &reports, rollouts), subcluster);
             rollouts.after(Order::Begin(newest, plan, fleet as u32))

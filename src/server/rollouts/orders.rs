@@ -1,30 +1,38 @@
 //! Changes of the replicated state of rollouts.
 
+use crate::protocol::RefCommand;
 use crate::repository::{
     Author, Error, Operation, RefTransaction, Snapshot, Subcluster, SubclusterChange,
 };
-use crate::rollout::{Order, Rollouts, Target};
+use crate::rollout::{Order, PlanRequest, RequestedPlan, Rollouts, Target};
 use crate::server::app::App;
+use crate::validation::requested_plan;
 
 /// Has all nodes keep what they have when the live configuration is about to move, if revisions go out in waves. The
 /// leader then decides who gets the new one. Blocks.
 ///
 /// # Errors
-/// If the settings cannot be read, or the state could not be changed.
+/// If the settings cannot be read, the request does not fit them, or the state could not be changed.
 pub(in crate::server) fn hold_nodes(
     app: &App,
     subcluster: &Subcluster,
-    author: Author,
+    boot: &RefCommand,
+    request: Option<&PlanRequest>,
+    author: &Author,
 ) -> Result<(), Error> {
-    let snapshot = subcluster.snapshot();
-    let rollouts = rollouts_of(&snapshot);
-    let Some(newest) = newest(&snapshot).filter(|_| rollouts.newest().is_none()) else {
-        return Ok(());
+    let name = subcluster.name().as_str();
+    let request = match request {
+        Some(request) => {
+            let plan =
+                requested_plan(&app.store.settings()?, name, request).map_err(Error::BadRef)?;
+            Some(RequestedPlan { after: boot.old, commit: boot.new, plan })
+        }
+        None if app.store.rollout_plan(name)?.is_none() => return Ok(()),
+        None => None,
     };
-    match app.store.rollout_plan(subcluster.name().as_str())? {
-        Some(_) => propose(app, subcluster, rollouts.all_at(Some(newest)), author).map(drop),
-        None => Ok(()),
-    }
+    change(app, subcluster, author, |rollouts, newest| {
+        rollouts.before_push(newest?, request.clone())
+    })
 }
 
 /// Has all nodes run the newest revision, whatever was planned. Blocks.
@@ -36,18 +44,10 @@ pub(in crate::server) fn skip_waves(
     subcluster: &Subcluster,
     author: &Author,
 ) -> Result<(), Error> {
-    loop {
-        let snapshot = subcluster.snapshot();
-        let rollouts = rollouts_of(&snapshot);
-        let (newest, known) = (newest(&snapshot), rollouts.newest());
-        if known.is_none() || known == newest && rollouts.current().is_none() {
-            return Ok(());
-        }
-        // If the leader has just decided something, that counts first.
-        if propose(app, subcluster, rollouts.all_at(newest), author.clone())? {
-            return Ok(());
-        }
-    }
+    change(app, subcluster, author, |rollouts, newest| {
+        let known = rollouts.newest()?;
+        (Some(known) != newest || rollouts.current().is_some()).then(|| rollouts.all_at(newest))
+    })
 }
 
 /// Ends that administrators hold a node, in all subclusters. Blocks.
@@ -57,14 +57,28 @@ pub(in crate::server) fn skip_waves(
 pub(in crate::server) fn unhold(app: &App, node: &str, author: &Author) -> Result<(), Error> {
     for name in app.store.names() {
         let Some(Ok(subcluster)) = app.store.get_if_open(name.as_str()) else { continue };
-        let without = || rollouts_of(&subcluster.snapshot()).after(Order::Unhold(node.to_owned()));
-        while let Some(next) = without() {
-            if propose(app, &subcluster, next, author.clone())? {
-                break;
-            }
-        }
+        change(app, &subcluster, author, |rollouts, _| {
+            rollouts.after(Order::Unhold(node.to_owned()))
+        })?;
     }
     Ok(())
+}
+
+/// Proposes what `next` makes of the state and the newest revision, if anything. If the leader has just decided
+/// something, that counts first. Blocks.
+fn change(
+    app: &App,
+    subcluster: &Subcluster,
+    author: &Author,
+    next: impl Fn(&Rollouts, Option<Target>) -> Option<Rollouts>,
+) -> Result<(), Error> {
+    loop {
+        let snapshot = subcluster.snapshot();
+        let Some(next) = next(&rollouts_of(&snapshot), newest(&snapshot)) else { return Ok(()) };
+        if propose(app, subcluster, next, author.clone())? {
+            return Ok(());
+        }
+    }
 }
 
 /// Proposes a new state. Returns false, with nothing changed, if it was made of an older one than there is. Blocks.
