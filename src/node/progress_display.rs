@@ -1,4 +1,4 @@
-//! Shows the progress of a long transfer on a terminal.
+//! Shows the progress of something that takes long on a terminal.
 
 use std::io::{IsTerminal, stderr};
 use std::time::{Duration, Instant};
@@ -27,6 +27,15 @@ impl ProgressDisplay {
             .expect("the template is well-formed");
         bar.set_style(style);
         Self { bar, start: Instant::now() }
+    }
+
+    /// Shows a bar of which so many steps are done, beside a sentence.
+    pub fn show_steps(&mut self, sentence: String, done: u64, all: u64) {
+        let style = ProgressStyle::with_template("[{bar:20}] {elapsed_precise} {msg}");
+        self.bar.set_style(style.expect("the template is well-formed").progress_chars("=> "));
+        self.bar.set_length(all);
+        self.bar.set_position(done);
+        self.bar.set_message(sentence);
     }
 
     /// Shows how far the transfer has come.

@@ -4,7 +4,7 @@ use super::Error;
 use super::cluster_name::working_copy_to_update;
 use super::login::LoginAs;
 use super::remote::Remote;
-use super::server_heads::newest_heads;
+use super::server_heads::{name_in_waves, newest_heads};
 use super::session::Session;
 use super::update::{Update, UpdateMode, UpdateResult};
 use super::working_copy::WorkingCopy;
@@ -64,7 +64,8 @@ fn pull_from(
     let had_failed = failure.exists();
     let heads = match older {
         OlderRevision::TakenIfConfirmed => {
-            remote.confirmed_subclusters(&working_copy.subclusters())?
+            let node = name_in_waves(update.session, working_copy)?;
+            remote.confirmed_subclusters(&working_copy.subclusters(), node.as_deref())?
         }
         _ => newest_heads(update.session, remote, working_copy)?,
     };

@@ -25,15 +25,23 @@ pub fn poll_heads(
 ) -> Result<HeadsAnswer, Error> {
     let names = working_copy.subclusters();
     let mut node_status = status_parameters(session, working_copy)?;
-    if !session.skips_waves.get()
-        && is_of_node(session, working_copy)?
-        && let Some(node) = known_name(session)?
-    {
+    if let Some(node) = name_in_waves(session, working_copy)? {
         let separator = if node_status.is_empty() { "" } else { "&" };
         node_status.push_str(&format!("{separator}rollouts={node}"));
     }
     let query = HeadsQuery { names: &names, etag, wait, node_status: &node_status };
     timed(format_args!("ask for {}", names.join(" and ")), || Ok(remote.poll_heads(&query)?))
+}
+
+/// The name of the node whose turn counts for this working copy. None if it takes the newest revision.
+pub fn name_in_waves(
+    session: &Session,
+    working_copy: &WorkingCopy,
+) -> Result<Option<String>, Error> {
+    match !session.skips_waves.get() && is_of_node(session, working_copy)? {
+        true => known_name(session),
+        false => Ok(None),
+    }
 }
 
 /// Asks for the newest revisions of the working copy's subclusters, and gets them at once.

@@ -301,3 +301,36 @@ fn a_push_says_how_long_its_waves_are_watched() {
         site.files() == ["second"; 3]
     });
 }
+
+#[test]
+fn a_script_waits_for_its_own_revision_whatever_becomes_of_others() {
+    let site = Site::new("bake = 3600");
+    site.clone.push_file("a.conf", "second\n");
+    eventually("it goes out", || site.status().contains("is in wave 1 of 2"));
+    let (code, shown) = site.nodes[0].answers("rollout wait 3 --timeout 1", &[]);
+    assert!(code == Some(1) && shown.contains("the time is over"), "{shown}");
+    site.nodes[0].ok("rollout abort");
+    assert_eq!(site.nodes[0].ok("rollout wait r2"), "Revision 2 is for all nodes.\n");
+    assert!(site.nodes[0].fails(1, "rollout wait 4").contains("there is no revision 4"));
+    let frozen = "validation { errors = off }\nrollout \"default\" { freeze = yes }\n";
+    site.server.git().clone_of("global").push_file("ecconfigd.conf", frozen);
+    site.clone.push_file("a.conf", "third\n");
+    assert_eq!(site.status(), "Revision 4 is about to go out.\n");
+}
+
+#[test]
+fn a_node_that_follows_a_restored_history_waits_for_its_turn_there_too() {
+    let site = Site::with_settings("");
+    site.clone.push_file("a.conf", "lost\n");
+    site.pull_all();
+    site.clone.git(&["reset", "--hard", "HEAD~"]);
+    site.server.bare("default", &["update-ref", "refs/heads/boot", &site.clone.rev("HEAD")]);
+    site.server.signal(nix::sys::signal::Signal::SIGHUP);
+    eventually("the server has gone back", || site.status().starts_with("Revision 2 "));
+    site.clone.push_file("a.conf", "second\n");
+    site.clone.write("a.conf", "third\n");
+    site.clone.commit("Third");
+    assert!(site.clone.git(&["push", "-o", "waves=canary"]).status.success());
+    site.pull(1);
+    assert_eq!(site.files()[1], "second");
+}

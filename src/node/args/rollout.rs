@@ -21,13 +21,15 @@ pub enum RolloutCommand {
         #[arg(long, value_name = "FORMAT", value_enum, default_value_t)]
         format: OutputFormat,
     },
-    /// Wait until the newest revision is for all nodes.
+    /// Wait until a revision, or a later one, is for all nodes.
     ///
     /// The exit code is 1 if it has stopped, and when the time is over.
     Wait {
         /// How long to wait at most.
         #[arg(long, value_name = "SECONDS", default_value_t = 3600)]
         timeout: u64,
+        /// The number of the revision, or HEAD [default: the newest].
+        revision: Option<String>,
     },
     /// Let no further node have the revision for now.
     Pause,

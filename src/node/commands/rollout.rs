@@ -7,11 +7,11 @@ use hyper::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::nodes::other_version;
+use super::nodes::{awaited_revision, other_version};
 use crate::node::Error;
 use crate::node::args::{OutputFormat, RolloutCommand, RolloutOptions};
 use crate::node::login::LoginAs;
-use crate::node::remote::{Remote, percent_encode, sanitize};
+use crate::node::remote::{self, Remote, percent_encode, sanitize};
 use crate::node::session::Session;
 
 /// The pause between two questions.
@@ -25,6 +25,7 @@ struct RolloutStatus {
     reason: Option<String>,
     wave: Option<u64>,
     waves: Option<u64>,
+    finished: Option<u64>,
 }
 
 pub fn run(session: &Session, options: &RolloutOptions) -> Result<(), Error> {
@@ -39,7 +40,10 @@ pub fn run(session: &Session, options: &RolloutOptions) -> Result<(), Error> {
     let path = format!("/subclusters/{}/rollout", percent_encode(&subcluster));
     let order = match command {
         RolloutCommand::Status { format } => return show(session, &mut remote, &path, format),
-        RolloutCommand::Wait { timeout } => return wait(session, &mut remote, &path, timeout),
+        RolloutCommand::Wait { timeout, revision } => {
+            let revision = awaited_revision(&mut remote, &subcluster, revision.as_deref())?;
+            return wait(session, remote, &path, revision, timeout);
+        }
         RolloutCommand::Pause => "pause",
         RolloutCommand::Resume => "resume",
         RolloutCommand::Abort => "abort",
@@ -65,22 +69,44 @@ fn show(
     Ok(())
 }
 
-fn wait(session: &Session, remote: &mut Remote, path: &str, timeout: u64) -> Result<(), Error> {
+fn wait(
+    session: &Session,
+    mut remote: Remote,
+    path: &str,
+    revision: u64,
+    timeout: u64,
+) -> Result<(), Error> {
     let begun = Instant::now();
-    loop {
-        let status = read(remote.get(path)?)?;
-        match status.state.as_str() {
-            "none" | "finished" => {
-                session.output.info(status.text());
-                return Ok(());
+    let mut display = session.output.progress();
+    let status = loop {
+        let is_time_over = begun.elapsed().as_secs() >= timeout;
+        match remote.get(path) {
+            // A rollout takes long, and goes on without the server that was asked.
+            Err(remote::Error::Connection(_)) if !is_time_over => {
+                remote = session.connect_to_any(LoginAs::Reader).map_or(remote, |(other, _)| other);
             }
-            "stopped" => return Err(Error::Refused(status.text())),
-            _ if begun.elapsed().as_secs() >= timeout => {
-                return Err(Error::Refused(format!("the time is over: {}", status.text())));
+            answer => {
+                let status = read(answer?)?;
+                let has_stopped = status.state == "stopped" && status.revision >= Some(revision);
+                if status.finished >= Some(revision) {
+                    break status;
+                } else if has_stopped {
+                    return Err(Error::Refused(status.text()));
+                } else if is_time_over {
+                    return Err(Error::Refused(format!("the time is over: {}", status.text())));
+                }
+                let over = status.wave.unwrap_or_default().saturating_sub(1);
+                display.show_steps(status.text(), over, status.waves.unwrap_or(1));
             }
-            _ => sleep(PAUSE),
         }
-    }
+        sleep(PAUSE);
+    };
+    drop(display);
+    session.output.info(match status.finished == status.revision {
+        true => status.text(),
+        false => format!("Revision {revision} is for all nodes."),
+    });
+    Ok(())
 }
 
 fn read(answer: Value) -> Result<RolloutStatus, Error> {

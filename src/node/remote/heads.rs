@@ -106,11 +106,16 @@ impl Remote {
     }
 
     /// The newest revisions of these subclusters that the whole cluster has. A server that does not
-    /// reach a majority of the others cannot tell them.
+    /// reach a majority of the others cannot tell them. With a `node`, those that are meant for it.
     ///
     /// # Errors
     /// As [`Remote::subclusters`].
-    pub fn confirmed_subclusters(&mut self, names: &[&str]) -> Result<Vec<SubclusterHead>, Error> {
-        self.get(&format!("/subclusters?{}&consistent", name_parameters(names)))
+    pub fn confirmed_subclusters(
+        &mut self,
+        names: &[&str],
+        node: Option<&str>,
+    ) -> Result<Vec<SubclusterHead>, Error> {
+        let node = node.map_or(String::new(), |node| format!("&rollouts={}", percent_encode(node)));
+        self.get(&format!("/subclusters?{}{node}&consistent", name_parameters(names)))
     }
 }

@@ -32,6 +32,8 @@ struct RolloutStatus {
     /// The current wave, from 1, and how many there are.
     wave: Option<usize>,
     waves: Option<usize>,
+    /// The newest revision that is for all nodes.
+    finished: Option<u64>,
 }
 
 /// The body of a request.
@@ -60,7 +62,11 @@ enum RolloutOrder {
 impl RolloutStatus {
     fn of(snapshot: &repository::Snapshot) -> Self {
         let rollouts = snapshot.overrides.rollouts.as_ref();
-        let current = rollouts.and_then(Rollouts::current);
+        let head = snapshot.head.map(|head| head.commit);
+        // How the revision before has fared says nothing of one that the leader has not taken up yet.
+        let current =
+            rollouts.and_then(Rollouts::current).filter(|it| Some(it.target.commit) == head);
+        let stable = rollouts.and_then(|rollouts| rollouts.stable);
         let newest = rollouts.and_then(Rollouts::newest);
         let (state, reason) = match current.map(|rollout| &rollout.state) {
             Some(RolloutState::Running) => ("running", None),
@@ -68,9 +74,7 @@ impl RolloutStatus {
             Some(RolloutState::Stopped(why)) => ("stopped", Some(why.clone())),
             None if newest.is_none() => ("none", None),
             // The leader has not taken the newest revision up yet.
-            None if newest.map(|it| it.commit) != snapshot.head.map(|it| it.commit) => {
-                ("running", None)
-            }
+            None if newest.map(|it| it.commit) != head => ("running", None),
             None => ("finished", None),
         };
         Self {
@@ -80,6 +84,7 @@ impl RolloutStatus {
             reason,
             wave: current.map(|rollout| rollout.wave() + 1),
             waves: current.map(|rollout| rollout.plan.waves.len()),
+            finished: stable.map(|it| it.revision).or(snapshot.head.map(|head| head.revision)),
         }
     }
 }

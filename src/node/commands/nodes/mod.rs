@@ -13,7 +13,7 @@ pub use self::reported_node::other_version;
 use self::reported_node::{ReportedNode, count_nodes, read_rows};
 use self::table::print_table;
 pub use self::times::times;
-pub use self::wait::wait;
+pub use self::wait::{awaited_revision, wait};
 use crate::node::Error;
 use crate::node::args::{NodesOptions, OutputFormat};
 use crate::node::login::LoginAs;

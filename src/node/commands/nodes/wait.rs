@@ -25,7 +25,8 @@ pub fn wait(session: &Session, options: &WaitOptions) -> Result<(), Error> {
     let begun = Instant::now();
     let (mut remote, _) = session.connect_to_any(LoginAs::Reader)?;
     let subcluster = session.subcluster_or_own(options.cluster.as_deref())?;
-    let target = Target::new(&mut remote, subcluster, options.revision.as_deref())?;
+    let revision = awaited_revision(&mut remote, &subcluster, options.revision.as_deref())?;
+    let target = Target { subcluster, revision };
     loop {
         let asked = Instant::now();
         let list = match remote.nodes(Some(&target.subcluster)) {
@@ -44,6 +45,33 @@ pub fn wait(session: &Session, options: &WaitOptions) -> Result<(), Error> {
     }
 }
 
+/// The number of the revision that was named, or of the newest.
+///
+/// # Errors
+/// If there is no such revision yet.
+pub fn awaited_revision(
+    remote: &mut Remote,
+    subcluster: &str,
+    named: Option<&str>,
+) -> Result<u64, Error> {
+    // The revision may have been made through another server a moment ago.
+    let heads = remote.confirmed_subclusters(&[subcluster], None)?;
+    let newest = heads.first().and_then(|head| head.revision).unwrap_or_default();
+    let revision = match named {
+        None => newest,
+        Some(head) if head.eq_ignore_ascii_case("HEAD") => newest,
+        Some(number) => number.trim_start_matches('r').parse().map_err(|_| {
+            Error::Usage(format!("{number} is not the number of a revision, nor HEAD"))
+        })?,
+    };
+    match revision > newest {
+        true => Err(Error::Refused(format!(
+            "there is no revision {revision} of {subcluster} yet: the newest is {newest}"
+        ))),
+        false => Ok(revision),
+    }
+}
+
 /// What is waited for.
 struct Target {
     subcluster: String,
@@ -51,26 +79,6 @@ struct Target {
 }
 
 impl Target {
-    /// The revision that was named, or the newest.
-    fn new(remote: &mut Remote, subcluster: String, revision: Option<&str>) -> Result<Self, Error> {
-        // The revision may have been made through another server a moment ago.
-        let heads = remote.confirmed_subclusters(&[&subcluster])?;
-        let newest = heads.first().and_then(|head| head.revision).unwrap_or_default();
-        let revision = match revision {
-            None => newest,
-            Some(head) if head.eq_ignore_ascii_case("HEAD") => newest,
-            Some(number) => number.parse().map_err(|_| {
-                Error::Usage(format!("{number} is not the number of a revision, nor HEAD"))
-            })?,
-        };
-        match revision > newest {
-            true => Err(Error::Refused(format!(
-                "there is no revision {revision} of {subcluster} yet: the newest is {newest}"
-            ))),
-            false => Ok(Self { subcluster, revision }),
-        }
-    }
-
     /// How the waiting ends, if it does.
     fn judge(
         &self,
