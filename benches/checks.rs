@@ -8,7 +8,7 @@ use criterion::{BatchSize, Criterion, criterion_group, criterion_main};
 use git2::{Oid, Repository, Signature};
 
 use ecconfigd::protocol::{Id, RefCommand};
-use ecconfigd::repository::{BOOT, PushRights, Pusher, Store, judge};
+use ecconfigd::repository::{BOOT, ChangeSource, PushRights, Pusher, Store, judge};
 
 const DIRECTORIES: usize = 100;
 const FILES: usize = 20;
@@ -60,7 +60,12 @@ fn checks(c: &mut Criterion) {
             let subcluster = store.get("default").expect("it is there");
             let old = if name == BOOT { old.into() } else { Id::ZERO };
             let command = RefCommand { old, new: new.into(), name: name.to_owned() };
-            let pusher = Pusher { account: "bench", rights: PushRights::All, force_invalid: None };
+            let pusher = Pusher {
+                account: "bench",
+                rights: PushRights::All,
+                force_invalid: None,
+                source: ChangeSource::Push,
+            };
             judge(store, &subcluster, None, &[command], pusher, &|| true).expect("it can be judged")
         };
         let store = open();

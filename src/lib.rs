@@ -5,7 +5,8 @@
 //! | floor | what it knows |
 //! |---|---|
 //! | [`layout`], [`events`] | every path, below one root; the ids of what operators act on |
-//! | `bounded_cache` | values that are made again if they are not there |
+//! | `bounded_cache`, `wildcard` | values that are made again if they are not there; patterns with `*` |
+//! | `commit_signature` | which SSH key has signed a commit |
 //! | [`process`], `print` | what each program gives up at its start; lines that somebody may read or not |
 //! | [`files`] | files written atomically and durably, to which account they belong, what is mounted among them |
 //! | [`libgit2`] | the settings of that library |
@@ -18,7 +19,7 @@
 //! | [`protocol`] | git's wire format, without I/O |
 //! | [`node`] | eccfg: `working_copy` changes files, `remote` asks servers, `watch` waits for revisions (`watch/jitter` spreads the nodes), `confirmation` has the mail server take a revision or the node go back. Stands beside the floors below, on those above |
 //! | [`rollout`] | decisions alone, while a revision goes out in waves: `rollouts` which node is to run which revision, `plan` the waves and their order, `decide` what happens next |
-//! | [`repository`] | libgit2: quarantine, compare-and-swap, packs, files. Blocks. `repository/policy` has what may be pushed: `fast_forward`, and `content`, where a check of pushed files belongs |
+//! | [`repository`] | libgit2: quarantine, compare-and-swap, packs, files. Blocks. `repository/policy` has what may be pushed: `fast_forward`, and `content`, where a check of pushed files belongs. `repository/proposals` has changes that wait for approval |
 //! | [`replication`] | the log through which every change goes, on one server or on all of a cluster. `proposal/entry` has the form of an entry |
 //! | [`backup`] | all that a server has in one archive: made, checked, put back |
 //! | [`server`] | HTTP: connections, routes, who asks, bounded work, draining. A new address goes into `route`, and `service` calls its function |
@@ -56,6 +57,7 @@ pub mod accounts;
 pub mod audit;
 pub mod backup;
 mod bounded_cache;
+mod commit_signature;
 pub mod daemon;
 pub mod events;
 pub mod files;
@@ -76,3 +78,4 @@ pub mod rollout;
 pub mod server;
 pub mod tls;
 pub mod validation;
+mod wildcard;

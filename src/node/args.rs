@@ -3,6 +3,7 @@
 mod changing;
 mod looking;
 mod nodes;
+mod proposals;
 mod rollout;
 mod subcluster;
 
@@ -15,6 +16,7 @@ pub use changing::{
 use clap::{Args, Parser, Subcommand};
 pub use looking::{BlameOptions, CheckOptions, DiffOptions, ListOptions, LogOptions, OutputFormat};
 pub use nodes::{NodesCommand, NodesOptions, TimesOptions, WaitOptions};
+pub use proposals::{ApproveOptions, ProposalsOptions};
 pub use rollout::{RolloutCommand, RolloutOptions};
 pub use subcluster::{PinOptions, SubclusterCommand};
 
@@ -60,6 +62,11 @@ pub struct GlobalOptions {
     /// Neither use nor remember a password that was typed. Otherwise it is asked once in 15 minutes.
     #[arg(long, global = true)]
     pub no_auth_cache: bool,
+
+    /// Sign commits with this SSH key: a private one, or the public one of a key in ssh-agent [default:
+    /// $ECCFG_SIGNING_KEY].
+    #[arg(long, global = true, value_name = "FILE")]
+    pub signing_key: Option<PathBuf>,
 
     /// The working copy, or a directory in it that the command is limited to [default:
     /// /opt/msys/ecelerity/etc/conf].
@@ -110,6 +117,17 @@ pub enum EccfgCommand {
     Rollout(RolloutOptions),
     /// Commit the local changes.
     Commit(CommitOptions),
+    /// List the changes that wait for approval, or show one.
+    Proposals(ProposalsOptions),
+    /// Approve the change that another administrator has proposed.
+    ///
+    /// Shows it first, and asks on a terminal. With the last approval that it needs, it goes live.
+    Approve(ApproveOptions),
+    /// Delete a proposal, your own or that of another.
+    Reject {
+        /// The proposal, as NAME or SUBCLUSTER/NAME.
+        name: String,
+    },
     /// Delete files and directories here, and with the next commit.
     Delete {
         /// Files and directories.
@@ -235,6 +253,21 @@ pub enum EccfgCommand {
     /// The same as `subcluster resume`.
     #[command(hide = true)]
     Resume(PinOptions),
+}
+
+impl EccfgCommand {
+    /// Whether it can make a commit for the live configuration.
+    pub fn commits(&self) -> bool {
+        matches!(
+            self,
+            Self::Commit(_)
+                | Self::Rollback { .. }
+                | Self::RevertRevision { .. }
+                | Self::Clone(_)
+                | Self::Overlay(_)
+                | Self::Put(PutOptions { destination: Some(_), .. })
+        )
+    }
 }
 
 /// How to verify the certificate of a server that is not trusted yet.

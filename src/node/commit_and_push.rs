@@ -58,7 +58,7 @@ pub fn commit_and_push(
         if files == before {
             return Ok(None);
         }
-        let commit = create_commit(new, parent, &files)?;
+        let commit = create_commit(session, new, parent, &files)?;
         match push_commit(session, remote, new, parent, commit) {
             Ok(revision) => {
                 if new.branch == BOOT {
@@ -66,8 +66,8 @@ pub fn commit_and_push(
                 }
                 return Ok(Some(PushedCommit { commit, before, revision }));
             }
-            Err(remote::Error::Stale { .. }) => {}
-            Err(error) => return Err(error.into()),
+            Err(Error::Remote(remote::Error::Stale { .. })) => {}
+            Err(error) => return Err(error),
         }
     }
     Err(Error::Refused(format!(
@@ -80,8 +80,34 @@ pub fn commit_and_push(
 /// [`BOOT`].
 ///
 /// # Errors
-/// [`remote::Error::Stale`] if the branch is not at `parent` any more, or the error of the server.
+/// [`remote::Error::Stale`] if the branch is not at `parent` any more, [`Error::Proposed`] if the commit has
+/// become a proposal, or the error of the server.
 pub fn push_commit(
+    session: &Session,
+    remote: &mut Remote,
+    new: &NewCommit<'_>,
+    parent: Option<Oid>,
+    commit: Oid,
+) -> Result<Option<u64>, Error> {
+    if !session.proposes.get() {
+        match push(session, remote, new, parent, commit) {
+            Err(remote::Error::NeedsApproval(_)) => {}
+            pushed => return Ok(pushed?),
+        }
+    }
+    let name = format!("{commit:.7}");
+    let proposal = NewCommit { branch: &format!("proposals/{name}"), ..*new };
+    match push(session, remote, &proposal, None, commit) {
+        // The same command twice within a second makes the same commit.
+        Ok(_) | Err(remote::Error::Stale { .. }) => Err(Error::Proposed(format!(
+            "the change of {} is not live yet, and waits for another administrator to say: eccfg approve {name}",
+            new.checkout.subcluster
+        ))),
+        Err(error) => Err(error.into()),
+    }
+}
+
+fn push(
     session: &Session,
     remote: &mut Remote,
     new: &NewCommit<'_>,
@@ -140,8 +166,9 @@ fn fetch_branch(
 /// Writes a commit with these files into the repository of the working copy.
 ///
 /// # Errors
-/// [`Error::Git`] if it cannot be written.
+/// [`Error::Git`] if it cannot be written, [`Error::Refused`] if it cannot be signed.
 pub fn create_commit(
+    session: &Session,
     new: &NewCommit<'_>,
     parent: Option<Oid>,
     files: &TreeFiles,
@@ -151,7 +178,12 @@ pub fn create_commit(
     let parent = parent.map(|id| repository.find_commit(id)).transpose()?;
     let who = signature(new.author)?;
     let parents: Vec<_> = parent.iter().collect();
-    Ok(repository.commit(None, &who, &who, new.message, &tree, &parents)?)
+    let Some(signer) = &mut *session.signer.borrow_mut() else {
+        return Ok(repository.commit(None, &who, &who, new.message, &tree, &parents)?);
+    };
+    let commit = repository.commit_create_buffer(&who, &who, new.message, &tree, &parents)?;
+    let commit = String::from_utf8_lossy(&commit);
+    Ok(repository.commit_signed(&commit, &signer.sign(&commit)?, None)?)
 }
 
 /// The author, with the name of this machine and the current time.

@@ -49,6 +49,9 @@ pub enum Error {
     /// The mail server could not read the configuration.
     #[error("{0}")]
     Invalid(String),
+    /// The change is not live: it waits for the approval of other administrators.
+    #[error("{0}")]
+    Proposed(String),
     /// A repository of the working copy cannot be read or written.
     #[error("{}", repository_error(.0))]
     Git(#[from] git2::Error),
@@ -83,6 +86,7 @@ impl Error {
             Self::Undecided(_) => 8,
             Self::Check(_) | Self::Unconfirmed(_) | Self::RefusedBefore(_) => 9,
             Self::Invalid(_) => 10,
+            Self::Proposed(_) => 11,
         }
     }
 
@@ -98,6 +102,7 @@ impl Error {
             7 => "the mail server was not told to reload",
             9 => "this node has refused the new configuration",
             10 => "the configuration has errors",
+            11 => "the change waits for approval",
             _ => "nobody can be asked whether new or missing files belong to the commit",
         }
     }

@@ -4,7 +4,10 @@ use clap::Command;
 
 /// The groups, in the order in which the help and the manual page have them. Each command is in one.
 pub const GROUPS: [(&str, &[&str]); 4] = [
-    ("Look", &["status", "diff", "check", "log", "blame", "ls", "cat", "info", "nodes"]),
+    (
+        "Look",
+        &["status", "diff", "check", "log", "blame", "ls", "cat", "info", "nodes", "proposals"],
+    ),
     (
         "Change",
         &[
@@ -20,6 +23,8 @@ pub const GROUPS: [(&str, &[&str]); 4] = [
             "clone",
             "overlay",
             "put",
+            "approve",
+            "reject",
         ],
     ),
     ("Subclusters", &["subcluster", "rollout"]),

@@ -80,6 +80,7 @@ mod server_heads;
 mod session;
 mod settings;
 mod shell;
+mod signer;
 mod state_directory;
 mod system_error;
 mod tree_check;

@@ -116,3 +116,20 @@ impl PatchStyle {
         Ok(patch)
     }
 }
+
+/// A patch that another machine has made, in colours and without anything that could move the cursor.
+pub fn foreign_patch(patch: &str, colours: Colours) -> Vec<u8> {
+    let mut shown = Vec::new();
+    for line in patch.lines() {
+        let parts: Vec<String> =
+            line.split('\t').map(|it| printable(it.as_bytes()).to_string()).collect();
+        let text = format!("{}\n", parts.join("\t")).into_bytes();
+        match text[0] {
+            b'+' => colours.paint(Ink::Added, &text, &mut shown),
+            b'-' => colours.paint(Ink::Removed, &text, &mut shown),
+            b'@' => colours.paint(Ink::Place, &text, &mut shown),
+            _ => shown.extend(text),
+        }
+    }
+    shown
+}

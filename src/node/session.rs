@@ -10,6 +10,7 @@ use super::args::GlobalOptions;
 use super::output::Output;
 use super::pager::Pager;
 use super::password::Caller;
+use super::signer::Signer;
 use super::working_copy::{WorkingCopy, WorkingCopyLock, WorkingCopyPaths};
 use super::{Credentials, Error, reload, update_messages};
 use crate::layout::Layout;
@@ -34,6 +35,10 @@ pub struct Session {
     pub(super) caller: OnceCell<Caller>,
     /// Whether the newest revision is wanted, although it may not be this node's turn yet.
     pub(super) skips_waves: Cell<bool>,
+    /// Whether commits become proposals, even if the server would take them as they are.
+    pub(super) proposes: Cell<bool>,
+    /// What signs commits, if the person has named a key.
+    pub(super) signer: RefCell<Option<Signer>>,
     /// The mistakes that the person has been shown.
     pub(super) told: RefCell<String>,
     environment: OnceCell<Environment>,
@@ -54,6 +59,8 @@ impl Session {
             shown_key: OnceCell::new(),
             caller: OnceCell::new(),
             skips_waves: Cell::default(),
+            proposes: Cell::default(),
+            signer: RefCell::default(),
             told: RefCell::default(),
             environment: OnceCell::new(),
             pager: RefCell::new(None),

@@ -48,5 +48,8 @@ pub use version::Version;
 /// from a refusal.
 pub const UNKNOWN_OUTCOME: &str = "it may or may not have been made";
 
+/// A refusal that begins with these words says that the same commit may be pushed as a proposal.
+pub const NEEDS_APPROVAL: &str = "approval is needed";
+
 /// The name of this program in `agent=`.
 pub const AGENT: &str = concat!("ecconfigd/", env!("CARGO_PKG_VERSION"));

@@ -22,6 +22,7 @@ pub(crate) mod fuzzing;
 mod incoming;
 mod objects;
 mod policy;
+mod proposals;
 mod refs;
 mod repair;
 mod segments;
@@ -37,7 +38,8 @@ pub use error::Error;
 pub use fetch::FetchAnswer;
 pub use incoming::{Inbox, InlinePack, PackLimits, Quarantine, ReceiveOptions};
 pub use objects::{Blob, DirEntry, EntryKind, PathContent, ResolvedRevision, is_text};
-pub use policy::{Judgement, OthersRevisions, PushRights, Pusher, Verdict, judge};
+pub use policy::{ChangeSource, Judgement, OthersRevisions, PushRights, Pusher, Verdict, judge};
+pub use proposals::{ChangeProposal, Review};
 pub use refs::{BOOT, Head, RUNNING, RefValue, Snapshot};
 pub use repair::{
     FileKind, Ref, RepairedRefs, RepositoryFiles, RepositoryState, SuspectedDamage, file_kind,

@@ -10,9 +10,9 @@ use super::upload::Upload;
 use crate::accounts::Role;
 use crate::protocol::{PushRequest, RefCommand, Reporting, report};
 use crate::repository::{
-    self, Applied, BOOT, Judgement, Operation, Origin, OthersRevisions, PackLimits, PreparedChange,
-    PushRights, Pusher, Quarantine, ReceiveOptions, RefTransaction, RefUpdate, Subcluster,
-    SubclusterChange, Verdict, judge,
+    self, Applied, BOOT, ChangeSource, Judgement, Operation, Origin, OthersRevisions, PackLimits,
+    PreparedChange, PushRights, Pusher, Quarantine, ReceiveOptions, RefTransaction, RefUpdate,
+    Subcluster, SubclusterChange, Verdict, judge,
 };
 
 /// git's own phrase, which its client turns into advice for the person (`push_update_ref_status` in
@@ -97,7 +97,13 @@ impl Push<'_> {
         let force_invalid = options.force_invalid.as_deref();
         let pusher = Pusher { force_invalid, ..self.pusher(&keyed) };
         let mut judgement =
-            self.judge(quarantine.as_ref(), &request.commands, pusher, is_wanted)?;
+            match self.judge(quarantine.as_ref(), &request.commands, pusher, is_wanted) {
+                // The settings are in another repository, and git would hide a status.
+                Err(error @ repository::Error::Unreadable { .. }) => {
+                    return Ok(self.refuse(&request, &Error::from(error).public()));
+                }
+                judgement => judgement?,
+            };
         judgement.findings.text.push_str(&options.unknown.concat());
         let outcomes = self.decide(&request, &judgement, quarantine.as_ref(), &options);
         if outcomes.iter().any(Result::is_ok) {
@@ -160,7 +166,12 @@ impl Push<'_> {
             (_, Some(node)) => PushRights::RunningOf(&node.name),
             _ => PushRights::RunningExcept(keyed),
         };
-        Pusher { account: &self.caller.account.name, rights, force_invalid: None }
+        Pusher {
+            account: &self.caller.account.name,
+            rights,
+            force_invalid: None,
+            source: ChangeSource::Push,
+        }
     }
 
     fn allowance(&self) -> PackLimits {
@@ -251,22 +262,41 @@ impl Push<'_> {
         let PreparedChange { change, quarantine } = prepared;
         let command = |RefUpdate { name, old, new }| RefCommand { old, new, name };
         let commands: Vec<RefCommand> = change.updates.iter().cloned().map(command).collect();
-        // Whose files it changes was judged when the server took them.
-        let judgement = self.judge(Some(quarantine), &commands, self.pusher(&[]), &|| true)?;
+        self.commit_commands(
+            &commands,
+            Some(quarantine),
+            ChangeSource::Server,
+            &PushOptions::default(),
+        )
+        .map(drop)
+    }
+
+    /// The same for any commands, which succeed or fail together. Blocks.
+    ///
+    /// # Errors
+    /// If one is refused, or they could not be committed.
+    pub(super) fn commit_commands(
+        &self,
+        commands: &[RefCommand],
+        quarantine: Option<&Quarantine>,
+        source: ChangeSource<'_>,
+        options: &PushOptions,
+    ) -> Result<Applied, Error> {
+        let force_invalid = options.force_invalid.as_deref();
+        // Which node's files they change was judged when the server took those.
+        let pusher = Pusher { source, force_invalid, ..self.pusher(&[]) };
+        let judgement = self.judge(quarantine, commands, pusher, &|| true)?;
         for verdict in &judgement.verdicts {
             if let Verdict::Refused(reason) = verdict {
                 return Err(repository::Error::BadRef(reason.clone()).into());
             }
         }
-        let applied = self.propose(
-            &commands,
-            Pushed::new(Some(quarantine), &judgement, &PushOptions::default()),
-        )?;
+        let applied = self.propose(commands, Pushed::new(quarantine, &judgement, options))?;
         for (command, verdict) in commands.iter().zip(&judgement.verdicts) {
             self.log(command, verdict, &Ok(applied));
         }
-        self.log_findings(&commands, &judgement, &vec![Ok(applied); commands.len()]);
-        Ok(())
+        self.log_findings(commands, &judgement, &vec![Ok(applied); commands.len()]);
+        Ok(applied)
     }
 
     /// Changes the references of all commands together.
@@ -331,8 +361,11 @@ impl Push<'_> {
         };
         let moves_boot = commands.iter().any(|command| command.name == BOOT);
         let of_others = pushed.of_others.filter(|_| moves_boot);
+        let (snapshot, account) = (self.subcluster.snapshot(), &self.caller.account.name);
+        let records: Vec<RefCommand> =
+            commands.iter().flat_map(|it| snapshot.proposal_records(it, account)).collect();
         let change = RefTransaction {
-            updates: commands.iter().map(update).collect(),
+            updates: commands.iter().chain(&records).map(update).collect(),
             pack: pushed.quarantine.and_then(Quarantine::pack).map(str::to_owned),
             origin: of_others.map(|revisions| Origin::Pushed(revisions.commits.clone())),
             forced: pushed.forced.filter(|_| moves_boot).map(str::to_owned),

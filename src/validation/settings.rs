@@ -1,9 +1,10 @@
 //! `ecconfigd.conf` in the subcluster `global`: what administrators have decided for the whole cluster. It
 //! has the syntax of the mail server's files.
 //!
-//! [`STANZAS`] has everything that may stand there. A new stanza or option needs a line in it, and a function
+//! [`STANZAS`] and [`OPTIONS`] have everything that may stand there. A new stanza or option needs a line there, and a function
 //! that reads its values, such as [`Policy::read`](super::Policy::read).
 
+use super::commit_rules::check_rules;
 use super::options::similar;
 use super::rollout_settings::{MAX_BAKE, check_waves};
 use crate::momentum::config::{
@@ -65,7 +66,19 @@ const STANZAS: &[StanzaForm] = &[
         ],
     },
     StanzaForm { name: "group", options: &[("nodes", Form::List)] },
+    StanzaForm {
+        name: "approval",
+        options: &[
+            ("required", Form::Number { from: 0, to: 10, example: 1 }),
+            ("paths", Form::List),
+        ],
+    },
+    StanzaForm { name: "writers", options: &[("accounts", Form::List)] },
+    StanzaForm { name: "signer", options: &[("keys", Form::List)] },
 ];
+
+/// The options that stand outside of stanzas. They hold for the whole cluster.
+const OPTIONS: &[(&str, Form)] = &[("signatures", Form::OneOf(&["required", "optional"]))];
 
 /// The decisions for one subcluster.
 pub(super) struct Settings<'t> {
@@ -123,6 +136,30 @@ impl Settings<'_> {
         texts(value)
     }
 
+    /// The names of all stanzas of one kind, in the order of the file.
+    pub(super) fn names<'a>(&'a self, stanza: &'a str) -> impl Iterator<Item = &'a str> {
+        self.scope.stanzas(stanza).filter_map(|it| Some(it.argument?.text))
+    }
+
+    /// The settings for another subcluster.
+    pub(super) fn of<'a>(&'a self, subcluster: &'a str) -> Settings<'a> {
+        Settings { scope: self.scope, subcluster }
+    }
+
+    /// Whether there is such a stanza for this subcluster, or for all.
+    pub(super) fn has(&self, stanza: &str) -> bool {
+        self.scope
+            .stanzas(stanza)
+            .any(|it| it.argument.is_none_or(|word| word.text == self.subcluster))
+    }
+
+    /// Whether an option outside of stanzas has this word.
+    pub(super) fn says(&self, option: &str, word: &str) -> bool {
+        self.scope
+            .options(option)
+            .any(|it| matches!(it.value, Value::Text(value) if value.text == word))
+    }
+
     /// The number that an option has.
     pub(super) fn number(&self, stanza: &str, option: &str) -> Option<u64> {
         self.word(stanza, option)?.parse().ok()
@@ -151,7 +188,6 @@ fn texts(value: Option<&Value<'_>>) -> Vec<String> {
 /// What is wrong with a file whose syntax is right.
 pub(super) fn check(file: &Scope<'_>) -> Vec<Diagnostic> {
     let mut found = Vec::new();
-    let names: Vec<&str> = STANZAS.iter().map(|form| form.name).collect();
     let mut seen = Vec::new();
     for statement in &file.statements {
         let name = statement.name();
@@ -173,11 +209,28 @@ pub(super) fn check(file: &Scope<'_>) -> Vec<Diagnostic> {
                 found
                     .push(invalid(name.span, format!("{} is a stanza", form.name)).with_help(help));
             }
-            (_, None) => found.push(unknown(name, &names, "this file")),
+            (_, None) => found.extend(check_outside(statement)),
         }
     }
     found.extend(check_waves(file));
+    found.extend(check_rules(file));
     found
+}
+
+/// What is wrong with a statement that has not the name of a stanza.
+fn check_outside(statement: &Statement<'_>) -> Option<Diagnostic> {
+    let name = statement.name();
+    let has_name = |(known, _): &&(&str, Form)| name.is(known);
+    if let (Statement::Option(option), Some((_, form))) = (statement, OPTIONS.iter().find(has_name))
+    {
+        return check_value(option, form);
+    }
+    let names = STANZAS.iter().map(|form| form.name).chain(OPTIONS.iter().map(|(name, _)| *name));
+    let unknown = unknown(name, &names.collect::<Vec<_>>(), "this file");
+    Some(match STANZAS.iter().find(|form| form.options.iter().any(|option| has_name(&option))) {
+        Some(form) => unknown.with_help(format!("write {} {{ {} = ... }}", form.name, name.text)),
+        None => unknown,
+    })
 }
 
 fn title(stanza: &Stanza<'_>) -> String {

@@ -4,6 +4,7 @@
 #[allow(dead_code, unused_imports, reason = "it is the server's tests' own")]
 mod fixture;
 
+mod approvals;
 mod attributes;
 mod bad_disk;
 mod commands;
@@ -33,6 +34,7 @@ mod push;
 mod restart;
 mod rollouts;
 mod sick_server;
+mod signatures;
 mod single_file;
 mod subclusters;
 mod tree_check;

@@ -17,6 +17,9 @@ pub struct CommitOptions {
     /// Why [default without a terminal: the names of the files].
     #[arg(short, long, value_name = "TEXT", allow_hyphen_values = true)]
     pub message: Option<String>,
+    /// Have the change wait until another administrator approves it, even if the settings do not demand that.
+    #[arg(long)]
+    pub propose: bool,
     #[command(flatten)]
     pub going_live: GoingLiveOptions,
     /// Files and directories [default: all local changes]. An ignored file is sent only if it is named.
@@ -42,6 +45,17 @@ pub struct GoingLiveOptions {
 }
 
 impl GoingLiveOptions {
+    /// These options for a command line, each behind a blank.
+    pub fn as_typed(&self) -> String {
+        let typed = |option: String| match option.split_once('=') {
+            Some((name, value)) => {
+                format!(" --{name} {}", shlex::try_quote(value).unwrap_or_default())
+            }
+            None => format!(" --{option}"),
+        };
+        self.push_options().into_iter().map(typed).collect()
+    }
+
     /// The same as `git push -o` says it.
     pub fn push_options(&self) -> Vec<String> {
         let options = [

@@ -20,6 +20,7 @@ use crate::node::working_copy::{
     BOOT, Checkout, FileEdits, FileStatus, FileVersion, LocalChange, TreeFiles, WorkingCopy,
     WorkingCopyLock, blocking_file, with_edits,
 };
+use crate::validation::{CommitRules, SETTINGS_FILE};
 
 pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
     let (lock, working_copy) = session.lock_working_copy()?;
@@ -49,13 +50,21 @@ pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
     let mut parts: Vec<Vec<&LocalChange>> =
         (0..working_copy.checkouts.len()).map(of_checkout).collect();
     parts.retain(|changes| !changes.is_empty());
-    if parts.len() > 1 {
-        refuse_any_overlap(session, &working_copy, &parts)?;
-    }
+    let needs_approval = parts.len() > 1 && check_all_parts(session, &working_copy, &parts)?;
+    session.proposes.set(options.propose || needs_approval);
+    let mut proposals = Vec::new();
     for changes in parts {
-        commit_checkout(session, options, &lock, &working_copy, &changes, &message)?;
+        match commit_checkout(session, options, &lock, &working_copy, &changes, &message) {
+            Err(Error::Proposed(sentence)) => {
+                proposals.push(sentence + &options.going_live.as_typed())
+            }
+            committed => committed?,
+        }
     }
-    tell_how_to_reload(session, &working_copy)
+    match proposals.is_empty() {
+        true => tell_how_to_reload(session, &working_copy),
+        false => Err(Error::Proposed(proposals.join("\neccfg: "))),
+    }
 }
 
 /// Shows the mistakes in the changes.
@@ -108,23 +117,33 @@ fn tell_how_to_reload(session: &Session, working_copy: &WorkingCopy) -> Result<(
 }
 
 /// Refuses changes of several checkouts, each of which gets a commit of its own, if one of them overlaps
-/// with what others have committed: half of the change would go live.
-fn refuse_any_overlap(
+/// with what others have committed or is not for this account to make: half of the change would go live. For the
+/// same reason all of them wait for approval if one does; returns whether one does.
+fn check_all_parts(
     session: &Session,
     working_copy: &WorkingCopy,
     parts: &[Vec<&LocalChange>],
-) -> Result<(), Error> {
+) -> Result<bool, Error> {
     let checkout = &working_copy.checkouts[0];
     let mut remote = session.connect(working_copy, checkout, LoginAs::Caller)?;
     let newest = fetch_newest(session, &mut remote, working_copy)?;
+    let settings = working_copy.content_at(&newest, SETTINGS_FILE.as_bytes()).unwrap_or_default();
+    let mut needs_approval = false;
     for changes in parts {
         let number = changes[0].checkout;
         let checkout = &working_copy.checkouts[number];
         let base = checkout.files(Some(working_copy.head(checkout)?))?;
         let edits = store_edits(working_copy, changes)?;
         apply_edits(checkout, &base, &checkout.files(Some(newest[number]))?, &edits)?;
+        let rules = CommitRules::read(&settings, &checkout.subcluster);
+        let paths: Vec<String> =
+            edits.keys().map(|path| String::from_utf8_lossy(path).into()).collect();
+        if let Some(reason) = rules.refuse_writer(session.author(), &paths) {
+            return Err(Error::Refused(format!("nothing was committed, because {reason}")));
+        }
+        needs_approval |= paths.iter().any(|path| rules.approvals_for(path) > 0);
     }
-    Ok(())
+    Ok(needs_approval)
 }
 
 /// What is recorded as the reason where nobody can be asked: the first of the changed files.

@@ -18,6 +18,7 @@ mod mv;
 mod node_keys;
 mod nodes;
 mod passwd;
+mod proposals;
 mod pull;
 mod put;
 mod register;
@@ -42,6 +43,7 @@ use super::current_directory::warn_of_place;
 use super::privileges::drop_privileges;
 use super::reversal::Extent;
 use super::session::Session;
+use super::signer::Signer;
 use super::{Error, watch};
 
 /// Runs a command. If root calls it, it runs as the service's user, who could otherwise make root
@@ -55,6 +57,9 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
         && let Some(clone) = check::clone_of_caller(session)
     {
         return check::run_in_clone(session, options, &files, &clone);
+    }
+    if command.commits() {
+        session.signer.replace(Signer::start(session.options.signing_key.as_deref())?);
     }
     drop_privileges(session)?;
     warn_of_place(session);
@@ -86,6 +91,9 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
         EccfgCommand::Join(options) => join::run(session, &options, files),
         EccfgCommand::Pull(options) => pull::run(session, &options),
         EccfgCommand::Commit(options) => commit::run(session, &options),
+        EccfgCommand::Proposals(options) => proposals::run(session, &options),
+        EccfgCommand::Approve(options) => proposals::approve(session, &options),
+        EccfgCommand::Reject { name } => proposals::reject(session, &name),
         EccfgCommand::Rollback { options, only } => {
             let extent = if only { Extent::OneRevision } else { Extent::LaterRevisions };
             rollback::run(session, &options, extent, false)

@@ -59,7 +59,7 @@ pub fn run(
     let before = commits.clone();
     let message = options.message.as_deref().unwrap_or(&reversal.message);
     let new = NewCommit { checkout, branch: BOOT, author: session.author(), message };
-    let commit = create_commit(&new, Some(newest), &reversal.after)?;
+    let commit = create_commit(session, &new, Some(newest), &reversal.after)?;
     commits[number] = commit;
     refuse_local_overlaps(session, &working_copy, &commits)?;
     // Other commands need not wait while a person reads.
@@ -158,13 +158,13 @@ fn confirm(
 }
 
 /// Somebody else may have committed while the question was open.
-fn overtaken(error: remote::Error, checkout: &Checkout) -> Error {
+fn overtaken(error: Error, checkout: &Checkout) -> Error {
     match error {
-        remote::Error::Stale { .. } => Error::Refused(format!(
+        Error::Remote(remote::Error::Stale { .. }) => Error::Refused(format!(
             "nothing was committed, because somebody has just committed to {}: repeat the command to see \
              what it would undo now",
             checkout.subcluster
         )),
-        error => error.into(),
+        error => error,
     }
 }

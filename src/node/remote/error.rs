@@ -20,6 +20,9 @@ pub enum Error {
     /// The server refuses the request.
     #[error("{0}")]
     Refused(String),
+    /// The commit changes files for which other administrators have to approve it.
+    #[error("{0}")]
+    NeedsApproval(String),
     /// The subcluster, or what was requested of it, does not exist.
     #[error("{0}")]
     NotFound(String),
@@ -42,6 +45,7 @@ impl Error {
     pub(in crate::node) fn exit_code(&self) -> u8 {
         match self {
             Self::Refused(_) | Self::NotFound(_) | Self::Conflict(_) | Self::Stale { .. } => 1,
+            Self::NeedsApproval(_) => 1,
             Self::Authentication(_) | Self::UnknownNode(_) => 3,
             Self::Connection(_) => 4,
             Self::Certificate(_) => 5,

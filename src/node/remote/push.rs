@@ -36,8 +36,18 @@ impl Remote {
     ) -> Result<PushResult, Error> {
         let name = format!("refs/heads/{branch}");
         let command = RefCommand { old: old.map_or(Id::ZERO, to_id), new: to_id(new), name };
-        let content =
-            pack(repository, &encode_push_head(&command, &self.push_options), old, new, progress)?;
+        let known = match branch.starts_with("proposals/") {
+            // A proposal is one commit upon a revision.
+            true => repository.find_commit(new).and_then(|commit| commit.parent_id(0)).ok(),
+            false => old,
+        };
+        let content = pack(
+            repository,
+            &encode_push_head(&command, &self.push_options),
+            known,
+            new,
+            progress,
+        )?;
         if let RequestContent::File(..) = content {
             self.check_push_access(subcluster)?;
         }

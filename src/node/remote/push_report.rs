@@ -11,7 +11,9 @@ use super::sanitize::{sanitize, sanitize_line};
 use super::status_error::not_an_ecconfigd;
 use super::{Error, TransferProgress};
 use crate::momentum::Address;
-use crate::protocol::{Band, PushReport, SidebandReader, UNKNOWN_OUTCOME, is_conflict};
+use crate::protocol::{
+    Band, NEEDS_APPROVAL, PushReport, SidebandReader, UNKNOWN_OUTCOME, is_conflict,
+};
 
 /// The branch whose commits have revision numbers.
 const BOOT: &str = "boot";
@@ -92,6 +94,7 @@ impl BranchUpdate<'_> {
                 let (why, name) = (sanitize(why.as_bytes()), self.subcluster);
                 let text = format!("{address} refuses the commit to {name}: {why}");
                 Err(match () {
+                    () if why.starts_with(NEEDS_APPROVAL) => Error::NeedsApproval(text),
                     () if is_conflict(&why) => Error::Conflict(text),
                     () if why.contains(UNKNOWN_OUTCOME) => Error::Connection(text),
                     () => Error::Refused(text),

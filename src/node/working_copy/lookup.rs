@@ -5,6 +5,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use git2::Oid;
+
 use super::tree_files::LINK;
 use super::{Checkout, GLOBAL, LocalChange, WorkingCopy, disk};
 use crate::node::Error;
@@ -45,8 +47,15 @@ impl WorkingCopy {
 
     /// The content of a file as it was checked out; `None` if there is none that can be read.
     pub fn committed(&self, path: &[u8]) -> Option<Vec<u8>> {
-        let (checkout, path) = self.locate(path);
-        let commit = checkout.repository.find_commit(self.head(checkout).ok()?).ok()?;
+        let heads: Option<Vec<Oid>> = self.heads().ok()?.into_iter().collect();
+        self.content_at(&heads?, path)
+    }
+
+    /// The same in these commits, one for each checkout.
+    pub fn content_at(&self, commits: &[Oid], path: &[u8]) -> Option<Vec<u8>> {
+        let (number, path) = self.locate_index(path);
+        let checkout = &self.checkouts[number];
+        let commit = checkout.repository.find_commit(commits[number]).ok()?;
         let file = commit.tree().ok()?.get_path(&disk::join("".as_ref(), path)).ok()?;
         Some(checkout.repository.find_blob(file.id()).ok()?.content().to_vec())
     }

@@ -4,13 +4,14 @@ use std::io::BufReader;
 use std::path::Path;
 
 use crate::protocol::{FetchRequest, Id};
+use crate::repository::proposals::{APPROVALS, PROPOSALS};
 use crate::repository::{
     Error, Origin, PreparedChange, Quarantine, RUNNING, RefUpdate, RefValue, Store, Subcluster,
 };
 
 impl Store {
     /// Prepares a new subcluster with all branches and tags of `source` except `running`, which
-    /// holds configurations of nodes that do not belong to the new subcluster. A large pack is
+    /// holds configurations of nodes that do not belong to the new subcluster, and proposals. A large pack is
     /// spooled into `spool_dir`.
     ///
     /// # Errors
@@ -22,7 +23,9 @@ impl Store {
     ) -> Result<PreparedChange, Error> {
         source.check_not_in_conflict()?;
         source.head()?;
-        self.prepare_with_refs(source, spool_dir, |reference| reference.name != RUNNING)
+        self.prepare_with_refs(source, spool_dir, |RefValue { name, .. }| {
+            name != RUNNING && !name.starts_with(PROPOSALS) && !name.starts_with(APPROVALS)
+        })
     }
 
     /// Prepares a subcluster that was deleted to be made again, with everything that it had. A large

@@ -12,7 +12,7 @@ pub(super) mod early_visibility;
 mod first_revision;
 mod interrupted;
 pub(super) mod journal;
-mod new_objects;
+pub(super) mod new_objects;
 mod overlay;
 pub(super) mod overrides;
 mod prepared_change;

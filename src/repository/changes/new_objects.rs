@@ -12,10 +12,10 @@ use crate::repository::{Error, Snapshot, Spool};
 
 /// The priority of the object database in memory: new objects are written there and not to the
 /// disk.
-pub(super) const MEMORY_PRIORITY: i32 = 1000;
+pub(in crate::repository) const MEMORY_PRIORITY: i32 = 1000;
 
 /// A pack of the objects that the commit has and its parent has not.
-pub(super) fn pack_of(
+pub(in crate::repository) fn pack_of(
     repository: &Repository,
     commit: Oid,
     parent: Option<Oid>,

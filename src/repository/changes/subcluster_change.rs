@@ -115,7 +115,7 @@ impl Author {
     }
 
     /// The author in the form that git uses in commits and reference logs.
-    pub(super) fn signature(&self) -> Result<Signature<'static>, Error> {
+    pub(in crate::repository) fn signature(&self) -> Result<Signature<'static>, Error> {
         let address = format!("{}@{}", self.who, self.from);
         Ok(Signature::new(&self.who, &address, &Time::new(self.when, 0))?)
     }

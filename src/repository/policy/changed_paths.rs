@@ -1,4 +1,4 @@
-//! Which files a push changes, for the log.
+//! Which files a push changes.
 
 use git2::{ObjectType, Oid, Repository, Tree, TreeEntry};
 
@@ -17,6 +17,16 @@ pub(in crate::repository) fn changed_paths(
     comparison.trees(old, new, "")?;
     comparison.paths.sort_unstable();
     Ok(comparison.paths)
+}
+
+/// The same between two commits. Zero stands for one without files.
+pub(in crate::repository) fn changed_between(
+    repository: &Repository,
+    old: Oid,
+    new: Oid,
+) -> Result<Vec<String>, Error> {
+    let tree = |id: Oid| repository.find_commit(id).map(|commit| commit.tree_id());
+    changed_paths(repository, (!old.is_zero()).then(|| tree(old)).transpose()?, Some(tree(new)?))
 }
 
 struct Comparison<'r> {

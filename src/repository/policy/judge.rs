@@ -4,14 +4,17 @@ use std::collections::HashSet;
 
 use git2::{ErrorClass, ErrorCode, ObjectType, Oid, Repository};
 
-use super::changed_paths::changed_paths;
+use super::changed_paths::changed_between;
+use super::commit_rules::{self, ChangeSource};
 use super::content::Content;
 use super::fast_forward;
 use super::others_revisions::OthersRevisions;
 use crate::protocol::{Id, RefCommand};
 use crate::repository::checks::LiveChange;
+use crate::repository::proposals::{APPROVALS, PROPOSALS, base_of, is_proposal_name};
 use crate::repository::refs::ref_names;
 use crate::repository::{BOOT, Error, Findings, Quarantine, RUNNING, Store, Subcluster};
+use crate::validation::CommitRules;
 
 /// Maximum number of changed paths that are listed for the log.
 const MAX_PATHS: usize = 20;
@@ -25,6 +28,8 @@ pub struct Pusher<'a> {
     pub rights: PushRights<'a>,
     /// Why it wants the new files to go live, whatever the checks find in them.
     pub force_invalid: Option<&'a str>,
+    /// Where its commits come from.
+    pub source: ChangeSource<'a>,
 }
 
 /// Which references an account may write.
@@ -101,11 +106,12 @@ pub fn judge(
     should_continue: &dyn Fn() -> bool,
 ) -> Result<Judgement, Error> {
     let snapshot = subcluster.snapshot();
+    let settings = &if commands.iter().any(is_for_live) { store.settings()? } else { Vec::new() };
     let judge_all = |repository: &Repository| {
         let name = subcluster.name().as_str();
         let content =
             Content { repository, snapshot: &snapshot, subcluster: name, should_continue };
-        let judge = Judge { repository, subcluster, content, pusher };
+        let judge = Judge { repository, subcluster, content, pusher, settings };
         let mut names = HashSet::new();
         let verdicts = commands.iter().map(|command| match names.insert(&command.name) {
             true => judge.judge(command),
@@ -122,6 +128,11 @@ pub fn judge(
     }
 }
 
+/// Whether a command changes the live configuration, or proposes that.
+fn is_for_live(command: &RefCommand) -> bool {
+    !command.new.is_zero() && (command.name == BOOT || command.name.starts_with(PROPOSALS))
+}
+
 /// Whether libgit2 failed because an object is invalid.
 fn is_unreadable(error: &git2::Error) -> bool {
     use ErrorClass::{Invalid, Object, Tag, Tree};
@@ -132,6 +143,8 @@ struct Judge<'a> {
     repository: &'a Repository,
     subcluster: &'a Subcluster,
     content: Content<'a>,
+    /// The content of the newest settings, if a command needs them.
+    settings: &'a [u8],
     pusher: Pusher<'a>,
 }
 
@@ -151,6 +164,9 @@ impl Judge<'_> {
         if self.pusher.rights != PushRights::All && name != RUNNING {
             return refused("this account may write the branch running only");
         }
+        if name.starts_with(APPROVALS) {
+            return refused("only the server writes below approvals/: use eccfg approve");
+        }
         if command.new.is_zero() {
             return match ref_names::is_protected(name) {
                 true => refused("this branch cannot be deleted"),
@@ -164,6 +180,12 @@ impl Judge<'_> {
         // After the check of deletions: an older reference with such a name can still be deleted.
         if ref_names::is_misleading(name) {
             return refused("git would take this name for another thing, or another thing for it");
+        }
+        if name.strip_prefix(PROPOSALS).is_some_and(|name| !is_proposal_name(name)) {
+            return refused("the name of a proposal is one word of letters, digits, dots, - and _");
+        }
+        if [APPROVALS, PROPOSALS].iter().any(|kept| kept.strip_suffix('/') == Some(name)) {
+            return refused("a branch of this name would be in the way of proposals");
         }
         match self.judge_objects(command) {
             Err(Error::Git(e)) if e.code() == ErrorCode::NotFound => {
@@ -190,13 +212,16 @@ impl Judge<'_> {
             return refused(reason);
         }
         self.content.check(tip)?;
-        if command.name == BOOT {
-            self.content.check_live(tip)?;
-        }
-        let mut paths = match command.name.as_str() {
-            BOOT | RUNNING => self.changed_paths(command.old, tip)?,
-            _ => Vec::new(),
+        let mut paths = match is_for_live(command) || command.name == RUNNING {
+            true => changed_between(self.repository, self.before(command)?, tip)?,
+            false => Vec::new(),
         };
+        if is_for_live(command) {
+            self.content.check_live(tip)?;
+            if let Some(reason) = self.check_rules(command, &paths)? {
+                return refused(reason);
+            }
+        }
         if let Some(reason) = self.pusher.rights.refuse(&paths) {
             return refused(reason);
         }
@@ -211,17 +236,20 @@ impl Judge<'_> {
 
     /// Refuses new files for the live configuration that the mail server would not understand.
     fn check_files(&self, store: &Store, commands: &[RefCommand], judgement: &mut Judgement) {
-        let mut judged = commands.iter().zip(&mut judgement.verdicts);
-        let is_live = |(command, verdict): &(&RefCommand, &mut Verdict)| {
-            command.name == BOOT && matches!(verdict, Verdict::Allowed { .. })
+        let judged = commands.iter().zip(&mut judgement.verdicts);
+        let live = judged.filter(|(command, verdict)| {
+            is_for_live(command) && matches!(verdict, Verdict::Allowed { .. })
+        });
+        // One is enough: each proposal is checked when it is approved.
+        let Some((command, verdict)) = live.max_by_key(|(command, _)| command.name == BOOT) else {
+            return;
         };
-        let Some((command, verdict)) = judged.find(is_live) else { return };
         let Self { repository, subcluster, .. } = *self;
-        let (old, new) = (command.old, command.new);
-        let change = LiveChange { store, subcluster, repository, old, new };
+        let findings = self.before(command).and_then(|old| {
+            LiveChange { store, subcluster, repository, old: old.into(), new: command.new }.check()
+        });
         // A fault of the checks must not keep a change from going live that may be urgent.
-        let findings =
-            change.check().unwrap_or_else(|error| Findings::unchecked(subcluster, &error));
+        let findings = findings.unwrap_or_else(|error| Findings::unchecked(subcluster, &error));
         match self.pusher.force_invalid {
             Some(reason) if findings.has_errors => judgement.forced = Some(reason.to_owned()),
             None if findings.has_errors => *verdict = Verdict::Refused(findings.summary.clone()),
@@ -234,14 +262,20 @@ impl Judge<'_> {
         OthersRevisions::find(self.repository, self.subcluster, self.pusher.account, (old, tip))
     }
 
-    /// The paths that a change affects.
-    fn changed_paths(&self, old: Id, tip: Oid) -> Result<Vec<String>, Error> {
-        let tree = |id: Oid| Ok::<_, Error>(self.repository.find_commit(id)?.tree_id());
-        let old = match old.is_zero() || !self.repository.odb()?.exists(old.into()) {
-            true => None,
-            false => Some(tree(old.into())?),
-        };
-        changed_paths(self.repository, old, Some(tree(tip)?))
+    /// The commit whose files are compared with those of a command for `boot`, `running` or a proposal.
+    fn before(&self, command: &RefCommand) -> Result<Oid, Error> {
+        match command.name.starts_with(PROPOSALS) {
+            true => base_of(self.repository, self.content.snapshot, command.new.into()),
+            false => Ok(command.old.into()),
+        }
+    }
+
+    /// Why the settings refuse a command for `boot` or a proposal, if they do.
+    fn check_rules(&self, command: &RefCommand, paths: &[String]) -> Result<Option<String>, Error> {
+        let rules = CommitRules::read(self.settings, self.subcluster.name().as_str());
+        let head = self.content.snapshot.head.map_or(Id::ZERO, |head| head.commit);
+        let live = if command.name == BOOT { command.old } else { head };
+        commit_rules::check(self.repository, &rules, self.pusher, (command, live.into()), paths)
     }
 }
 

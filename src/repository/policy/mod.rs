@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `judge` | which references an account may write or delete, and which names they may have |
 //! | `fast_forward` | `boot` and `running` only move forward |
+//! | `commit_rules` | what the settings demand of changes of `boot`: writers, signatures, approval |
 //! | `content` | what new commits bring; a new check of the content of pushed files belongs there |
 //! | `attributes` | git must not convert files: `.gitattributes` |
 //! | `headers` | the headers of commits and tags |
@@ -17,6 +18,7 @@
 
 mod attributes;
 mod changed_paths;
+mod commit_rules;
 mod content;
 mod fast_forward;
 mod file_names;
@@ -26,7 +28,8 @@ mod others_revisions;
 mod tree_extent;
 mod tree_rules;
 
-pub(super) use changed_paths::changed_paths;
+pub(super) use changed_paths::{changed_between, changed_paths};
+pub use commit_rules::ChangeSource;
 pub use judge::{Judgement, PushRights, Pusher, Verdict, judge};
 pub use others_revisions::OthersRevisions;
 pub(super) use tree_rules::MAX_DEPTH;

@@ -28,10 +28,10 @@ impl Administrator {
     ///
     /// # Errors
     /// Those of the work, and [`Error::Busy`] if there is no place in time.
-    pub(super) async fn run(
+    pub(super) async fn run<T: Send + 'static>(
         self,
-        work: impl FnOnce(&Self) -> Result<(), Error> + Send + 'static,
-    ) -> Result<(), Error> {
+        work: impl FnOnce(&Self) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
         let (app, caller) = (self.app.clone(), self.caller.clone());
         app.pushes.run_for(&caller, move || work(&self)).await?
     }

@@ -10,6 +10,7 @@ use crate::repository::{DAYS_KEPT, SubclusterName};
 use crate::server::error::Error;
 use crate::server::json;
 use crate::server::response::Body;
+use crate::validation::{CommitRules, SETTINGS_FILE};
 
 /// The subcluster that nodes get if nobody says otherwise.
 const DEFAULT: &str = "default";
@@ -38,6 +39,12 @@ fn remove(
     // and can be deleted, too.
     if let Some(Err(error)) = app.store.get_if_open(name.as_str()) {
         return Err(error.into());
+    }
+    // Its nodes would follow whatever is copied to its name afterwards.
+    if CommitRules::read(&app.store.settings()?, name.as_str()).restricts(&caller.account.name) {
+        return Err(Error::BadRequest(format!(
+            "{name} cannot be deleted while approval or writers in {SETTINGS_FILE} can protect files of it: change these first, such as with approval \"{name}\" {{ required = 0 }}"
+        )));
     }
     app.log.remove_subcluster(name.as_str())?;
     app.log.audit(caller.audit_record(format!("deleted the subcluster {name}")));

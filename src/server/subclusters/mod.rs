@@ -1,6 +1,7 @@
 //! `/subclusters`: the state of subclusters, and what administrators do with them, by `eccfg`.
 
 mod administrator;
+mod approval;
 mod changes;
 mod conflict;
 mod copy;
@@ -10,6 +11,7 @@ mod deliveries;
 mod event_stream;
 mod long_poll;
 mod master;
+mod proposals;
 mod rollout;
 mod route;
 mod status;
@@ -94,6 +96,16 @@ async fn answer_for_one(
             deliveries::get(app, caller, name).await
         }
         SubclusterResource::Rollout => rollout::answer(app, name, caller, request).await,
+        SubclusterResource::Proposals => {
+            require_get(&request)?;
+            proposals::list(app, caller, name).await
+        }
+        SubclusterResource::Proposal(proposal) => match *request.method() {
+            Method::GET | Method::HEAD => proposals::get(app, caller, name, proposal).await,
+            Method::POST => approval::post(administrator()?, name, proposal, request).await,
+            Method::DELETE => approval::delete(administrator()?, name, proposal).await,
+            _ => Err(Error::BadMethod("GET, HEAD, POST, DELETE")),
+        },
         SubclusterResource::Override => match *request.method() {
             Method::PUT => master::begin_override(administrator()?, name, request).await,
             Method::DELETE => master::end_override(administrator()?, name, request).await,

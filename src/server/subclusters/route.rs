@@ -31,6 +31,10 @@ pub(in crate::server) enum SubclusterResource {
     Deliveries,
     /// `/subclusters/NAME/rollout`
     Rollout,
+    /// `/subclusters/NAME/proposals`
+    Proposals,
+    /// `/subclusters/NAME/proposals/PROPOSAL`
+    Proposal(String),
     /// `/subclusters/NAME/override`
     Override,
 }
@@ -69,7 +73,8 @@ impl SubclusterResource {
             "deliveries" => Some(Self::Deliveries),
             "rollout" => Some(Self::Rollout),
             "override" => Some(Self::Override),
-            _ => None,
+            "proposals" => Some(Self::Proposals),
+            _ => word.strip_prefix("proposals/").map(|name| Self::Proposal(name.to_owned())),
         }
     }
 }

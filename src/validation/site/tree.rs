@@ -1,5 +1,7 @@
 //! Where an include leads.
 
+use crate::wildcard::matches;
+
 /// Where the working copy lies on a node.
 const WORKING_COPY: &str = "/opt/msys/ecelerity/etc/conf";
 
@@ -157,16 +159,4 @@ fn joined(directory: &str, path: &str) -> Option<String> {
         }
     }
     Some(parts.join("/"))
-}
-
-/// Whether a name fits a pattern with `*`.
-fn matches(pattern: &str, name: &str) -> bool {
-    let Some((start, rest)) = pattern.split_once('*') else { return pattern == name };
-    let Some(mut name) = name.strip_prefix(start) else { return false };
-    let (between, end) = rest.rsplit_once('*').unwrap_or(("", rest));
-    for part in between.split('*') {
-        let Some(at) = name.find(part) else { return false };
-        name = &name[at + part.len()..];
-    }
-    name.ends_with(end)
 }

@@ -42,6 +42,7 @@ documented=$(sed 's/^-\([rwx-]*\)/-\1 0\/0/' <<'END_OF_LIST' | sort -k 3
 -rw-r--r-- /usr/share/ecconfigd/etc/init.d/ecconfigd
 -rw-r--r-- /usr/share/doc/ecconfigd/changelog.gz
 -rw-r--r-- /usr/share/doc/ecconfigd/README.md
+-rw-r--r-- /usr/share/doc/ecconfigd/approvals.md
 -rw-r--r-- /usr/share/doc/ecconfigd/architecture.md
 -rw-r--r-- /usr/share/doc/ecconfigd/backup.md
 -rw-r--r-- /usr/share/doc/ecconfigd/copyright

@@ -16,6 +16,7 @@ use crate::node::printable::printable_list;
 use crate::node::quick_question::subcluster_at_server;
 use crate::node::session::Session;
 use crate::node::working_copy::Checkout;
+use crate::validation::{CommitRules, SETTINGS_FILE};
 
 pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
     let working_copy = session.working_copy()?;
@@ -62,7 +63,9 @@ pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
     let (newest, pushed_by, forced) =
         at_server.map(|head| (head.revision, head.pushed_by, head.forced)).unwrap_or_default();
     let (options, pushed_by, forced) = (&options, &pushed_by, &forced);
-    let text = RevisionText { checkout, session, options, pushed_by, forced };
+    let settings = working_copy.committed(SETTINGS_FILE.as_bytes()).unwrap_or_default();
+    let rules = &CommitRules::read(&settings, &checkout.subcluster);
+    let text = RevisionText { checkout, session, options, pushed_by, forced, rules };
     if options.format == OutputFormat::Json {
         let revisions = selected.iter().map(|revision| text.json(&history, revision));
         session.output.print_json(&revisions.collect::<Result<Value, Error>>()?);

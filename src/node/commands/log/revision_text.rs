@@ -6,6 +6,7 @@ use git2::Commit;
 use serde_json::{Value, json};
 
 use super::SelectedRevision;
+use crate::commit_signature::{CommitSignature, fingerprint};
 use crate::node::Error;
 use crate::node::args::LogOptions;
 use crate::node::colours::Ink;
@@ -15,6 +16,7 @@ use crate::node::patch::{PatchForm, PatchStyle};
 use crate::node::printable::printable;
 use crate::node::session::Session;
 use crate::node::working_copy::Checkout;
+use crate::validation::CommitRules;
 
 /// Stands between revisions, as with Subversion.
 pub const SEPARATOR: &str =
@@ -29,6 +31,8 @@ pub struct RevisionText<'a> {
     pub pushed_by: &'a BTreeMap<String, String>,
     /// By commit, why revisions went live although they were invalid.
     pub forced: &'a BTreeMap<String, String>,
+    /// Whose keys are known.
+    pub rules: &'a CommitRules,
 }
 
 impl RevisionText<'_> {
@@ -63,6 +67,9 @@ impl RevisionText<'_> {
                 let reason = printable(reason.as_bytes());
                 text.extend(format!("Live although invalid: {reason}\n").bytes());
             }
+            if let Some(signature) = self.signature(&commit) {
+                text.extend(format!("Signature: {}\n", printable(signature.as_bytes())).bytes());
+            }
             text.extend(format!("Changed paths:\n{}\n", self.changed_files(&commit)?).bytes());
             lines.for_each(|line| text.extend(format!("{line}\n").bytes()));
         }
@@ -71,6 +78,18 @@ impl RevisionText<'_> {
             text.extend(self.patch(&commit, &revision.paths)?);
         }
         Ok(text)
+    }
+
+    /// Who has signed a commit, if anybody has.
+    fn signature(&self, commit: &Commit<'_>) -> Option<String> {
+        match CommitSignature::of(&self.checkout.repository, commit.id()) {
+            CommitSignature::Missing => None,
+            CommitSignature::Invalid => Some("INVALID".to_owned()),
+            CommitSignature::By(key) => {
+                let signer = self.rules.signer(&key).unwrap_or("an unknown key");
+                Some(format!("by {signer}, {}", fingerprint(&key)))
+            }
+        }
     }
 
     /// One line for each changed file.
@@ -119,6 +138,7 @@ impl RevisionText<'_> {
             "author": decode(&commit, commit.author().name_bytes()),
             "pushed_by": self.pushed_by.get(&commit.id().to_string()),
             "forced": self.forced.get(&commit.id().to_string()),
+            "signature": self.signature(&commit),
             "time": commit.time().seconds(),
             "message": decode(&commit, commit.message_bytes()),
             "changes": changes.collect::<Value>(),

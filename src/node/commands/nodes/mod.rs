@@ -11,6 +11,7 @@ pub use self::forget::forget;
 pub use self::hold::hold;
 pub use self::reported_node::other_version;
 use self::reported_node::{ReportedNode, count_nodes, read_rows};
+pub use self::table::lines;
 use self::table::print_table;
 pub use self::times::times;
 pub use self::wait::{awaited_revision, wait};

@@ -1,0 +1,18 @@
+//! Proposals: changes of the live configuration that wait for the approval of other administrators.
+//!
+//! | file | what it knows |
+//! |---|---|
+//! | `branches` | the branches that hold a proposal, and who has pushed and approved it |
+//! | `review` | what a proposal changes |
+//! | `merge` | the revision that an approved proposal becomes |
+//!
+//! Which changes need approval, `policy/commit_rules` tells.
+
+mod branches;
+mod merge;
+mod review;
+
+pub use branches::ChangeProposal;
+pub(super) use branches::{APPROVALS, PROPOSALS, is_proposal_name};
+pub use review::Review;
+pub(super) use review::base_of;

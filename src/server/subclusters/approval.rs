@@ -1,0 +1,168 @@
+//! `POST` and `DELETE /subclusters/NAME/proposals/PROPOSAL`: an administrator approves a proposal, or rejects it.
+
+use hyper::{Request, Response, StatusCode};
+use serde::Deserialize;
+
+use super::administrator::Administrator;
+use super::proposals::{ProposalStatus, find};
+use crate::protocol::{Id, RefCommand};
+use crate::repository::{
+    self, ChangeProposal, ChangeSource, Operation, RefTransaction, RefUpdate, Subcluster,
+};
+use crate::server::error::Error;
+use crate::server::json;
+use crate::server::push::Push;
+use crate::server::push_options::PushOptions;
+use crate::server::request_body::RequestBody;
+use crate::server::response::Body;
+
+/// How often an approval is tried, because others commit or approve at the same moment.
+const MAX_ATTEMPTS: usize = 6;
+
+/// The body of an approval.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ApprovalRequest {
+    /// The commit that the administrator has looked at.
+    commit: Id,
+    /// How it is to go live, as the options of a push say that.
+    #[serde(default)]
+    options: Vec<String>,
+}
+
+/// Records an approval. With the last one that is needed the proposal goes live.
+///
+/// # Errors
+/// If there is no such proposal, the caller is its author, it is not what the caller has looked at, or its files
+/// cannot go live.
+pub(super) async fn post(
+    administrator: Administrator,
+    subcluster: String,
+    name: String,
+    request: Request<RequestBody>,
+) -> Result<Response<Body>, Error> {
+    let Administrator { app, caller } = &administrator;
+    let ApprovalRequest { commit, options } = json::read(app, caller, request).await?;
+    let options = PushOptions::read(&options).map_err(Error::BadRequest)?;
+    // Others may have approved it, or changed the rules, through another member.
+    app.log.catch_up().await?;
+    let work = move |administrator: &Administrator| {
+        let subcluster = administrator.app.store.get(&subcluster)?;
+        for _ in 0..MAX_ATTEMPTS {
+            match approve(administrator, &subcluster, (&name, commit), &options) {
+                Ok(Some(status)) => return Ok(status),
+                Ok(None) | Err(Error::Repository(repository::Error::Stale { .. })) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Err(Error::Busy)
+    };
+    Ok(json::respond(StatusCode::OK, &administrator.run(work).await?))
+}
+
+/// Returns `None` if the approvals have to be counted again: another one may have been recorded beside this one.
+fn approve(
+    administrator: &Administrator,
+    subcluster: &Subcluster,
+    (name, commit): (&str, Id),
+    options: &PushOptions,
+) -> Result<Option<ProposalStatus>, Error> {
+    let Administrator { app, caller } = administrator;
+    let (snapshot, account) = (subcluster.snapshot(), &caller.account.name);
+    let mut proposal = find(&snapshot, name)?;
+    let is_new = !proposal.approved_by.contains(account);
+    proposal.approved_by.extend(is_new.then(|| account.clone()));
+    let mut status = ProposalStatus::read(app, subcluster, &snapshot, &proposal)?;
+    if let Some(reason) = obstacle(&proposal, &status, commit, account) {
+        return Err(Error::BadRequest(reason));
+    }
+    if status.approved_by.len() >= status.required {
+        let (boot, quarantine) =
+            subcluster.prepare_merge(&snapshot, &proposal, &caller.author(), &app.spool_dir)?;
+        let (commands, source) = ([boot, proposal.deletion()], ChangeSource::Approved(&proposal));
+        let applied = Push { app, subcluster, caller }.commit_commands(
+            &commands,
+            quarantine.as_ref(),
+            source,
+            options,
+        )?;
+        status.revision = applied.head.map(|head| head.revision);
+    } else if is_new {
+        let RefCommand { name, old, new } = snapshot.approval(&proposal, account);
+        let record =
+            RefTransaction { updates: vec![RefUpdate { name, old, new }], ..Default::default() };
+        administrator.propose(subcluster.name(), Operation::Move(record), caller.author(), None)?;
+    }
+    if is_new {
+        audit(administrator, "approved", subcluster, &proposal);
+    }
+    Ok((!is_new || status.revision.is_some()).then_some(status))
+}
+
+/// Why this account cannot approve this commit of a proposal.
+fn obstacle(
+    proposal: &ChangeProposal,
+    status: &ProposalStatus,
+    commit: Id,
+    account: &String,
+) -> Option<String> {
+    let name = &proposal.name;
+    Some(if proposal.commit != commit {
+        format!("somebody has just pushed to the proposal {name}: look at it again")
+    } else if proposal.proposed_by.is_empty() {
+        format!(
+            "no server has recorded who pushed the proposal {name}: reject it, and have it pushed again"
+        )
+    } else if proposal.proposed_by.contains(account) || status.author.eq_ignore_ascii_case(account)
+    {
+        format!(
+            "{account} is an author of the proposal {name}: another administrator has to approve it"
+        )
+    } else if status.files == 0 {
+        format!("the proposal {name} changes no file: eccfg reject {name} deletes it")
+    } else {
+        return None;
+    })
+}
+
+/// Deletes a proposal.
+///
+/// # Errors
+/// If there is no such proposal, or the change could not be committed.
+pub(super) async fn delete(
+    administrator: Administrator,
+    subcluster: String,
+    name: String,
+) -> Result<Response<Body>, Error> {
+    let work = move |administrator: &Administrator| {
+        let Administrator { app, caller } = administrator;
+        let subcluster = &*app.store.get(&subcluster)?;
+        let proposal = find(&subcluster.snapshot(), &name)?;
+        let push = Push { app, subcluster, caller };
+        push.commit_commands(
+            &[proposal.deletion()],
+            None,
+            ChangeSource::Server,
+            &PushOptions::default(),
+        )?;
+        audit(administrator, "rejected", subcluster, &proposal);
+        Ok(())
+    };
+    administrator.run(work).await?;
+    Ok(json::respond(StatusCode::OK, &serde_json::json!({})))
+}
+
+fn audit(
+    Administrator { app, caller }: &Administrator,
+    verb: &str,
+    subcluster: &Subcluster,
+    proposal: &ChangeProposal,
+) {
+    let (name, commit, by) =
+        (&proposal.name, proposal.commit.to_string(), proposal.proposed_by.join(" and "));
+    let what = format!(
+        "{verb} the proposal {name} for {} (commit {commit:.12}, pushed by {by})",
+        subcluster.name()
+    );
+    app.log.audit(caller.audit_record(what));
+}

@@ -1,0 +1,81 @@
+//! Where the settings require it, only commits that a known SSH key has signed go live.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use crate::fixture::{Server, fails, succeeds};
+use crate::machine::Machine;
+
+/// Makes a key, and returns its file and its public line.
+fn key(directory: &Path, name: &str, kind: &str) -> (String, String) {
+    let file = directory.join(name).display().to_string();
+    succeeds(
+        Command::new("ssh-keygen")
+            .args(["-q", "-N", "", "-t", kind, "-f", &file])
+            .output()
+            .unwrap(),
+    );
+    let public = fs::read_to_string(format!("{file}.pub")).unwrap();
+    (file, public.trim().to_owned())
+}
+
+fn server_that_knows(keys: &[(String, String)]) -> Server {
+    let server = Server::start();
+    let keys: String = keys.iter().map(|(_, public)| format!("\"{public}\" ")).collect();
+    let rules = format!("signatures = required\nsigner \"postmaster\" {{ keys = ( {keys}) }}\n");
+    server.git().clone_of("global").push_file("ecconfigd.conf", rules);
+    server
+}
+
+#[test]
+fn eccfg_signs_so_that_the_server_and_git_agree() {
+    let directory = tempfile::tempdir().unwrap();
+    let keys = ["ed25519", "ecdsa", "rsa"].map(|kind| key(directory.path(), kind, kind));
+    let server = server_that_knows(&keys);
+    let node = Machine::of(&server);
+    node.write("a.txt", "a\n");
+    let commit = |key: &str| format!("commit --add-all -m Änderung --signing-key {key}");
+    assert!(node.fails(1, "commit --add-all -m A").contains("must be signed"));
+    assert!(node.fails(1, &commit("/dev/null")).contains("could not sign with /dev/null"));
+    let (unknown, _) = key(directory.path(), "unknown", "ed25519");
+    assert!(node.fails(1, &commit(&unknown)).contains("which no signer"));
+    for (file, public) in &keys {
+        node.write("a.txt", file);
+        node.write("global/a.txt", file);
+        node.ok(&commit(file));
+        assert!(node.ok("log -l 1").contains("Signature: by postmaster, SHA256:"));
+        let allowed = directory.path().join("allowed");
+        fs::write(&allowed, format!("postmaster {public}\n")).unwrap();
+        let option = format!("gpg.ssh.allowedSignersFile={}", allowed.display());
+        node.git(".", &["-c", &option, "verify-commit", "HEAD"]);
+    }
+    node.ok("subcluster copy --with-history default west");
+    let mut rollback = node.eccfg(&["rollback", "--yes", "2"]);
+    succeeds(rollback.env("ECCFG_SIGNING_KEY", &keys[0].0).output().unwrap());
+    node.ok("subcluster copy --yes default west");
+    assert_eq!(server.revision("west"), 5, "what the server commits needs no signature");
+}
+
+#[test]
+fn each_commit_of_a_push_needs_a_signature_that_fits_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let keys = [key(directory.path(), "key", "ed25519")];
+    let server = server_that_knows(&keys);
+    let git =
+        server.git().option("gpg.format=ssh").option(&format!("user.signingKey={}", keys[0].0));
+    let clone = git.clone_of("default");
+    clone.write("a.txt", "a\n");
+    let unsigned = clone.commit("Not signed");
+    succeeds(clone.git(&["push", "origin", "HEAD:refs/heads/topic"]));
+    succeeds(clone.git(&["commit", "-S", "--allow-empty", "-m", "Signed"]));
+    assert!(fails(clone.git(&["push"])).contains(&format!("commit {unsigned:.7} must be signed")));
+
+    succeeds(clone.git(&["reset", "--soft", "origin/boot"]));
+    succeeds(clone.git(&["commit", "-S", "-m", "Signed"]));
+    clone.write("forged", succeeds(clone.git(&["cat-file", "commit", "HEAD"])) + "And more\n");
+    let forged = succeeds(clone.git(&["hash-object", "-w", "-t", "commit", "forged"]));
+    let told = fails(clone.git(&["push", "origin", &format!("{}:boot", forged.trim())]));
+    assert!(told.contains("a signature that does not fit"), "{told}");
+    succeeds(clone.git(&["push"]));
+}
