@@ -51,5 +51,8 @@ pub const UNKNOWN_OUTCOME: &str = "it may or may not have been made";
 /// A refusal that begins with these words says that the same commit may be pushed as a proposal.
 pub const NEEDS_APPROVAL: &str = "approval is needed";
 
+/// A refusal that begins with these words says that a node may still get the subcluster with a password.
+pub const KEY_OF_OTHER_SUBCLUSTER: &str = "the key is for another subcluster";
+
 /// The name of this program in `agent=`.
 pub const AGENT: &str = concat!("ecconfigd/", env!("CARGO_PKG_VERSION"));

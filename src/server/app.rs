@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::ArcSwap;
 use tokio::sync::Mutex;
@@ -39,6 +38,7 @@ use crate::layout::Layout;
 use crate::momentum::GLOBAL;
 use crate::replication::Log;
 use crate::repository::{Store, Subcluster};
+use crate::validation::AccessSettings;
 
 /// The state that all requests share.
 pub struct App {
@@ -86,8 +86,8 @@ pub struct App {
     pub(super) logins: LastLogins,
     /// Files of nodes that wait to be committed.
     pub(super) saves: SaveQueue,
-    /// Whether nodes may use the password that they share (`shared_password` in `ecconfigd.conf`).
-    pub(super) allows_shared_node_password: AtomicBool,
+    /// What the settings say about who gets in.
+    pub(super) access: ArcSwap<AccessSettings>,
 }
 
 impl App {
@@ -143,7 +143,9 @@ impl App {
             shared_keys: SharedKeys::default(),
             logins: LastLogins::load(layout.logins()),
             saves: SaveQueue::default(),
-            allows_shared_node_password: store.allows_shared_node_password().unwrap_or(true).into(),
+            access: ArcSwap::from_pointee(AccessSettings::read(
+                &store.settings().unwrap_or_default(),
+            )),
             htdigest,
             store,
         })
@@ -263,15 +265,14 @@ impl App {
         }
     }
 
-    /// Follows what the subcluster `global` says about the nodes' shared password, for as long as the process runs.
+    /// Follows what the subcluster `global` says about who gets in, for as long as the process runs.
     pub async fn follow_settings(self: Arc<Self>) {
         loop {
             let mut changes = ChangeListener::new(&self, &[GLOBAL.to_owned()]);
             let app = self.clone();
-            let allows =
-                task::spawn_blocking(move || app.store.allows_shared_node_password()).await;
-            if let Ok(Some(allows)) = allows {
-                self.allows_shared_node_password.store(allows, Ordering::Relaxed);
+            // While they cannot be read, what held before goes on.
+            if let Ok(Ok(settings)) = task::spawn_blocking(move || app.store.settings()).await {
+                self.access.store(Arc::new(AccessSettings::read(&settings)));
             }
             changes.changed().await;
         }

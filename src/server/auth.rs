@@ -2,7 +2,6 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use headers::HeaderMapExt;
 use headers::authorization::{Authorization, Basic};
@@ -54,9 +53,9 @@ pub(super) async fn authenticate(
 /// Admits an account whose password is right, unless it is that of all nodes and these have keys of their own.
 fn admit(app: &App, account: Account, client: IpAddr) -> Result<Caller, Error> {
     let is_shared = account.name == SERVICE && account.role == Role::Service;
-    if is_shared && !app.allows_shared_node_password.load(Ordering::Relaxed) {
+    if is_shared && !app.access.load().allows_shared_password {
         return Err(Error::Forbidden(
-            "here each node needs a key of its own, which eccfg register gives it (shared_password = off in global/ecconfigd.conf)".into(),
+            "here each node needs a key of its own, which eccfg register gives it (shared_node_password = off in global/ecconfigd.conf)".into(),
         ));
     }
     app.logins.note(&account.name, client);

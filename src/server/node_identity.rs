@@ -10,6 +10,8 @@ use super::app::App;
 use super::caller::Caller;
 use super::error::Error;
 use crate::accounts::{Account, Role, SERVICE};
+use crate::momentum::GLOBAL;
+use crate::protocol::KEY_OF_OTHER_SUBCLUSTER;
 use crate::replication::NodeKey;
 
 /// A node whose key the connection has proved.
@@ -17,6 +19,8 @@ use crate::replication::NodeKey;
 pub(super) struct ProvenNode {
     /// Its name, in lower case.
     pub(super) name: String,
+    /// The subcluster with which it was registered.
+    subcluster: String,
     /// The id of its key.
     key: Arc<str>,
 }
@@ -27,10 +31,12 @@ impl ProvenNode {
     /// # Errors
     /// [`Error::UnknownKey`] if no node is known by this key, [`Error::Forbidden`] if it was revoked.
     pub(super) fn caller(app: &App, key: &Arc<str>, client: IpAddr) -> Result<Caller, Error> {
-        let NodeKey { node: name, .. } = known(app, key)?;
+        let NodeKey { node: name, subcluster, .. } = known(app, key)?;
+        // A node without a cluster.boot has that one.
+        let subcluster = subcluster.unwrap_or_else(|| "default".to_owned());
         // No account can have a name with a space, so that the log and the history do not mix them up.
         let account = Account { name: format!("node {name}"), role: Role::Service };
-        Ok(Caller { account, client, node: Some(Self { name, key: key.clone() }) })
+        Ok(Caller { account, client, node: Some(Self { name, subcluster, key: key.clone() }) })
     }
 
     /// Whether the key is still the node's.
@@ -67,6 +73,21 @@ pub(super) async fn revoked(app: &App, caller: &Caller) -> Error {
     }
 }
 
+/// Lets everybody at the files of a subcluster, except nodes that are registered with another one.
+///
+/// # Errors
+/// [`Error::Forbidden`] for those.
+pub(super) fn require_access(app: &App, caller: &Caller, wanted: &str) -> Result<(), Error> {
+    match &caller.node {
+        Some(ProvenNode { name, subcluster, .. }) if ![subcluster, GLOBAL].contains(&wanted) && !app.access.load().keys_open_all => {
+            Err(Error::Forbidden(format!(
+                "{KEY_OF_OTHER_SUBCLUSTER}: that of {name} opens {subcluster} and {GLOBAL}; if the node has moved to {wanted}, an administrator says eccfg register there; people name their account with --username"
+            ).into()))
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Whether a report about this node counts. Of a node with a key, nobody who has the nodes' shared password
 /// can say anything.
 ///
@@ -79,7 +100,7 @@ pub(super) fn may_report(
     headers: &HeaderMap,
 ) -> Result<bool, Error> {
     match &caller.node {
-        Some(ProvenNode { name, key }) if name == node => {
+        Some(ProvenNode { name, key, .. }) if name == node => {
             app.shared_keys.note(key, name, caller.client, headers);
             Ok(true)
         }

@@ -22,8 +22,8 @@ use super::request_log::RequestLog;
 use super::response::{Body, X_CONFIG_REVISION, without_body};
 use super::route::{PublicRoute, Resource, Route};
 use super::{
-    cross_site, health, host, info_refs, members, node_key, nodes, own_password, receive_pack,
-    saved_files, subclusters, upload_pack,
+    cross_site, health, host, info_refs, members, node_identity, node_key, nodes, own_password,
+    receive_pack, saved_files, subclusters, upload_pack,
 };
 use crate::protocol::Service;
 use crate::repository::{Subcluster, SubclusterName};
@@ -138,6 +138,7 @@ async fn respond(
         Route::Subclusters(route) => subclusters::answer(app, route, caller, request).await,
         Route::Subcluster { name, resource } => {
             let subcluster = app.subcluster(caller, name).await?;
+            node_identity::require_access(app, caller, subcluster.name().as_str())?;
             progress.subcluster = Some(subcluster.clone());
             answer_for_subcluster(app, subcluster, resource, caller, request).await
         }

@@ -9,11 +9,12 @@
 //! | `site` | the files of a subcluster together with those of `global`, as a node has them |
 //! | `judge` | what a change brings, and what it breaks elsewhere |
 //! | `settings`, `policy`, `node_settings`, `rollout_settings` | `ecconfigd.conf` of `global`; what administrators have decided there about the checks, the nodes and the way of revisions to them |
-//! | `commit_rules` | and about who may change which files, who has to approve, and whose signature counts |
+//! | `access_settings`, `commit_rules` | and about what nodes may open, who may change which files, who has to approve, and whose signature counts |
 //! | `report`, `render` | the result, for people and for programs |
 //!
 //! Nothing here reads a file: whoever asks hands over the content ([`Files`]).
 
+mod access_settings;
 mod commit_rules;
 mod configuration;
 mod examine;
@@ -31,11 +32,12 @@ mod rollout_settings;
 mod settings;
 mod site;
 
+pub use access_settings::AccessSettings;
 pub use commit_rules::CommitRules;
 pub use examine::{Examined, examine, examine_size};
 pub use format::Format;
 pub use judge::{judge, judge_all};
-pub use node_settings::{NodeSettings, allows_shared_password};
+pub use node_settings::NodeSettings;
 pub use policy::{Action, Policy};
 pub use render::{Content, Look, ReportFormat, human, human_in};
 pub use report::{FileDiagnostic, Report, counted};

@@ -35,20 +35,15 @@ impl NodeSettings {
     pub(super) fn of(settings: &Settings<'_>) -> Self {
         let default = Self::default();
         let seconds = |option| settings.number("nodes", option).map(Duration::from_secs);
-        let restores = settings.word("nodes", "drift") == Some("restore");
+        let restores = match settings.word("nodes", "drift") {
+            Some(word) => word == "restore",
+            None => settings.says("drift", "restore"),
+        };
         Self {
             confirm: seconds("confirm").unwrap_or(default.confirm),
             restore_after: restores.then(|| seconds("restore_after").unwrap_or(RESTORE_AFTER)),
         }
     }
-}
-
-/// Whether nodes may use the password that all of them share. What the stanza for all subclusters says counts. A mistake
-/// elsewhere in the file does not open the door again.
-pub fn allows_shared_password(content: &[u8]) -> bool {
-    settings::read_despite_mistakes(content, "", |settings| {
-        settings.word("nodes", "shared_password") != Some("off")
-    })
 }
 
 #[cfg(test)]
@@ -62,16 +57,6 @@ mod tests {
         assert_eq!(confirm(file, "west").as_secs(), 5);
         assert_eq!(confirm(file, "east").as_secs(), 30);
         assert_eq!(confirm(b"", "east").as_secs(), 60);
-    }
-
-    #[test]
-    fn nodes_may_share_a_password_until_the_file_says_no() {
-        let may = allows_shared_password;
-        assert!(may(b"") && may(b"nodes {") && may(b"nodes { confirm = 5 shared_password = on }"));
-        assert!(!may(b"nodes { shared_password = off }"));
-        assert!(!may(b"nodes \"west\" { }\nnodes { shared_password = off }"));
-        assert!(NodeSettings::read(b"nodes { shared_password = no }", "").is_err());
-        assert!(!may(b"confirm\nnodes { x = 1 shared_password = off }\nnodes {"), "with mistakes");
     }
 
     #[test]

@@ -32,6 +32,7 @@ struct StanzaForm {
 }
 
 const ACTION: Form = Form::OneOf(&["refuse", "warn", "off"]);
+const DRIFT: Form = Form::OneOf(&["report", "restore"]);
 
 /// All stanzas.
 const STANZAS: &[StanzaForm] = &[
@@ -49,8 +50,7 @@ const STANZAS: &[StanzaForm] = &[
         name: "nodes",
         options: &[
             ("confirm", Form::Number { from: 1, to: 600, example: 60 }),
-            ("shared_password", Form::OneOf(&["on", "off"])),
-            ("drift", Form::OneOf(&["report", "restore"])),
+            ("drift", DRIFT),
             ("restore_after", Form::Number { from: 0, to: 86_400, example: 300 }),
         ],
     },
@@ -78,7 +78,12 @@ const STANZAS: &[StanzaForm] = &[
 ];
 
 /// The options that stand outside of stanzas. They hold for the whole cluster.
-const OPTIONS: &[(&str, Form)] = &[("signatures", Form::OneOf(&["required", "optional"]))];
+const OPTIONS: &[(&str, Form)] = &[
+    ("drift", DRIFT),
+    ("node_access", Form::OneOf(&["own", "all"])),
+    ("shared_node_password", Form::OneOf(&["on", "off"])),
+    ("signatures", Form::OneOf(&["required", "optional"])),
+];
 
 /// The decisions for one subcluster.
 pub(super) struct Settings<'t> {

@@ -183,14 +183,14 @@ fn the_shared_password_can_be_switched_off() {
     assert!(listed.contains("old  ") && listed.contains("  no key\n"), "{listed}");
     assert!(listed.contains("1 of 3 nodes has no key"), "{listed}");
     let clone = server.git().clone_of("global");
-    clone.push_file("ecconfigd.conf", "nodes { shared_password = off }\n");
+    clone.push_file("ecconfigd.conf", "shared_node_password = off\n");
     eventually("the password opens nothing", || {
         server.curl_as("ecuser", "/subclusters").send().status == 403
     });
     let refused = two.fails(3, "pull --auto");
     assert!(refused.contains("here each node needs a key of its own"), "{refused}");
     one.ok("pull --auto");
-    clone.push_file("ecconfigd.conf", "nodes { shared_password = on }\n");
+    clone.push_file("ecconfigd.conf", "shared_node_password = on\n");
     eventually("it is good again", || {
         server.curl_as("ecuser", "/subclusters").send().status == 200
     });
@@ -266,4 +266,33 @@ fn keys_outlive_the_log_of_the_server() {
     let arguments = vec!["--listen".to_owned(), listen];
     let _server = server.start_again(Options { arguments, ..Options::default() });
     one.ok("pull --auto");
+}
+
+#[test]
+fn a_key_opens_the_subcluster_of_its_node_and_no_other() {
+    let server = Server::start();
+    let machine = Machine::named(&server, "mta1");
+    let move_to = |name: &str| {
+        machine.ok(&format!("subcluster create {name}"));
+        server.git().clone_of(name).push_file(name, "secret\n");
+        machine.write_etc("cluster.boot", &format!("cluster_name={name}\nnode_name=mta1\n"));
+    };
+    move_to("west");
+    assert!(machine.fails(3, "pull --auto").contains("an administrator says eccfg register"));
+    assert!(!machine.has("west"));
+    machine.ok("register");
+    machine.ok("pull --auto");
+    assert!(machine.has("west"));
+
+    let global = server.git().clone_of("global");
+    move_to("east");
+    global.push_file("ecconfigd.conf", "node_access = all\n");
+    crate::fixture::eventually("the settings let it move", || {
+        machine.run("pull --auto").status.success()
+    });
+    global.push_file("ecconfigd.conf", "node_access = own\n");
+    move_to("north");
+    machine.store_password(&server);
+    machine.ok("pull --auto");
+    assert!(machine.has("north"), "the password of all nodes still opens everything");
 }

@@ -8,7 +8,7 @@ pub enum Error {
     /// The name or the password is wrong, or the account may not do this.
     #[error("{0}")]
     Authentication(String),
-    /// The server does not know the key of this node. Another one may.
+    /// The server does not know the key of this node, or not for this subcluster. Another one may.
     #[error("{0}")]
     UnknownNode(String),
     /// The server cannot be reached, ends the connection too early, or fails.

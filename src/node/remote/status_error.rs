@@ -7,7 +7,7 @@ use super::sanitize::sanitize;
 use crate::momentum::Address;
 use crate::node::Credentials;
 use crate::node::credentials::PasswordSource;
-use crate::protocol::is_conflict;
+use crate::protocol::{KEY_OF_OTHER_SUBCLUSTER, is_conflict};
 
 /// The error for a response with this status. `credentials` are those that were sent.
 /// `message` is the server's own sentence, sanitized; it is empty if the server sent none.
@@ -28,6 +28,9 @@ pub(super) fn status_error(
             Error::UnknownNode(format!("{address} does not know this node{because}"))
         }
         StatusCode::UNAUTHORIZED => Error::Authentication(unauthorized(address, credentials)),
+        StatusCode::FORBIDDEN if message.starts_with(KEY_OF_OTHER_SUBCLUSTER) => {
+            Error::UnknownNode(format!("{address} refuses this{because}"))
+        }
         StatusCode::FORBIDDEN if of_node => {
             Error::Authentication(format!("{address} refuses this to this node{because}"))
         }

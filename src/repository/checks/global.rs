@@ -9,7 +9,7 @@ use crate::momentum::GLOBAL;
 use crate::momentum::config::ParseError;
 use crate::repository::{Error, Store};
 use crate::rollout::Plan;
-use crate::validation::{Policy, SETTINGS_FILE, allows_shared_password, read_plan};
+use crate::validation::{Policy, SETTINGS_FILE, read_plan};
 
 /// The settings with a mistake of which the journal has been told last.
 #[derive(Default)]
@@ -35,16 +35,6 @@ impl Store {
             return work(None);
         };
         global.read(|repository| work(Some(Revision::of(repository, head.commit)?)))
-    }
-
-    /// Whether nodes may use the password that they share. None if the settings cannot be read: then what held
-    /// before goes on. Blocks.
-    pub fn allows_shared_node_password(&self) -> Option<bool> {
-        let read = |content: &[u8]| Ok(allows_shared_password(content));
-        match self.with_global(|global| read_settings(global, read)).ok()? {
-            None => Some(true),
-            Some(allows) => allows.ok(),
-        }
     }
 
     /// What the settings in these files of `global` say about a subcluster. If they cannot be used, the

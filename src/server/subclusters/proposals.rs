@@ -10,8 +10,8 @@ use crate::repository::{self, ChangeProposal, Review, Snapshot, Subcluster};
 use crate::server::app::App;
 use crate::server::caller::Caller;
 use crate::server::error::Error;
-use crate::server::json;
 use crate::server::response::Body;
+use crate::server::{json, node_identity};
 use crate::validation::CommitRules;
 
 /// Maximum number of proposals of one subcluster that are listed.
@@ -117,9 +117,10 @@ pub(super) async fn get(
     name: String,
 ) -> Result<Response<Body>, Error> {
     let (subcluster, worker) = (app.subcluster(caller, subcluster).await?, app.clone());
+    let snapshot = subcluster.snapshot();
+    let proposal = find(&snapshot, &name)?;
+    node_identity::require_access(app, caller, subcluster.name().as_str())?;
     let read = move || {
-        let snapshot = subcluster.snapshot();
-        let proposal = find(&snapshot, &name)?;
         let (patch, patch_is_whole) = subcluster.patch(&snapshot, &proposal)?;
         let status = ProposalStatus::read(&worker, &subcluster, &snapshot, &proposal);
         status.map(|status| ProposalStatus {
