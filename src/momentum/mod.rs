@@ -6,7 +6,9 @@ mod address;
 mod checkout;
 mod cluster_boot;
 pub mod config;
+mod effective;
 mod environment;
+pub(crate) mod include_path;
 mod node_name;
 pub mod peers;
 #[cfg(test)]
@@ -15,5 +17,6 @@ mod samples;
 pub use address::{Address, AddressError};
 pub use checkout::{GLOBAL, checkout_obstacle};
 pub use cluster_boot::{AutoUpdate, ClusterBoot, ClusterBootError, DEFAULT_PORT, RepoSource};
+pub use effective::{EffectiveOptions, IncludeTarget};
 pub use environment::{BadLine, Environment};
 pub use node_name::{is_node_name, is_same_node};

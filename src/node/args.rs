@@ -111,6 +111,15 @@ pub enum EccfgCommand {
         #[command(flatten)]
         options: NodesOptions,
     },
+    /// Show where nodes are not as their revisions say.
+    ///
+    /// These are files that were edited there, and options with which the mail server runs. The exit code is 1 if
+    /// there are any.
+    Drift {
+        /// Only the nodes of this subcluster, or this node.
+        #[arg(value_name = "SUBCLUSTER|NODE")]
+        wanted: Option<String>,
+    },
     /// Show or change how the newest revision goes out in waves.
     ///
     /// See CHANGES IN WAVES in eccfg(8).

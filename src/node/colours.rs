@@ -30,6 +30,9 @@ pub struct Colours {
 }
 
 impl Colours {
+    /// For texts that are not shown here.
+    pub const NONE: Self = Self { is_on: false };
+
     /// Colours are for terminals, unless `NO_COLOR` is set (<https://no-color.org>).
     pub fn on(stream: &impl IsTerminal) -> Self {
         let is_set = |name| env::var_os(name).is_some_and(|value| !value.is_empty());

@@ -6,7 +6,19 @@ use clap::Command;
 pub const GROUPS: [(&str, &[&str]); 4] = [
     (
         "Look",
-        &["status", "diff", "check", "log", "blame", "ls", "cat", "info", "nodes", "proposals"],
+        &[
+            "status",
+            "diff",
+            "check",
+            "log",
+            "blame",
+            "ls",
+            "cat",
+            "info",
+            "nodes",
+            "drift",
+            "proposals",
+        ],
     ),
     (
         "Change",

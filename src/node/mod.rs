@@ -49,7 +49,6 @@ mod help;
 mod history;
 mod hook;
 mod identity;
-mod local_edits;
 mod logging;
 mod login;
 mod mail_server;

@@ -6,8 +6,8 @@ use std::io::{self, ErrorKind};
 
 use git2::Oid;
 
+use super::drift::{local_edits, running_differences};
 use super::identity::NodeIdentity;
-use super::local_edits::local_edits;
 use super::noted_commits::is_noted;
 use super::refusal::Refusal;
 use super::remote::{percent_encode, sanitize};
@@ -63,6 +63,9 @@ pub fn status_parameters(session: &Session, working_copy: &WorkingCopy) -> Resul
         None
     });
     parameters.extend(edits.map(|edits| format!("edited={}", text_value(edits.as_bytes()))));
+    if let Some(options) = running_differences(working_copy) {
+        parameters.push(format!("differs={}", text_value(options.as_bytes())));
+    }
     Ok(parameters.join("&"))
 }
 

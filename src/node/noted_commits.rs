@@ -23,7 +23,11 @@ pub fn is_noted(working_copy: &WorkingCopy, file: &Path) -> Result<bool, Error> 
     Ok(!noted.is_empty() && noted == ids(working_copy)?)
 }
 
-fn ids(working_copy: &WorkingCopy) -> Result<String, Error> {
+/// The commits that are checked out, as a note has them.
+///
+/// # Errors
+/// As [`WorkingCopy::heads`].
+pub fn ids(working_copy: &WorkingCopy) -> Result<String, Error> {
     let heads = working_copy.heads()?.into_iter().flatten();
     Ok(heads.map(|id| format!("{id}\n")).collect())
 }

@@ -9,7 +9,7 @@ use git2::Oid;
 use super::acceptance::Acceptance;
 use super::cluster_name::{follow_cluster_boot, working_copy_to_update};
 use super::confirmation::confirm_present;
-use super::drift::restore_files;
+use super::drift::{restore_files, save_edits};
 use super::fetch::fetch_upstream;
 use super::mail_server::Moment;
 use super::noted_commits::{is_noted, note};
@@ -114,6 +114,24 @@ impl<'a> Update<'a> {
         {
             self.session.output.warn(format_args!("a local change cannot be undone: {error}"));
         }
+        let result = self.run_for(remote, working_copy, targets, may_go_back);
+        // Only now: a new revision does not wait for this.
+        if self.mode.is_automatic
+            && !result.as_ref().is_err_and(Error::is_of_one_server)
+            && let Err(error) = save_edits(self.session, remote, working_copy)
+        {
+            tracing::debug!("the local changes were not saved at the server: {error}");
+        }
+        result
+    }
+
+    fn run_for(
+        &self,
+        remote: &mut Remote,
+        working_copy: &mut WorkingCopy,
+        targets: ServerRevisions,
+        may_go_back: bool,
+    ) -> Result<UpdateResult, Error> {
         if working_copy.is_at(&targets.commits)?
             && !self.is_anything_pending(working_copy)
             && !self.must_confirm(working_copy, &targets)?

@@ -56,6 +56,8 @@ pub const MAX_NODES_PER_ADDRESS: usize = 5_000;
 pub const MAX_NODE_SUBCLUSTERS: usize = 8;
 /// Maximum number of characters in a node's error message.
 pub const MAX_NODE_ERROR: usize = 300;
+/// Maximum number of bytes that are kept of the options in which a node differs from its revisions.
+pub const MAX_NODE_OPTIONS: usize = 200;
 /// Maximum number of characters in the version of a node's eccfg.
 pub const MAX_NODE_VERSION: usize = 32;
 /// Maximum number of revisions of which the server remembers how they reached the nodes.

@@ -1,6 +1,6 @@
 //! What is known of each node, as clients are told.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::net::IpAddr;
 
 use serde::Serialize;
@@ -10,6 +10,7 @@ use super::json;
 use super::limits::NODE_GONE_AFTER;
 use super::node_reports::{ReceivedReport, ReloadResult, ReportedSubcluster, Timestamp};
 use crate::protocol::Id;
+use crate::validation::read_groups;
 
 /// One subcluster of one node.
 #[derive(Serialize)]
@@ -27,6 +28,14 @@ struct NodeStatus<'a> {
     refused: Option<u64>,
     /// Whether an administrator has the node keep its revision.
     held: bool,
+    /// The revision that the node is to run now, which may not be the newest where they go out in waves.
+    due: Option<u64>,
+    /// The groups of the settings that it is in.
+    groups: Vec<&'a str>,
+    /// Whether its mail server has confirmed what it has; none if it does not say.
+    confirmed: Option<bool>,
+    /// In which options its running configuration differs from its revisions.
+    differs: Option<&'a str>,
     /// When the node last asked, in seconds since 1970.
     seen: u64,
     /// How many seconds ago that was.
@@ -80,23 +89,22 @@ pub(super) fn write(app: &App, reports: &[ReceivedReport], subcluster: Option<&s
         }
     }
     let now = Timestamp::now();
-    let held = held_nodes(app);
+    let snapshots: HashMap<String, _> =
+        app.store.snapshots().into_iter().map(|(name, it)| (name.to_string(), it)).collect();
+    let groups = read_groups(&app.store.settings().unwrap_or_default());
     let nodes = parts().map(|(received, part)| {
-        let is_held =
-            held.get(&*part.subcluster).is_some_and(|it| it.contains(&received.report.node));
-        NodeStatus { held: is_held, ..node_status(received, part, &revisions, now) }
+        let mut status = node_status(received, part, &revisions, now);
+        if let Some(rollouts) =
+            snapshots.get(&part.subcluster).and_then(|it| it.overrides.rollouts.as_ref())
+        {
+            status.held = rollouts.held.contains_key(status.node);
+            status.due = rollouts.target_for(status.node).map(|it| it.revision).or(status.due);
+        }
+        let own = groups.iter().filter(|(_, nodes)| nodes.admits(status.node));
+        status.groups = own.map(|(name, _)| name.as_str()).collect();
+        status
     });
     json::line(&nodes.collect::<Vec<_>>())
-}
-
-/// The nodes that administrators hold, for each subcluster that has some.
-fn held_nodes(app: &App) -> HashMap<String, HashSet<String>> {
-    let held = app.store.names().into_iter().filter_map(|name| {
-        let snapshot = app.store.get_if_open(name.as_str())?.ok()?.snapshot();
-        let held = &snapshot.overrides.rollouts.as_ref()?.held;
-        (!held.is_empty()).then(|| (name.to_string(), held.keys().cloned().collect()))
-    });
-    held.collect()
 }
 
 fn parts_of(
@@ -143,6 +151,10 @@ fn node_status<'a>(
         since: part.since.is_known().then(|| part.since.seconds()),
         refused: revisions[&(&*part.subcluster, part.refused)].revision,
         held: false,
+        due: revisions[&(&*part.subcluster, part.commit)].wanted,
+        groups: Vec::new(),
+        confirmed: report.confirmed,
+        differs: report.differs.as_deref(),
         seen: received.seen.seconds(),
         age: age.as_secs(),
         gone: age > NODE_GONE_AFTER,

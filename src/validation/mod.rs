@@ -10,6 +10,7 @@
 //! | `judge` | what a change brings, and what it breaks elsewhere |
 //! | `settings`, `policy`, `node_settings`, `rollout_settings` | `ecconfigd.conf` of `global`; what administrators have decided there about the checks, the nodes and the way of revisions to them |
 //! | `access_settings`, `commit_rules` | and about what nodes may open, who may change which files, who has to approve, and whose signature counts |
+//! | `drift` | where a mail server runs with other options than its files have |
 //! | `report`, `render` | the result, for people and for programs |
 //!
 //! Nothing here reads a file: whoever asks hands over the content ([`Files`]).
@@ -17,6 +18,7 @@
 mod access_settings;
 mod commit_rules;
 mod configuration;
+mod drift;
 mod examine;
 #[cfg(test)]
 mod fixture;
@@ -34,6 +36,7 @@ mod site;
 
 pub use access_settings::AccessSettings;
 pub use commit_rules::CommitRules;
+pub use drift::{DriftedOption, EDITS_FILE, RUNNING_FILE, drifted_options};
 pub use examine::{Examined, examine, examine_size};
 pub use format::Format;
 pub use judge::{judge, judge_all};
@@ -41,6 +44,6 @@ pub use node_settings::NodeSettings;
 pub use policy::{Action, Policy};
 pub use render::{Content, Look, ReportFormat, human, human_in};
 pub use report::{FileDiagnostic, Report, counted};
-pub use rollout_settings::{MAX_BAKE, read_plan, requested_plan};
+pub use rollout_settings::{MAX_BAKE, read_groups, read_plan, requested_plan};
 pub use settings::SETTINGS_FILE;
 pub use site::{Files, RestartNeeded, Site, may_need_restart, restarts};

@@ -44,6 +44,15 @@ pub fn requested_plan(
     read.map_err(|error| format!("{SETTINGS_FILE} has a mistake: {error}"))?
 }
 
+/// The groups of nodes, with their names.
+pub fn read_groups(content: &[u8]) -> Vec<(String, Wave)> {
+    settings::read_despite_mistakes(content, "", |settings| {
+        let group =
+            |name: &str| (name.to_owned(), Wave::Nodes(settings.list_of("group", name, "nodes")));
+        settings.names("group").map(group).collect()
+    })
+}
+
 fn plan(settings: &Settings<'_>, request: &PlanRequest) -> Option<Plan> {
     let number = |option: &str, default: u32| {
         settings.number("rollout", option).map_or(default, |number| number as u32)

@@ -1,3 +1,4 @@
+//! Where a node is not as its revision says, others can see that.
 //! With `drift = restore` a node undoes local changes that nobody has committed.
 
 use crate::fixture::{Server, eventually, text};
@@ -99,4 +100,40 @@ fn changes_stay_unless_administrators_want_them_undone() {
     machine.write("a.conf", "by hand\n");
     machine.ok("pull");
     assert_eq!(machine.read("a.conf"), "by hand\n", "a person has asked, who sees the change");
+}
+
+#[test]
+fn the_lines_that_were_edited_on_a_node_are_seen_on_another_one() {
+    let (server, other) = node("");
+    let machine = Machine::named(&server, "mta1");
+    for (content, commits) in [("by hand\n", "1\n"), ("by hand\n", "1\n"), ("again\n", "2\n")] {
+        machine.write("a.conf", content);
+        pull_by_timer(&machine);
+        assert!(other.fails(1, "drift mta1").contains(&format!("\n-a\n+{content}")));
+        assert_eq!(server.bare("default", &["rev-list", "--count", "running"]), commits);
+    }
+    machine.ok("revert a.conf");
+    pull_by_timer(&machine);
+    assert_eq!(other.ok("drift"), "No drift has been reported.\n");
+}
+
+#[test]
+fn an_option_that_was_set_at_the_console_is_seen_and_another_layout_is_not() {
+    let server = Server::start();
+    server.git().clone_of("global").push_file("shared.conf", "Shared = on\n");
+    let clone = server.git().clone_of("default");
+    clone.write("default/domains/a.conf", "Domain \"example.com\" { Limit = 5 }\n");
+    clone.push_file("mta1/ecelerity.conf", "include \"shared.conf\"\ninclude \"domains\"\n");
+    let machine = Machine::named(&server, "mta1");
+    let run_with = |limit: u8| {
+        machine.ok(&format!("put running --running-command 'echo domain example.com {{ limit = {limit} }} shared = true'"));
+        pull_by_timer(&machine);
+    };
+    run_with(9);
+    let option = "domain \"example.com\" > limit";
+    assert!(machine.ok("nodes").contains(&format!("runs other options: {option}\n")));
+    let told = machine.fails(1, "drift");
+    assert!(told.contains(&format!("+++ running\n-{option} = 5\n+{option} = 9\n")), "{told}");
+    run_with(5);
+    machine.ok("drift");
 }

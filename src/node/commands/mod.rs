@@ -127,6 +127,7 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
             nodes::times(session, &options)
         }
         EccfgCommand::Nodes { command: None, options } => nodes::run(session, &options),
+        EccfgCommand::Drift { wanted } => nodes::drift(session, wanted.as_deref()),
         EccfgCommand::Rollout(options) => rollout::run(session, &options),
         EccfgCommand::Watch => watch::run(session),
         EccfgCommand::Subcluster(command) => subcluster::run(session, &command),

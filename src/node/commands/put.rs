@@ -6,6 +6,7 @@ use crate::node::Error;
 use crate::node::args::PutOptions;
 use crate::node::commit_and_push::{NewCommit, RUNNING, commit_and_push, print_result};
 use crate::node::credentials::PasswordSource;
+use crate::node::drift::compare_running;
 use crate::node::login::LoginAs;
 use crate::node::node_status::configured_name;
 use crate::node::path_argument::resolve;
@@ -14,15 +15,13 @@ use crate::node::remote::{Remote, SaveResult};
 use crate::node::session::Session;
 use crate::node::shell::{command_output, console_command};
 use crate::node::working_copy::{BOOT, FILE, FileVersion, LINK, TreeFiles, blocking_file};
+use crate::validation::RUNNING_FILE;
 
 /// What the mail server's console is asked, so that it prints the running configuration. `config show`
 /// leaves out what nested scopes hold.
 const REQUEST: &str = "config showrecurse";
 /// The variable that replaces the command, in the environment or the file `environment`.
 const VARIABLE: &str = "ECCFG_RUNNING";
-
-/// The name of the saved running configuration, in the directory of its node.
-const RUNNING_FILE: &str = "running.conf";
 
 /// `content` is that of the source file.
 pub fn run(session: &Session, options: &PutOptions, content: &[u8]) -> Result<(), Error> {
@@ -60,7 +59,7 @@ fn put_file(
 
 /// Saves the running configuration, if it differs from the one that was saved last.
 fn put_running(session: &Session, options: &PutOptions) -> Result<(), Error> {
-    drop(session.working_copy()?);
+    let heads = session.working_copy()?.heads()?;
     let command = match (&options.running_command, session.variable(VARIABLE)?) {
         (Some(command), _) => command.clone(),
         (None, Some(command)) => command,
@@ -75,8 +74,15 @@ fn put_running(session: &Session, options: &PutOptions) -> Result<(), Error> {
         _ => configured_name(session)?,
     };
     let path = format!("{name}/{RUNNING_FILE}");
+    let working_copy = session.working_copy()?;
+    // During an update nobody knows which of two revisions the mail server has printed.
+    if !working_copy.paths.is_updating()
+        && working_copy.heads()? == heads
+        && let Err(error) = compare_running(session, &working_copy, &name, &content)
+    {
+        tracing::debug!("the running configuration was not compared: {error}");
+    }
     if options.message.is_none() {
-        let working_copy = session.working_copy()?;
         let checkout = &working_copy.checkouts[0];
         let mut remote = session.connect(&working_copy, checkout, login)?;
         let saved = remote.save_file(&checkout.subcluster, &path, &content)?;

@@ -12,6 +12,7 @@ mod dial;
 mod dial_error;
 mod error;
 mod fetch;
+mod file;
 mod heads;
 mod json;
 mod limits;

@@ -57,6 +57,11 @@ impl<'a> HttpResponse<'a> {
         Ok(self.reader())
     }
 
+    /// The body of a successful response, whatever its type.
+    pub(super) fn any_body(self) -> Result<ResponseReader<'a>, Error> {
+        if self.status.is_success() { Ok(self.reader()) } else { Err(self.into_error()) }
+    }
+
     /// The newest revision of the subcluster that the request was about.
     pub(super) fn revision(&self) -> Option<u64> {
         self.headers.get("x-config-revision")?.to_str().ok()?.parse().ok()

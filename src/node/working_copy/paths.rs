@@ -162,6 +162,16 @@ impl WorkingCopyPaths {
         self.state.join("restart")
     }
 
+    /// Holds the hash of the local changes that the server has got last.
+    pub fn saved_edits(&self) -> PathBuf {
+        self.state.join("edits-saved")
+    }
+
+    /// Holds with which other options than the committed ones the mail server ran when that was saved last.
+    pub fn running_differences(&self) -> PathBuf {
+        self.state.join("running-differs")
+    }
+
     /// Holds what was found when the tree was last looked through for local changes.
     pub fn last_look(&self) -> PathBuf {
         self.state.join("edited")

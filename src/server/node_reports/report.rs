@@ -7,7 +7,9 @@ use super::timestamp::Timestamp;
 use crate::momentum::is_node_name;
 use crate::protocol::Id;
 use crate::server::error::Error;
-use crate::server::limits::{MAX_NODE_ERROR, MAX_NODE_SUBCLUSTERS, MAX_NODE_VERSION};
+use crate::server::limits::{
+    MAX_NODE_ERROR, MAX_NODE_OPTIONS, MAX_NODE_SUBCLUSTERS, MAX_NODE_VERSION,
+};
 use crate::server::query::{parameter, parameters};
 
 /// One node's report.
@@ -40,6 +42,9 @@ pub(in crate::server) struct NodeReport {
     /// Which files have local changes on the node, if any.
     #[serde(default)]
     pub(in crate::server) edited: Option<String>,
+    /// In which options the running configuration differs from the committed files, if in any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(in crate::server) differs: Option<String>,
     /// The version of the node's eccfg; none if it does not tell.
     #[serde(default)]
     pub(in crate::server) version: Option<String>,
@@ -71,7 +76,7 @@ pub(in crate::server) enum ReloadResult {
 
 impl NodeReport {
     /// Reads `node=`, `instance=`, `commit=` (one for each `name=`, in the same order; empty if there is
-    /// none), `refused=` (the same), `reload=`, `error=`, `restart=`, `edited=` and `version=`, and `no_reload=` where no
+    /// none), `refused=` (the same), `reload=`, `error=`, `restart=`, `edited=`, `differs=` and `version=`, and `no_reload=` where no
     /// mail server is told to reload. Without `node=` there is no report. Other parameters are for later
     /// versions, and ignored.
     ///
@@ -108,6 +113,7 @@ impl NodeReport {
             error: parameter(query, "error")?.filter(|error| !error.is_empty()),
             restart: parameter(query, "restart")?.filter(|reasons| !reasons.is_empty()),
             edited: parameter(query, "edited")?.filter(|edits| !edits.is_empty()),
+            differs: parameter(query, "differs")?.filter(|options| !options.is_empty()),
             version: parameter(query, "version")?.filter(|version| !version.is_empty()),
         };
         report.check().map(Some)
@@ -117,7 +123,9 @@ impl NodeReport {
     ///
     /// # Errors
     /// [`Error::BadRequest`] if they are not.
-    pub(super) fn check(self) -> Result<Self, Error> {
+    pub(super) fn check(mut self) -> Result<Self, Error> {
+        self.differs =
+            self.differs.map(|text| text[..text.floor_char_boundary(MAX_NODE_OPTIONS)].to_owned());
         if !is_node_name(&self.node) {
             return Err(bad("node= takes a host name"));
         }

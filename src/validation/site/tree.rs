@@ -1,9 +1,7 @@
 //! Where an include leads.
 
+use crate::momentum::include_path::{WORKING_COPY, joined};
 use crate::wildcard::matches;
-
-/// Where the working copy lies on a node.
-const WORKING_COPY: &str = "/opt/msys/ecelerity/etc/conf";
 
 /// The paths of all files of a working copy, for looking them up as the mail server does.
 #[derive(Debug, Default)]
@@ -146,17 +144,4 @@ impl Tree {
 
 fn without_top(path: &str) -> &str {
     path.split_once('/').map_or("", |(_, rest)| rest)
-}
-
-/// The path from a directory. `None` if it leads out of the working copy.
-fn joined(directory: &str, path: &str) -> Option<String> {
-    let mut parts: Vec<&str> = directory.split('/').filter(|part| !part.is_empty()).collect();
-    for part in path.split('/') {
-        match part {
-            "" | "." => {}
-            ".." => drop(parts.pop()?),
-            part => parts.push(part),
-        }
-    }
-    Some(parts.join("/"))
 }

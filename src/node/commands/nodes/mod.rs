@@ -1,5 +1,6 @@
 //! `eccfg nodes`: lists which node has which revision, tells how long revisions took, waits for them, and has nodes forgotten.
 
+mod drift;
 mod forget;
 mod hold;
 mod reported_node;
@@ -7,6 +8,7 @@ mod table;
 mod times;
 mod wait;
 
+pub use self::drift::drift;
 pub use self::forget::forget;
 pub use self::hold::hold;
 pub use self::reported_node::other_version;

@@ -16,7 +16,16 @@ pub struct ReportedNode {
     #[serde(default)]
     pub from: Option<String>,
     pub subcluster: String,
+    pub commit: Option<String>,
     pub revision: Option<u64>,
+    /// The revision that it is to run now.
+    #[serde(default)]
+    pub due: Option<u64>,
+    #[serde(default)]
+    pub groups: Vec<String>,
+    /// In which options its running configuration differs from its revisions.
+    #[serde(default)]
+    pub differs: Option<String>,
     /// The newest revision of the subcluster.
     #[serde(default)]
     pub wanted: Option<u64>,

@@ -7,8 +7,20 @@ use crate::node::commit_text::with_account;
 use crate::node::remote::sanitize;
 use crate::node::session::Session;
 
-const HEADING: [&str; 9] =
-    ["NODE", "SUBCLUSTER", "REVISION", "BEHIND", "SINCE", "AUTHOR", "VERSION", "SEEN", "STATE"];
+const HEADING: [&str; 10] = [
+    "NODE",
+    "SUBCLUSTER",
+    "REVISION",
+    "BEHIND",
+    "SINCE",
+    "AUTHOR",
+    "VERSION",
+    "SEEN",
+    "GROUP",
+    "STATE",
+];
+/// The column that is left out where no node is in a group.
+const GROUP_COLUMN: usize = 8;
 
 type Cells = [String; HEADING.len()];
 
@@ -21,8 +33,13 @@ pub fn print_table(session: &Session, rows: &[&ReportedNode], all: &[ReportedNod
     for row in all {
         *namesakes.entry((&row.node, &row.subcluster)).or_default() += 1;
     }
+    let has_groups = all.iter().any(|row| !row.groups.is_empty());
     let heading = std::iter::once(HEADING.map(str::to_owned));
-    let cells: Vec<Cells> = heading.chain(rows.iter().map(|row| cells(row, &namesakes))).collect();
+    let mut cells: Vec<Vec<String>> =
+        heading.chain(rows.iter().map(|row| cells(row, &namesakes))).map(Vec::from).collect();
+    if !has_groups {
+        cells.iter_mut().for_each(|row| _ = row.remove(GROUP_COLUMN));
+    }
     lines(&cells).iter().for_each(|line| session.output.print(line));
 }
 
@@ -41,6 +58,7 @@ fn cells(row: &ReportedNode, namesakes: &Namesakes<'_>) -> Cells {
         author.unwrap_or_else(unknown),
         row.version.clone().unwrap_or_else(unknown),
         format!("{} ago", duration(row.age)),
+        if row.groups.is_empty() { "-".to_owned() } else { row.groups.join(",") },
         state(row, namesakes),
     ]
     .map(|cell| sanitize(cell.as_bytes()))
@@ -48,7 +66,10 @@ fn cells(row: &ReportedNode, namesakes: &Namesakes<'_>) -> Cells {
 
 fn state(row: &ReportedNode, namesakes: &Namesakes<'_>) -> String {
     let gone = row.gone.then_some("gone");
-    let behind = (row.is_late() && !row.gone).then_some("behind");
+    let behind = (row.is_late() && !row.gone).then_some(match row.due {
+        Some(due) if row.revision == Some(due) && row.error.is_none() => "not its turn",
+        _ => "behind",
+    });
     let held = row.held.then_some("held");
     let reload = row.has_not_reloaded().then_some("not reloaded");
     let words: Vec<&str> = [gone, behind, held, reload].into_iter().flatten().collect();
@@ -68,7 +89,8 @@ fn state(row: &ReportedNode, namesakes: &Namesakes<'_>) -> String {
     }
     let restart = row.restart.iter().map(|reasons| format!("restart needed: {reasons}"));
     let edited = row.edited.iter().map(|paths| format!("edited there: {paths}"));
-    let remarks: Vec<String> = restart.chain(edited).collect();
+    let differs = row.differs.iter().map(|options| format!("runs other options: {options}"));
+    let remarks: Vec<String> = restart.chain(edited).chain(differs).collect();
     match remarks.is_empty() {
         true => state,
         false if state == "ok" => remarks.join("; "),
@@ -86,11 +108,12 @@ fn duration(seconds: u64) -> String {
 }
 
 /// The rows as lines. Each column but the last is as wide as its widest cell.
-pub fn lines<const COLUMNS: usize>(rows: &[[String; COLUMNS]]) -> Vec<String> {
-    let last = COLUMNS - 1;
+pub fn lines(rows: &[impl AsRef<[String]>]) -> Vec<String> {
+    let rows: Vec<&[String]> = rows.iter().map(AsRef::as_ref).collect();
+    let last = rows.first().map_or(0, |row| row.len() - 1);
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
     let widths: Vec<usize> = (0..last).map(|column| width(column).unwrap_or_default()).collect();
-    let line = |row: &[String; COLUMNS]| {
+    let line = |row: &&[String]| {
         let cells = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:<width$}  "));
         format!("{}{}", cells.collect::<String>(), row[last])
     };

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use super::Error;
-use super::node_status::is_of_node;
-use super::printable::printable;
-use super::reload::{clear_pending, is_pending, set_pending};
-use super::session::Session;
-use super::settings::node_settings;
-use super::working_copy::{LocalChange, WorkingCopy, WorkingCopyLock};
+use crate::node::Error;
+use crate::node::node_status::is_of_node;
+use crate::node::printable::printable;
+use crate::node::reload::{clear_pending, is_pending, set_pending};
+use crate::node::session::Session;
+use crate::node::settings::node_settings;
+use crate::node::working_copy::{LocalChange, WorkingCopy, WorkingCopyLock};
 
 /// Puts back changed and deleted files, and keeps each edit beside its file. Files that were added stay. Nothing is
 /// done while somebody may still be at work: all of them must have been left alone for some time. If `reloads` is

@@ -7,10 +7,10 @@ use std::time::Duration;
 use git2::Oid;
 use serde::{Deserialize, Serialize};
 
-use super::Error;
-use super::logging::timed;
-use super::printable::printable_beginning;
-use super::working_copy::{FileStatus, WorkingCopy};
+use crate::node::Error;
+use crate::node::logging::timed;
+use crate::node::printable::printable_beginning;
+use crate::node::working_copy::{FileStatus, WorkingCopy};
 
 /// The tree is looked through so often. A node that waits for changes reports less often than that; one that pulls by
 /// timer does every minute.
