@@ -47,7 +47,8 @@ pub fn decide(rollout: &Rollout, nodes: &[NodeState]) -> Step {
         return Step::Wait;
     }
     if nodes.is_empty() {
-        return Step::Do(Order::Promote);
+        // If there were nodes, the servers have lost their reports, and they will ask again.
+        return if rollout.fleet == 0 { Step::Do(Order::Promote) } else { Step::Wait };
     }
     let mut places: Vec<(u32, &NodeState)> =
         nodes.iter().map(|node| (place_of(&node.name), node)).collect();

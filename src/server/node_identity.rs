@@ -31,9 +31,8 @@ impl ProvenNode {
     /// # Errors
     /// [`Error::UnknownKey`] if no node is known by this key, [`Error::Forbidden`] if it was revoked.
     pub(super) fn caller(app: &App, key: &Arc<str>, client: IpAddr) -> Result<Caller, Error> {
-        let NodeKey { node: name, subcluster, .. } = known(app, key)?;
-        // A node without a cluster.boot has that one.
-        let subcluster = subcluster.unwrap_or_else(|| "default".to_owned());
+        let known = known(app, key)?;
+        let (subcluster, name) = (known.own_subcluster().to_owned(), known.node);
         // No account can have a name with a space, so that the log and the history do not mix them up.
         let account = Account { name: format!("node {name}"), role: Role::Service };
         Ok(Caller { account, client, node: Some(Self { name, subcluster, key: key.clone() }) })

@@ -336,3 +336,17 @@ fn a_node_that_follows_a_restored_history_waits_for_its_turn_there_too() {
     site.pull(1);
     assert_eq!(site.files()[1], "second");
 }
+
+#[test]
+fn a_server_that_has_lost_all_reports_does_not_skip_the_waves() {
+    let Site { mut server, .. } = Site::new("bake = 0");
+    server.kill();
+    let _ = std::fs::remove_file(server.state("nodes"));
+    let server = server.start_again(crate::fixture::Options::default());
+    server.git().clone_of("default").push_file("a.conf", "bad\n");
+    server.wait_for_log("revision 3 of default goes out");
+    // The leader looks at all subclusters in turn, so it has decided about this one by then.
+    server.git().clone_of("global").push_file("b.conf", "b\n");
+    server.wait_for_log("revision 3 of global goes out");
+    assert_eq!(server.curl("/subclusters/default/rollout").send().json()["state"], "running");
+}

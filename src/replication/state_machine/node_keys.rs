@@ -32,6 +32,13 @@ pub struct NodeKey {
     pub revoked: Option<i64>,
 }
 
+impl NodeKey {
+    /// The subcluster with which the node was registered. One without a cluster.boot has `default`.
+    pub fn own_subcluster(&self) -> &str {
+        self.subcluster.as_deref().unwrap_or("default")
+    }
+}
+
 /// Lets somebody without a password register a node, once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::replication) struct JoinToken {

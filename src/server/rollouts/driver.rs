@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use super::journal::tell;
 use super::orders::{newest, propose, rollouts_of};
-use super::progress::{count_nodes, node_state, trusted_reports};
+use super::progress::{count_nodes, has_registered_node, node_state, trusted_reports};
 use super::watched::Watched;
 use crate::repository::{Author, Error, Subcluster};
 use crate::rollout::{NodeState, Order, Rollout, RolloutState, Rollouts, Step, decide, over};
@@ -104,6 +104,8 @@ async fn with_new_revision(
         Some(plan) if is_new && !is_frozen => {
             let reports = app.all_nodes.collect(&app.log, &app.nodes).await;
             let fleet = count_nodes(&trusted_reports(app, &reports, rollouts), subcluster);
+            // After a loss of power no report may be left, and the nodes are there all the same.
+            let fleet = fleet.max(has_registered_node(app, subcluster, rollouts).into());
             rollouts.after(Order::Begin(newest, plan, fleet as u32))
         }
         _ => None,

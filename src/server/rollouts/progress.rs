@@ -4,6 +4,8 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use super::watched::Watched;
+use crate::momentum::GLOBAL;
+use crate::replication::NodeKey;
 use crate::repository::Subcluster;
 use crate::rollout::{NodeState, Progress, Rollout, Rollouts};
 use crate::server::app::App;
@@ -32,6 +34,13 @@ pub(super) fn count_nodes(reports: &[&ReceivedReport], subcluster: &Subcluster) 
     let names: HashSet<&str> =
         reports.iter().filter(has).map(|it| it.report.node.as_str()).collect();
     names.len()
+}
+
+/// Whether a node that is not held has a key for a subcluster.
+pub(super) fn has_registered_node(app: &App, subcluster: &Subcluster, rollouts: &Rollouts) -> bool {
+    let is_of =
+        |key: &NodeKey| [key.own_subcluster(), GLOBAL].contains(&subcluster.name().as_str());
+    app.log.node_keys().iter().any(|(_, key)| is_of(key) && !rollouts.held.contains_key(&key.node))
 }
 
 /// How far a node is; none if it does not have the subcluster.
