@@ -11,14 +11,19 @@ from pathlib import Path
 
 import check
 import plan
+import scenario_nodes
+import scenario_waves
 from client import Client
 from cluster import Cluster
 from connection import Unanswered
+from fleet import Fleet
 from history import OK, PUSH, READ, REFUSED, UNKNOWN, History
 from nemesis import Nemesis
+from rollouts import Rollouts
 
 REGISTERS = ["default", "west"]
 CLIENTS = 8
+SCENARIO_NODES = 8
 # Commits must be taken again within this time after the last fault.
 RECOVERY = 30
 # A question that was asked then has ended by this time.
@@ -32,16 +37,19 @@ def main():
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(1 << 32))
     parser.add_argument("--round-trip", type=int, default=0)
     parser.add_argument("--loss", type=float, default=0)
+    parser.add_argument("--nodes", type=int, default=0)
+    parser.add_argument("--scenario", action="store_true")
     parser.add_argument("--binaries", type=Path, required=True)
     parser.add_argument("--kept", type=Path, required=True, help=argparse.SUPPRESS)
     args = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     links = f" --round-trip {args.round_trip} --loss {args.loss}" if args.round_trip or args.loss else ""
     form = f"--members {args.members} --seconds {args.seconds} --seed {args.seed}{links}"
+    form = ("--scenario" if args.scenario else form) + f" --nodes {args.nodes}" * bool(args.nodes)
     print(f"tests/history/run {form}", flush=True)
     history = History()
     try:
-        wrong = _run(args, history)
+        wrong = _scenario(args) if args.scenario else _run(args, history)
     except Exception:
         wrong = [traceback.format_exc()]
     history.write(args.kept / "history.jsonl")
@@ -52,10 +60,22 @@ def main():
     return bool(wrong)
 
 
+def _scenario(args):
+    cluster = Cluster(args.members, args.binaries.resolve(), args.kept, args.seed, (0, 0, 0))
+    cluster.make([])
+    fleet = Fleet(cluster, args.nodes or SCENARIO_NODES)
+    for step in [*scenario_nodes.STEPS, *scenario_waves.STEPS]:
+        began = time.monotonic()
+        result = step(fleet) or "ok"
+        print(f"{time.monotonic() - began:7.1f} s  {step.__name__.replace('_', ' ')}: {result}", flush=True)
+    return cluster.wrong + check.logs(cluster.members)
+
+
 def _run(args, history):
     usual = (args.loss / 100, args.round_trip / 2000, 0)
     cluster = Cluster(args.members, args.binaries.resolve(), args.kept, args.seed, usual)
     cluster.make(REGISTERS)
+    rollouts = Rollouts(cluster, args.nodes, args.seed) if args.nodes else None
     clients = [
         Client(number, args.seed, args.members, REGISTERS, cluster.password, history) for number in range(CLIENTS)]
     began = time.monotonic()
@@ -66,6 +86,8 @@ def _run(args, history):
     tell(f"{args.members} members are there")
     for client in clients:
         client.start()
+    if rollouts:
+        rollouts.start()
     nemesis = Nemesis(cluster, plan.plan(args.seed, args.members, args.seconds), tell)
     wrong = cluster.wrong
     try:
@@ -84,6 +106,7 @@ def _run(args, history):
             wrong.append(f"client {client.number} has no answer for {ENDING} s")
     try:
         cluster.wait_for_members()
+        wrong += rollouts.finish(tell) if rollouts else []
         wrong += _caught_up(cluster)
     except (RuntimeError, Unanswered) as error:
         wrong.append(str(error))

@@ -2,8 +2,10 @@
 
 import json
 import subprocess
+import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import hosts
 from connection import Connection, Unanswered
@@ -44,25 +46,29 @@ class Cluster:
 
     def _list(self):
         """Puts the members into global/msgc_server.conf."""
-        url = f"https://admin:{self.password}@{hosts.client_address(0)}:{PORT}/config/global"
-        clone = self.directory / "global"
         lines = "".join(f'{m.name} = "{hosts.address(m.number)}:{PORT}"\n' for m in self.members)
+        self.commit_global("msgc_server.conf", f"msgc_server {{\npeers = [\n{lines}]\n}}\n")
+
+    def commit_global(self, name, content):
+        """Changes a file of global, through the first member."""
+        url = f"https://admin:{self.password}@{hosts.client_address(0)}:{PORT}/config/global"
+        clone = Path(tempfile.mkdtemp(dir=self.directory))
 
         def git(*words):
             options = ["-c", "http.sslVerify=false", "-c", "user.name=history", "-c", "user.email=history@localhost"]
             subprocess.run(["git", *options, *words], check=True, capture_output=True, stdin=subprocess.DEVNULL)
 
         git("clone", "--quiet", "--branch", "boot", url, clone)
-        (clone / "msgc_server.conf").write_text(f"msgc_server {{\npeers = [\n{lines}]\n}}\n")
+        (clone / name).write_text(content)
         git("-C", clone, "add", "--all")
-        git("-C", clone, "commit", "--quiet", "-m", "who the members are")
+        git("-C", clone, "commit", "--quiet", "-m", f"Change {name}")
         git("-C", clone, "push", "--quiet", "origin", "HEAD:boot")
 
-    def ask(self, number, method, path, patience=20):
+    def ask(self, number, method, path, patience=20, body=None, headers=()):
         """A short question, on a connection of its own."""
         connection = Connection(hosts.client_address(number), PORT, self.password, 3)
         try:
-            status, _, content = connection.ask(method, path, patience=patience)
+            status, _, content = connection.ask(method, path, body, headers, patience)
             return status, content
         finally:
             connection.close()

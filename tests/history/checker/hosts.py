@@ -1,6 +1,7 @@
 """Hosts: network namespaces, each with one device to the others and one to the clients."""
 
 import subprocess
+from pathlib import Path
 
 import wire
 
@@ -37,6 +38,30 @@ def _make(number):
     _ip("-n", host, "address", "add", f"{address(number)}/24", "dev", members)
     _ip("-n", host, "link", "set", members, "mtu", MTU, "up")
     return file
+
+
+def make_for_nodes(count, members):
+    """Makes the hosts hn0, hn1, … on a bridge, from which they reach the members as clients do."""
+    Path("/proc/sys/net/ipv4/ip_forward").write_text("1")
+    _ip("link", "add", "nodes", "up", "type", "bridge")
+    _ip("address", "add", "10.79.0.254/24", "dev", "nodes")
+    for number in range(members):
+        _ip("-n", f"h{number}", "route", "add", "10.79.0.0/24", "via", f"10.78.{number}.1")
+    for number in range(count):
+        host = f"hn{number}"
+        _ip("netns", "add", host)
+        _ip("link", "add", host, "up", "master", "nodes", "type", "veth", "peer", "name", "eth0", "netns", host)
+        _ip("-n", host, "address", "add", f"10.79.0.{number + 1}/24", "dev", "eth0")
+        _ip("-n", host, "link", "set", "eth0", "up")
+        _ip("-n", host, "route", "add", "default", "via", "10.79.0.254")
+
+
+def clock(offset):
+    """The variables with which the clock of a program is so many seconds ahead."""
+    if not offset:
+        return {}
+    [library] = Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1")
+    return {"LD_PRELOAD": str(library), "FAKETIME": f"{offset:+}", "DONT_FAKE_MONOTONIC": "1"}
 
 
 def at(number):

@@ -38,6 +38,7 @@ class Member:
         self.log = Path(directory, f"m{number}.log")
         self.child = None
         self.paused = False
+        self.clock_offset = 0
         etc = self.root / "opt/msys/ecelerity/etc"
         etc.mkdir(parents=True)
         (etc / "cluster.boot").write_text(f"cluster_name=default\nnode_name={self.name}\n")
@@ -62,7 +63,7 @@ class Member:
             self.child = subprocess.Popen(
                 [*hosts.at(self.number), self.binaries / "ecconfigd", "--debug", "--root", self.root,
                  "--listen", f"0.0.0.0:{PORT}"],
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=_environment())
+                stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=_environment() | hosts.clock(self.clock_offset))
 
     def wait(self, patience=60):
         """Until it answers."""
@@ -212,14 +213,15 @@ class Member:
         """Whether it has been told by another member that it is one."""
         return (self.state / "cluster/introduction").exists()
 
+    def fingerprint(self):
+        der = ssl.PEM_cert_to_DER_cert((self.state / "apache/server.crt").read_text())
+        return f"SHA256:{hashlib.sha256(der).hexdigest()}"
+
     def join(self, other, password):
         """As the administrator of this server does it."""
-        certificate = other.state / "apache/server.crt"
-        der = ssl.PEM_cert_to_DER_cert(certificate.read_text())
-        fingerprint = f"SHA256:{hashlib.sha256(der).hexdigest()}"
         subprocess.run(
             [*hosts.at(self.number), self.binaries / "eccfg", "--root", self.root, "--username", "admin",
-             "--password", password, "join", "--fingerprint", fingerprint,
+             "--password", password, "join", "--fingerprint", other.fingerprint(),
              f"{hosts.address(other.number)}:{PORT}"],
             check=True, stdin=subprocess.DEVNULL, capture_output=True, env=_environment())
 

@@ -1,0 +1,93 @@
+"""The nodes of one subcluster, and somebody who commits to it."""
+
+import json
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import hosts
+import pack
+from cluster import PATIENCE
+from connection import Unanswered
+from node import Node
+
+SUBCLUSTER = "fleet"
+# Seconds that a mail server has to become healthy.
+CONFIRM = 4
+
+
+class Fleet:
+    """A configuration is its revision and a word, such as `7 good` or `8 sick`. The first node is the canary."""
+
+    def __init__(self, cluster, count):
+        self.cluster = cluster
+        hosts.make_for_nodes(count, len(cluster.members))
+        cluster.ask(0, "PUT", f"/subclusters/{SUBCLUSTER}")
+        self.commit("good")
+        self.nodes = [Node(number, cluster) for number in range(count)]
+        with ThreadPoolExecutor(3) as pool:
+            list(pool.map(lambda node: node.bootstrap(SUBCLUSTER), self.nodes))
+        self.start()
+
+    def start(self):
+        for node in self.nodes:
+            node.start()
+
+    def configure(self, rollout="", nodes=""):
+        """Commits settings, and waits until all nodes have them."""
+        self.cluster.commit_global("ecconfigd.conf", f"""nodes {{ confirm = {CONFIRM} {nodes} }}
+group "canary" {{ nodes = ( "mta0" ) }}
+rollout "{SUBCLUSTER}" {{ {rollout} }}
+""")
+        until("all nodes have the settings", lambda: self.all_have_reported("global"))
+
+    def all_have_reported(self, subcluster=SUBCLUSTER):
+        rows = self.get(f"/nodes?subcluster={subcluster}&consistent") or []
+        return {row["node"] for row in rows if not row["is_behind"]} == {node.name for node in self.nodes}
+
+    def get(self, path):
+        """What the first member says that answers."""
+        answer = self._ask("GET", path)
+        return answer and json.loads(answer)
+
+    def _ask(self, method, path, **request):
+        for member in self.cluster.members:
+            try:
+                status, content = self.cluster.ask(member.number, method, path, 5, **request)
+                if status == 200:
+                    return content
+            except Unanswered:
+                pass
+        return None
+
+    def try_commit(self, word):
+        """The new configuration, if it was acknowledged."""
+        head = self.get(f"/subclusters/{SUBCLUSTER}?consistent")
+        if not head or not head["commit"]:
+            return None
+        value = f"{head['revision'] + 1} {word}"
+        body = pack.push(head["commit"], *pack.commit(head["commit"], value, 1_700_000_000 + head["revision"]))
+        answer = self._ask("POST", f"/config/{SUBCLUSTER}/git-receive-pack", body=body,
+                           headers={"Content-Type": "application/x-git-receive-pack-request"})
+        return value if answer and pack.reason(answer) is None else None
+
+    def commit(self, word):
+        return until("a commit is taken", lambda: self.try_commit(word))
+
+    def rollout(self, field):
+        return (self.get(f"/subclusters/{SUBCLUSTER}/rollout?consistent") or {}).get(field)
+
+    def have_seen(self, value):
+        return [node for node in self.nodes if node.has_seen(value)]
+
+    def wait_for(self, value):
+        until(f"all nodes run {value}", lambda: all(node.runs(value) for node in self.nodes))
+
+
+def until(what, look):
+    """What `look` finds as soon as it finds anything."""
+    end = time.monotonic() + PATIENCE
+    while not (found := look()):
+        if time.monotonic() > end:
+            raise RuntimeError(f"not within {PATIENCE} s: {what}")
+        time.sleep(0.1)
+    return found

@@ -1,0 +1,54 @@
+"""Good and bad revisions go out in waves while the cluster fails; afterwards, what each node has run is checked."""
+
+import random
+import re
+import threading
+
+from fleet import SUBCLUSTER, Fleet
+
+
+class Rollouts(threading.Thread):
+    """Somebody who commits every few seconds, whatever has become of the revision before."""
+
+    def __init__(self, cluster, count, seed):
+        super().__init__(daemon=True)
+        self.fleet = Fleet(cluster, count)
+        self.fleet.configure('waves = ( "canary" "50%" ) bake = 0')
+        self.chance = random.Random(f"{seed} rollouts")
+        self.over = threading.Event()
+
+    def run(self):
+        while not self.over.wait(self.chance.uniform(0.5, 6)):
+            self.fleet.try_commit(self.chance.choice(["good", "good", "good", "refused", "sick"]))
+            # As systemd does.
+            self.fleet.start()
+
+    def finish(self, tell):
+        """A last revision must reach all nodes. Returns what is wrong."""
+        self.over.set()
+        self.join()
+        self.fleet.start()
+        self.fleet.wait_for(self.fleet.commit("good"))
+        logs = "".join(member.log.read_text(errors="replace") for member in self.fleet.cluster.members)
+        stopped = set(map(int, re.findall(rf"revision (\d+) of {SUBCLUSTER} goes no further", logs)))
+        tell(f"{sum(len(node.told()) - 1 for node in self.fleet.nodes)} reloads, {len(stopped)} rollouts stopped")
+        return [f"{node.name} {what}" for node in self.fleet.nodes for what in _wrong(node, stopped)]
+
+
+def _wrong(node, stopped):
+    values = [value for _, value in node.told()]
+    good = values[0]
+    for value, following in zip(values, values[1:]):
+        if value.endswith("good"):
+            good = value
+            if _revision(following) < _revision(value) and _revision(value) not in stopped:
+                yield f"has gone back from {value} to {following} without a reason"
+            continue
+        if node.number > 0:
+            yield f"got {value}, which the first wave cannot have confirmed"
+        if following != good:
+            yield f"has not gone back from {value} to {good}"
+
+
+def _revision(value):
+    return int(value.split()[0])

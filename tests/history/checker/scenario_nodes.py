@@ -1,0 +1,107 @@
+"""What can befall nodes, one thing after the other: none stays on a revision that its mail server did not confirm."""
+
+import shutil
+
+from fleet import until
+
+# Seconds after a failed reload within which a node is back.
+GOING_BACK = 5
+
+
+def _good(fleet):
+    value = fleet.commit("good")
+    fleet.wait_for(value)
+    until("all nodes have confirmed it", fleet.all_have_reported)
+    return value
+
+
+def _bad(fleet, word):
+    value = fleet.commit(word)
+    until(f"all nodes try {value}", lambda: fleet.have_seen(value) == fleet.nodes)
+    return value
+
+
+def time_to_go_back(node):
+    (failed, _), (back, _) = node.told()[-2:]
+    assert back - failed <= GOING_BACK, f"{node.name} took {back - failed:.1f} s"
+    return back - failed
+
+
+def a_reload_fails(fleet):
+    fleet.configure()
+    good = _good(fleet)
+    _bad(fleet, "refused")
+    fleet.wait_for(good)
+    until("all have told why", lambda: f"{len(fleet.nodes)} of " in fleet.nodes[0].eccfg("nodes", "--failed", code=None))
+    return f"the slowest node was back after {max(map(time_to_go_back, fleet.nodes)):.2f} s"
+
+
+def the_health_command_fails_or_hangs(fleet):
+    good = _good(fleet)
+    for word in ("sick", "hangs"):
+        _bad(fleet, word)
+        fleet.wait_for(good)
+
+
+def it_dies_while_all_servers_are_away_and_half_of_the_nodes_lose_their_power(fleet):
+    good = _good(fleet)
+    _bad(fleet, "dies")
+    for machine in [*fleet.cluster.members, *fleet.nodes[::2]]:
+        machine.kill()
+    fleet.start()
+    fleet.wait_for(good)
+    fleet.cluster.heal()
+    fleet.cluster.wait_for_members()
+    _good(fleet)
+
+
+def a_key_is_revoked_at_another_member_while_its_node_waits(fleet):
+    other, node = fleet.nodes[:2]
+    other.administer("nodes", "revoke", node.name)
+    assert node.child.wait(10) == 3
+    node.administer("register")
+    node.start()
+    _good(fleet)
+
+
+def a_key_is_taken_to_another_machine_which_is_renamed_then(fleet):
+    victim, thief = fleet.nodes[-2:]
+    thief.kill()
+    shutil.copy(victim.etc / ".eccfg/key", thief.etc / ".eccfg/key")
+    thief.eccfg("pull", "--auto")
+    victim.eccfg("pull", "--auto")
+    assert "one of 2 with this name" in victim.eccfg("nodes", victim.name, code=None)
+    key = thief.etc / ".eccfg/key"
+    key.write_text(key.read_text().replace(victim.name, "mta0", 1))
+    assert "may write below" in thief.eccfg("put", "running", "--running-command", "echo a = 1", code=3)
+    assert "cannot report for mta0" in thief.eccfg("pull", "--auto", code=3)
+    victim.kill()
+    for node in (victim, thief):
+        node.administer("nodes", "forget", node.name)
+        node.name += "-renamed"
+        node.administer("register", "--node-name", node.name)
+    fleet.start()
+    _good(fleet)
+
+
+def drift_is_seen_and_restored(fleet):
+    other, node = fleet.nodes[:2]
+    good = node.file.read_text()
+    node.file.write_text("by hand")
+    # A node looks at its files after each revision, and else every five minutes.
+    fleet.configure(nodes="drift = report")
+    until("it is seen", lambda: "+by hand" in other.eccfg("drift", node.name, code=None))
+    fleet.configure(nodes="drift = restore restore_after = 0")
+    node.eccfg("pull", "--auto")
+    fleet.wait_for(good)
+    assert node.file.with_suffix(".mine").read_text() == "by hand"
+
+
+STEPS = [
+    a_reload_fails,
+    the_health_command_fails_or_hangs,
+    it_dies_while_all_servers_are_away_and_half_of_the_nodes_lose_their_power,
+    a_key_is_revoked_at_another_member_while_its_node_waits,
+    a_key_is_taken_to_another_machine_which_is_renamed_then,
+    drift_is_seen_and_restored,
+]
