@@ -25,6 +25,8 @@ class Scale:
     changes: int = 5
     """That the waiting are told of, in each turn."""
     working_copies: int = 200
+    fleet: int = 3000
+    """Nodes with keys."""
     swaps: int = 3
     subclusters: int = 20
     long_history: int = 10000
@@ -35,5 +37,5 @@ FULL = Scale()
 SHORT = Scale(
     directories=2, subdirectories=2, files=3, revisions=20, rounds=1, seconds=1, connections=4,
     clones=2, nodes=5, commits=2, pushes=20, waiting=(10, 20), changes=2, working_copies=3, swaps=1,
-    subclusters=2, long_history=50, starts=2,
+    subclusters=2, long_history=50, starts=2, fleet=12,
 )

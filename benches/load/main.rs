@@ -5,6 +5,7 @@ mod clock;
 mod commit;
 mod etcd;
 mod fetch;
+mod fleet;
 mod peer;
 mod told;
 mod wait;
@@ -57,6 +58,13 @@ enum Work {
     ToldByEtcd { changes: usize },
     /// Nodes that wait until the standard input ends. Says when all of them do.
     Wait,
+    /// Nodes that report what they have and take what is due, as `eccfg watch` does. Each line of the standard input
+    /// is an order: see `fleet.rs`.
+    Fleet {
+        /// Each registers a key of its own, in place of the account's password.
+        #[arg(long)]
+        keys: bool,
+    },
 }
 
 fn main() -> Result<(), Failure> {
@@ -75,6 +83,7 @@ fn main() -> Result<(), Failure> {
                 told::by_server(peer, &clone, args.count, changes).await
             }
             Work::ToldByEtcd { changes } => told::by_etcd(peer, args.count, changes).await,
+            Work::Fleet { keys } => fleet::obey(peer, args.count, keys).await,
             Work::Wait => wait::until_told_to_stop(peer, args.count).await,
         }
     })?;

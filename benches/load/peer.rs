@@ -56,9 +56,21 @@ impl Peer {
         })
     }
 
+    /// The same server for a node that has registered a new key with the password of this one.
+    pub async fn with_key(&self, node: &str) -> Result<Self, Failure> {
+        let mut peer = self.clone();
+        // Nodes share no sessions.
+        peer.tls.resumption = rustls::client::Resumption::disabled();
+        tls::NodePrivateKey::generate()?.show_in(&mut peer.tls)?;
+        let mut connection = peer.connect().await?;
+        let request = connection.request(&format!("/nodes/{node}/key")).method("PUT");
+        connection.ask(request.body(Full::default())?).await?;
+        Ok(Self { authorization: None, ..peer })
+    }
+
     /// Connects for HTTP/1.1, as nodes do.
     pub async fn connect(&self) -> Result<Connection, Failure> {
-        let stream = TokioIo::new(self.stream(&[]).await?);
+        let stream = TokioIo::new(self.stream(&self.tls.alpn_protocols).await?);
         let (sender, connection) = http1::handshake(stream).await?;
         tokio::spawn(connection);
         Ok(Connection { peer: self.clone(), sender })

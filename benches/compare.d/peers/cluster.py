@@ -42,13 +42,16 @@ class Cluster:
         return clone
 
     def _list(self):
+        lines = "".join(f'm{number} = "127.0.0.1:{member.port}"\n' for number, member in enumerate(self.members))
+        self.commit_global("msgc_server.conf", f"msgc_server {{ peers = [\n{lines}] }}\n")
+
+    def commit_global(self, name, content):
         first, clone = self.members[0], self.bench.new_place()
         url = first.clone_url().replace("/default", "/global")
         self.clients.git("clone", "--quiet", url, clone)
-        lines = "".join(f'm{number} = "127.0.0.1:{member.port}"\n' for number, member in enumerate(self.members))
-        (clone / "msgc_server.conf").write_text(f"msgc_server {{ peers = [\n{lines}] }}\n")
+        (clone / name).write_text(content)
         self.clients.git("add", ".", within=clone)
-        self.clients.git("commit", "--quiet", "--message", "who the members are", within=clone)
+        self.clients.git("commit", "--quiet", "--message", f"Change {name}", within=clone)
         self.clients.git("push", "--quiet", within=clone)
 
     def _join(self, member, first):

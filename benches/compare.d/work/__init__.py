@@ -1,7 +1,7 @@
 """What is measured, by name. Each returns the lines of the table."""
 
 from . import (
-    alone, at_once, clones, commits, files, memory, pushes, question, replication, start, told, update, watch)
+    alone, at_once, clones, commits, files, fleet, memory, pushes, question, replication, start, told, update, watch)
 
 WORKS = {
     "question": question.measure,
@@ -16,5 +16,6 @@ WORKS = {
     "alone": alone.measure,
     "start": start.measure,
     "pushes": pushes.measure,
+    "fleet": fleet.measure,
     "replication": replication.measure,
 }

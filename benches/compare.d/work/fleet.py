@@ -1,0 +1,69 @@
+"""Thousands of nodes with keys, all at one of three members: what they cost, and how soon a rollout stops."""
+
+import json
+import statistics
+import subprocess
+
+from peers.cluster import Cluster
+from table import Line
+
+MEMBERS = 3
+ROUNDS = 20
+"""How often each node asks, for the clock of processor time ticks in 10 ms."""
+
+
+def measure(bench):
+    count = bench.scale.fleet
+    cluster = Cluster(bench, bench.place / "fleet", MEMBERS)
+    for member in cluster.members:
+        bench.add(member)
+    cluster.commit_global("ecconfigd.conf", f'rollout {{ waves = ( "1%" "10%" "50%" ) bake = 0 at_once = {count} }}\n')
+    server = cluster.members[-1]
+    with nodes_at(bench, server) as nodes:
+        by_password = _idle_cost(server, nodes, count)
+    with nodes_at(bench, server, "--keys") as nodes:
+        by_key = _idle_cost(server, nodes, count)
+        server.process.stop()
+        server.start()
+        handshakes = order(nodes, "connect")[-1] / 1e6
+        cluster.wait_for_votes(MEMBERS)
+        listed = max(statistics.median(_time_of_list(member) for _ in range(5)) for member in cluster.members)
+        bench.load.run(server, 1, "commits", cluster.bare_clone(server))
+        times = order(nodes, "follow")
+        memory = max(member.process.memory("VmHWM") for member in cluster.members) / 1e6
+    for member in cluster.members:
+        bench.stop(member)
+    return [
+        Line("idle node with a key, CPU of a question", "us", by_key, "with a password", by_password, at_least=0.77),
+        Line(f"{count:,} nodes with keys connect after a restart", "s", handshakes, at_most=5),
+        Line(f"GET /nodes of {count:,}, at the slowest member", "ms", listed, at_most=100),
+        Line(f"{count // 2:,} nodes told in waves", "s", times["told"][-1] / 1e6),
+        Line("a node fails -> these are told to go back, p99", "s",
+             times["back"][len(times["back"]) * 99 // 100] / 1e6, at_most=2),
+        Line("most memory of a member meanwhile", "MB", memory, at_most=150),
+    ]
+
+
+def nodes_at(bench, server, *options):
+    command = bench.load.command(server, bench.scale.fleet, "fleet", *options)
+    return subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+
+
+def order(nodes, word):
+    print(word, file=nodes.stdin, flush=True)
+    return json.loads(nodes.stdout.readline())
+
+
+def _idle_cost(server, nodes, count):
+    order(nodes, "connect")
+    server.process.rest(patience=5)
+    before = server.process.cpu()
+    for _ in range(ROUNDS):
+        order(nodes, "ask")
+    return server.process.cpu_since(before, ROUNDS * count) * 1e3
+
+
+def _time_of_list(member):
+    curl = ["curl", "--silent", "--fail", "--cacert", member.certificates / "server.crt", "--user", member.account,
+            "--output", "/dev/null", "--write-out", "%{time_total}", f"https://localhost:{member.port}/nodes"]
+    return float(subprocess.check_output(curl)) * 1e3
