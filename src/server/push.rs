@@ -314,14 +314,14 @@ impl Push<'_> {
         if applied.renumbered > 0 {
             self.warn_renumbered(applied.renumbered);
         }
-        if boot.is_some() {
-            self.deviate_from_waves(pushed.options);
+        if let Some(boot) = boot {
+            self.deviate_from_waves(boot, pushed.options);
         }
         Ok(applied)
     }
 
     /// Skips the waves of a new revision if that is asked for, and records who has deviated from the settings.
-    fn deviate_from_waves(&self, options: &PushOptions) {
+    fn deviate_from_waves(&self, boot: &RefCommand, options: &PushOptions) {
         let Self { app, subcluster, caller } = *self;
         let name = subcluster.name();
         let record = |what| app.log.audit(caller.audit_record(what));
@@ -329,7 +329,7 @@ impl Push<'_> {
             record(format!("gave a revision of {name} waves of its own"));
         }
         if options.now {
-            match rollouts::skip_waves(app, subcluster, &caller.author()) {
+            match rollouts::skip_waves(app, subcluster, boot.new, &caller.author()) {
                 Ok(()) => record(format!("let all nodes of {name} have a revision at once")),
                 // The revision is committed, and the client must be told so.
                 Err(error) => tracing::error!(

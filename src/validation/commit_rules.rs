@@ -15,14 +15,15 @@ const KEY_FILES: [&str; 3] = [SETTINGS_FILE, "global/msgc_server.conf", "global/
 /// The rules for one subcluster. Paths are given as its repository has them.
 #[derive(Debug)]
 pub struct CommitRules {
-    subcluster: String,
+    /// Its name.
+    pub subcluster: String,
     /// Patterns, each with the number of approvals that its files need.
     protected: Vec<(String, usize)>,
     /// Patterns, each with the accounts that may change its files. The last one that fits counts.
     writers: Vec<(String, Vec<String>)>,
     /// The names of signers, each with a line of a public key.
     signers: Vec<(String, String)>,
-    /// Whether each commit must be signed by one of the signers.
+    /// Whether each commit must be signed by one of the signers. Without any, nobody could correct that.
     pub requires_signatures: bool,
 }
 
@@ -39,12 +40,14 @@ impl CommitRules {
                     .into_iter()
                     .map(|key| (name.to_owned(), key))
             });
+            let signers: Vec<(String, String)> = signers.collect();
             Self {
                 subcluster: subcluster.to_owned(),
                 protected: protected(settings),
                 writers: settings.names("writers").map(writers).collect(),
-                signers: signers.collect(),
-                requires_signatures: settings.says("signatures", "required"),
+                requires_signatures: settings.says("signatures", "required")
+                    && signers.iter().any(|(_, key)| public_key(key).is_some()),
+                signers,
             }
         })
     }
@@ -86,8 +89,13 @@ impl CommitRules {
     /// without effect because of that, so both count. A directory stands for all that is in it.
     fn fits(&self, pattern: &str, path: &str) -> bool {
         let pattern = pattern.trim_start_matches("./").trim_matches('/');
+        // A link in the place of a directory decides what all files below it are.
+        let is_above =
+            |path: &str| pattern.strip_prefix(path).is_some_and(|it| it.starts_with('/'));
         let below = format!("{pattern}/*");
-        let fits = |path: &str| wildcard::matches(pattern, path) || wildcard::matches(&below, path);
+        let fits = |path: &str| {
+            wildcard::matches(pattern, path) || wildcard::matches(&below, path) || is_above(path)
+        };
         fits(&format!("{}/{path}", self.subcluster)) || self.subcluster != GLOBAL && fits(path)
     }
 }
@@ -170,6 +178,7 @@ mod tests {
             assert_eq!(approvals(&settings, "west", "default/a.conf"), 1, "{pattern}");
         }
         assert_eq!(approvals("approval { paths = ( \"wes\" \"global/*\" ) }", "west", "a.conf"), 0);
+        assert_eq!(approvals("approval { paths = ( \"a/lua/*\" ) }", "west", "a/lua"), 1);
         assert_eq!(approvals("approval { }\nmistake {", "west", "a.conf"), 1);
     }
 
@@ -184,6 +193,7 @@ mod tests {
 
     #[test]
     fn rules_that_lock_everybody_out_are_mistakes() {
+        assert!(!CommitRules::read(b"signatures = required", "").requires_signatures);
         for (settings, told) in [
             ("signatures = required", "there is no signer"),
             ("signer \"a\" { keys = ( \"ssh-ed25519 x\" ) }", "no public key"),

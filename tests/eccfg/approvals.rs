@@ -112,6 +112,10 @@ fn no_other_way_leads_around_the_approval() {
     assert_eq!(["default", "global", "west"].map(|name| server.revision(name)), [2, 2, 1]);
 
     let clone = server.git().clone_of("west");
+    clone.write("undone.txt", "no node may be held at this\n");
+    clone.commit("There");
+    succeeds(clone.git(&["revert", "--no-edit", "HEAD"]));
+    assert!(fails(clone.git(&["push"])).contains("approval is needed for undone.txt"));
     std::fs::write(server.repository("global").join("refs/heads/boot"), "damaged").unwrap();
     let server = server.restart();
     clone.write("b.txt", "b\n");

@@ -55,6 +55,8 @@ fn eccfg_signs_so_that_the_server_and_git_agree() {
     succeeds(rollback.env("ECCFG_SIGNING_KEY", &keys[0].0).output().unwrap());
     node.ok("subcluster copy --yes default west");
     assert_eq!(server.revision("west"), 5, "what the server commits needs no signature");
+    assert!(node.fails(1, "subcluster copy --yes default global").contains("must be signed"));
+    assert!(node.fails(1, "subcluster delete --yes west").contains("cannot be deleted"));
 }
 
 #[test]

@@ -1,23 +1,26 @@
 //! What the settings demand of a change of the live configuration, or of a proposal for one: who may write the files,
 //! signatures, and approval. The settings are those before the change, even if it changes them.
 
+use std::collections::BTreeSet;
+
 use git2::{Oid, Repository};
 
-use super::Pusher;
+use super::{Pusher, changed_between};
 use crate::commit_signature::{CommitSignature, fingerprint};
+use crate::momentum::GLOBAL;
 use crate::protocol::{NEEDS_APPROVAL, RefCommand};
 use crate::repository::{BOOT, ChangeProposal, Error};
 use crate::validation::{CommitRules, SETTINGS_FILE};
 
-/// Maximum number of commits of one push whose signatures are verified.
-const MAX_SIGNED: usize = 1_000;
+/// Maximum number of commits of one push that are judged one by one.
+const MAX_COMMITS: usize = 1_000;
 
 /// Where the commits of a change come from.
 #[derive(Clone, Copy, Debug)]
 pub enum ChangeSource<'a> {
     /// The account has pushed them.
     Push,
-    /// The server has made them for the account. They need no signature.
+    /// The server has made them for the account. They need no signature, unless they could change the rules.
     Server,
     /// They are those of a proposal that has its approvals.
     Approved(&'a ChangeProposal),
@@ -32,9 +35,15 @@ pub(super) fn check(
     (command, live): (&RefCommand, Oid),
     paths: &[String],
 ) -> Result<Option<String>, Error> {
+    let is_direct = matches!(pusher.source, ChangeSource::Push) && command.name == BOOT;
+    let paths = match is_direct && rules.restricts(pusher.account) {
+        true => &touched_paths(repository, live, command.new.into())?,
+        false => paths,
+    };
     let account = [pusher.account.to_owned()];
     let (writers, signed, approvals) = match pusher.source {
         ChangeSource::Push => (&account[..], Some(command.new), 0),
+        ChangeSource::Server if rules.subcluster == GLOBAL => (&account[..], Some(command.new), 0),
         ChangeSource::Server => (&account[..], None, 0),
         // The rules may be newer than the proposal.
         ChangeSource::Approved(it) => (&it.proposed_by[..], Some(it.commit), it.approved_by.len()),
@@ -67,16 +76,7 @@ fn check_signatures(
     live: Oid,
     tip: Oid,
 ) -> Result<Option<String>, Error> {
-    let mut commits = repository.revwalk()?;
-    commits.push(tip)?;
-    if !live.is_zero() {
-        commits.hide(live)?;
-    }
-    for (number, commit) in commits.enumerate() {
-        if number == MAX_SIGNED {
-            return Ok(Some(format!("push at most {MAX_SIGNED} signed commits at a time")));
-        }
-        let commit = commit?;
+    for commit in new_commits(repository, live, tip)? {
         let fault = match CommitSignature::of(repository, commit) {
             CommitSignature::By(key) if rules.signer(&key).is_some() => continue,
             CommitSignature::By(key) => format!("is signed by the key {}, which no signer in {SETTINGS_FILE} has", fingerprint(&key)),
@@ -86,4 +86,30 @@ fn check_signatures(
         return Ok(Some(format!("commit {commit:.7} {fault}")));
     }
     Ok(None)
+}
+
+/// The files that any of the new commits changes. One whose change a later one undoes is a revision all the same, at
+/// which a node could be held.
+fn touched_paths(repository: &Repository, live: Oid, tip: Oid) -> Result<Vec<String>, Error> {
+    let mut paths = BTreeSet::new();
+    for commit in new_commits(repository, live, tip)? {
+        let parents: Vec<Oid> = repository.find_commit(commit)?.parent_ids().collect();
+        for parent in if parents.is_empty() { vec![Oid::ZERO_SHA1] } else { parents } {
+            paths.extend(changed_between(repository, parent, commit)?);
+        }
+    }
+    Ok(paths.into_iter().collect())
+}
+
+fn new_commits(repository: &Repository, live: Oid, tip: Oid) -> Result<Vec<Oid>, Error> {
+    let mut walk = repository.revwalk()?;
+    walk.push(tip)?;
+    if !live.is_zero() {
+        walk.hide(live)?;
+    }
+    let commits: Vec<Oid> = walk.take(MAX_COMMITS + 1).collect::<Result<_, _>>()?;
+    match commits.len() > MAX_COMMITS {
+        true => Err(Error::BadPack(format!("push at most {MAX_COMMITS} commits at a time"))),
+        false => Ok(commits),
+    }
 }

@@ -265,7 +265,9 @@ impl Judge<'_> {
     /// The commit whose files are compared with those of a command for `boot`, `running` or a proposal.
     fn before(&self, command: &RefCommand) -> Result<Oid, Error> {
         match command.name.starts_with(PROPOSALS) {
-            true => base_of(self.repository, self.content.snapshot, command.new.into()),
+            true => {
+                base_of(self.subcluster, self.repository, self.content.snapshot, command.new.into())
+            }
             false => Ok(command.old.into()),
         }
     }

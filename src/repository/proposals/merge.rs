@@ -34,7 +34,7 @@ impl Subcluster {
         if head.is_zero() || proposed.parent_ids().next() == Some(head) {
             return Ok((boot(proposed.id()), None));
         }
-        let base = base_of(&repository, snapshot, proposed.id())?;
+        let base = base_of(self, &repository, snapshot, proposed.id())?;
         let tree = repository.find_tree(merged_tree(&repository, base, head, proposal)?)?;
         let message = String::from_utf8_lossy(proposed.message_bytes());
         let message =
@@ -67,7 +67,7 @@ fn merged_tree(
         ))
     };
     if base.is_zero() {
-        return Err(outdated("the whole history"));
+        return Err(outdated("the history"));
     }
     let proposed = proposal.commit.into();
     let by_others = changed_between(repository, base, head)?;

@@ -22,8 +22,10 @@ pub struct Review {
     pub paths: Vec<String>,
 }
 
-/// The commit of the live configuration from which a proposal has branched off; zero if there is none.
+/// The revision from which a proposal has branched off; zero if there is none. A commit that has only been merged does
+/// not count: nobody has approved its files, and they would be missing from what is shown.
 pub(in crate::repository) fn base_of(
+    subcluster: &Subcluster,
     repository: &Repository,
     snapshot: &Snapshot,
     commit: Oid,
@@ -31,7 +33,9 @@ pub(in crate::repository) fn base_of(
     let Some(head) = snapshot.head else { return Ok(Oid::ZERO_SHA1) };
     match repository.merge_base(head.commit.into(), commit) {
         Err(error) if error.code() == ErrorCode::NotFound => Ok(Oid::ZERO_SHA1),
-        base => Ok(base?),
+        base => Ok(Some(base?)
+            .filter(|base| subcluster.revision_number(*base).is_some())
+            .unwrap_or(Oid::ZERO_SHA1)),
     }
 }
 
@@ -43,7 +47,7 @@ impl Subcluster {
     pub fn review(&self, snapshot: &Snapshot, proposal: &ChangeProposal) -> Result<Review, Error> {
         self.read(|repository| {
             let commit = repository.find_commit(proposal.commit.into())?;
-            let base = base_of(repository, snapshot, commit.id())?;
+            let base = base_of(self, repository, snapshot, commit.id())?;
             let message = String::from_utf8_lossy(commit.message_bytes());
             Ok(Review {
                 author: author_name(&commit),
@@ -64,7 +68,7 @@ impl Subcluster {
     ) -> Result<(String, bool), Error> {
         self.read(|repository| {
             let tree = |commit: Oid| repository.find_commit(commit)?.tree();
-            let base = base_of(repository, snapshot, proposal.commit.into())?;
+            let base = base_of(self, repository, snapshot, proposal.commit.into())?;
             let before = (!base.is_zero()).then(|| tree(base)).transpose()?;
             let after = tree(proposal.commit.into())?;
             let mut options = DiffOptions::new();

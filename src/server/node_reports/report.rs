@@ -219,6 +219,7 @@ mod tests {
         };
         let id = Id::from_hex(ID.as_bytes());
         let expected = NodeReport {
+            differs: None,
             node: "mta1".into(),
             instance: Some(7),
             parts: vec![part("west", id, None), part("global", None, id)],

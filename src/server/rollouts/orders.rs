@@ -1,6 +1,6 @@
 //! Changes of the replicated state of rollouts.
 
-use crate::protocol::RefCommand;
+use crate::protocol::{Id, RefCommand};
 use crate::repository::{
     Author, Error, Operation, RefTransaction, Snapshot, Subcluster, SubclusterChange,
 };
@@ -35,17 +35,18 @@ pub(in crate::server) fn hold_nodes(
     })
 }
 
-/// Has all nodes run the newest revision, whatever was planned. Blocks.
+/// Has all nodes run this commit, whatever was planned, unless somebody has committed upon it meanwhile. Blocks.
 ///
 /// # Errors
 /// If the state could not be changed.
 pub(in crate::server) fn skip_waves(
     app: &App,
     subcluster: &Subcluster,
+    commit: Id,
     author: &Author,
 ) -> Result<(), Error> {
     change(app, subcluster, author, |rollouts, newest| {
-        let known = rollouts.newest()?;
+        let known = rollouts.newest().filter(|_| newest.is_some_and(|it| it.commit == commit))?;
         (Some(known) != newest || rollouts.current().is_some()).then(|| rollouts.all_at(newest))
     })
 }

@@ -41,9 +41,10 @@ fn remove(
         return Err(error.into());
     }
     // Its nodes would follow whatever is copied to its name afterwards.
-    if CommitRules::read(&app.store.settings()?, name.as_str()).restricts(&caller.account.name) {
+    let rules = CommitRules::read(&app.store.settings()?, name.as_str());
+    if rules.requires_signatures || rules.restricts(&caller.account.name) {
         return Err(Error::BadRequest(format!(
-            "{name} cannot be deleted while approval or writers in {SETTINGS_FILE} can protect files of it: change these first, such as with approval \"{name}\" {{ required = 0 }}"
+            "{name} cannot be deleted while approval, writers or signatures in {SETTINGS_FILE} can protect files of it: change these first, such as with approval \"{name}\" {{ required = 0 }}"
         )));
     }
     app.log.remove_subcluster(name.as_str())?;
