@@ -79,21 +79,23 @@ impl<'a> Confirmation<'a> {
     fn wait_for_health(&self) -> Result<(), String> {
         let start = Instant::now();
         let [mut pause, longest] = PAUSES;
-        let mut is_told = false;
+        let mut before = None;
         loop {
             let left = self.time_limit.saturating_sub(start.elapsed());
             let Err(why) = self.ask_health(left) else { return Ok(()) };
             if start.elapsed() + pause >= self.time_limit {
                 let seconds = self.time_limit.as_secs();
+                // That the last question was cut short says less than the answer before it.
+                let why = before.filter(|_| start.elapsed() >= self.time_limit).unwrap_or(why);
                 return Err(format!("it was not healthy within {seconds} s: {why}"));
             }
-            if !is_told {
+            if before.is_none() {
                 self.session.output.info(format_args!(
                     "The mail server is not healthy yet, and has {} s for that: {why}",
                     self.time_limit.as_secs()
                 ));
-                is_told = true;
             }
+            before = Some(why);
             sleep(pause);
             pause = longest.min(pause * 2);
         }

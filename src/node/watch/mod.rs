@@ -92,6 +92,7 @@ struct ServerState {
 impl Watch<'_> {
     /// Connects to the first server that can serve this node, and asks it until that fails.
     fn follow_server(&mut self, retry_delays: &mut RetryDelays) -> Result<Never, Error> {
+        self.session.recover_update()?;
         let servers = self.session.servers(Some(&self.session.working_copy()?))?;
         let mut state = ServerState::default();
         let (mut remote, mut delay) =
