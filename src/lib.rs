@@ -8,6 +8,7 @@
 //! | `bounded_cache`, `wildcard` | values that are made again if they are not there; patterns with `*` |
 //! | `commit_signature` | which SSH key has signed a commit |
 //! | [`process`], `print` | what each program gives up at its start; lines that somebody may read or not |
+//! | [`metrics`] | what is counted while the server works; `server/metrics` adds what is so now |
 //! | [`files`] | files written atomically and durably, to which account they belong, what is mounted among them |
 //! | [`libgit2`] | the settings of that library |
 //! | `pack_intake` | how a pack enters a repository: incoming directory, publication, left-overs |
@@ -66,6 +67,7 @@ pub mod files;
 pub mod fuzzing;
 pub mod layout;
 pub mod libgit2;
+pub mod metrics;
 pub mod momentum;
 pub mod node;
 mod pack_intake;

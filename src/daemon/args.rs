@@ -97,6 +97,9 @@ pub(super) enum Command {
         #[arg(long, value_name = "FORMAT", value_enum, default_value_t,
               conflicts_with_all = ["put_out", "at"])]
         format: OutputFormat,
+        /// Answer as a plug-in of Nagios or Icinga does: one line, and exit code 0 to 3.
+        #[arg(long, conflicts_with_all = ["put_out", "at", "format"])]
+        nagios: bool,
     },
     /// Print a token with which one node registers itself, once: eccfg bootstrap --token TOKEN.
     ///
@@ -186,6 +189,9 @@ pub(super) enum Command {
         /// Say nothing if it answers.
         #[arg(short, long)]
         quiet: bool,
+        /// Answer as a plug-in of Nagios or Icinga does: one line, and exit code 0 to 3.
+        #[arg(long, conflicts_with = "quiet")]
+        nagios: bool,
     },
 }
 

@@ -36,7 +36,7 @@ const RESTART: &str = "; when that is fixed: systemctl reset-failed ecconfigd.so
 #[derive(Debug)]
 pub(super) struct Failure {
     code: u8,
-    message: String,
+    pub(super) message: String,
 }
 
 impl Failure {

@@ -15,6 +15,7 @@ mod local_server;
 mod lock;
 mod logging;
 mod members;
+mod nagios;
 mod notify;
 mod passwd;
 mod ping;
@@ -54,6 +55,11 @@ pub fn main() -> ExitCode {
         Ok(args) => args,
         Err(code) => return code,
     };
+    match args.command {
+        Some(Command::Ping { nagios: true, .. }) => return nagios::run(&args, nagios::ping),
+        Some(Command::Members { nagios: true, .. }) => return nagios::run(&args, nagios::members),
+        _ => {}
+    }
     if args.command.as_ref().is_some_and(Command::reads_state)
         && let Err(failure) = Failure::unless_readable(&args.layout())
     {
@@ -90,7 +96,7 @@ pub fn main() -> ExitCode {
         }
         Some(Command::Token { node, valid_for }) => token::token(&args, node, *valid_for),
         Some(Command::Audit { count }) => audit::audit(&args, *count),
-        Some(Command::Ping { quiet }) => ping::ping(&args, *quiet),
+        Some(Command::Ping { quiet, .. }) => ping::ping(&args, *quiet),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,

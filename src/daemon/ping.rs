@@ -28,10 +28,7 @@ const MAX_ANSWER: u64 = 4096;
 /// If the server does not answer, or answers that it does not work.
 pub(super) fn ping(args: &Args, quiet: bool) -> Result<(), Failure> {
     let address = local_server::address(args);
-    let certificate = known_certificate(&args.layout().certificates())?;
-    let config = Arc::new(tls::trust_only(certificate)?);
-    let ask = |path| ask(address, &config, path).map_err(|error| no_answer(address, &error));
-    let answer = ask("/livez")?;
+    let answer = get(args, address, "/livez")?;
     if status(&answer) != Some("200") {
         return Err(Failure::unavailable(format!(
             "ecconfigd on {address} is not well: {}",
@@ -39,11 +36,10 @@ pub(super) fn ping(args: &Args, quiet: bool) -> Result<(), Failure> {
         )));
     }
     if !quiet {
-        let answer = ask("/readyz")?;
-        let (_, said) = answer.split_once("\r\n\r\n").unwrap_or_default();
-        print::line(match (status(&answer), said.trim()) {
-            (Some("200"), "ok") => format!("ecconfigd on {address} is ready."),
-            (Some("200"), said) => {
+        let (is_ready, said) = readiness(args, address)?;
+        print::line(match (is_ready, &*said) {
+            (true, "ok") => format!("ecconfigd on {address} is ready."),
+            (true, said) => {
                 format!("ecconfigd on {address} is ready, but: {}", said.escape_default())
             }
             (_, said) => {
@@ -55,6 +51,22 @@ pub(super) fn ping(args: &Args, quiet: bool) -> Result<(), Failure> {
         });
     }
     Ok(())
+}
+
+/// Whether `/readyz` answers 200, and what it says.
+///
+/// # Errors
+/// If the server does not answer.
+pub(super) fn readiness(args: &Args, address: SocketAddr) -> Result<(bool, String), Failure> {
+    let answer = get(args, address, "/readyz")?;
+    let (_, said) = answer.split_once("\r\n\r\n").unwrap_or_default();
+    Ok((status(&answer) == Some("200"), said.trim().to_owned()))
+}
+
+fn get(args: &Args, address: SocketAddr, path: &str) -> Result<String, Failure> {
+    let certificate = known_certificate(&args.layout().certificates())?;
+    let config = Arc::new(tls::trust_only(certificate)?);
+    ask(address, &config, path).map_err(|error| no_answer(address, &error))
 }
 
 fn status(answer: &str) -> Option<&str> {

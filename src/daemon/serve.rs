@@ -84,7 +84,8 @@ pub(super) fn serve(args: &Args) -> Result<(), Failure> {
         );
     }
     let (stop, drain) = Drain::new();
-    let app = Arc::new(App::new(&layout, store.clone(), log, drain.clone())?);
+    let app =
+        Arc::new(App::new(&layout, store.clone(), log, certificate.tls().clone(), drain.clone())?);
 
     let listeners = sockets::listen(args, passed)?;
     let addresses = sockets::addresses(&listeners);

@@ -17,7 +17,7 @@ use super::member::Member;
 use super::membership::{Admitted, Introduction};
 use super::proposal::entry::{Outcome, StateChange};
 use super::start::Setting;
-use super::status::{MemberStatus, warning};
+use super::status::{LogStatus, MemberStatus, warning};
 use crate::accounts::ClusterAccounts;
 use crate::audit::{AuditNotes, AuditRecord};
 use crate::momentum::is_same_node;
@@ -267,6 +267,11 @@ impl Log {
             status.push_str(", serves nobody");
         }
         status
+    }
+
+    /// How far the log of this server is.
+    pub async fn log_status(&self) -> LogStatus {
+        self.member.log_status().await
     }
 
     /// What keeps this server from answering reads that are of now, and from taking changes.

@@ -69,5 +69,5 @@ pub use recover::recover;
 pub use start::{Setting, known_members, put_aside, restore_membership};
 pub use state_machine::node_keys::{ANY_KEY, NodeKey, NodeKeyChange};
 pub use state_machine::pushers::{MAX_PUSHERS, PUSHER_BYTES};
-pub use status::MemberStatus;
+pub use status::{LogStatus, MemberStatus};
 pub use transport::MAX_ANSWER;

@@ -12,6 +12,7 @@ use super::impairment::Impairment;
 use super::member::Member;
 use super::raft::MemberInfo;
 use super::transport::{LinkPurpose, OwnStatus, STATUS};
+use crate::metrics::METRICS;
 use crate::repository::Error;
 
 /// The status of a member, for people.
@@ -58,6 +59,29 @@ impl MemberStatus {
         Some(&own.version)
     }
 
+    /// `leader`, `follower` or `learner`.
+    pub fn role(&self) -> &str {
+        &self.role
+    }
+
+    /// Where the others reach it.
+    pub fn address(&self) -> &str {
+        &self.address
+    }
+
+    /// The version of its program, if it answers.
+    pub fn version(&self) -> Option<&str> {
+        Some(&self.own.as_ref()?.version)
+    }
+
+    /// What is wrong with it, if anything is.
+    pub fn trouble(&self) -> Option<String> {
+        match self.is_there() {
+            true => self.impairment().map(|impairment| impairment.to_string()),
+            false => Some("does not answer".to_owned()),
+        }
+    }
+
     /// Its host name.
     pub fn name(&self) -> &str {
         &self.name
@@ -85,6 +109,16 @@ impl fmt::Display for MemberStatus {
             None => Ok(()),
         }
     }
+}
+
+/// How far the log of this server is.
+pub struct LogStatus {
+    /// Whether it knows a leader that a majority follows.
+    pub has_leader: bool,
+    /// The index of the last entry that it knows to be committed.
+    pub committed: u64,
+    /// The index of the last entry that it has applied.
+    pub applied: u64,
 }
 
 /// Time limit for the answer of a member.
@@ -151,6 +185,15 @@ impl Member {
         }
     }
 
+    /// How far the log of this server is.
+    pub(super) async fn log_status(&self) -> LogStatus {
+        let applied = self.own_status().applied;
+        let committed = timeout(ASK_TIME, self.raft.with_raft_state(|state| state.committed)).await;
+        let committed =
+            committed.ok().and_then(Result::ok).flatten().map_or(applied, |id| id.index);
+        LogStatus { has_leader: !self.has_no_leader(), committed, applied }
+    }
+
     /// This server, if the members do not know it.
     fn unlisted_info(&self) -> MemberInfo {
         MemberInfo { name: self.name.clone(), address: String::new(), key: self.key.clone() }
@@ -199,6 +242,9 @@ impl Member {
                 self.members().len(),
             );
             if told.as_ref() != Some(&role) {
+                if role.0.is_some() && told.is_none_or(|(leader, _)| leader != role.0) {
+                    METRICS.leader_changes.inc();
+                }
                 match &role {
                     (Some((true, _)), count) => {
                         tracing::info!("this server is the MASTER of {count} members now");

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use arc_swap::ArcSwap;
 use tokio::sync::Mutex;
@@ -18,11 +19,11 @@ use super::large_files::LargeFiles;
 use super::limits::{
     LOGINS_SAVE_INTERVAL, MAX_ANSWERS, MAX_ANSWERS_PER_ADDRESS, MAX_BODIES_IN_MEMORY,
     MAX_BODIES_IN_MEMORY_PER_ADDRESS, MAX_CONCURRENT_HASHES, MAX_CONCURRENT_LARGE_READS,
-    MAX_CONCURRENT_PACKS, MAX_CONCURRENT_PUSHES, MAX_CONCURRENT_READS, MAX_CONCURRENT_WRITES,
-    MAX_LONG_POLLS, MAX_LONG_POLLS_PER_ADDRESS, MAX_REQUESTS_IN_MEMORY,
+    MAX_CONCURRENT_PACKS, MAX_CONCURRENT_PUSHES, MAX_CONCURRENT_READS, MAX_CONCURRENT_VIEWS,
+    MAX_CONCURRENT_WRITES, MAX_LONG_POLLS, MAX_LONG_POLLS_PER_ADDRESS, MAX_REQUESTS_IN_MEMORY,
     MAX_REQUESTS_IN_MEMORY_PER_ADDRESS, MAX_SMALL_ANSWERS, MAX_SMALL_ANSWERS_PER_ADDRESS,
     RESERVED_ANSWERS, RESERVED_BODIES, RESERVED_LARGE_READS, RESERVED_PACKS, RESERVED_PUSHES,
-    RESERVED_READS, RESERVED_SMALL_ANSWERS,
+    RESERVED_READS, RESERVED_SMALL_ANSWERS, RESERVED_VIEWS,
 };
 use super::login_attempts::LoginAttempts;
 use super::login_throttle::LoginThrottle;
@@ -38,12 +39,18 @@ use crate::layout::Layout;
 use crate::momentum::GLOBAL;
 use crate::replication::Log;
 use crate::repository::{Store, Subcluster};
+use crate::tls::ServerTls;
 use crate::validation::AccessSettings;
 
 /// The state that all requests share.
 pub struct App {
     pub(super) store: Arc<Store>,
     pub(super) log: Log,
+    /// The certificate that is served.
+    pub(super) tls: Arc<ServerTls>,
+    pub(super) started: SystemTime,
+    /// Metrics and pages of the console: whatever they cost, git and the nodes keep their places.
+    pub(super) views: WorkPool,
     pub(super) accounts: ArcSwap<Accounts>,
     pub(super) accounts_file: accounts::AccountsFile,
     htdigest: PathBuf,
@@ -100,6 +107,7 @@ impl App {
         layout: &Layout,
         store: Arc<Store>,
         log: Log,
+        tls: Arc<ServerTls>,
         drain: Drain,
     ) -> Result<Self, accounts::Error> {
         let accounts_file = accounts::AccountsFile::of(layout);
@@ -110,6 +118,9 @@ impl App {
         log.share_node_reports(Box::new(move |question| node_reports::answer(&shared, question)));
         Ok(Self {
             log,
+            tls,
+            started: SystemTime::now(),
+            views: WorkPool::new(MAX_CONCURRENT_VIEWS, RESERVED_VIEWS),
             accounts: ArcSwap::from_pointee(accounts),
             accounts_file,
             throttle: LoginThrottle::default(),

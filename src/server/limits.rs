@@ -155,6 +155,10 @@ pub const RESERVED_PUSHES: usize = 6;
 pub const MAX_CONCURRENT_READS: usize = 32;
 /// The part of them that is reserved for administrators.
 pub const RESERVED_READS: usize = 8;
+/// Maximum number of pages of the console and of scrapes of the metrics that are made at once.
+pub const MAX_CONCURRENT_VIEWS: usize = 2;
+/// How many of these places are for administrators.
+pub const RESERVED_VIEWS: usize = 1;
 /// Maximum number of large files that are copied at once. Each takes its own length in memory, and
 /// if it is stored as a difference from another file, that one's too.
 pub const MAX_CONCURRENT_LARGE_READS: usize = 2;

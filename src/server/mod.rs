@@ -27,6 +27,7 @@ mod error;
 mod file;
 mod file_body;
 mod file_cache;
+mod fleet;
 #[cfg(fuzzing)]
 pub(crate) mod fuzzing;
 mod git;
@@ -42,6 +43,7 @@ mod login_attempts;
 mod login_throttle;
 mod members;
 mod method;
+mod metrics;
 mod network;
 mod node_identity;
 mod node_key;

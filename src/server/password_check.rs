@@ -11,6 +11,7 @@ use super::login_attempts::LoginRefusal;
 use super::login_throttle::{Decision, FREE_FAILURES};
 use crate::accounts::Account;
 use crate::events;
+use crate::metrics::METRICS;
 
 /// A name and a password that a request brought.
 pub(super) struct Credentials {
@@ -91,6 +92,7 @@ fn rehash(app: &App, account: &Account, password: &str) {
 
 /// Counts a failed login and logs it.
 pub(super) fn refuse(app: &App, name: &str, client: IpAddr, tag: [u8; 32]) -> LoginRefusal {
+    METRICS.auth_failures.inc();
     let failures = app.throttle.failed(client, tag);
     let account = name.escape_default().to_string();
     log_refused(&account, client, failures);

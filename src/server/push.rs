@@ -8,6 +8,7 @@ use super::push_report::{self, CommandOutcome, of_others, result};
 use super::rollouts;
 use super::upload::Upload;
 use crate::accounts::Role;
+use crate::metrics::METRICS;
 use crate::protocol::{PushRequest, RefCommand, Reporting, report};
 use crate::repository::{
     self, Applied, BOOT, ChangeSource, Judgement, Operation, Origin, OthersRevisions, PackLimits,
@@ -131,7 +132,18 @@ impl Push<'_> {
         pusher: Pusher<'_>,
         is_wanted: &dyn Fn() -> bool,
     ) -> Result<Judgement, repository::Error> {
-        judge(&self.app.store, self.subcluster, quarantine, commands, pusher, is_wanted)
+        let judgement =
+            judge(&self.app.store, self.subcluster, quarantine, commands, pusher, is_wanted)?;
+        for verdict in &judgement.verdicts {
+            match verdict {
+                Verdict::Refused(why) if *why == judgement.findings.summary => {
+                    METRICS.refusals.count("invalid")
+                }
+                Verdict::Refused(_) => METRICS.refusals.count("policy"),
+                Verdict::Allowed { .. } => {}
+            }
+        }
+        Ok(judgement)
     }
 
     /// Returns a report that tells why the push could not be received: git takes a status for a
@@ -344,7 +356,10 @@ impl Push<'_> {
     fn outcome(&self, result: Result<Applied, repository::Error>) -> CommandOutcome {
         match result {
             Ok(applied) => Ok(applied),
-            Err(repository::Error::Stale { .. }) => Err(FETCH_FIRST.into()),
+            Err(repository::Error::Stale { .. }) => {
+                METRICS.refusals.count("stale");
+                Err(FETCH_FIRST.into())
+            }
             Err(error) => {
                 let error = Error::from(error);
                 self.log_failure(&error);

@@ -82,7 +82,6 @@ impl Quota {
     }
 
     /// How much is taken.
-    #[cfg(test)]
     pub(super) fn taken(&self) -> usize {
         self.lock().total
     }

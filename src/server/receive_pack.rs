@@ -17,6 +17,7 @@ use super::push::Push;
 use super::request_body::RequestBody;
 use super::response::{Body, full};
 use super::upload::Upload;
+use crate::metrics::METRICS;
 use crate::protocol::Service;
 use crate::repository::{MAX_FINDINGS, Subcluster};
 
@@ -36,6 +37,7 @@ pub(super) async fn post(
     git::check_content_type(&head.headers, Service::ReceivePack)?;
     let received = Upload::receive_what_fits(&head.headers, body, MAX_PUSH_BODY, app, caller);
     let (upload, failure) = received.await?;
+    METRICS.receive_pack_bytes.inc_by(upload.bytes());
     auth::confirm(app, &head.headers, caller).await?;
     // Taken before the work begins, as the report must be sent in any case afterwards.
     let report_share = app.small_answers.take_for(caller, SMALL_ANSWER + MAX_FINDINGS)?;

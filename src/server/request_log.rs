@@ -1,4 +1,4 @@
-//! The log of requests, at level 6, and of those that the server failed to answer, at level 3.
+//! The log of requests, at level 6, and of those that the server failed to answer, at level 3. Each is counted.
 
 use std::fmt::Display;
 use std::net::IpAddr;
@@ -10,6 +10,7 @@ use hyper::{Method, Request, Response};
 
 use super::error::Error;
 use super::response::Body;
+use crate::metrics::{METRICS, RouteKind};
 
 static NEXT_ID: AtomicU64 = AtomicU64::new(1);
 
@@ -19,6 +20,7 @@ pub(super) struct RequestLog {
     started: Instant,
     client: IpAddr,
     method: Method,
+    route: RouteKind,
     /// A copy, as the buffer that the head came in would be kept in memory until the answer
     /// otherwise.
     path: Box<str>,
@@ -29,7 +31,8 @@ impl RequestLog {
     pub(super) fn new(client: IpAddr, request: &Request<Incoming>) -> Self {
         let (method, path) = (request.method().clone(), request.uri().path().into());
         let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
-        Self { id, started: Instant::now(), client, method, path }
+        let route = RouteKind::of(request.uri().path(), request.uri().query());
+        Self { id, started: Instant::now(), client, route, method, path }
     }
 
     /// The method and the path. The query and the headers may hold secrets.
@@ -42,6 +45,13 @@ impl RequestLog {
         let Self { id: request_id, client, .. } = self;
         let what = self.summary();
         let cause = error.chain();
+        match error {
+            Error::Busy => METRICS.refusals.count("busy"),
+            Error::Forbidden(_) => METRICS.refusals.count("forbidden"),
+            Error::TooManyLogins => METRICS.refusals.count("throttled"),
+            Error::TooLarge(_) => METRICS.refusals.count("too_large"),
+            _ => {}
+        }
         if error.is_ours() {
             let message_id = error.event();
             tracing::error!(message_id, request_id, %client, "{what} of {client} failed: {cause}");
@@ -55,7 +65,9 @@ impl RequestLog {
         let Self { id: request_id, client, .. } = self;
         let what = self.summary();
         let status = response.status().as_u16();
-        let duration_us = self.started.elapsed().as_micros() as u64;
+        let duration = self.started.elapsed();
+        METRICS.requests.count(self.route, status, duration);
+        let duration_us = duration.as_micros() as u64;
         tracing::debug!(
             request_id,
             %client,

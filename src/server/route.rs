@@ -48,6 +48,8 @@ pub(super) enum Route {
     NodeKey(NodeKeyRequest),
     /// `/node-keys`: which nodes have one.
     NodeKeys,
+    /// `/metrics`: for Prometheus.
+    Metrics,
     /// `/password`: that of the account that asks.
     Password,
     /// `/members`: the servers of the cluster.
@@ -84,6 +86,7 @@ impl Route {
             "/" | "/config" => return Ok(Self::ToList),
             "/config/" => return Ok(Self::List),
             "/members" => return Ok(Self::Members),
+            super::metrics::PATH => return Ok(Self::Metrics),
             "/node-keys" => return Ok(Self::NodeKeys),
             "/password" => return Ok(Self::Password),
             "/nodes" => return NodesQuery::parse(query).map(Self::Nodes),

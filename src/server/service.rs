@@ -22,8 +22,8 @@ use super::request_log::RequestLog;
 use super::response::{Body, X_CONFIG_REVISION, without_body};
 use super::route::{PublicRoute, Resource, Route};
 use super::{
-    cross_site, health, host, info_refs, members, node_identity, node_key, nodes, own_password,
-    receive_pack, saved_files, subclusters, upload_pack,
+    cross_site, health, host, info_refs, members, metrics, node_identity, node_key, nodes,
+    own_password, receive_pack, saved_files, subclusters, upload_pack,
 };
 use crate::protocol::Service;
 use crate::repository::{Subcluster, SubclusterName};
@@ -85,6 +85,10 @@ async fn respond(
         None => {}
     }
     cross_site::check(&request)?;
+    if request.uri().path() == metrics::PATH && app.access.load().may_scrape(client) {
+        require_get(&request)?;
+        return Box::pin(metrics::get(app, client)).await;
+    }
     // A server that joins a cluster does not have the accounts yet either.
     if app.log.is_joining() {
         return Err(Error::Joining);
@@ -105,7 +109,9 @@ async fn respond(
     slot.authenticated();
     // After the password, so that nobody without one learns which addresses there are.
     let route = Route::parse(request.uri().path(), request.uri().query())?;
-    if app.log.only_votes() && !(route == Route::Members && require_get(&request).is_ok()) {
+    if app.log.only_votes()
+        && !(matches!(route, Route::Members | Route::Metrics) && require_get(&request).is_ok())
+    {
         return Err(Error::OnlyVotes);
     }
     if request.uri().query().is_some_and(|query| query.split('&').any(|word| word == CONSISTENT)) {
@@ -131,6 +137,10 @@ async fn respond(
         Route::NodeKey(wanted) => {
             let callers = (caller, &**slot.client());
             Box::pin(node_key::answer(app, wanted, callers, &request)).await
+        }
+        Route::Metrics => {
+            require_get(&request)?;
+            Box::pin(metrics::get(app, client)).await
         }
         Route::Password => Box::pin(own_password::put(app, caller, request)).await,
         Route::Members => Box::pin(members::answer(app, caller, request)).await,

@@ -31,6 +31,11 @@ pub(super) struct Upload {
 }
 
 impl Upload {
+    /// How many bytes have come.
+    pub(super) fn bytes(&self) -> u64 {
+        self.spool.len()
+    }
+
     /// Receives the body. No thread waits for the client.
     ///
     /// # Errors

@@ -14,6 +14,7 @@ use super::request_body::RequestBody;
 use super::response::{Body, full};
 use super::upload::Upload;
 use super::{git, pack_body};
+use crate::metrics::METRICS;
 use crate::protocol::{
     self, BatchEnd, FetchRequest, Id, LsRefs, Service, V2Command, Version, parse_fetch_v0,
     parse_v2, pkt,
@@ -107,6 +108,7 @@ async fn fetch(
     match answer {
         Ok(FetchAnswer { lines, pack: None }) => Ok(full(lines)),
         Ok(FetchAnswer { lines, pack: Some(pack) }) => {
+            METRICS.upload_pack_bytes.inc_by(pack.len());
             Ok(pack_body::pack_body(lines, pack, request.sideband))
         }
         Err(error) => refusal(error.into()),

@@ -4,6 +4,7 @@
 //! [`STANZAS`] and [`OPTIONS`] have everything that may stand there. A new stanza or option needs a line there, and a function
 //! that reads its values, such as [`Policy::read`](super::Policy::read).
 
+use super::access_settings::network;
 use super::commit_rules::check_rules;
 use super::options::similar;
 use super::rollout_settings::{MAX_BAKE, check_waves};
@@ -21,6 +22,8 @@ enum Form {
     OneOf(&'static [&'static str]),
     /// `( "a" "b" )`
     List,
+    /// A list of texts that this function accepts, and what they are.
+    ListOf(fn(&str) -> bool, &'static str),
     /// A whole number within these limits, and an example.
     Number { from: u64, to: u64, example: u64 },
 }
@@ -32,6 +35,10 @@ struct StanzaForm {
 }
 
 const ACTION: Form = Form::OneOf(&["refuse", "warn", "off"]);
+const NETWORKS: Form = Form::ListOf(
+    |text| network(text).is_some(),
+    "addresses and networks, such as \"192.0.2.0/24\"",
+);
 const DRIFT: Form = Form::OneOf(&["report", "restore"]);
 
 /// All stanzas.
@@ -74,6 +81,7 @@ const STANZAS: &[StanzaForm] = &[
         ],
     },
     StanzaForm { name: "writers", options: &[("accounts", Form::List)] },
+    StanzaForm { name: "metrics", options: &[("allow", NETWORKS)] },
     StanzaForm { name: "signer", options: &[("keys", Form::List)] },
 ];
 
@@ -285,7 +293,12 @@ fn check_value(option: &Assignment<'_>, form: &Form) -> Option<Diagnostic> {
         {
             None
         }
-        (Form::List, _) => {
+        (Form::ListOf(is_valid, what), Value::List(values, _)) => {
+            let wrong =
+                values.iter().find(|it| !matches!(it, Value::Text(word) if is_valid(word.text)))?;
+            Some(invalid(wrong.span(), format!("{name} is a list of {what}")))
+        }
+        (Form::List | Form::ListOf(..), _) => {
             let help = format!("write {name} = ( \"ONE\" \"ANOTHER\" )");
             Some(invalid(span, format!("{name} is a list of texts")).with_help(help))
         }

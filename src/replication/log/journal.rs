@@ -15,6 +15,7 @@ use std::time::Duration;
 use super::file_identity::FileIdentity;
 use super::journal_record::{Record, SECTOR};
 use super::space_reserve::SpaceReserve;
+use crate::metrics::METRICS;
 use crate::replication::raft::LogId;
 
 /// Bytes of each file from the start: a write within that length does not change the length, which would
@@ -204,7 +205,9 @@ impl JournalFiles {
         let bytes = record.bytes()?;
         let file = &self.files[self.current];
         file.write_all_at(&bytes, self.at)?;
+        let begun = std::time::Instant::now();
         file.sync_data()?;
+        METRICS.log_fsync.observe(begun.elapsed().as_secs_f64());
         self.at += bytes.len() as u64;
         Ok(())
     }

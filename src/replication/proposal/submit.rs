@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::entry::{Outcome, Proposal, Refusal, StateChange};
+use crate::metrics::METRICS;
 use crate::momentum::is_same_node;
 use crate::protocol::UNKNOWN_OUTCOME;
 use crate::replication::member::Member;
@@ -108,6 +109,7 @@ impl Member {
         change: StateChange,
     ) -> Result<(Outcome, u64), Error> {
         let proposal = Proposal::new(change);
+        let _pending = METRICS.pending_proposal();
         let mut is_sent = false;
         let committed = async {
             loop {
@@ -122,7 +124,10 @@ impl Member {
             committed = timeout(COMMIT_TIME, committed) => committed.ok(),
             () = self.cut_off() => None,
         };
-        let (outcome, index) = committed.ok_or_else(|| no_majority(is_sent))?;
+        let (outcome, index) = committed.ok_or_else(|| {
+            METRICS.proposals_failed.inc();
+            no_majority(is_sent)
+        })?;
         self.applied(index, APPLY_TIME).await;
         Ok((outcome, index))
     }

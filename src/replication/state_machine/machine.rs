@@ -16,6 +16,7 @@ use super::snapshot::{self, SnapshotManifest, SubclusterState};
 use super::state::AppliedState;
 use super::state_store::StateStore;
 use crate::accounts;
+use crate::metrics::METRICS;
 use crate::replication::log::LeaderAppend;
 use crate::replication::proposal::entry::{Outcome, Refusal};
 use crate::replication::proposal::pending::PendingProposals;
@@ -168,7 +169,9 @@ impl RaftStateMachine<Types> for StateMachine {
         snapshot: Box<SnapshotManifest>,
     ) -> Result<(), StorageError> {
         let (this, meta) = (self.clone(), meta.clone());
+        let begun = std::time::Instant::now();
         blocking(ErrorVerb::Write, move || this.install(&meta, *snapshot)).await?;
+        METRICS.snapshot_install.observe(begun.elapsed().as_secs_f64());
         self.has_snapshot = true;
         Ok(())
     }

@@ -19,6 +19,7 @@ use serde::de::DeserializeOwned;
 use super::link::PeerError;
 use super::peers::{LinkPurpose, Peers};
 use super::wire::{APPEND, SNAPSHOT, SnapshotSent, VOTE};
+use crate::metrics::METRICS;
 use crate::replication::log::LeaderAppend;
 use crate::replication::raft::{MemberInfo, SNAPSHOT_TIME, Types};
 use crate::replication::raft_runtime::RPC_TIME;
@@ -90,7 +91,14 @@ impl RaftNetwork<Types> for PeerNetwork {
             // This leader's own disk must have what the others take for committed.
             self.leader_append.written(committed.index).await;
         }
-        self.ask(APPEND, &request, option.hard_ttl().max(RPC_TIME)).await
+        let begun = std::time::Instant::now();
+        let answer = self.ask(APPEND, &request, option.hard_ttl().max(RPC_TIME)).await?;
+        // Entries would add the time of the other disk.
+        if request.entries.is_empty() {
+            let peer = [("peer", self.member.name.escape_default().to_string())];
+            METRICS.peer_round_trip.get_or_create(&peer).observe(begun.elapsed().as_secs_f64());
+        }
+        Ok(answer)
     }
 
     async fn vote(
@@ -115,6 +123,7 @@ impl RaftNetwork<Types> for PeerNetwork {
         // The member answers when it has fetched all objects. Heartbeats have another connection.
         let link = self.peers.link(&self.member, LinkPurpose::Bulk);
         let (path, limit) = (self.path_of(SNAPSHOT), Duration::from_millis(SNAPSHOT_TIME));
+        METRICS.snapshots_sent.inc();
         let answer = tokio::select! {
             closed = cancel => return Err(StreamingError::Closed(closed)),
             answer = link.ask(&path, request, limit) => answer,

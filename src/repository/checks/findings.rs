@@ -1,6 +1,7 @@
 //! What a person is told of the checks.
 
 use super::site_files::SiteFiles;
+use crate::metrics::METRICS;
 use crate::momentum::config::{Position, decode};
 use crate::repository::{Error, Subcluster};
 use crate::validation::{FileDiagnostic, Report, human};
@@ -27,6 +28,7 @@ impl Findings {
     /// Describes what a report says of these files.
     pub(super) fn new(report: &Report, files: &SiteFiles<'_>) -> Self {
         let mut found: Vec<&FileDiagnostic> = report.diagnostics.iter().collect();
+        found.iter().for_each(|found| METRICS.validation.count(found.diagnostic.severity.into()));
         found.sort_by_key(|found| std::cmp::Reverse(found.diagnostic.severity));
         let Some(worst) = found.first() else { return Self::default() };
         let mut summary = sentence(worst, files);

@@ -1,11 +1,12 @@
 //! What all members know of the nodes, as one list.
 
 use std::sync::{Arc, Weak};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use serde_json::json;
 use tokio::sync::Mutex;
 use tokio::task;
+use tokio::time::sleep;
 
 use super::deliveries::{self, RevisionDelivery};
 use super::exchange::{Question, read_deliveries, read_reports};
@@ -13,6 +14,9 @@ use super::newest::newest_of_each;
 use super::received::ReceivedReport;
 use super::registry::NodeRegistry;
 use crate::replication::{Log, NodeReportAnswers};
+
+/// How old the reports of a cluster may be for those who only look at them.
+const RECENT: Duration = Duration::from_secs(1);
 
 /// The last report of each node, whichever member it asked.
 pub(in crate::server) struct AllReports {
@@ -37,10 +41,28 @@ impl ReportCollector {
         log: &Log,
         nodes: &Arc<NodeRegistry>,
     ) -> Arc<AllReports> {
+        self.collect_within(log, nodes, Duration::ZERO).await
+    }
+
+    /// The same as it was up to a second ago, so that many who look do not keep the members busy.
+    pub(in crate::server) async fn recent(
+        &self,
+        log: &Log,
+        nodes: &Arc<NodeRegistry>,
+    ) -> Arc<AllReports> {
+        self.collect_within(log, nodes, if log.is_member() { RECENT } else { Duration::ZERO }).await
+    }
+
+    async fn collect_within(
+        &self,
+        log: &Log,
+        nodes: &Arc<NodeRegistry>,
+        age: Duration,
+    ) -> Arc<AllReports> {
         let called = Instant::now();
         let mut last = self.last.lock().await;
         if let Some((begun, all)) = &*last
-            && *begun >= called
+            && *begun + age >= called
             && let Some(all) = all.upgrade()
         {
             return all;
@@ -51,6 +73,11 @@ impl ReportCollector {
         let all = task::spawn_blocking(move || merge(nodes.all(), answers)).await;
         let all = Arc::new(all.expect("merging lists does not panic"));
         *last = Some((begun, Arc::downgrade(&all)));
+        let kept = all.clone();
+        tokio::spawn(async move {
+            sleep(age).await;
+            drop(kept);
+        });
         all
     }
 

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::received::{ReceivedReport, Sender};
 use super::timestamp::Timestamp;
+use crate::metrics::METRICS;
 use crate::protocol::Id;
 use crate::server::limits::{MAX_DELIVERIES, MAX_NODES, NODE_GONE_AFTER};
 
@@ -61,6 +62,7 @@ impl Deliveries {
                 received.report.runs(&delivery.subcluster, delivery.commit)
             };
             if runs(now) && !runs(before) && delivery.arrivals.len() < MAX_NODES {
+                METRICS.propagation.observe(now.seen.after(delivery.known).as_secs_f64());
                 delivery.arrivals.push((now.sender(), now.seen));
             }
         }

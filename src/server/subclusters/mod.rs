@@ -24,6 +24,7 @@ use hyper::{Method, Request, Response};
 
 use self::administrator::Administrator;
 pub(super) use self::changes::ChangeListener;
+pub(super) use self::rollout::RolloutStatus;
 use self::route::SubclusterResource;
 pub(super) use self::route::SubclustersRoute;
 use super::app::App;

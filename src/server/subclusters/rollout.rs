@@ -21,17 +21,17 @@ const MAX_ATTEMPTS: usize = 10;
 
 /// The state, as clients are told.
 #[derive(Serialize)]
-struct RolloutStatus {
+pub(in crate::server) struct RolloutStatus {
     /// The newest revision; none in an empty repository.
     revision: Option<u64>,
     commit: Option<Id>,
     /// `none` if revisions go to all nodes at once, `finished`, `running`, `paused` or `stopped`.
-    state: &'static str,
+    pub(in crate::server) state: &'static str,
     /// Why it has stopped.
-    reason: Option<String>,
+    pub(in crate::server) reason: Option<String>,
     /// The current wave, from 1, and how many there are.
-    wave: Option<usize>,
-    waves: Option<usize>,
+    pub(in crate::server) wave: Option<usize>,
+    pub(in crate::server) waves: Option<usize>,
     /// The newest revision that is for all nodes.
     finished: Option<u64>,
 }
@@ -60,7 +60,7 @@ enum RolloutOrder {
 }
 
 impl RolloutStatus {
-    fn of(snapshot: &repository::Snapshot) -> Self {
+    pub(in crate::server) fn of(snapshot: &repository::Snapshot) -> Self {
         let rollouts = snapshot.overrides.rollouts.as_ref();
         let head = snapshot.head.map(|head| head.commit);
         // How the revision before has fared says nothing of one that the leader has not taken up yet.

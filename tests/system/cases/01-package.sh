@@ -40,6 +40,8 @@ documented=$(sed 's/^-\([rwx-]*\)/-\1 0\/0/' <<'END_OF_LIST' | sort -k 3
 -rw-r--r-- /usr/share/bash-completion/completions/ecconfigd_ctl
 -rw-r--r-- /usr/share/ecconfigd/etc/cron.d/msys-ecelerity
 -rw-r--r-- /usr/share/ecconfigd/etc/init.d/ecconfigd
+-rw-r--r-- /usr/share/ecconfigd/monitoring/alerts.yml
+-rw-r--r-- /usr/share/ecconfigd/monitoring/dashboard.json
 -rw-r--r-- /usr/share/doc/ecconfigd/changelog.gz
 -rw-r--r-- /usr/share/doc/ecconfigd/README.md
 -rw-r--r-- /usr/share/doc/ecconfigd/approvals.md
@@ -52,6 +54,7 @@ documented=$(sed 's/^-\([rwx-]*\)/-\1 0\/0/' <<'END_OF_LIST' | sort -k 3
 -rw-r--r-- /usr/share/doc/ecconfigd/json.md
 -rw-r--r-- /usr/share/doc/ecconfigd/limits.md
 -rw-r--r-- /usr/share/doc/ecconfigd/logging.md
+-rw-r--r-- /usr/share/doc/ecconfigd/metrics.md
 -rw-r--r-- /usr/share/doc/ecconfigd/nodes.md
 -rw-r--r-- /usr/share/doc/ecconfigd/overrides.md
 -rw-r--r-- /usr/share/doc/ecconfigd/performance.md

@@ -1,0 +1,161 @@
+//! What is counted while the server works, by whichever floor does the work. `docs/metrics.md` describes each.
+
+mod requests;
+
+use std::sync::LazyLock;
+
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
+use prometheus_client::registry::{Metric, Registry};
+
+pub use self::requests::{RequestMetrics, RouteKind};
+
+/// The metrics of this process.
+pub(crate) static METRICS: LazyLock<Metrics> = LazyLock::new(Metrics::new);
+
+/// Durations by the value of one label.
+type Durations = Family<[(&'static str, String); 1], Histogram>;
+
+/// Counters and histograms. [`Metrics::new`] says what each means.
+pub(crate) struct Metrics {
+    /// All of them but `requests`.
+    pub(crate) registry: Registry,
+    pub(crate) requests: RequestMetrics,
+    pub(crate) leader_changes: Counter,
+    pub(crate) proposals_failed: Counter,
+    proposals_pending: Gauge,
+    pub(crate) log_fsync: Histogram,
+    pub(crate) peer_round_trip: Durations,
+    pub(crate) snapshots_sent: Counter,
+    pub(crate) snapshot_install: Histogram,
+    pub(crate) auth_failures: Counter,
+    pub(crate) upload_pack_bytes: Counter,
+    pub(crate) receive_pack_bytes: Counter,
+    pub(crate) propagation: Histogram,
+    pub(crate) refusals: Counters,
+    pub(crate) validation: Counters,
+}
+
+impl Metrics {
+    fn new() -> Self {
+        let mut registry = Registry::with_prefix("ecconfigd");
+        let all = &mut registry;
+        let counter = |all: &mut Registry, name, help| add(all, name, help, Counter::default());
+        let reasons = ["busy", "forbidden", "invalid", "policy", "stale", "throttled", "too_large"];
+        Self {
+            requests: RequestMetrics::default(),
+            leader_changes: counter(
+                all,
+                "leader_changes_seen",
+                "New leaders that this server has seen",
+            ),
+            proposals_failed: counter(
+                all,
+                "proposals_failed",
+                "Entries that no majority took in time",
+            ),
+            proposals_pending: add(
+                all,
+                "proposals_pending",
+                "Entries that wait for a majority",
+                Gauge::default(),
+            ),
+            log_fsync: add(
+                all,
+                "log_fsync_duration_seconds",
+                "Waits of the log for the disk",
+                durations(),
+            ),
+            peer_round_trip: add(
+                all,
+                "peer_round_trip_time_seconds",
+                "Heartbeats of the leader",
+                Durations::new_with_constructor(durations),
+            ),
+            snapshots_sent: counter(
+                all,
+                "snapshot_sends",
+                "Snapshots sent to members that were far behind",
+            ),
+            snapshot_install: add(
+                all,
+                "snapshot_install_duration_seconds",
+                "Snapshots that this server has taken",
+                durations(),
+            ),
+            auth_failures: counter(all, "auth_failures", "Wrong passwords and tokens"),
+            upload_pack_bytes: counter(all, "upload_pack_bytes", "Packs for fetches"),
+            receive_pack_bytes: counter(all, "receive_pack_bytes", "Bodies of pushes"),
+            propagation: add(
+                all,
+                "propagation_seconds",
+                "From a new revision until a node runs it",
+                Histogram::new(exponential_buckets(0.125, 2.0, 16)),
+            ),
+            refusals: Counters::new(
+                all,
+                "refusals",
+                "Refused requests and pushed references",
+                "reason",
+                &reasons,
+            ),
+            validation: Counters::new(
+                all,
+                "validation",
+                "Findings in changed files",
+                "severity",
+                &["error", "warning", "note"],
+            ),
+            registry,
+        }
+    }
+
+    /// Counts an entry as pending for as long as the result is kept.
+    pub(crate) fn pending_proposal(&self) -> impl Drop {
+        struct Pending(Gauge);
+        impl Drop for Pending {
+            fn drop(&mut self) {
+                self.0.dec();
+            }
+        }
+        self.proposals_pending.inc();
+        Pending(self.proposals_pending.clone())
+    }
+}
+
+/// Counters by the value of one label.
+pub(crate) struct Counters {
+    label: &'static str,
+    family: Family<[(&'static str, &'static str); 1], Counter>,
+}
+
+impl Counters {
+    /// All values begin at zero: Prometheus sees no increase in a series that begins at one.
+    fn new(
+        registry: &mut Registry,
+        name: &str,
+        help: &str,
+        label: &'static str,
+        values: &[&'static str],
+    ) -> Self {
+        let counters = Self { label, family: add(registry, name, help, Family::default()) };
+        values.iter().for_each(|value| drop(counters.family.get_or_create(&[(label, value)])));
+        counters
+    }
+
+    pub(crate) fn count(&self, value: &'static str) {
+        self.family.get_or_create(&[(self.label, value)]).inc();
+    }
+}
+
+fn add<M: Metric + Clone>(registry: &mut Registry, name: &str, help: &str, metric: M) -> M {
+    registry.register(name, help, metric.clone());
+    metric
+}
+
+/// From a quarter of a millisecond to eight seconds.
+fn durations() -> Histogram {
+    Histogram::new(exponential_buckets(0.000_25, 2.0, 16))
+}

@@ -1,0 +1,104 @@
+//! Counts requests. Each one passes here, so nothing is looked up by a name.
+
+use std::array;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::histogram::Histogram;
+use prometheus_client::registry::Registry;
+use strum::{IntoStaticStr, VariantArray};
+
+use super::{Durations, durations};
+
+/// No status that this server gives is so high.
+const STATUSES: usize = 512;
+const ROUTES: usize = RouteKind::VARIANTS.len();
+
+/// The label `route`. Clients cannot add values to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "snake_case")]
+#[expect(missing_docs, reason = "docs/metrics.md says what each means")]
+pub enum RouteKind {
+    File,
+    InfoRefs,
+    UploadPack,
+    ReceivePack,
+    Subclusters,
+    Wait,
+    Nodes,
+    Console,
+    Monitoring,
+    Other,
+}
+
+impl RouteKind {
+    /// That of an address as it came.
+    pub fn of(path: &str, query: Option<&str>) -> Self {
+        match path.split('/').nth(1).unwrap_or_default() {
+            "config" if path.ends_with("/git-upload-pack") => Self::UploadPack,
+            "config" if path.ends_with("/git-receive-pack") => Self::ReceivePack,
+            "config" if path.ends_with("/info/refs") => Self::InfoRefs,
+            "config" => Self::File,
+            "subclusters" if query.is_some_and(|query| query.contains("wait=")) => Self::Wait,
+            "subclusters" => Self::Subclusters,
+            "nodes" | "node-keys" => Self::Nodes,
+            "" | "console" => Self::Console,
+            "metrics" | "livez" | "readyz" => Self::Monitoring,
+            _ => Self::Other,
+        }
+    }
+}
+
+/// How long the requests of each route took, and how many got each status.
+pub struct RequestMetrics {
+    durations: Durations,
+    routes: [(Histogram, Box<[AtomicU64]>); ROUTES],
+}
+
+impl Default for RequestMetrics {
+    fn default() -> Self {
+        let durations = Durations::new_with_constructor(durations);
+        let routes = array::from_fn(|route| {
+            let statuses = (0..STATUSES).map(|_| AtomicU64::new(0)).collect();
+            (durations.get_or_create_owned(&[label(route)]), statuses)
+        });
+        Self { durations, routes }
+    }
+}
+
+impl RequestMetrics {
+    /// Counts a request whose answer has begun after this time.
+    pub fn count(&self, route: RouteKind, status: u16, time: Duration) {
+        let (durations, statuses) = &self.routes[route as usize];
+        durations.observe(time.as_secs_f64());
+        if let Some(count) = statuses.get(usize::from(status)) {
+            count.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    /// Adds the present numbers to the metrics of one scrape.
+    pub(crate) fn register(&self, registry: &mut Registry) {
+        let requests = Family::<[(&str, String); 2], Counter>::default();
+        for (route, (_, statuses)) in self.routes.iter().enumerate() {
+            let counts = statuses.iter().map(|count| count.load(Ordering::Relaxed)).enumerate();
+            for (status, count) in counts.filter(|(_, count)| *count > 0) {
+                requests.get_or_create(&[label(route), ("code", status.to_string())]).inc_by(count);
+            }
+        }
+        registry.register("http_requests", "Answered requests", requests);
+        registry.register(
+            "http_request_duration_seconds",
+            "Until the answer begins",
+            self.durations.clone(),
+        );
+        let of = |route: RouteKind| self.routes[route as usize].0.clone();
+        registry.register("upload_pack_duration_seconds", "Fetches", of(RouteKind::UploadPack));
+        registry.register("receive_pack_duration_seconds", "Pushes", of(RouteKind::ReceivePack));
+    }
+}
+
+fn label(route: usize) -> (&'static str, String) {
+    ("route", <&str>::from(RouteKind::VARIANTS[route]).to_owned())
+}

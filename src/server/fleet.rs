@@ -1,0 +1,96 @@
+//! How each node is, in one word: for metrics, the console and notifications.
+
+use std::collections::{BTreeMap, HashMap};
+
+use strum::{IntoStaticStr, VariantArray};
+
+use super::app::App;
+use super::limits::NODE_GONE_AFTER;
+use super::node_reports::{
+    AllReports, NodeReport, ReceivedReport, ReloadResult, ReportedSubcluster, Timestamp,
+};
+use crate::momentum::GLOBAL;
+use crate::repository::Snapshot;
+
+/// How a node is with one subcluster, the worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "lowercase")]
+pub(super) enum NodeCondition {
+    /// Its last update or reload has failed.
+    Failed,
+    /// It has been silent for long.
+    Gone,
+    /// It does not have what is meant for it.
+    Behind,
+    /// Its files or its mail server differ from its revisions.
+    Drifted,
+    /// It is held, or has not had its turn in a rollout.
+    Waiting,
+    Ok,
+}
+
+/// How many nodes are in each condition, in the order of these.
+pub(super) type ConditionCounts = [usize; NodeCondition::VARIANTS.len()];
+
+/// One subcluster of one node.
+#[derive(Clone, Copy)]
+pub(super) struct FleetRow<'a> {
+    pub(super) received: &'a ReceivedReport,
+    pub(super) part: &'a ReportedSubcluster,
+    pub(super) condition: NodeCondition,
+}
+
+/// The rows of all nodes, sorted by their names, without subclusters that are not there.
+pub(super) fn rows<'a>(app: &App, all: &'a AllReports) -> Vec<FleetRow<'a>> {
+    let snapshots = app.store.snapshots();
+    let snapshots: HashMap<&str, &Snapshot> =
+        snapshots.iter().map(|(name, it)| (name.as_str(), &**it)).collect();
+    let now = Timestamp::now();
+    let parts =
+        all.reports.iter().flat_map(|it| it.report.parts.iter().map(move |part| (it, part)));
+    let rows = parts.filter_map(|(received, part)| {
+        let snapshot = snapshots.get(&*part.subcluster)?;
+        let condition = match now.after(received.seen) > NODE_GONE_AFTER {
+            true => NodeCondition::Gone,
+            false => condition(&received.report, part, snapshot),
+        };
+        Some(FleetRow { received, part, condition })
+    });
+    rows.collect()
+}
+
+fn condition(report: &NodeReport, part: &ReportedSubcluster, snapshot: &Snapshot) -> NodeCondition {
+    let is_newest = part.commit == snapshot.head.map(|head| head.commit);
+    // What the node says of itself as a whole is counted once, with its own subcluster.
+    let is_own = part.subcluster != GLOBAL || report.parts.len() == 1;
+    let has_failed =
+        report.error.is_some() || report.reload == Some(ReloadResult::Failed) && !report.no_reload;
+    let is_due = || {
+        let due = snapshot.overrides.rollouts.as_ref().and_then(|it| it.target_for(&report.node));
+        due.is_some_and(|due| Some(due.commit) == part.commit)
+    };
+    match () {
+        () if has_failed && is_own => NodeCondition::Failed,
+        () if !is_newest && !is_due() => NodeCondition::Behind,
+        () if is_own && (report.edited.is_some() || report.differs.is_some()) => {
+            NodeCondition::Drifted
+        }
+        () if !is_newest => NodeCondition::Waiting,
+        () => NodeCondition::Ok,
+    }
+}
+
+/// The counts of each subcluster that has nodes.
+pub(super) fn counts<'a>(rows: &[FleetRow<'a>]) -> BTreeMap<&'a str, ConditionCounts> {
+    let mut counts: BTreeMap<&str, ConditionCounts> = BTreeMap::new();
+    for row in rows {
+        counts.entry(&row.part.subcluster).or_default()[row.condition as usize] += 1;
+    }
+    counts
+}
+
+impl NodeCondition {
+    pub(super) fn word(self) -> &'static str {
+        self.into()
+    }
+}

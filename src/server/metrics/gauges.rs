@@ -1,0 +1,116 @@
+//! What is so at the moment of a scrape, from the same sources as `/readyz`, `/members` and `/nodes`.
+
+use std::time::UNIX_EPOCH;
+
+use nix::sys::statvfs::statvfs;
+use prometheus_client::metrics::counter::ConstCounter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
+use prometheus_client::metrics::info::Info;
+use prometheus_client::registry::Registry;
+use strum::VariantArray;
+
+use crate::replication::{LogStatus, MemberStatus};
+use crate::server::app::App;
+use crate::server::fleet::{self, NodeCondition};
+use crate::server::health;
+use crate::server::node_reports::AllReports;
+use crate::server::subclusters::RolloutStatus;
+
+pub(super) fn of_log(
+    registry: &mut Registry,
+    app: &App,
+    log: &LogStatus,
+    members: &[MemberStatus],
+) {
+    gauge(registry, "has_leader", "Whether a leader is known", log.has_leader.into());
+    gauge(
+        registry,
+        "is_leader",
+        "Whether this server leads",
+        (log.has_leader && app.log.is_leader()).into(),
+    );
+    registry.register(
+        "proposals_committed",
+        "The last committed entry",
+        ConstCounter::new(log.committed),
+    );
+    registry.register(
+        "proposals_applied",
+        "The last applied entry",
+        ConstCounter::new(log.applied),
+    );
+    let up = labelled(registry, "member_up", "Whether a member answers this one", ["member"]);
+    let behind =
+        labelled(registry, "member_behind_entries", "Entries that a member lacks", ["member"]);
+    for member in members {
+        up([member.name()], member.is_there().into());
+        member.behind().into_iter().for_each(|entries| behind([member.name()], entries));
+    }
+}
+
+pub(super) fn of_subclusters(registry: &mut Registry, app: &App, reports: &AllReports) {
+    let head = labelled(registry, "head_revision", "The newest revision", ["subcluster"]);
+    let nodes = labelled(registry, "nodes", "Nodes of the whole cluster", ["subcluster", "state"]);
+    let rollouts = labelled(
+        registry,
+        "rollouts",
+        "Whether the newest revision is in this state",
+        ["subcluster", "state"],
+    );
+    let counts = fleet::counts(&fleet::rows(app, reports));
+    for (name, snapshot) in app.store.snapshots() {
+        let name = name.as_str();
+        head([name], snapshot.head.map_or(0, |head| head.revision));
+        for (condition, count) in
+            NodeCondition::VARIANTS.iter().zip(counts.get(name).copied().unwrap_or_default())
+        {
+            nodes([name, condition.word()], count as u64);
+        }
+        let present = RolloutStatus::of(&snapshot).state;
+        for state in ["running", "paused", "stopped"] {
+            rollouts([name, state], (state == present).into());
+        }
+    }
+}
+
+/// Blocks.
+pub(super) fn of_server(registry: &mut Registry, app: &App) {
+    registry.register("build", "The version", Info::new([("version", env!("CARGO_PKG_VERSION"))]));
+    gauge(
+        registry,
+        "ready",
+        "Whether /readyz answers 200",
+        health::ready(app).status().is_success().into(),
+    );
+    gauge(registry, "waiting", "Requests that wait for a change", app.long_polls.taken() as u64);
+    let end = app.tls.pair().expires().duration_since(UNIX_EPOCH).unwrap_or_default();
+    gauge(registry, "certificate_not_after_seconds", "The end of the certificate", end.as_secs());
+    if let Ok(disk) = statvfs(&app.spool_dir) {
+        gauge(
+            registry,
+            "disk_free_bytes",
+            "Room for repositories and log",
+            disk.blocks_available() * disk.fragment_size(),
+        );
+    }
+}
+
+pub(super) fn gauge(registry: &mut Registry, name: &str, help: &str, value: u64) {
+    registry.register(name, help, ConstGauge::new(i64::try_from(value).unwrap_or(i64::MAX)));
+}
+
+/// Registers gauges with these labels, and returns what sets one of them.
+fn labelled<const N: usize>(
+    registry: &mut Registry,
+    name: &str,
+    help: &str,
+    labels: [&'static str; N],
+) -> impl Fn([&str; N], u64) + use<N> {
+    let family = Family::<Vec<(&str, String)>, Gauge>::default();
+    registry.register(name, help, family.clone());
+    move |values, number| {
+        let labels = labels.into_iter().zip(values.map(str::to_owned)).collect();
+        family.get_or_create(&labels).set(number.cast_signed());
+    }
+}

@@ -1,0 +1,47 @@
+//! `GET /metrics`, in OpenMetrics: what [`crate::metrics`] has counted, and what is so at this moment.
+
+mod gauges;
+mod process;
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use hyper::{Response, StatusCode};
+use prometheus_client::encoding::text::{encode, encode_registry};
+use prometheus_client::registry::Registry;
+
+use super::app::App;
+use super::error::Error;
+use super::response::{Body, answer, full};
+use crate::metrics::METRICS;
+
+pub(super) const PATH: &str = "/metrics";
+const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+
+/// Answers a scrape.
+///
+/// # Errors
+/// [`Error::Busy`] if there is no place for it in time.
+pub(super) async fn get(app: &Arc<App>, client: IpAddr) -> Result<Response<Body>, Error> {
+    let (log, members, reports) = tokio::join!(
+        app.log.log_status(),
+        app.log.members_now(),
+        app.all_nodes.recent(&app.log, &app.nodes)
+    );
+    let worker = app.clone();
+    let write = move || {
+        let mut registry = Registry::default();
+        process::register(&mut registry, worker.started);
+        let ours = registry.sub_registry_with_prefix("ecconfigd");
+        METRICS.requests.register(ours);
+        gauges::of_log(ours, &worker, &log, &members);
+        gauges::of_subclusters(ours, &worker, &reports);
+        gauges::of_server(ours, &worker);
+        let mut text = String::new();
+        let written = encode_registry(&mut text, &METRICS.registry)
+            .and_then(|()| encode(&mut text, &registry));
+        written.expect("writing to a string cannot fail");
+        text
+    };
+    Ok(answer(StatusCode::OK, OPEN_METRICS, full(app.views.run(client, write).await?)))
+}

@@ -1,0 +1,95 @@
+# For promtool test rules: all is well for ten minutes, and then each alert has its reason.
+rule_files: [../../packaging/monitoring/alerts.yml]
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'ecconfigd_has_leader{instance="m1"}', values: 1x9 0x30}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: EcconfigdNoLeader}
+      - eval_time: 20m
+        alertname: EcconfigdNoLeader
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: m1}
+            exp_annotations: {summary: "m1 knows no leader, so nothing can be changed there. Run ecconfigd members."}
+  - interval: 1m
+    input_series:
+      - {series: 'ecconfigd_member_up{member="m1"}', values: 1x9 0x30}
+    alert_rule_test:
+      - {eval_time: 12m, alertname: EcconfigdMemberDown}
+      - eval_time: 20m
+        alertname: EcconfigdMemberDown
+        exp_alerts:
+          - exp_labels: {severity: warning, member: m1}
+            exp_annotations: {summary: "m1 does not answer another member. Run systemctl status ecconfigd there."}
+  - interval: 1m
+    input_series:
+      - {series: 'ecconfigd_member_behind_entries{member="m1"}', values: 0x9 3x30}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: EcconfigdMemberBehind}
+      - eval_time: 20m
+        alertname: EcconfigdMemberBehind
+        exp_alerts:
+          - exp_labels: {severity: warning, member: m1}
+            exp_annotations: {summary: "m1 lacks changes. Read its journal."}
+  - interval: 1m
+    input_series:
+      - {series: 'ecconfigd_nodes{subcluster="west",state="behind"}', values: 0x9 3x30}
+      - {series: 'ecconfigd_nodes{subcluster="east",state="waiting"}', values: 3x40}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: EcconfigdNodesBehind}
+      - eval_time: 20m
+        alertname: EcconfigdNodesBehind
+        exp_alerts:
+          - exp_labels: {severity: warning, subcluster: west}
+            exp_annotations: {summary: "Nodes of west are behind or silent. Run eccfg nodes."}
+  - interval: 1m
+    input_series:
+      - {series: 'ecconfigd_nodes{subcluster="west",state="failed"}', values: 0x9 1x30}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: EcconfigdReloadFailed}
+      - eval_time: 20m
+        alertname: EcconfigdReloadFailed
+        exp_alerts:
+          - exp_labels: {severity: critical, subcluster: west}
+            exp_annotations: {summary: "An update or a reload has failed on nodes of west. Run eccfg nodes --failed."}
+  - interval: 1m
+    input_series:
+      - {series: 'ecconfigd_rollouts{subcluster="west",state="stopped"}', values: 0x9 1x30}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: EcconfigdRolloutStopped}
+      - eval_time: 20m
+        alertname: EcconfigdRolloutStopped
+        exp_alerts:
+          - exp_labels: {severity: warning, subcluster: west}
+            exp_annotations: {summary: "The newest revision of west has stopped. Run eccfg rollout."}
+  - interval: 1m
+    input_series:
+      - {series: 'ecconfigd_certificate_not_after_seconds{instance="m1"}', values: 1210200x40}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: EcconfigdCertificateEnds}
+      - eval_time: 20m
+        alertname: EcconfigdCertificateEnds
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: m1}
+            exp_annotations: {summary: "The certificate of m1 ends within 14 days. Put a new one into /var/ecconfigd/apache."}
+  - interval: 1m
+    input_series:
+      - {series: 'ecconfigd_disk_free_bytes{instance="m1"}', values: 2e9x9 1e9x30}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: EcconfigdDiskAlmostFull}
+      - eval_time: 20m
+        alertname: EcconfigdDiskAlmostFull
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: m1}
+            exp_annotations: {summary: "m1 has less than 1 GiB left below /var/ecconfigd."}
+  - interval: 1m
+    input_series:
+      - {series: 'ecconfigd_proposals_committed_total{instance="m1"}', values: 1+1x40}
+      - {series: 'ecconfigd_proposals_applied_total{instance="m1"}', values: 0+1x9 9x30}
+    alert_rule_test:
+      - {eval_time: 11m, alertname: EcconfigdLogStuck}
+      - eval_time: 20m
+        alertname: EcconfigdLogStuck
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: m1}
+            exp_annotations: {summary: "m1 cannot apply a committed change. Its journal says why."}
