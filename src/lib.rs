@@ -14,6 +14,7 @@
 //! | `pack_intake` | how a pack enters a repository: incoming directory, publication, left-overs |
 //! | [`audit`] | who changed what: the record, and the notes that commands on the host leave |
 //! | [`momentum`] | the vendor's files: configuration syntax, cluster.boot, environment, peers; and what a node can check out |
+//! | [`notify`] | events, and how a webhook or a mail takes one. `server/notifications` notices them, and `replication` keeps them until they are sent |
 //! | [`validation`] | whether the configuration of a subcluster is valid: one answer for eccfg and the server |
 //! | [`accounts`] | names, roles and hashed passwords |
 //! | [`tls`] | certificates: made, served, and renewed 30 days before their end (`renewal`) |
@@ -70,6 +71,7 @@ pub mod libgit2;
 pub mod metrics;
 pub mod momentum;
 pub mod node;
+pub mod notify;
 mod pack_intake;
 mod print;
 pub mod process;

@@ -134,6 +134,9 @@ pub(super) enum Command {
         #[arg(value_name = "SUBCLUSTER")]
         name: String,
     },
+    /// Try the webhooks and mails that global/ecconfigd.conf names.
+    #[command(subcommand)]
+    Notify(NotifyCommand),
     /// Let this server go on alone when most of the others are lost for good.
     ///
     /// What only they had is lost. The server must be stopped; start it afterwards, and let others
@@ -195,6 +198,15 @@ pub(super) enum Command {
     },
 }
 
+#[derive(Debug, Subcommand)]
+pub(super) enum NotifyCommand {
+    /// Send a test from this server, and tell whether it was taken.
+    Test {
+        /// The name of the stanza, or `mail` for such a stanza without one.
+        name: String,
+    },
+}
+
 #[derive(Debug, clap::Args)]
 pub(super) struct PasswdOptions {
     /// Make the account if there is none of this name. On a terminal you are asked.
@@ -245,6 +257,7 @@ impl Command {
                 | Self::Members { .. }
                 | Self::Audit { .. }
                 | Self::Token { .. }
+                | Self::Notify(_)
                 | Self::Check { .. }
                 | Self::Recover { .. }
                 | Self::Backup { .. }

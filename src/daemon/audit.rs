@@ -2,8 +2,6 @@
 
 use std::fmt::Display;
 
-use time::OffsetDateTime;
-
 use super::args::Args;
 use super::failure::Failure;
 use super::{local_server, members};
@@ -26,10 +24,7 @@ pub(super) fn audit(args: &Args, count: usize) -> Result<(), Failure> {
 }
 
 fn line(record: &AuditRecord) -> String {
-    let when = OffsetDateTime::from_unix_timestamp(record.when);
-    let when = when.unwrap_or(OffsetDateTime::UNIX_EPOCH);
-    let (hour, minute, second) = when.to_hms();
-    format!("{} {hour:02}:{minute:02}:{second:02} UTC  {record}", when.date())
+    format!("{}  {record}", print::utc(record.when))
 }
 
 /// Notes what the caller of this command has changed. The server logs it.

@@ -26,6 +26,7 @@ mod signals;
 mod sockets;
 mod status;
 mod system_limits;
+mod test_notification;
 mod token;
 mod user;
 mod users;
@@ -36,7 +37,7 @@ mod welcome;
 
 use std::process::ExitCode;
 
-use args::{Args, Command, UsersCommand};
+use args::{Args, Command, NotifyCommand, UsersCommand};
 use clap::CommandFactory;
 use failure::Failure;
 
@@ -95,6 +96,9 @@ pub fn main() -> ExitCode {
             restore::restore(&args.layout(), file, *member, *force_new_cluster)
         }
         Some(Command::Token { node, valid_for }) => token::token(&args, node, *valid_for),
+        Some(Command::Notify(NotifyCommand::Test { name })) => {
+            test_notification::send(&args.layout(), name)
+        }
         Some(Command::Audit { count }) => audit::audit(&args, *count),
         Some(Command::Ping { quiet, .. }) => ping::ping(&args, *quiet),
     };

@@ -17,7 +17,8 @@
 //!
 //! `member` puts the wings together, `start` makes them from what is on the disk, and [`Log`] is the
 //! door for the rest of the program. Small and apart are `account_sync` (the file of accounts follows the
-//! log), `node_keys` (by which the server knows nodes), `audit_log` (who changed what), `node_reports` (what nodes have told the members), `stale_log` (a restored or damaged log does not vote), `impairment`
+//! log), `node_keys` (by which the server knows nodes), `audit_log` (who changed what), `notifications` (who is to be told),
+//! `node_reports` (what nodes have told the members), `stale_log` (a restored or damaged log does not vote), `impairment`
 //! (why a server cannot do what it should) and `status`, `shutdown`, `control` (commands on the same
 //! machine) and `recover` (one survivor goes on alone).
 //!
@@ -45,6 +46,7 @@ mod member;
 mod membership;
 mod node_keys;
 mod node_reports;
+mod notifications;
 mod proposal;
 mod raft;
 mod raft_runtime;
@@ -68,6 +70,7 @@ pub use node_reports::{NodeReportAnswers, NodeReportSource};
 pub use recover::recover;
 pub use start::{Setting, known_members, put_aside, restore_membership};
 pub use state_machine::node_keys::{ANY_KEY, NodeKey, NodeKeyChange};
+pub use state_machine::outbox::{Notification, Observation, Outbox, OutboxChange};
 pub use state_machine::pushers::{MAX_PUSHERS, PUSHER_BYTES};
 pub use status::{LogStatus, MemberStatus};
 pub use transport::MAX_ANSWER;

@@ -11,8 +11,10 @@
 //! Fetches (`fetch`) are answered from *segments* (`segments`). These lie in `ecconfigd-cache` in
 //! each repository, beside the file of revision numbers, and can be built again from the
 //! repository. In the background (`subclusters::upkeep`), many packs are consolidated into few
-//! (`objects::consolidate`). Damaged repositories are found and repaired in `repair`.
+//! (`objects::consolidate`). Damaged repositories are found and repaired in `repair`. What people look at is read in
+//! `browse`.
 
+mod browse;
 mod changes;
 mod checks;
 mod error;
@@ -29,11 +31,14 @@ mod segments;
 mod spool;
 mod subclusters;
 
+pub use browse::RevisionFacts;
 pub use changes::{
     Applied, Author, Operation, Origin, Overrides, PreparedChange, RefTransaction, RefUpdate,
     SavedFile, SubclusterChange,
 };
-pub use checks::{Findings, MAX_EXAMINED_BYTES, MAX_FINDINGS, MAX_SITE_BYTES, WholeReport};
+pub use checks::{
+    Findings, MAX_EXAMINED_BYTES, MAX_FINDINGS, MAX_SITE_BYTES, WholeReport, settings_on_disk,
+};
 pub use error::Error;
 pub use fetch::FetchAnswer;
 pub use incoming::{Inbox, InlinePack, PackLimits, Quarantine, ReceiveOptions};

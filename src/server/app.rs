@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use arc_swap::ArcSwap;
-use tokio::sync::Mutex;
 use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::{Mutex, watch};
 use tokio::task;
 use tokio::time::sleep;
 
@@ -37,10 +37,11 @@ use super::work_pool::WorkPool;
 use crate::accounts::{self, Accounts, LastLogins};
 use crate::layout::Layout;
 use crate::momentum::GLOBAL;
+use crate::notify::EventReceiver;
 use crate::replication::Log;
-use crate::repository::{Store, Subcluster};
+use crate::repository::{RevisionFacts, Store, Subcluster};
 use crate::tls::ServerTls;
-use crate::validation::AccessSettings;
+use crate::validation::{AccessSettings, read_receivers};
 
 /// The state that all requests share.
 pub struct App {
@@ -95,6 +96,8 @@ pub struct App {
     pub(super) saves: SaveQueue,
     /// What the settings say about who gets in.
     pub(super) access: ArcSwap<AccessSettings>,
+    /// Who they say is to be told of events.
+    pub(super) receivers: watch::Sender<Vec<EventReceiver>>,
 }
 
 impl App {
@@ -116,6 +119,7 @@ impl App {
         let nodes = Arc::new(NodeRegistry::load(layout.nodes()));
         let shared = nodes.clone();
         log.share_node_reports(Box::new(move |question| node_reports::answer(&shared, question)));
+        let settings = store.settings().unwrap_or_default();
         Ok(Self {
             log,
             tls,
@@ -154,9 +158,8 @@ impl App {
             shared_keys: SharedKeys::default(),
             logins: LastLogins::load(layout.logins()),
             saves: SaveQueue::default(),
-            access: ArcSwap::from_pointee(AccessSettings::read(
-                &store.settings().unwrap_or_default(),
-            )),
+            access: ArcSwap::from_pointee(AccessSettings::read(&settings)),
+            receivers: watch::Sender::new(read_receivers(&settings)),
             htdigest,
             store,
         })
@@ -237,6 +240,18 @@ impl App {
         rollouts::drive(self).await;
     }
 
+    /// Notices events and sends notifications, for as long as the process runs.
+    pub async fn notify(self: Arc<Self>) {
+        super::notifications::run(self).await;
+    }
+
+    /// The author of a revision, with the account that pushed it if that is another.
+    pub(super) fn author(&self, subcluster: &str, facts: &RevisionFacts) -> String {
+        let by =
+            self.log.pusher(subcluster, facts.commit).map(|account| format!(" (by {account})"));
+        format!("{}{}", facts.author, by.unwrap_or_default())
+    }
+
     /// Forgets the nodes that administrators name at another member, for as long as the process runs.
     pub async fn forget_nodes(&self) {
         let mut named = self.log.forgotten_nodes();
@@ -276,7 +291,7 @@ impl App {
         }
     }
 
-    /// Follows what the subcluster `global` says about who gets in, for as long as the process runs.
+    /// Follows what the subcluster `global` says about who gets in and who is told, for as long as the process runs.
     pub async fn follow_settings(self: Arc<Self>) {
         loop {
             let mut changes = ChangeListener::new(&self, &[GLOBAL.to_owned()]);
@@ -284,6 +299,7 @@ impl App {
             // While they cannot be read, what held before goes on.
             if let Ok(Ok(settings)) = task::spawn_blocking(move || app.store.settings()).await {
                 self.access.store(Arc::new(AccessSettings::read(&settings)));
+                self.receivers.send_replace(read_receivers(&settings));
             }
             changes.changed().await;
         }

@@ -10,7 +10,7 @@ use super::node_reports::{
     AllReports, NodeReport, ReceivedReport, ReloadResult, ReportedSubcluster, Timestamp,
 };
 use crate::momentum::GLOBAL;
-use crate::repository::Snapshot;
+use crate::repository::{RevisionFacts, Snapshot};
 
 /// How a node is with one subcluster, the worst first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, IntoStaticStr, VariantArray)]
@@ -92,5 +92,36 @@ pub(super) fn counts<'a>(rows: &[FleetRow<'a>]) -> BTreeMap<&'a str, ConditionCo
 impl NodeCondition {
     pub(super) fn word(self) -> &'static str {
         self.into()
+    }
+}
+
+impl<'a> FleetRow<'a> {
+    pub(super) fn node(&self) -> &'a str {
+        &self.received.report.node
+    }
+
+    /// Why the node has failed or drifted; empty otherwise.
+    pub(super) fn reason(&self) -> &'a str {
+        let NodeReport { error, edited, differs, .. } = &self.received.report;
+        match self.condition {
+            NodeCondition::Failed => error.as_deref().unwrap_or("its mail server did not reload"),
+            NodeCondition::Drifted => edited.as_deref().or(differs.as_deref()).unwrap_or_default(),
+            _ => "",
+        }
+    }
+
+    /// The subcluster and the revision with which the node has failed: the one that it has refused, or else the one that
+    /// it has. Blocks.
+    pub(super) fn culprit(&self, app: &App) -> Option<(&'a str, RevisionFacts)> {
+        let refused = self
+            .received
+            .report
+            .parts
+            .iter()
+            .find(|it| it.refused.is_some() && it.refused != it.commit);
+        let part = refused.unwrap_or(self.part);
+        let subcluster = app.store.get_if_open(&part.subcluster)?.ok()?;
+        let number = subcluster.revision_of(part.refused.or(part.commit)?)?;
+        Some((&part.subcluster, subcluster.facts(number).ok()?))
     }
 }

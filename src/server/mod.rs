@@ -50,6 +50,7 @@ mod node_key;
 mod node_list;
 mod node_reports;
 mod nodes;
+mod notifications;
 mod own_password;
 mod pack_body;
 mod password_check;

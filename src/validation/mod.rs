@@ -10,6 +10,7 @@
 //! | `judge` | what a change brings, and what it breaks elsewhere |
 //! | `settings`, `policy`, `node_settings`, `rollout_settings` | `ecconfigd.conf` of `global`; what administrators have decided there about the checks, the nodes and the way of revisions to them |
 //! | `access_settings`, `commit_rules` | and about what nodes may open, who may change which files, who has to approve, and whose signature counts |
+//! | `notification_settings` | and about who is told of what |
 //! | `drift` | where a mail server runs with other options than its files have |
 //! | `report`, `render` | the result, for people and for programs |
 //!
@@ -26,6 +27,7 @@ mod foreign;
 mod format;
 mod judge;
 mod node_settings;
+mod notification_settings;
 pub mod options;
 mod policy;
 mod render;
@@ -41,6 +43,7 @@ pub use examine::{Examined, examine, examine_size};
 pub use format::Format;
 pub use judge::{judge, judge_all};
 pub use node_settings::NodeSettings;
+pub use notification_settings::read_receivers;
 pub use policy::{Action, Policy};
 pub use render::{Content, Look, ReportFormat, human, human_in};
 pub use report::{FileDiagnostic, Report, counted};

@@ -6,6 +6,7 @@
 
 use super::access_settings::network;
 use super::commit_rules::check_rules;
+use super::notification_settings::{MAIL, WEBHOOK, check_receivers};
 use super::options::similar;
 use super::rollout_settings::{MAX_BAKE, check_waves};
 use crate::momentum::config::{
@@ -17,11 +18,13 @@ use crate::momentum::config::{
 pub const SETTINGS_FILE: &str = "global/ecconfigd.conf";
 
 /// What an option takes.
-enum Form {
+pub(super) enum Form {
     /// One of these words.
     OneOf(&'static [&'static str]),
     /// `( "a" "b" )`
     List,
+    /// One text that this function accepts, and what it is.
+    Text(fn(&str) -> bool, &'static str),
     /// A list of texts that this function accepts, and what they are.
     ListOf(fn(&str) -> bool, &'static str),
     /// A whole number within these limits, and an example.
@@ -35,7 +38,7 @@ struct StanzaForm {
 }
 
 const ACTION: Form = Form::OneOf(&["refuse", "warn", "off"]);
-const NETWORKS: Form = Form::ListOf(
+pub(super) const NETWORKS: Form = Form::ListOf(
     |text| network(text).is_some(),
     "addresses and networks, such as \"192.0.2.0/24\"",
 );
@@ -81,6 +84,8 @@ const STANZAS: &[StanzaForm] = &[
         ],
     },
     StanzaForm { name: "writers", options: &[("accounts", Form::List)] },
+    StanzaForm { name: "webhook", options: WEBHOOK },
+    StanzaForm { name: "mail", options: MAIL },
     StanzaForm { name: "metrics", options: &[("allow", NETWORKS)] },
     StanzaForm { name: "signer", options: &[("keys", Form::List)] },
 ];
@@ -95,7 +100,7 @@ const OPTIONS: &[(&str, Form)] = &[
 
 /// The decisions for one subcluster.
 pub(super) struct Settings<'t> {
-    scope: &'t Scope<'t>,
+    pub(super) scope: &'t Scope<'t>,
     subcluster: &'t str,
 }
 
@@ -189,7 +194,7 @@ impl Settings<'_> {
 }
 
 /// The texts in a list.
-fn texts(value: Option<&Value<'_>>) -> Vec<String> {
+pub(super) fn texts(value: Option<&Value<'_>>) -> Vec<String> {
     let Some(Value::List(values, _)) = value else { return Vec::new() };
     let text = |value: &Value<'_>| match value {
         Value::Text(word) => Some(word.text.to_owned()),
@@ -227,6 +232,7 @@ pub(super) fn check(file: &Scope<'_>) -> Vec<Diagnostic> {
     }
     found.extend(check_waves(file));
     found.extend(check_rules(file));
+    found.extend(check_receivers(file));
     found
 }
 
@@ -293,6 +299,8 @@ fn check_value(option: &Assignment<'_>, form: &Form) -> Option<Diagnostic> {
         {
             None
         }
+        (Form::Text(is_valid, _), Value::Text(word)) if is_valid(word.text) => None,
+        (Form::Text(_, what), _) => Some(invalid(span, format!("{name} is {what}"))),
         (Form::ListOf(is_valid, what), Value::List(values, _)) => {
             let wrong =
                 values.iter().find(|it| !matches!(it, Value::Text(word) if is_valid(word.text)))?;

@@ -9,6 +9,7 @@ use crate::accounts;
 use crate::audit::AuditRecord;
 use crate::protocol::Id;
 use crate::replication::state_machine::node_keys::NodeKeyChange;
+use crate::replication::state_machine::outbox::OutboxChange;
 use crate::repository::{Applied, Error, InlinePack, Overrides, SubclusterChange, SubclusterName};
 
 /// An entry of the log.
@@ -58,6 +59,9 @@ pub(in crate::replication) enum StateChange {
         /// elsewhere. Earlier versions read such an entry, too, and do nothing.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         record: Option<AuditRecord>,
+        /// Likewise: a change of the notifications, which must not keep an earlier version from following the log.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        outbox: Option<OutboxChange>,
     },
     /// An administrator admits a server, or revokes that.
     #[serde(rename = "LetIn")]
@@ -85,7 +89,7 @@ impl StateChange {
     /// A change of an account.
     pub(in crate::replication) fn account(change: accounts::AccountChange) -> Self {
         let accounts::AccountChange { name, from, account } = change;
-        Self::Account { name, from, account, record: None }
+        Self::Account { name, from, account, record: None, outbox: None }
     }
 
     /// The deletion of a subcluster.
@@ -96,7 +100,24 @@ impl StateChange {
 
     /// A record of something that was changed elsewhere.
     pub(in crate::replication) fn record(record: AuditRecord) -> Self {
-        Self::Account { name: String::new(), from: None, account: None, record: Some(record) }
+        Self::Account {
+            name: String::new(),
+            from: None,
+            account: None,
+            record: Some(record),
+            outbox: None,
+        }
+    }
+
+    /// A change of the notifications.
+    pub(in crate::replication) fn outbox(change: OutboxChange) -> Self {
+        Self::Account {
+            name: String::new(),
+            from: None,
+            account: None,
+            record: None,
+            outbox: Some(change),
+        }
     }
 }
 

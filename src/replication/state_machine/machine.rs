@@ -52,6 +52,7 @@ impl StateMachine {
             audit: state.audit.clone(),
             pushers: state.pushers.clone(),
             node_keys: state.node_keys.clone(),
+            outbox: state.outbox.clone(),
         };
         let meta = SnapshotMeta {
             last_log_id: state.applied,
@@ -89,6 +90,7 @@ impl StateMachine {
             audit: manifest.audit,
             pushers: manifest.pushers,
             node_keys: manifest.node_keys,
+            outbox: manifest.outbox,
             accounts: manifest.accounts.into(),
             ..AppliedState::of_subclusters(manifest.subclusters)
         })

@@ -11,6 +11,7 @@ mod checkpoint;
 pub(super) mod machine;
 mod member_directory;
 pub(super) mod node_keys;
+pub(super) mod outbox;
 pub(super) mod pack_fetch;
 pub(super) mod pushers;
 pub(in crate::replication) mod snapshot;

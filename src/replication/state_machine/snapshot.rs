@@ -10,6 +10,7 @@ use crate::audit::AuditRecord;
 use crate::replication::membership::Admissions;
 use crate::replication::state_machine::StateTable;
 use crate::replication::state_machine::node_keys::NodeKeys;
+use crate::replication::state_machine::outbox::Outbox;
 use crate::replication::state_machine::pushers::Pushers;
 use crate::repository::{Overrides, Ref, Snapshot, Store, SubclusterName};
 
@@ -35,6 +36,9 @@ pub(in crate::replication) struct SnapshotManifest {
     /// Version 1 has none.
     #[serde(default, skip_serializing_if = "NodeKeys::is_empty")]
     pub(super) node_keys: NodeKeys,
+    /// Earlier versions send none.
+    #[serde(default, skip_serializing_if = "Outbox::is_empty")]
+    pub(super) outbox: Outbox,
 }
 
 /// The version of a snapshot with these keys of nodes. A member that would lose them must refuse it.

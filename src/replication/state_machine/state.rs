@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use super::node_keys::NodeKeys;
+use super::outbox::Outbox;
 use super::pushers::Pushers;
 use super::snapshot::SubclusterState;
 use super::table::{StateTable, StoredTable};
@@ -52,6 +53,8 @@ pub(in crate::replication) struct AppliedState {
     pub(in crate::replication) pushers: Pushers,
     /// The keys of nodes.
     pub(in crate::replication) node_keys: NodeKeys,
+    /// The notifications.
+    pub(in crate::replication) outbox: Outbox,
 }
 
 /// The references of one subcluster, with their values.
@@ -59,7 +62,7 @@ pub(in crate::replication) type Refs = BTreeMap<String, Id>;
 
 impl AppliedState {
     /// All tables, with their names on the disk.
-    fn tables(&mut self) -> [(&'static str, &mut dyn StoredTable); 9] {
+    fn tables(&mut self) -> [(&'static str, &mut dyn StoredTable); 11] {
         [
             ("subclusters", &mut self.subclusters),
             ("refs", &mut self.refs),
@@ -70,6 +73,8 @@ impl AppliedState {
             ("pushers", &mut self.pushers.0),
             (NODE_KEYS, &mut self.node_keys.keys),
             ("join_tokens", &mut self.node_keys.tokens),
+            ("noticed", &mut self.outbox.noticed),
+            ("notifications", &mut self.outbox.notifications),
         ]
     }
 
@@ -277,6 +282,9 @@ impl AppliedState {
         match change {
             StateChange::Admit { name, key } => self.admissions.admit(name.clone(), key.clone()),
             StateChange::Announce { key, id } => self.admissions.announced(key, *id),
+            StateChange::Account { outbox: Some(change), .. } => {
+                self.outbox.apply(self.applied.map_or(0, |id| id.index), change.clone());
+            }
             StateChange::Account { record: Some(record), .. } => self.record(record.clone()),
             StateChange::Account { name, from, .. } if self.accounts.get(name) != from.as_ref() => {
             }

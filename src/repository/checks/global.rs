@@ -1,13 +1,16 @@
 //! The newest files of the subcluster `global`, and what they say about the checks.
 
+use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
-use git2::{ErrorCode, ObjectType, Oid};
+use git2::{ErrorCode, ObjectType, Oid, Repository};
 
 use super::site_files::Revision;
+use crate::libgit2;
 use crate::momentum::GLOBAL;
 use crate::momentum::config::ParseError;
-use crate::repository::{Error, Store};
+use crate::protocol::Id;
+use crate::repository::{BOOT, Error, Store};
 use crate::rollout::Plan;
 use crate::validation::{Policy, SETTINGS_FILE, read_plan};
 
@@ -74,12 +77,23 @@ impl Store {
             global => global?,
         };
         let Some(head) = global.snapshot().head else { return Ok(Vec::new()) };
-        global.read(|repository| {
-            let files = Revision::of(repository, head.commit)?;
-            let content = read_settings(Some(files), |content| Ok(content.to_vec()))?;
-            Ok(content.and_then(Result::ok).unwrap_or_default())
-        })
+        global.read(|repository| settings_in(repository, head.commit))
     }
+}
+
+/// The same as [`Store::settings`] for a command beside the server. `repositories` is the directory of all subclusters.
+///
+/// # Errors
+/// If `global` cannot be read.
+pub fn settings_on_disk(repositories: &Path) -> Result<Vec<u8>, Error> {
+    let repository = libgit2::open(&repositories.join(GLOBAL))?;
+    settings_in(&repository, repository.refname_to_id(BOOT)?.into())
+}
+
+fn settings_in(repository: &Repository, commit: Id) -> Result<Vec<u8>, Error> {
+    let content =
+        read_settings(Some(Revision::of(repository, commit)?), |content| Ok(content.to_vec()))?;
+    Ok(content.and_then(Result::ok).unwrap_or_default())
 }
 
 /// Settings that cannot be used.

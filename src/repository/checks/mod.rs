@@ -22,6 +22,7 @@ pub(super) use examined_files::ExaminedFiles;
 pub use examined_files::MAX_EXAMINED_BYTES;
 pub use findings::{Findings, MAX_FINDINGS};
 pub(super) use global::BrokenSettings;
+pub use global::settings_on_disk;
 pub(super) use last_site::LastSite;
 pub use last_site::MAX_SITE_BYTES;
 pub(super) use live_change::LiveChange;

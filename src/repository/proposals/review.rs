@@ -1,14 +1,13 @@
 //! What a proposal changes, for those who are to approve it.
 
-use git2::{DiffFormat, DiffOptions, ErrorCode, Oid, Repository};
+use git2::{ErrorCode, Oid, Repository};
 
 use super::ChangeProposal;
+use crate::repository::browse::patch;
 use crate::repository::objects::authors::author_name;
 use crate::repository::policy::changed_between;
 use crate::repository::{Error, Snapshot, Subcluster};
 
-/// Maximum number of bytes of a patch, and of a file whose lines are compared.
-const MAX_PATCH: usize = 1 << 20;
 /// Maximum number of characters of a message that are shown.
 const MAX_MESSAGE: usize = 1_000;
 
@@ -66,26 +65,9 @@ impl Subcluster {
         snapshot: &Snapshot,
         proposal: &ChangeProposal,
     ) -> Result<(String, bool), Error> {
+        let commit = proposal.commit.into();
         self.read(|repository| {
-            let tree = |commit: Oid| repository.find_commit(commit)?.tree();
-            let base = base_of(self, repository, snapshot, proposal.commit.into())?;
-            let before = (!base.is_zero()).then(|| tree(base)).transpose()?;
-            let after = tree(proposal.commit.into())?;
-            let mut options = DiffOptions::new();
-            options.max_size(MAX_PATCH as i64);
-            let diff =
-                repository.diff_tree_to_tree(before.as_ref(), Some(&after), Some(&mut options))?;
-            let (mut patch, mut is_whole) = (String::new(), true);
-            let printed = diff.print(DiffFormat::Patch, |_, _, line| {
-                patch.extend(Some(line.origin()).filter(|sign| "+- ".contains(*sign)));
-                patch.push_str(&String::from_utf8_lossy(line.content()));
-                is_whole &= line.origin() != 'B';
-                patch.len() <= MAX_PATCH
-            });
-            match patch.len() > MAX_PATCH {
-                true => Ok((patch, false)),
-                false => Ok(printed.map(|()| (patch, is_whole))?),
-            }
+            patch(repository, base_of(self, repository, snapshot, commit)?, commit)
         })
     }
 }

@@ -56,6 +56,7 @@ documented=$(sed 's/^-\([rwx-]*\)/-\1 0\/0/' <<'END_OF_LIST' | sort -k 3
 -rw-r--r-- /usr/share/doc/ecconfigd/logging.md
 -rw-r--r-- /usr/share/doc/ecconfigd/metrics.md
 -rw-r--r-- /usr/share/doc/ecconfigd/nodes.md
+-rw-r--r-- /usr/share/doc/ecconfigd/notifications.md
 -rw-r--r-- /usr/share/doc/ecconfigd/overrides.md
 -rw-r--r-- /usr/share/doc/ecconfigd/performance.md
 -rw-r--r-- /usr/share/doc/ecconfigd/replication.md

@@ -1,0 +1,65 @@
+//! Where a webhook may connect. Services on this host and the metadata of clouds trust whoever reaches them.
+
+use std::net::{IpAddr, Ipv6Addr};
+
+use ipnet::IpNet;
+use tokio::net::{TcpStream, lookup_host};
+use tokio::time::timeout;
+
+use super::TIME_LIMIT;
+
+/// Connects to the first address of a host that is allowed and answers. The name is resolved once, so that it cannot
+/// lead elsewhere after the check.
+pub(super) async fn connect(host: &str, port: u16, listed: &[IpNet]) -> Result<TcpStream, String> {
+    let addresses = lookup_host((host, port)).await.map_err(|error| format!("{host}: {error}"))?;
+    let (mut refusal, mut failure) = (format!("{host} has no address"), None);
+    for address in addresses {
+        let ip = address.ip().to_canonical();
+        if is_internal(ip) && !listed.iter().any(|network| network.contains(&ip)) {
+            refusal = format!(
+                "{ip} is a loopback, link-local or metadata address: if that is meant, add allow = ( \"{ip}\" )"
+            );
+            continue;
+        }
+        match timeout(TIME_LIMIT / 3, TcpStream::connect(address)).await {
+            Ok(Ok(stream)) => return Ok(stream),
+            Ok(Err(error)) => failure = Some(format!("{address}: {error}")),
+            Err(_) => failure = Some(format!("{address} does not answer")),
+        }
+    }
+    Err(failure.unwrap_or(refusal))
+}
+
+fn is_internal(address: IpAddr) -> bool {
+    match address {
+        // The last three are the metadata of Alibaba, Azure and Oracle. That of the others is link-local.
+        IpAddr::V4(address) => matches!(
+            address.octets(),
+            [0 | 127, ..]
+                | [169, 254, ..]
+                | [100, 100, 100, 200]
+                | [168, 63, 129, 16]
+                | [192, 0, 0, 192]
+        ),
+        IpAddr::V6(address) => match address.segments() {
+            // The metadata of Amazon and Google.
+            [0xfd00, 0xec2, ..] | [0xfd20, 0xce, ..] => true,
+            // NAT64 (RFC 6052) leads to the address at the end.
+            [0x64, 0xff9b, ..] => is_internal(IpAddr::V4((address.to_bits() as u32).into())),
+            _ => address <= Ipv6Addr::LOCALHOST || address.is_unicast_link_local(),
+        },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn this_host_and_the_metadata_are_internal_and_the_own_network_is_not() {
+        let is = |text: &str| is_internal(text.parse::<IpAddr>().unwrap().to_canonical());
+        let internal = "0.0.0.0 127.8.0.1 169.254.169.254 :: ::1 ::ffff:127.0.0.1 fe80::1 fd00:ec2::254 64:ff9b::a9fe:a9fe";
+        internal.split(' ').for_each(|address| assert!(is(address), "{address}"));
+        assert!(!["10.0.0.1", "192.0.2.1", "2001:db8::1"].into_iter().any(is));
+    }
+}

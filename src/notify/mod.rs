@@ -1,0 +1,69 @@
+//! Tells people of events, by webhook and by mail. `docs/notifications.md` has the settings and the formats.
+//!
+//! | file | what it knows |
+//! |---|---|
+//! | `event` | what can be told |
+//! | `webhook`, `destination` | a signed request over TLS, and to which addresses none goes |
+//! | `mail` | a message by SMTP |
+
+mod destination;
+mod event;
+mod mail;
+mod webhook;
+
+use std::time::Duration;
+
+pub use self::event::{Event, EventKind};
+pub use self::mail::Mail;
+pub use self::webhook::Webhook;
+
+/// Time limit for a request to a webhook, and for each answer of a mail server.
+const TIME_LIMIT: Duration = Duration::from_secs(10);
+/// Maximum number of characters of a reason for a failure: it may quote the other side.
+const MAX_REASON: usize = 300;
+
+/// Somebody who is told of events.
+#[derive(Clone, Debug)]
+pub struct EventReceiver {
+    /// The name of its stanza.
+    pub name: String,
+    /// What it is told of.
+    pub events: Vec<EventKind>,
+    /// How.
+    pub channel: EventChannel,
+}
+
+/// How an event is sent.
+#[derive(Clone, Debug)]
+pub enum EventChannel {
+    /// By HTTPS.
+    Webhook(Webhook),
+    /// By SMTP.
+    Mail(Mail),
+}
+
+impl EventReceiver {
+    /// Sends an event once. `details` is what only a mail has room for; it may block.
+    ///
+    /// # Errors
+    /// A sentence that says why the receiver has not taken it, without any secret.
+    pub async fn send(
+        &self,
+        event: Event,
+        details: impl FnOnce(&Event) -> String + Send + 'static,
+    ) -> Result<(), String> {
+        let sent = match self.channel.clone() {
+            EventChannel::Webhook(webhook) => webhook.send(&event).await,
+            EventChannel::Mail(mail) => blocking(move || mail.send(&event, &details(&event))).await,
+        };
+        sent.map_err(|why| why.chars().map(crate::print::harmless).take(MAX_REASON).collect())
+    }
+}
+
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, String> + Send + 'static,
+) -> Result<T, String> {
+    tokio::task::spawn_blocking(work)
+        .await
+        .map_err(|_| "a worker of the server failed".to_owned())?
+}

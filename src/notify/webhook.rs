@@ -1,0 +1,145 @@
+//! Sends an event to a webhook: one request over verified TLS. Redirections are not followed, and only the status of
+//! the answer is read.
+
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use hmac::{Hmac, KeyInit, Mac};
+use http_body_util::Full;
+use hyper::client::conn::http1;
+use hyper::header::{CONTENT_TYPE, HOST, USER_AGENT};
+use hyper::{Request, Uri};
+use hyper_util::rt::TokioIo;
+use ipnet::IpNet;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::{ClientConfig, RootCertStore};
+use serde_json::json;
+use sha2::Sha256;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+
+use super::{Event, TIME_LIMIT, blocking, destination};
+
+/// Maximum number of bytes that are read of a file that the settings name.
+const MAX_FILE: u64 = 1 << 20;
+
+/// The settings of a webhook. Its files are those of the member that sends, and are read each time.
+#[derive(Clone, Debug)]
+pub struct Webhook {
+    /// The address, unless it is a secret.
+    pub url: Option<String>,
+    /// The file with the address otherwise.
+    pub url_file: Option<String>,
+    /// The file with the key of the signature.
+    pub secret_file: Option<String>,
+    /// The file with the authorities to trust in place of those of the system.
+    pub ca_file: Option<String>,
+    /// Whether only the sentence is sent, as chats take it.
+    pub is_text: bool,
+    /// Internal addresses to which it may go all the same.
+    pub allow: Vec<IpNet>,
+}
+
+impl Webhook {
+    /// Reads an address. None unless it is one of HTTPS without a password.
+    pub fn parse_url(text: &str) -> Option<Uri> {
+        let url: Uri = text.trim().parse().ok()?;
+        (url.scheme_str() == Some("https") && !url.authority()?.as_str().contains('@'))
+            .then_some(url)
+    }
+
+    pub(super) async fn send(self, event: &Event) -> Result<(), String> {
+        let (allow, event) = (self.allow.clone(), event.clone());
+        let (url, request, tls) = blocking(move || {
+            let url = self.url()?;
+            Ok((url.clone(), self.request(&url, &event)?, self.tls()?))
+        })
+        .await?;
+        let sent = timeout(TIME_LIMIT, exchange(&url, request, tls, &allow)).await;
+        sent.map_err(|_| format!("it has not answered within {} seconds", TIME_LIMIT.as_secs()))?
+    }
+
+    fn url(&self) -> Result<Uri, String> {
+        let text = self.url_file.as_deref().map(read).transpose()?;
+        let text = text.and_then(|text| String::from_utf8(text).ok()).or(self.url.clone());
+        text.and_then(|text| Self::parse_url(&text))
+            .ok_or_else(|| "it has no address of the form https://HOST/PATH".to_owned())
+    }
+
+    fn request(&self, url: &Uri, event: &Event) -> Result<Request<Full<Bytes>>, String> {
+        let body = match self.is_text {
+            // Chats take these three for links and mentions.
+            true => json!({ "text": event.text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;") }),
+            false => json!(event),
+        }.to_string();
+        let mut request = Request::post(url.path_and_query().map_or("/", |path| path.as_str()))
+            .header(HOST, url.authority().map_or("", |host| host.as_str()))
+            .header(CONTENT_TYPE, "application/json")
+            .header(USER_AGENT, concat!("ecconfigd/", env!("CARGO_PKG_VERSION")))
+            .header("x-ecconfigd-event", &event.event)
+            .header("x-ecconfigd-id", &event.id);
+        if let Some(file) = &self.secret_file {
+            let mac = Hmac::<Sha256>::new_from_slice(read(file)?.trim_ascii())
+                .expect("any length is a key");
+            let digits: String = mac
+                .chain_update(&body)
+                .finalize()
+                .into_bytes()
+                .iter()
+                .map(|byte| format!("{byte:02x}"))
+                .collect();
+            request = request.header("x-ecconfigd-signature", format!("sha256={digits}"));
+        }
+        request.body(body.into()).map_err(|error| error.to_string())
+    }
+
+    fn tls(&self) -> Result<ClientConfig, String> {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(match &self.ca_file {
+            Some(file) => {
+                CertificateDer::pem_slice_iter(&read(file)?).map_while(Result::ok).collect()
+            }
+            None => rustls_native_certs::load_native_certs().certs,
+        });
+        Ok(ClientConfig::builder().with_root_certificates(roots).with_no_client_auth())
+    }
+}
+
+async fn exchange(
+    url: &Uri,
+    request: Request<Full<Bytes>>,
+    tls: ClientConfig,
+    allow: &[IpNet],
+) -> Result<(), String> {
+    let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
+    let name =
+        ServerName::try_from(host.to_owned()).map_err(|_| format!("{host} is no host name"))?;
+    let stream = destination::connect(host, url.port_u16().unwrap_or(443), allow).await?;
+    let stream = TlsConnector::from(Arc::new(tls)).connect(name, stream).await;
+    let stream = stream.map_err(|error| {
+        format!("TLS with {host} failed ({error}): ca_file names the authorities to trust")
+    })?;
+    let failed = |error: hyper::Error| format!("{host} gave no answer of HTTP: {error}");
+    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(failed)?;
+    // The connection ends with the set, whatever the other side still sends.
+    let mut running = JoinSet::new();
+    running.spawn(connection);
+    match sender.send_request(request).await.map_err(failed)?.status() {
+        status if status.is_success() => Ok(()),
+        status => Err(format!("{host} answered {status}")),
+    }
+}
+
+/// Blocks.
+fn read(path: &str) -> Result<Vec<u8>, String> {
+    let mut content = Vec::new();
+    let read = fs::metadata(path).and_then(|file| match file.is_file() && file.len() > 0 {
+        true => File::open(path)?.take(MAX_FILE).read_to_end(&mut content),
+        false => Err(io::Error::other("it is empty, or no regular file")),
+    });
+    read.map(|_| content).map_err(|error| format!("{path} cannot be read: {error}"))
+}

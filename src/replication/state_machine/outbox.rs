@@ -1,0 +1,157 @@
+//! The notifications that are to be sent, and the last that were: a part of the replicated state.
+
+use serde::{Deserialize, Serialize};
+
+use super::table::StateTable;
+use crate::notify::Event;
+
+/// Maximum number of notifications that are kept. The oldest go first, and those that wait go last.
+const MAX_NOTIFICATIONS: usize = 2_000;
+
+/// What has been noticed, and who is to be told.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Outbox {
+    /// By what is observed, how it was last. A new leader goes on from there.
+    pub(super) noticed: StateTable<String>,
+    /// In the order in which they came.
+    pub(super) notifications: StateTable<Notification>,
+}
+
+/// An event for one receiver.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Notification {
+    /// The name of the receiver.
+    pub receiver: String,
+    /// The event.
+    pub event: Event,
+    /// Why the last attempt has failed, if it has.
+    pub failure: Option<String>,
+    /// Whether it was sent or given up.
+    pub is_over: bool,
+}
+
+/// Something that is not as it was noticed last.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Observation {
+    /// What is observed.
+    pub key: String,
+    /// How it was.
+    pub from: Option<String>,
+    /// How it is.
+    pub to: Option<String>,
+}
+
+/// An entry of the log about the outbox.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum OutboxChange {
+    /// These observations lead to these events for these receivers, unless another entry has made them already.
+    Notice(Vec<Observation>, Vec<Event>, Vec<String>),
+    /// A notification was tried.
+    Attempt {
+        /// Its key.
+        key: String,
+        /// See [`Notification::failure`].
+        failure: Option<String>,
+        /// See [`Notification::is_over`].
+        is_over: bool,
+    },
+}
+
+impl Outbox {
+    /// How the things were last whose keys begin so, by the rest of their keys.
+    pub fn noticed<'a>(
+        &'a self,
+        beginning: &'a str,
+    ) -> impl Iterator<Item = (&'a str, &'a String)> {
+        self.noticed.below(beginning)
+    }
+
+    /// All notifications with their keys, the oldest first.
+    pub fn notifications(&self) -> impl Iterator<Item = (&String, &Notification)> {
+        self.notifications.iter()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.noticed.is_empty() && self.notifications.is_empty()
+    }
+
+    /// Applies the entry with this index.
+    pub(super) fn apply(&mut self, index: u64, change: OutboxChange) {
+        match change {
+            OutboxChange::Notice(observations, events, receivers)
+                if self.take_up(&observations) =>
+            {
+                let pairs = events
+                    .iter()
+                    .flat_map(|event| receivers.iter().map(|it| (it.clone(), event.clone())));
+                for (number, (receiver, event)) in pairs.enumerate() {
+                    self.make_room();
+                    let notification =
+                        Notification { receiver, event, failure: None, is_over: false };
+                    self.notifications.insert(format!("{index:020}-{number:04}"), notification);
+                }
+            }
+            OutboxChange::Notice(..) => {}
+            OutboxChange::Attempt { key, failure, is_over } => {
+                if let Some(tried) = self.notifications.get(&key).filter(|it| !it.is_over).cloned()
+                {
+                    self.notifications.insert(key, Notification { failure, is_over, ..tried });
+                }
+            }
+        }
+    }
+
+    /// Returns false, with nothing changed, if one of them was made of an older state.
+    fn take_up(&mut self, observations: &[Observation]) -> bool {
+        let are_new = observations.iter().all(|it| self.noticed.get(&it.key) == it.from.as_ref());
+        for Observation { key, to, .. } in observations.iter().filter(|_| are_new) {
+            match to {
+                Some(value) => self.noticed.insert(key.clone(), value.clone()),
+                None => self.noticed.remove(key),
+            }
+        }
+        are_new
+    }
+
+    fn make_room(&mut self) {
+        if self.notifications.len() >= MAX_NOTIFICATIONS {
+            let oldest =
+                self.notifications().find(|(_, it)| it.is_over).or(self.notifications().next());
+            let key = oldest.map(|(key, _)| key.clone()).unwrap_or_default();
+            self.notifications.remove(&key);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn notice(number: usize) -> OutboxChange {
+        let observation =
+            Observation { key: number.to_string(), from: None, to: Some(String::new()) };
+        OutboxChange::Notice(
+            vec![observation],
+            vec![Event::new("test", "m", "")],
+            vec!["chat".into()],
+        )
+    }
+
+    #[test]
+    fn what_two_leaders_have_noticed_is_sent_once() {
+        let mut outbox = Outbox::default();
+        (1..3).for_each(|index| outbox.apply(index, notice(0)));
+        assert_eq!(outbox.notifications().count(), 1);
+    }
+
+    #[test]
+    fn those_that_were_sent_make_room_first() {
+        let mut outbox = Outbox::default();
+        (0..MAX_NOTIFICATIONS).for_each(|index| outbox.apply(index as u64, notice(index)));
+        let key = outbox.notifications().nth(7).unwrap().0.clone();
+        outbox.apply(9_000, OutboxChange::Attempt { key, failure: None, is_over: true });
+        outbox.apply(9_001, notice(9_001));
+        assert_eq!(outbox.notifications().count(), MAX_NOTIFICATIONS);
+        assert!(outbox.notifications().all(|(_, it)| !it.is_over));
+    }
+}

@@ -1,0 +1,78 @@
+//! Who has made a revision, when and why, and what it changes.
+
+use git2::Oid;
+
+use super::patch;
+use crate::protocol::Id;
+use crate::repository::objects::authors::author_name;
+use crate::repository::{Error, Subcluster};
+
+/// Maximum number of bytes of a message that are shown.
+const MAX_MESSAGE: usize = 8 << 10;
+
+/// What the commit of a revision says.
+#[derive(Clone, Debug)]
+pub struct RevisionFacts {
+    /// Its number.
+    pub number: u64,
+    /// Its commit.
+    pub commit: Id,
+    /// The name of its author.
+    pub author: String,
+    /// When it was committed, in seconds since 1970.
+    pub time: i64,
+    /// The beginning of its message.
+    pub message: String,
+}
+
+impl RevisionFacts {
+    /// The beginning of the first line of the message.
+    pub fn subject(&self) -> String {
+        self.message.lines().next().unwrap_or_default().chars().take(200).collect()
+    }
+}
+
+impl Subcluster {
+    /// The facts of a revision. Blocks.
+    ///
+    /// # Errors
+    /// [`Error::NotFound`] if there is none with this number.
+    pub fn facts(&self, number: u64) -> Result<RevisionFacts, Error> {
+        let id = self.commit_of(number)?;
+        self.read(|repository| {
+            let commit = repository.find_commit(id)?;
+            let label = commit.header_field_bytes("encoding").ok();
+            let encoding = label
+                .and_then(|it| encoding_rs::Encoding::for_label(&it))
+                .unwrap_or(encoding_rs::UTF_8);
+            let message = commit.message_bytes();
+            let message =
+                encoding.decode(&message[..message.len().min(MAX_MESSAGE)]).0.trim().to_owned();
+            Ok(RevisionFacts {
+                number,
+                commit: id.into(),
+                author: author_name(&commit),
+                time: commit.time().seconds(),
+                message,
+            })
+        })
+    }
+
+    /// The patch from one revision to another, and whether nothing is left out of it. Blocks.
+    ///
+    /// # Errors
+    /// As [`Self::facts`].
+    pub fn patch_between(&self, from: u64, to: u64) -> Result<(String, bool), Error> {
+        let (from, to) = (self.commit_or_zero(from)?, self.commit_of(to)?);
+        self.read(|repository| patch(repository, from, to))
+    }
+
+    pub(in crate::repository) fn commit_of(&self, number: u64) -> Result<Oid, Error> {
+        self.revision_commit(number)
+            .ok_or_else(|| Error::NotFound(format!("{} has no revision {number}", self.name())))
+    }
+
+    fn commit_or_zero(&self, number: u64) -> Result<Oid, Error> {
+        if number == 0 { Ok(Oid::ZERO_SHA1) } else { self.commit_of(number) }
+    }
+}

@@ -1,0 +1,54 @@
+//! Without a leader nothing gets into the log, so each member tells of that by itself, once each time.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+use super::INTERVAL;
+use crate::notify::{Event, EventKind, EventReceiver};
+use crate::replication::Impairment;
+use crate::server::app::App;
+
+/// No election takes so long.
+const PATIENCE: Duration = Duration::from_secs(15);
+/// The pause after an attempt that has failed.
+const PAUSE: Duration = Duration::from_secs(60);
+
+/// Runs for as long as the process does.
+pub(super) async fn watch(app: Arc<App>) {
+    let wants = |receiver: &EventReceiver| receiver.events.contains(&EventKind::NoLeader);
+    let mut settings = app.receivers.subscribe();
+    while settings.wait_for(|all| all.iter().any(wants)).await.is_ok() {
+        // The attempts end with this set, when there is a leader again.
+        let (since, mut attempts) = (Instant::now(), JoinSet::new());
+        while app.log.impairment() == Some(Impairment::NoLeader) {
+            if since.elapsed() > PATIENCE && attempts.is_empty() {
+                let name = app.log.own_name();
+                let text = format!(
+                    "{name} knows no leader, so nothing can be changed there: ecconfigd members tells which servers are away"
+                );
+                let event = Event::new(EventKind::NoLeader, name, &text);
+                attempts = settings
+                    .borrow()
+                    .iter()
+                    .filter(|it| wants(it))
+                    .map(|it| tell(it.clone(), event.clone()))
+                    .collect();
+            }
+            sleep(INTERVAL).await;
+        }
+        sleep(INTERVAL).await;
+    }
+}
+
+async fn tell(receiver: EventReceiver, event: Event) {
+    while let Err(why) = receiver.send(event.clone(), |_| String::new()).await {
+        tracing::warn!(
+            "{} was not told that there is no leader, which is tried again: {why}",
+            receiver.name
+        );
+        sleep(PAUSE).await;
+    }
+}

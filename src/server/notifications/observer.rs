@@ -1,0 +1,224 @@
+//! What has happened since the outbox has noticed it last. Everything here blocks.
+
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use strum::VariantArray;
+
+use crate::notify::{Event, EventKind, EventReceiver};
+use crate::replication::{Observation, Outbox, OutboxChange};
+use crate::repository::{RevisionFacts, Subcluster};
+use crate::rollout::RolloutState;
+use crate::server::app::App;
+use crate::server::fleet::{self, FleetRow, NodeCondition};
+use crate::server::node_reports::AllReports;
+
+/// More new revisions than this are one event.
+const MAX_SINGLE_COMMITS: u64 = 20;
+/// Maximum number of observations in one entry of the log.
+const MAX_OBSERVATIONS: usize = 500;
+/// Maximum number of nodes that an event names.
+const MAX_NAMED: usize = 20;
+/// So many days before its end a certificate is told of. The server renews its own ones earlier.
+const CERTIFICATE_DAYS: [i64; 5] = [1, 3, 7, 14, 28];
+
+/// One look at the cluster.
+pub(super) struct Observer {
+    pub(super) app: Arc<App>,
+    pub(super) outbox: Outbox,
+    pub(super) receivers: Vec<EventReceiver>,
+}
+
+impl Observer {
+    /// The entries for what is new.
+    pub(super) fn look(&self, leads: bool, reports: Option<&AllReports>) -> Vec<OutboxChange> {
+        let mut changes = Vec::from_iter(self.certificate());
+        if !leads {
+            return changes;
+        }
+        let store = &self.app.store;
+        for subcluster in
+            store.names().iter().filter_map(|name| store.get_if_open(name.as_str())?.ok())
+        {
+            changes.extend(self.commits(&subcluster));
+            changes.extend(self.stopped_rollout(&subcluster));
+        }
+        changes.extend(reports.into_iter().flat_map(|reports| self.nodes(reports)).flatten());
+        // Whoever asks for a kind again later is not told what has happened meanwhile.
+        let unwanted = EventKind::VARIANTS.iter().filter(|kind| !self.is_wanted(**kind));
+        changes.extend(unwanted.filter_map(|kind| self.forget(*kind, |_| true)));
+        changes
+    }
+
+    pub(super) fn is_wanted(&self, kind: EventKind) -> bool {
+        self.receivers.iter().any(|receiver| receiver.events.contains(&kind))
+    }
+
+    fn commits(&self, subcluster: &Subcluster) -> Option<OutboxChange> {
+        let (kind, name, newest) =
+            (EventKind::Commit, subcluster.name().as_str(), subcluster.snapshot().head?.revision);
+        let observation = self.observe(kind, name, Some(newest.to_string()))?;
+        let last = observation.from.as_ref().and_then(|it| it.parse().ok()).unwrap_or(newest);
+        let steps: Vec<(u64, u64)> = match newest.checked_sub(last) {
+            Some(..=MAX_SINGLE_COMMITS) => {
+                (last..newest).map(|before| (before, before + 1)).collect()
+            }
+            Some(_) => vec![(last, newest)],
+            // A merge has given the revisions other numbers.
+            None => vec![(newest - 1, newest)],
+        };
+        let event = |(previous, number): (u64, u64)| {
+            let facts = subcluster.facts(number).ok()?;
+            let others = if number - previous > 1 {
+                format!(", the last of {}", number - previous)
+            } else {
+                String::new()
+            };
+            let text = format!(
+                "{} committed revision {number} of {name}{others}: {}",
+                self.app.author(name, &facts),
+                facts.subject()
+            );
+            Some(Event { previous: Some(previous), ..self.event(kind, &text, Some((name, facts))) })
+        };
+        Some(self.notice(
+            kind,
+            vec![observation],
+            steps.into_iter().map(event).collect::<Option<_>>()?,
+        ))
+    }
+
+    fn stopped_rollout(&self, subcluster: &Subcluster) -> Option<OutboxChange> {
+        let (kind, name, snapshot) =
+            (EventKind::RolloutStopped, subcluster.name().as_str(), subcluster.snapshot());
+        // A newer revision may have taken its place already.
+        let underway = &snapshot.overrides.rollouts.as_ref()?.underway;
+        let rollout = underway.iter().rfind(|it| it.is_stopped() || it.attempt > 0)?;
+        let RolloutState::Stopped(why) = &rollout.state else { return None };
+        let observation = self.observe(
+            kind,
+            name,
+            Some(format!("{} {}", rollout.target.commit, rollout.attempt)),
+        )?;
+        let facts = subcluster.facts(rollout.target.revision).ok()?;
+        let text = format!(
+            "Revision {} of {name} by {} has stopped in wave {}: {why}",
+            facts.number,
+            facts.author,
+            rollout.wave() + 1
+        );
+        Some(self.notice(
+            kind,
+            vec![observation],
+            vec![self.event(kind, &text, Some((name, facts)))],
+        ))
+    }
+
+    /// The nodes that have failed anew, and those that have recovered.
+    fn nodes(&self, reports: &AllReports) -> [Option<OutboxChange>; 2] {
+        let rows = fleet::rows(&self.app, reports);
+        let failed = rows.iter().filter(|row| row.condition == NodeCondition::Failed);
+        let failed: BTreeMap<&str, FleetRow<'_>> = failed.map(|row| (row.node(), *row)).collect();
+        let known: HashSet<&str> = rows.iter().map(FleetRow::node).collect();
+        let has_recovered = |node: &str| {
+            !failed.contains_key(node) && (known.contains(node) || reports.silent.is_empty())
+        };
+        [self.failed_nodes(&failed), self.forget(EventKind::NodeFailed, has_recovered)]
+    }
+
+    fn failed_nodes(&self, failed: &BTreeMap<&str, FleetRow<'_>>) -> Option<OutboxChange> {
+        let kind = EventKind::NodeFailed;
+        let new = failed.values().filter_map(|row| {
+            let commits =
+                row.received.report.parts.iter().filter_map(|it| it.refused.or(it.commit));
+            let commits = commits.map(|commit| format!("{:.7}", commit.to_string())).collect();
+            Some((row, self.observe(kind, row.node(), Some(commits))?))
+        });
+        let (rows, observations): (Vec<&FleetRow<'_>>, Vec<_>) = new.take(MAX_OBSERVATIONS).unzip();
+        let (first, others) = rows.split_first()?;
+        let culprit = first.culprit(&self.app);
+        let with = culprit
+            .as_ref()
+            .map(|(name, it)| format!(" with revision {} of {name} by {}", it.number, it.author));
+        let more = if others.is_empty() {
+            String::new()
+        } else {
+            format!(", and so have {} more", others.len())
+        };
+        let text = format!(
+            "{} has failed{}{more}: {}",
+            first.node(),
+            with.unwrap_or_default(),
+            first.reason()
+        );
+        let nodes = rows.iter().take(MAX_NAMED).map(|row| row.node().to_owned()).collect();
+        Some(self.notice(
+            kind,
+            observations,
+            vec![Event { nodes, ..self.event(kind, &text, culprit) }],
+        ))
+    }
+
+    fn certificate(&self) -> Option<OutboxChange> {
+        let (kind, name, pair) =
+            (EventKind::Certificate, self.app.log.own_name(), self.app.tls.pair());
+        let days =
+            CERTIFICATE_DAYS.into_iter().find(|days| pair.days_left(SystemTime::now()) <= *days)?;
+        let observation = self.observe(kind, name, Some(format!("{} {days}", pair.last_day())))?;
+        let text = format!(
+            "The certificate of {name} ends on {}: put a new one into /var/ecconfigd/apache",
+            pair.last_day()
+        );
+        Some(self.notice(kind, vec![observation], vec![self.event(kind, &text, None)]))
+    }
+
+    /// None if this is as it was, or nobody wants to know.
+    fn observe(&self, kind: EventKind, what: &str, to: Option<String>) -> Option<Observation> {
+        let key = format!("{}/{what}", <&str>::from(kind));
+        let from = self
+            .outbox
+            .noticed(&key)
+            .next()
+            .filter(|(rest, _)| rest.is_empty())
+            .map(|(_, it)| it.clone());
+        (from != to && (to.is_none() || self.is_wanted(kind))).then_some(Observation {
+            key,
+            from,
+            to,
+        })
+    }
+
+    fn forget(&self, kind: EventKind, is_meant: impl Fn(&str) -> bool) -> Option<OutboxChange> {
+        let beginning = format!("{}/", <&str>::from(kind));
+        let meant = self
+            .outbox
+            .noticed(&beginning)
+            .filter(|(what, _)| is_meant(what))
+            .take(MAX_OBSERVATIONS);
+        let observations: Vec<_> =
+            meant.filter_map(|(what, _)| self.observe(kind, what, None)).collect();
+        (!observations.is_empty()).then(|| self.notice(kind, observations, Vec::new()))
+    }
+
+    fn event(&self, kind: EventKind, text: &str, about: Option<(&str, RevisionFacts)>) -> Event {
+        let event = Event::new(kind, self.app.log.own_name(), text);
+        let Some((name, facts)) = about else { return event };
+        Event {
+            subcluster: Some(name.to_owned()),
+            revision: Some(facts.number),
+            author: Some(facts.author),
+            ..event
+        }
+    }
+
+    fn notice(
+        &self,
+        kind: EventKind,
+        observations: Vec<Observation>,
+        events: Vec<Event>,
+    ) -> OutboxChange {
+        let receivers = self.receivers.iter().filter(|receiver| receiver.events.contains(&kind));
+        OutboxChange::Notice(observations, events, receivers.map(|it| it.name.clone()).collect())
+    }
+}

@@ -1,0 +1,111 @@
+//! Sends what waits in the outbox: one notification at a time to each receiver, so that one that hangs delays no other.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant, UNIX_EPOCH};
+
+use tokio::task::{self, JoinSet};
+
+use crate::notify::{Event, EventReceiver};
+use crate::replication::{Notification, OutboxChange};
+use crate::server::app::App;
+
+/// The pause after the first attempt, which doubles up to the second value.
+const PAUSES: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(600)];
+/// Seconds after its event from which a notification that fails is given up.
+const GIVE_UP_AFTER: i64 = 24 * 60 * 60;
+
+/// The attempts of this leader.
+#[derive(Default)]
+pub(super) struct NotificationSender {
+    running: JoinSet<()>,
+    /// The receiver of each of these tasks.
+    busy: HashMap<task::Id, String>,
+    /// By their keys, when notifications were tried last and how long the pause after that is.
+    tried: HashMap<String, (Instant, Duration)>,
+}
+
+impl NotificationSender {
+    /// Starts an attempt for each receiver that has none running and something due.
+    pub(super) fn start_due(&mut self, app: &Arc<App>, receivers: &[EventReceiver]) {
+        let outbox = app.log.outbox();
+        let mut waiting: Vec<_> = outbox.notifications().filter(|(_, it)| !it.is_over).collect();
+        self.tried.retain(|key, _| waiting.binary_search_by_key(&key, |(key, _)| key).is_ok());
+        // One that a receiver never takes must not keep the later ones from being tried.
+        waiting.sort_by_key(|(key, _)| self.tried.get(*key).map(|(when, _)| *when));
+        for (key, notification) in waiting {
+            let (name, last) = (&notification.receiver, self.tried.get(key));
+            if last.is_some_and(|(when, pause)| when.elapsed() < *pause)
+                || self.busy.values().any(|busy| busy == name)
+            {
+                continue;
+            }
+            let pause = last.map_or(PAUSES[0], |(_, pause)| PAUSES[1].min(*pause * 2));
+            self.tried.insert(key.clone(), (Instant::now(), pause));
+            let receiver = receivers.iter().find(|receiver| receiver.name == *name).cloned();
+            let task = self.running.spawn(attempt(
+                app.clone(),
+                key.clone(),
+                notification.clone(),
+                receiver,
+            ));
+            self.busy.insert(task.id(), name.clone());
+        }
+    }
+
+    /// Returns when an attempt has ended; never while there is none.
+    pub(super) async fn finished(&mut self) {
+        match self.running.join_next_with_id().await {
+            Some(ended) => {
+                _ = self.busy.remove(&ended.map_or_else(|error| error.id(), |(id, ())| id))
+            }
+            None => std::future::pending().await,
+        }
+    }
+}
+
+async fn attempt(
+    app: Arc<App>,
+    key: String,
+    notification: Notification,
+    receiver: Option<EventReceiver>,
+) {
+    let Notification { receiver: name, event, failure: before, .. } = notification;
+    let reader = app.clone();
+    let failure = match &receiver {
+        Some(receiver) => receiver
+            .send(event.clone(), move |event| details(&reader, event).unwrap_or_default())
+            .await
+            .err(),
+        None => Some("it is not in the settings any more".to_owned()),
+    };
+    let age = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().cast_signed() - event.time;
+    let is_over =
+        failure.is_none() || age > GIVE_UP_AFTER || receiver.is_none() && before.is_some();
+    let Event { event: kind, id, .. } = event;
+    match &failure {
+        None => tracing::debug!("{name} was told of the event {kind} {id}"),
+        Some(why) if is_over => tracing::error!(
+            "{name} was not told of the event {kind} {id}, which is given up: {why}"
+        ),
+        Some(_) if failure == before => return,
+        Some(why) => tracing::warn!(
+            "{name} was not told of the event {kind} {id}, which is tried again for a day: {why}"
+        ),
+    }
+    if let Err(error) = app.log.change_outbox(OutboxChange::Attempt { key, failure, is_over }).await
+    {
+        tracing::debug!("{name} may be told of the event {id} again: {error}");
+    }
+}
+
+/// The message and the patch of a commit, or the names of nodes. Blocks.
+fn details(app: &App, event: &Event) -> Option<String> {
+    let Some((from, to)) = event.previous.zip(event.revision) else {
+        return Some(event.nodes.join("\n"));
+    };
+    let subcluster = app.store.get(event.subcluster.as_deref()?).ok()?;
+    let (patch, is_whole) = subcluster.patch_between(from, to).ok()?;
+    let rest = if is_whole { "" } else { "\nLarge and binary files are left out.\n" };
+    Some(format!("{}\n\n{patch}{rest}", subcluster.facts(to).ok()?.message))
+}
