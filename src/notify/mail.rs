@@ -1,5 +1,6 @@
 //! Sends an event by SMTP, to a mail server that relays for this host.
 
+use lettre::address::Envelope;
 use lettre::message::Mailbox;
 use lettre::message::header::{ContentType, HeaderName, HeaderValue};
 use lettre::transport::smtp::extension::ClientId;
@@ -32,7 +33,16 @@ impl Mail {
         let message = self
             .message(event, details)
             .map_err(|error| format!("no mail can be made: {error}"))?;
-        transport.send(&message).map(drop).map_err(|error| format!("{host}:{port}: {error}"))
+        match transport.send(&message) {
+            Err(error)
+                if error.is_permanent()
+                    && self.to.len() > 1
+                    && send_to_each(&transport, &message) =>
+            {
+                Ok(())
+            }
+            sent => sent.map(drop).map_err(|error| format!("{host}:{port}: {error}")),
+        }
     }
 
     fn message(&self, event: &Event, details: &str) -> Result<Message, Box<dyn std::error::Error>> {
@@ -53,4 +63,18 @@ impl Mail {
             .header(ContentType::TEXT_PLAIN)
             .body(format!("{text}\n\n{details}"))?)
     }
+}
+
+/// lettre gives up at the first recipient who is refused. Returns whether anybody has got the mail.
+fn send_to_each(transport: &SmtpTransport, message: &Message) -> bool {
+    let (all, mut is_sent) = (message.envelope(), false);
+    for to in all.to() {
+        let envelope =
+            Envelope::new(all.from().cloned(), vec![to.clone()]).expect("it has a recipient");
+        match transport.send_raw(&envelope, &message.formatted()) {
+            Ok(_) => is_sent = true,
+            Err(error) => tracing::warn!("a notification for {to} was refused: {error}"),
+        }
+    }
+    is_sent
 }
