@@ -101,10 +101,11 @@ impl Outbox {
         }
     }
 
-    /// Returns false, with nothing changed, if one of them was made of an older state.
+    /// Returns whether one of them is new. What was before is not compared: a member has missed the entries that came
+    /// while it ran a version without an outbox, and must agree with the others again.
     fn take_up(&mut self, observations: &[Observation]) -> bool {
-        let are_new = observations.iter().all(|it| self.noticed.get(&it.key) == it.from.as_ref());
-        for Observation { key, to, .. } in observations.iter().filter(|_| are_new) {
+        let are_new = observations.iter().any(|it| self.noticed.get(&it.key) != it.to.as_ref());
+        for Observation { key, to, .. } in observations {
             match to {
                 Some(value) => self.noticed.insert(key.clone(), value.clone()),
                 None => self.noticed.remove(key),
@@ -117,6 +118,12 @@ impl Outbox {
         if self.notifications.len() >= MAX_NOTIFICATIONS {
             let oldest =
                 self.notifications().find(|(_, it)| it.is_over).or(self.notifications().next());
+            if let Some((_, Notification { receiver, event, is_over: false, .. })) = oldest {
+                tracing::error!(
+                    "{receiver} is not told of the event {}: too many notifications wait",
+                    event.id
+                );
+            }
             let key = oldest.map(|(key, _)| key.clone()).unwrap_or_default();
             self.notifications.remove(&key);
         }
@@ -141,6 +148,15 @@ mod tests {
     fn what_two_leaders_have_noticed_is_sent_once() {
         let mut outbox = Outbox::default();
         (1..3).for_each(|index| outbox.apply(index, notice(0)));
+        assert_eq!(outbox.notifications().count(), 1);
+    }
+
+    #[test]
+    fn a_member_that_has_missed_entries_takes_up_the_next() {
+        let (mut outbox, mut change) = (Outbox::default(), notice(0));
+        let OutboxChange::Notice(observations, ..) = &mut change else { unreachable!() };
+        observations[0].from = Some("missed".into());
+        outbox.apply(2, change);
         assert_eq!(outbox.notifications().count(), 1);
     }
 
