@@ -1,5 +1,6 @@
 //! What all members know of the nodes, as one list.
 
+use std::ops::Range;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -30,7 +31,10 @@ pub(in crate::server) struct AllReports {
 /// take no more memory than one.
 #[derive(Default)]
 pub(in crate::server) struct ReportCollector {
-    last: Mutex<Option<(Instant, Weak<AllReports>)>>,
+    /// When the members were asked last, from the question to the answer, and what came of it.
+    last: Mutex<Option<(Range<Instant>, Weak<AllReports>)>>,
+    /// Held while they are asked for deliveries. Rollouts must not wait for those who look at these.
+    asking_deliveries: Mutex<()>,
 }
 
 impl ReportCollector {
@@ -61,8 +65,9 @@ impl ReportCollector {
     ) -> Arc<AllReports> {
         let called = Instant::now();
         let mut last = self.last.lock().await;
-        if let Some((begun, all)) = &*last
-            && *begun + age >= called
+        // The age counts from the answer, or a member that hangs would make each one too old.
+        if let Some((asked, all)) = &*last
+            && (asked.start >= called || !age.is_zero() && asked.end + age >= called)
             && let Some(all) = all.upgrade()
         {
             return all;
@@ -72,7 +77,7 @@ impl ReportCollector {
         let nodes = nodes.clone();
         let all = task::spawn_blocking(move || merge(nodes.all(), answers)).await;
         let all = Arc::new(all.expect("merging lists does not panic"));
-        *last = Some((begun, Arc::downgrade(&all)));
+        *last = Some((begun..Instant::now(), Arc::downgrade(&all)));
         let kept = all.clone();
         tokio::spawn(async move {
             sleep(age).await;
@@ -88,7 +93,7 @@ impl ReportCollector {
         nodes: &Arc<NodeRegistry>,
         subcluster: String,
     ) -> Vec<RevisionDelivery> {
-        let _one_at_a_time = self.last.lock().await;
+        let _one_at_a_time = self.asking_deliveries.lock().await;
         let own = nodes.deliveries(&subcluster);
         let others = log.node_reports(&json!(Question::Deliveries(subcluster))).await;
         let merged = task::spawn_blocking(move || {
