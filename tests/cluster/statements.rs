@@ -1,5 +1,5 @@
-//! What a server says of itself and of the cluster is so: in its status line, at `/readyz`, and in the lists of
-//! members.
+//! What a server says of itself and of the cluster is so: in its status line, at `/readyz`, in its metrics, and
+//! in the lists of members.
 
 use std::process::Command;
 
@@ -14,9 +14,20 @@ fn ready(machines: &Machines, number: usize) -> (u16, String) {
     (reply.status, reply.text())
 }
 
+/// The values of the metric `name`, one for each set of labels.
+fn metric(machines: &Machines, number: usize, name: &str) -> Vec<f64> {
+    let text = machines.curl(number, "/metrics").send().text();
+    let rests = text.lines().filter_map(|line| line.strip_prefix("ecconfigd_")?.strip_prefix(name));
+    let samples = rests.filter(|rest| rest.starts_with([' ', '{']));
+    samples.map(|rest| rest.rsplit(' ').next().unwrap().parse().unwrap()).collect()
+}
+
 #[track_caller]
 fn becomes_ready(machines: &Machines, number: usize) {
     eventually("it is ready", || ready(machines, number) == (200, "ok\n".into()));
+    eventually("the metrics say so", || {
+        ["ready", "has_leader"].iter().all(|name| metric(machines, number, name) == [1.0])
+    });
 }
 
 #[track_caller]
@@ -58,6 +69,9 @@ fn a_member_without_a_leader_says_so_and_answers_soon() {
     let signal = |signal| others.iter().for_each(|&n| machines.all[n].running().signal(signal));
     signal(Signal::SIGSTOP);
     becomes_unready(&machines, alone, "no-leader");
+    for name in ["ready", "has_leader", "is_leader"] {
+        assert_eq!(metric(&machines, alone, name), [0.0], "{name}");
+    }
     let began = std::time::Instant::now();
     let said = fails(machines.push(alone, "default", "some.conf", "x\n"));
     assert!(said.contains("so nothing was changed"), "{said}");
@@ -90,10 +104,16 @@ fn members_are_behind_by_what_the_others_have() {
     }
     let said = text(&machines.ecconfigd(through, &["members"]));
     assert!(said.contains("DOES NOT ANSWER"), "{said}");
+    eventually("the metrics say so", || {
+        metric(&machines, through, "member_up").iter().filter(|up| **up == 0.0).count() == 1
+    });
     machines.all[away].running().signal(Signal::SIGCONT);
     eventually("nobody is behind", || {
         let listed = machines.ecconfigd(through, &["members"]);
         listed.status.success() && text(&listed).matches(", 0 behind").count() == 3
+    });
+    eventually("the metrics say so", || {
+        metric(&machines, through, "member_behind_entries") == [0.0; 3]
     });
 }
 
