@@ -24,7 +24,7 @@
 //! | [`repository`] | libgit2: quarantine, compare-and-swap, packs, files. Blocks. `repository/policy` has what may be pushed: `fast_forward`, and `content`, where a check of pushed files belongs. `repository/proposals` has changes that wait for approval |
 //! | [`replication`] | the log through which every change goes, on one server or on all of a cluster. `proposal/entry` has the form of an entry |
 //! | [`backup`] | all that a server has in one archive: made, checked, put back |
-//! | [`server`] | HTTP: connections, routes, who asks, bounded work, draining. A new address goes into `route`, and `service` calls its function |
+//! | [`server`] | HTTP: connections, routes, who asks, bounded work, draining. A new address goes into `route`, and `service` calls its function. `console` has the pages for browsers |
 //! | [`daemon`] | the process: arguments, log, sockets, what systemd is told, first start, signals, the look at the certificate |
 //!
 //! Four ways through it:

@@ -121,6 +121,17 @@ impl Accounts {
         self.passwords.contains_key(name)
     }
 
+    /// An account, and something that is another when its password is: for sessions, which must end then.
+    pub fn with_stamp(&self, name: &str) -> Option<(Account, &str)> {
+        let known = self.passwords.get(name)?;
+        let stamp = match known {
+            PasswordHash::Argon2(entry) => &entry.hash,
+            // The first login replaces it.
+            PasswordHash::HtDigest(_) => "",
+        };
+        Some((Account { name: name.to_owned(), role: known.role(name) }, stamp))
+    }
+
     /// The names, the roles, and whether the password is an MD5 digest of the original server.
     pub fn list(&self) -> impl Iterator<Item = (&str, Role, bool)> {
         self.passwords.iter().map(|(name, known)| {

@@ -60,6 +60,11 @@ impl LastLogins {
         self.is_unsaved.store(true, Ordering::Relaxed);
     }
 
+    /// The last use of an account.
+    pub fn of(&self, name: &str) -> Option<LastLogin> {
+        self.logins().get(name).copied()
+    }
+
     /// Writes the file if anything has changed, without accounts that are no more. Blocks.
     pub fn save(&self, exists: impl Fn(&str) -> bool) {
         if !self.is_unsaved.swap(false, Ordering::Relaxed) {

@@ -11,6 +11,8 @@ const MAIN_FILE: &str = "ecelerity.conf";
 /// Maximum number of includes that are followed, and within each other. They may form a circle.
 const MAX_INCLUDES: usize = 20_000;
 const MAX_DEPTH: usize = 16;
+/// Maximum number of bytes of the names of the stanzas around an option: each option has a copy of them.
+const MAX_STANZAS: usize = 400;
 
 /// What is at a path of a working copy.
 #[derive(Clone)]
@@ -93,7 +95,9 @@ impl Reader<'_> {
                         .argument
                         .map(|word| format!(" \"{}\"", word.text.to_ascii_lowercase()));
                     let inner = format!("{stanzas}{name}{} > ", argument.unwrap_or_default());
-                    self.scope(&stanza.body, directory, &inner, depth);
+                    if inner.len() <= MAX_STANZAS {
+                        self.scope(&stanza.body, directory, &inner, depth);
+                    }
                 }
                 Statement::Include(include) => {
                     if !self.include(include.path.text, directory, stanzas, depth + 1) {

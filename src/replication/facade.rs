@@ -242,6 +242,11 @@ impl Log {
         self.setting.runtime.spawn(async move { member.record(record).await });
     }
 
+    /// The replicated records, the oldest first.
+    pub fn audit_records(&self) -> Vec<AuditRecord> {
+        self.member.audit_records()
+    }
+
     /// TLS for members, and for commands on this host.
     pub fn tls(&self) -> Arc<ServerConfig> {
         self.member.membership.tls.clone()

@@ -31,10 +31,10 @@ mod segments;
 mod spool;
 mod subclusters;
 
-pub use browse::RevisionFacts;
+pub use browse::{BrowsedPath, MAX_TEXT, RevisionFacts, SearchHit};
 pub use changes::{
-    Applied, Author, Operation, Origin, Overrides, PreparedChange, RefTransaction, RefUpdate,
-    SavedFile, SubclusterChange,
+    Applied, Author, NewFiles, Operation, Origin, Overrides, PreparedChange, RefTransaction,
+    RefUpdate, SavedFile, SubclusterChange,
 };
 pub use checks::{
     Findings, MAX_EXAMINED_BYTES, MAX_FINDINGS, MAX_SITE_BYTES, WholeReport, settings_on_disk,

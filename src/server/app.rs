@@ -12,6 +12,7 @@ use tokio::task;
 use tokio::time::sleep;
 
 use super::caller::Caller;
+use super::console::ConsoleState;
 use super::drain::Drain;
 use super::error::Error;
 use super::file_cache::FileCache;
@@ -52,6 +53,7 @@ pub struct App {
     pub(super) started: SystemTime,
     /// Metrics and pages of the console: whatever they cost, git and the nodes keep their places.
     pub(super) views: WorkPool,
+    pub(super) console: ConsoleState,
     pub(super) accounts: ArcSwap<Accounts>,
     pub(super) accounts_file: accounts::AccountsFile,
     htdigest: PathBuf,
@@ -123,6 +125,7 @@ impl App {
         Ok(Self {
             log,
             tls,
+            console: ConsoleState::new(),
             started: SystemTime::now(),
             views: WorkPool::new(MAX_CONCURRENT_VIEWS, RESERVED_VIEWS),
             accounts: ArcSwap::from_pointee(accounts),

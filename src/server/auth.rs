@@ -34,6 +34,20 @@ pub(super) async fn authenticate(
     let Some(Authorization(basic)) = request.headers().typed_get::<Authorization<Basic>>() else {
         return ProvenNode::caller(app, key.ok_or(Error::Unauthorized)?, client);
     };
+    log_in(app, &basic, client, || request_bytes(request)).await
+}
+
+/// The caller with this name and password, from a header or a form. `bytes` tells what the request takes in memory
+/// while it waits.
+///
+/// # Errors
+/// Like [`authenticate`].
+pub(super) async fn log_in(
+    app: &Arc<App>,
+    basic: &Basic,
+    client: IpAddr,
+    bytes: impl FnOnce() -> usize,
+) -> Result<Caller, Error> {
     if basic.username().len() > MAX_NAME || basic.password().len() > MAX_PASSWORD {
         let tag = app.accounts.load().tag(basic.username(), basic.password());
         return Err(password_check::refuse(app, "?", client, tag).into());
@@ -44,14 +58,14 @@ pub(super) async fn authenticate(
     {
         return admit(app, account, client);
     }
-    let _share = app.requests.take(client, request_bytes(request))?;
+    let _share = app.requests.take(client, bytes())?;
     // Boxed, as every request would have room for this future otherwise.
-    let account = Box::pin(check(app, &basic, client)).await?;
+    let account = Box::pin(check(app, basic, client)).await?;
     admit(app, account, client)
 }
 
 /// Admits an account whose password is right, unless it is that of all nodes and these have keys of their own.
-fn admit(app: &App, account: Account, client: IpAddr) -> Result<Caller, Error> {
+pub(super) fn admit(app: &App, account: Account, client: IpAddr) -> Result<Caller, Error> {
     let is_shared = account.name == SERVICE && account.role == Role::Service;
     if is_shared && !app.access.load().allows_shared_password {
         return Err(Error::Forbidden(

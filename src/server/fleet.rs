@@ -110,16 +110,14 @@ impl<'a> FleetRow<'a> {
         }
     }
 
-    /// The subcluster and the revision with which the node has failed: the one that it has refused, or else the one that
-    /// it has. Blocks.
+    /// The subcluster and the revision with which the node has failed: the one that it has refused, or else the last that
+    /// it got before its reload failed. Other failures are the node's own. Blocks.
     pub(super) fn culprit(&self, app: &App) -> Option<(&'a str, RevisionFacts)> {
-        let refused = self
-            .received
-            .report
-            .parts
-            .iter()
-            .find(|it| it.refused.is_some() && it.refused != it.commit);
-        let part = refused.unwrap_or(self.part);
+        let report = &self.received.report;
+        let refused =
+            report.parts.iter().find(|it| it.refused.is_some() && it.refused != it.commit);
+        let last = report.parts.iter().max_by_key(|it| (it.since, it.subcluster != GLOBAL));
+        let part = refused.or(last.filter(|_| report.reload == Some(ReloadResult::Failed)))?;
         let subcluster = app.store.get_if_open(&part.subcluster)?.ok()?;
         let number = subcluster.revision_of(part.refused.or(part.commit)?)?;
         Some((&part.subcluster, subcluster.facts(number).ok()?))

@@ -19,6 +19,7 @@ mod conditional;
 mod connected_client;
 mod connection;
 mod connection_slots;
+mod console;
 mod cross_site;
 mod delivery;
 mod directory;

@@ -96,6 +96,7 @@ pub(super) fn refuse(app: &App, name: &str, client: IpAddr, tag: [u8; 32]) -> Lo
     let failures = app.throttle.failed(client, tag);
     let account = name.escape_default().to_string();
     log_refused(&account, client, failures);
+    app.console.note_refused_login(name, app.accounts.load().contains(name), client);
     LoginRefusal::WrongPassword
 }
 

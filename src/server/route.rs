@@ -34,7 +34,7 @@ impl PublicRoute {
 /// The parts of an address that needs a password.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Route {
-    /// `/` and `/config`, which redirect to the list of subclusters.
+    /// `/config`, which redirects to the list of subclusters.
     ToList,
     /// `/config/`: the list of subclusters.
     List,
@@ -83,7 +83,7 @@ impl Route {
             return Err(Error::BadUrl);
         }
         match path {
-            "/" | "/config" => return Ok(Self::ToList),
+            "/config" => return Ok(Self::ToList),
             "/config/" => return Ok(Self::List),
             "/members" => return Ok(Self::Members),
             super::metrics::PATH => return Ok(Self::Metrics),

@@ -22,7 +22,7 @@ use super::request_log::RequestLog;
 use super::response::{Body, X_CONFIG_REVISION, without_body};
 use super::route::{PublicRoute, Resource, Route};
 use super::{
-    cross_site, health, host, info_refs, members, metrics, node_identity, node_key, nodes,
+    console, cross_site, health, host, info_refs, members, metrics, node_identity, node_key, nodes,
     own_password, receive_pack, saved_files, subclusters, upload_pack,
 };
 use crate::protocol::Service;
@@ -86,8 +86,7 @@ async fn respond(
     }
     cross_site::check(&request)?;
     if request.uri().path() == metrics::PATH && app.access.load().may_scrape(client) {
-        require_get(&request)?;
-        return Box::pin(metrics::get(app, client)).await;
+        return Box::pin(metrics::get(app, client, request)).await;
     }
     // A server that joins a cluster does not have the accounts yet either.
     if app.log.is_joining() {
@@ -103,17 +102,26 @@ async fn respond(
         let client = (&**slot.client(), client);
         return Box::pin(node_key::register_with_token(app, &token, client, &request)).await;
     }
+    if console::is_page(request.uri().path()) && !app.log.only_votes() {
+        let admitted = |caller: &Caller| {
+            progress.caller = Some(caller.clone());
+            drop(head);
+            slot.authenticated();
+        };
+        return Box::pin(console::answer(app, client, request, admitted)).await;
+    }
     let key = slot.client().key();
     let caller = &*progress.caller.insert(authenticate(app, &request, client, key).await?);
     drop(head);
     slot.authenticated();
     // After the password, so that nobody without one learns which addresses there are.
-    let route = Route::parse(request.uri().path(), request.uri().query())?;
+    let route = Route::parse(request.uri().path(), request.uri().query());
     if app.log.only_votes()
-        && !(matches!(route, Route::Members | Route::Metrics) && require_get(&request).is_ok())
+        && !(matches!(route, Ok(Route::Members | Route::Metrics)) && require_get(&request).is_ok())
     {
         return Err(Error::OnlyVotes);
     }
+    let route = route?;
     if request.uri().query().is_some_and(|query| query.split('&').any(|word| word == CONSISTENT)) {
         // Boxed, as are others below: every request would have room for this future otherwise.
         let _share = app.requests.take(client, request_bytes(&request))?;
@@ -138,10 +146,7 @@ async fn respond(
             let callers = (caller, &**slot.client());
             Box::pin(node_key::answer(app, wanted, callers, &request)).await
         }
-        Route::Metrics => {
-            require_get(&request)?;
-            Box::pin(metrics::get(app, client)).await
-        }
+        Route::Metrics => Box::pin(metrics::get(app, client, request)).await,
         Route::Password => Box::pin(own_password::put(app, caller, request)).await,
         Route::Members => Box::pin(members::answer(app, caller, request)).await,
         Route::Member(name) => Box::pin(members::answer_for_one(app, name, caller, request)).await,

@@ -4,7 +4,7 @@
 use ssh_key::public::KeyData;
 
 use super::settings::{self, SETTINGS_FILE, Settings, invalid};
-use crate::commit_signature::public_key;
+use crate::commit_signature::{CommitSignature, fingerprint, public_key};
 use crate::momentum::GLOBAL;
 use crate::momentum::config::{Diagnostic, Scope, Value};
 use crate::wildcard;
@@ -83,6 +83,19 @@ impl CommitRules {
     pub fn signer(&self, key: &KeyData) -> Option<&str> {
         let found = self.signers.iter().find(|(_, line)| public_key(line).as_ref() == Some(key));
         found.map(|(name, _)| name.as_str())
+    }
+
+    /// Whose a signature is, for people; none if there is none.
+    pub(crate) fn describe(&self, signature: &CommitSignature) -> Option<String> {
+        match signature {
+            CommitSignature::Missing => None,
+            CommitSignature::Invalid => Some("INVALID".to_owned()),
+            CommitSignature::By(key) => Some(format!(
+                "by {}, {}",
+                self.signer(key).unwrap_or("an unknown key"),
+                fingerprint(key)
+            )),
+        }
     }
 
     /// People write paths as a working copy has them, or with the name of the subcluster in front. A rule must not be

@@ -36,6 +36,13 @@ impl Examined {
         is_whole(self) && is_whole(other) && self.outline.is_same_for_others(&other.outline)
     }
 
+    /// Its diagnostics and the mistakes in its options, as if nothing included it and nothing was allowed.
+    pub fn into_own_diagnostics(self) -> Vec<Diagnostic> {
+        let inner = self.outline.faults.into_iter().map(|fault| fault.diagnostic);
+        let outer = self.outline.top_level.into_iter().filter_map(|it| Some(it.fault?.0));
+        self.diagnostics.into_iter().chain(inner).chain(outer).collect()
+    }
+
     /// How many bytes of memory it takes, roughly.
     pub fn size(&self) -> usize {
         let texts = |found: &Diagnostic| {

@@ -3,8 +3,10 @@
 use git2::Oid;
 
 use super::patch;
+use crate::commit_signature::CommitSignature;
 use crate::protocol::Id;
 use crate::repository::objects::authors::author_name;
+use crate::repository::policy::changed_between;
 use crate::repository::{Error, Subcluster};
 
 /// Maximum number of bytes of a message that are shown.
@@ -56,6 +58,20 @@ impl Subcluster {
                 message,
             })
         })
+    }
+
+    /// What the signature of a commit proves. Blocks.
+    pub(crate) fn signature(&self, commit: Id) -> Result<CommitSignature, Error> {
+        self.read(|repository| Ok(CommitSignature::of(repository, commit.into())))
+    }
+
+    /// The files that differ between two revisions. Blocks.
+    ///
+    /// # Errors
+    /// As [`Self::facts`].
+    pub fn changed_files(&self, from: u64, to: u64) -> Result<Vec<String>, Error> {
+        let (from, to) = (self.commit_or_zero(from)?, self.commit_of(to)?);
+        self.read(|repository| changed_between(repository, from, to))
     }
 
     /// The patch from one revision to another, and whether nothing is left out of it. Blocks.

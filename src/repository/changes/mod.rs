@@ -9,6 +9,7 @@ mod apply;
 mod copy;
 mod disk_reserve;
 pub(super) mod early_visibility;
+mod edit;
 mod first_revision;
 mod interrupted;
 pub(super) mod journal;
@@ -22,6 +23,7 @@ pub(super) mod unsynced;
 pub(super) mod write_refs;
 
 pub use apply::Applied;
+pub use edit::NewFiles;
 pub use overrides::Overrides;
 pub use prepared_change::PreparedChange;
 pub use saved_files::SavedFile;

@@ -81,7 +81,7 @@ fn check_signatures(
             CommitSignature::By(key) if rules.signer(&key).is_some() => continue,
             CommitSignature::By(key) => format!("is signed by the key {}, which no signer in {SETTINGS_FILE} has", fingerprint(&key)),
             CommitSignature::Invalid => "has a signature that does not fit it".to_owned(),
-            CommitSignature::Missing => "must be signed with an SSH key: give eccfg the file of yours with --signing-key, or use git commit -S with gpg.format=ssh".to_owned(),
+            CommitSignature::Missing => "must be signed with an SSH key: name the file of yours with the option --signing-key, or use git commit -S with gpg.format=ssh".to_owned(),
         };
         return Ok(Some(format!("commit {commit:.7} {fault}")));
     }

@@ -6,12 +6,14 @@ mod process;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use hyper::{Response, StatusCode};
+use hyper::{Request, Response, StatusCode};
 use prometheus_client::encoding::text::{encode, encode_registry};
 use prometheus_client::registry::Registry;
 
 use super::app::App;
 use super::error::Error;
+use super::method::require_get;
+use super::request_body::{RequestBody, request_bytes};
 use super::response::{Body, answer, full};
 use crate::metrics::METRICS;
 
@@ -22,7 +24,13 @@ const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset
 ///
 /// # Errors
 /// [`Error::Busy`] if there is no place for it in time.
-pub(super) async fn get(app: &Arc<App>, client: IpAddr) -> Result<Response<Body>, Error> {
+pub(super) async fn get(
+    app: &Arc<App>,
+    client: IpAddr,
+    request: Request<RequestBody>,
+) -> Result<Response<Body>, Error> {
+    require_get(&request)?;
+    let _share = app.requests.take(client, request_bytes(&request))?;
     let (log, members, reports) = tokio::join!(
         app.log.log_status(),
         app.log.members_now(),
@@ -43,5 +51,5 @@ pub(super) async fn get(app: &Arc<App>, client: IpAddr) -> Result<Response<Body>
         written.expect("writing to a string cannot fail");
         text
     };
-    Ok(answer(StatusCode::OK, OPEN_METRICS, full(app.views.run(client, write).await?)))
+    Ok(answer(StatusCode::OK, OPEN_METRICS, full(app.views.run_unreserved(client, write).await?)))
 }

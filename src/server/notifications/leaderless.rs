@@ -8,7 +8,6 @@ use tokio::time::{Instant, sleep};
 
 use super::INTERVAL;
 use crate::notify::{Event, EventKind, EventReceiver};
-use crate::replication::Impairment;
 use crate::server::app::App;
 
 /// No election takes so long.
@@ -23,7 +22,7 @@ pub(super) async fn watch(app: Arc<App>) {
     while settings.wait_for(|all| all.iter().any(wants)).await.is_ok() {
         // The attempts end with this set, when there is a leader again.
         let (since, mut attempts) = (Instant::now(), JoinSet::new());
-        while app.log.impairment() == Some(Impairment::NoLeader) {
+        while !app.log.log_status().await.has_leader && !app.log.is_removed() {
             if since.elapsed() > PATIENCE && attempts.is_empty() {
                 let name = app.log.own_name();
                 let text = format!(

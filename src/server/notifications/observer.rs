@@ -1,6 +1,6 @@
 //! What has happened since the outbox has noticed it last. Everything here blocks.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -8,7 +8,7 @@ use strum::VariantArray;
 
 use crate::notify::{Event, EventKind, EventReceiver};
 use crate::replication::{Observation, Outbox, OutboxChange};
-use crate::repository::{RevisionFacts, Subcluster};
+use crate::repository::{Head, RevisionFacts, Subcluster};
 use crate::rollout::RolloutState;
 use crate::server::app::App;
 use crate::server::fleet::{self, FleetRow, NodeCondition};
@@ -45,6 +45,10 @@ impl Observer {
             changes.extend(self.stopped_rollout(&subcluster));
         }
         changes.extend(reports.into_iter().flat_map(|reports| self.nodes(reports)).flatten());
+        let names = store.names();
+        changes.extend(
+            self.forget(EventKind::Commit, |name| names.iter().all(|it| it.as_str() != name)),
+        );
         // Whoever asks for a kind again later is not told what has happened meanwhile.
         let unwanted = EventKind::VARIANTS.iter().filter(|kind| !self.is_wanted(**kind));
         changes.extend(unwanted.filter_map(|kind| self.forget(*kind, |_| true)));
@@ -56,11 +60,14 @@ impl Observer {
     }
 
     fn commits(&self, subcluster: &Subcluster) -> Option<OutboxChange> {
-        let (kind, name, newest) =
-            (EventKind::Commit, subcluster.name().as_str(), subcluster.snapshot().head?.revision);
-        let observation = self.observe(kind, name, Some(newest.to_string()))?;
-        let last = observation.from.as_ref().and_then(|it| it.parse().ok()).unwrap_or(newest);
-        let steps: Vec<(u64, u64)> = match newest.checked_sub(last) {
+        let (kind, name) = (EventKind::Commit, subcluster.name().as_str());
+        let Head { revision: newest, commit, .. } = subcluster.snapshot().head?;
+        let observation = self.observe(kind, name, Some(format!("{newest} {commit}")))?;
+        let last = observation.from.as_ref().and_then(|it| it.split(' ').next()?.parse().ok());
+        // Who has just asked for commits is not told of the history, and neither is anybody of that of a copy.
+        let last = last.unwrap_or(newest);
+        let steps: Vec<(u64, u64)> = match newest.checked_sub(last).filter(|new| *new > 0) {
+            _ if observation.from.is_none() => Vec::new(),
             Some(..=MAX_SINGLE_COMMITS) => {
                 (last..newest).map(|before| (before, before + 1)).collect()
             }
@@ -105,7 +112,7 @@ impl Observer {
         let text = format!(
             "Revision {} of {name} by {} has stopped in wave {}: {why}",
             facts.number,
-            facts.author,
+            self.app.author(name, &facts),
             rollout.wave() + 1
         );
         Some(self.notice(
@@ -120,9 +127,12 @@ impl Observer {
         let rows = fleet::rows(&self.app, reports);
         let failed = rows.iter().filter(|row| row.condition == NodeCondition::Failed);
         let failed: BTreeMap<&str, FleetRow<'_>> = failed.map(|row| (row.node(), *row)).collect();
-        let known: HashSet<&str> = rows.iter().map(FleetRow::node).collect();
+        let known: HashMap<_, _> = rows.iter().map(|row| (row.node(), row.condition)).collect();
         let has_recovered = |node: &str| {
-            !failed.contains_key(node) && (known.contains(node) || reports.silent.is_empty())
+            !failed.contains_key(node)
+                && known
+                    .get(node)
+                    .map_or(reports.silent.is_empty(), |it| *it != NodeCondition::Gone)
         };
         [self.failed_nodes(&failed), self.forget(EventKind::NodeFailed, has_recovered)]
     }
@@ -138,9 +148,9 @@ impl Observer {
         let (rows, observations): (Vec<&FleetRow<'_>>, Vec<_>) = new.take(MAX_OBSERVATIONS).unzip();
         let (first, others) = rows.split_first()?;
         let culprit = first.culprit(&self.app);
-        let with = culprit
-            .as_ref()
-            .map(|(name, it)| format!(" with revision {} of {name} by {}", it.number, it.author));
+        let with = culprit.as_ref().map(|(name, it)| {
+            format!(" with revision {} of {name} by {}", it.number, self.app.author(name, it))
+        });
         let more = if others.is_empty() {
             String::new()
         } else {
@@ -207,7 +217,7 @@ impl Observer {
         Event {
             subcluster: Some(name.to_owned()),
             revision: Some(facts.number),
-            author: Some(facts.author),
+            author: Some(self.app.author(name, &facts)),
             ..event
         }
     }

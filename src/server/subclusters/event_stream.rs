@@ -19,6 +19,7 @@ use super::status_list::status_list;
 use crate::server::app::App;
 use crate::server::caller::Caller;
 use crate::server::conditional::TaggedContent;
+use crate::server::error::Error;
 use crate::server::limits::{KEEP_ALIVE_INTERVAL, MAX_EVENT_STREAM};
 use crate::server::node_identity;
 use crate::server::quota::QuotaShare;
@@ -48,6 +49,19 @@ pub(super) fn respond(
     // nginx would keep events until it has 4 kB of them.
     response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
     response
+}
+
+/// Answers with the changes of all subclusters.
+///
+/// # Errors
+/// [`Error::Busy`] if too many requests wait.
+pub(in crate::server) fn all_events(
+    app: &Arc<App>,
+    caller: &Caller,
+    headers: &HeaderMap,
+) -> Result<Response<Body>, Error> {
+    let (share, status) = (app.long_polls.take(caller.client, 1)?, status_list(app, &[], None)?);
+    Ok(respond(app, Vec::new(), caller, share, (headers, &status)))
 }
 
 /// Whether the client would rather have events than one answer.

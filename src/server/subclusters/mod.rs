@@ -24,7 +24,8 @@ use hyper::{Method, Request, Response};
 
 use self::administrator::Administrator;
 pub(super) use self::changes::ChangeListener;
-pub(super) use self::rollout::RolloutStatus;
+pub(super) use self::event_stream::all_events;
+pub(super) use self::rollout::{RolloutStatus, give_order};
 use self::route::SubclusterResource;
 pub(super) use self::route::SubclustersRoute;
 use super::app::App;

@@ -108,7 +108,7 @@ pub(super) async fn answer(
             let (what, order) = order_of(app, &subcluster, caller, request).await?;
             let changed = subcluster.clone();
             administrator
-                .run(move |administrator| give(administrator, &changed, what, &order))
+                .run(move |it| give_order((&it.app, &it.caller), &changed, what, &order))
                 .await?;
         }
         _ => return Err(Error::BadMethod("GET, HEAD, POST")),
@@ -167,8 +167,12 @@ async fn present_revision(
     })
 }
 
-fn give(
-    Administrator { app, caller }: &Administrator,
+/// Gives the order of an administrator, and records it with the verb `what`. Blocks.
+///
+/// # Errors
+/// If it makes no sense now, or could not be committed.
+pub(in crate::server) fn give_order(
+    (app, caller): (&App, &Caller),
     subcluster: &repository::Subcluster,
     what: &str,
     order: &Order,

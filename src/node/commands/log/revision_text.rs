@@ -6,7 +6,7 @@ use git2::Commit;
 use serde_json::{Value, json};
 
 use super::SelectedRevision;
-use crate::commit_signature::{CommitSignature, fingerprint};
+use crate::commit_signature::CommitSignature;
 use crate::node::Error;
 use crate::node::args::LogOptions;
 use crate::node::colours::Ink;
@@ -82,14 +82,7 @@ impl RevisionText<'_> {
 
     /// Who has signed a commit, if anybody has.
     fn signature(&self, commit: &Commit<'_>) -> Option<String> {
-        match CommitSignature::of(&self.checkout.repository, commit.id()) {
-            CommitSignature::Missing => None,
-            CommitSignature::Invalid => Some("INVALID".to_owned()),
-            CommitSignature::By(key) => {
-                let signer = self.rules.signer(&key).unwrap_or("an unknown key");
-                Some(format!("by {signer}, {}", fingerprint(&key)))
-            }
-        }
+        self.rules.describe(&CommitSignature::of(&self.checkout.repository, commit.id()))
     }
 
     /// One line for each changed file.

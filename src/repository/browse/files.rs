@@ -1,0 +1,87 @@
+//! What is at a path in a revision.
+
+use git2::{ErrorCode, ObjectType, Oid, Repository, TreeEntry};
+
+use crate::protocol::Id;
+use crate::repository::{Error, Subcluster};
+
+/// Maximum number of bytes of a file whose lines are shown.
+pub const MAX_TEXT: usize = 4 << 20;
+/// Maximum number of its lines: each takes memory when two files are compared.
+const MAX_LINES: usize = 200_000;
+
+/// What is at a path.
+#[derive(Debug, PartialEq, Eq)]
+pub enum BrowsedPath {
+    /// Nothing.
+    Missing,
+    /// A file with this text, in which bytes that are not UTF-8 are replaced.
+    Text(String),
+    /// A file that is binary or too large: its object and its size in bytes.
+    Opaque(Id, usize),
+    /// A directory with these names, of which those of directories end in a slash.
+    Directory(Vec<String>),
+}
+
+impl BrowsedPath {
+    /// The text of a file; empty for anything else.
+    pub fn text(&self) -> &str {
+        if let Self::Text(text) = self { text } else { "" }
+    }
+
+    pub(super) fn read(repository: &Repository, id: Oid) -> Result<Self, Error> {
+        let (size, kind) = repository.odb()?.read_header(id)?;
+        if kind == ObjectType::Tree {
+            let name = |entry: TreeEntry<'_>| {
+                let slash = if entry.kind() == Some(ObjectType::Tree) { "/" } else { "" };
+                format!("{}{slash}", String::from_utf8_lossy(entry.name_bytes()))
+            };
+            return Ok(Self::Directory(repository.find_tree(id)?.iter().map(name).collect()));
+        }
+        let is_shown = |content: &[u8]| {
+            !content.contains(&0) && content.split(|&byte| byte == b'\n').count() <= MAX_LINES
+        };
+        Ok(match (size <= MAX_TEXT).then(|| repository.find_blob(id)).transpose()? {
+            Some(blob) if is_shown(blob.content()) => {
+                Self::Text(String::from_utf8_lossy(blob.content()).into())
+            }
+            _ => Self::Opaque(id.into(), size),
+        })
+    }
+}
+
+impl Subcluster {
+    /// What is at a path in a revision. The empty path is the top directory. Blocks.
+    ///
+    /// # Errors
+    /// [`Error::NotFound`] if there is no such revision.
+    pub fn browse(&self, revision: u64, path: &str) -> Result<BrowsedPath, Error> {
+        self.read(|repository| match self.object_at(repository, revision, path)? {
+            Some(id) => BrowsedPath::read(repository, id),
+            None => Ok(BrowsedPath::Missing),
+        })
+    }
+
+    pub(super) fn object_at(
+        &self,
+        repository: &Repository,
+        revision: u64,
+        path: &str,
+    ) -> Result<Option<Oid>, Error> {
+        // libgit2 fails for such a path, which would look like damage.
+        if revision == 0
+            || path.contains('\0')
+            || path.split('/').any(|name| matches!(name, "." | ".."))
+        {
+            return Ok(None);
+        }
+        let commit = repository.find_commit(self.commit_of(revision)?)?;
+        if path.is_empty() {
+            return Ok(Some(commit.tree_id()));
+        }
+        match commit.tree()?.get_path(path.as_ref()) {
+            Err(error) if error.code() == ErrorCode::NotFound => Ok(None),
+            entry => Ok(Some(entry?.id())),
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! The revisions that have changed a file, and each of its lines.
+
+use std::time::{Duration, Instant};
+
+use git2::{DiffOptions, Patch};
+
+use crate::repository::{Error, Subcluster};
+
+/// After so much work, what has been found is shown, with the way to the rest.
+pub(super) const TIME_LIMIT: Duration = Duration::from_secs(1);
+
+impl Subcluster {
+    /// Up to `count` revisions that have changed a path, from `newest` backwards, and the revision at which to go on;
+    /// that is 0 at the end. Blocks.
+    ///
+    /// # Errors
+    /// [`Error::NotFound`] if there is no such revision.
+    pub fn history(&self, newest: u64, path: &str, count: usize) -> Result<(Vec<u64>, u64), Error> {
+        let begun = Instant::now();
+        self.read(|repository| {
+            let (mut found, mut revision) = (Vec::new(), newest);
+            let mut object = self.object_at(repository, revision, path)?;
+            while revision > 0 && found.len() < count && begun.elapsed() < TIME_LIMIT {
+                let before = self.object_at(repository, revision - 1, path)?;
+                found.extend((before != object || path.is_empty()).then_some(revision));
+                (object, revision) = (before, revision - 1);
+            }
+            Ok((found, revision))
+        })
+    }
+
+    /// For each line of a file the revision that has changed it last; none if that is too far back. Blocks.
+    ///
+    /// # Errors
+    /// [`Error::NotFound`] if there is no such revision.
+    pub fn blame(&self, newest: u64, path: &str) -> Result<Vec<Option<u64>>, Error> {
+        let (begun, mut next) = (Instant::now(), newest);
+        let mut file = self.browse(newest, path)?;
+        let mut blamed = vec![None; file.text().lines().count()];
+        // For each line of the version that is looked at, which line of the newest one it has become.
+        let mut lines: Vec<Option<usize>> = (0..blamed.len()).map(Some).collect();
+        while blamed.contains(&None) && begun.elapsed() < TIME_LIMIT {
+            let Some(revision) = self.history(next, path, 1)?.0.pop() else { break };
+            let before = self.browse(revision - 1, path)?;
+            lines = undo(before.text(), file.text(), &lines, |line| blamed[line] = Some(revision))?;
+            (file, next) = (before, revision - 1);
+        }
+        Ok(blamed)
+    }
+}
+
+/// Takes what is known of the lines of `new` back to those of `old`, and tells which ones were added.
+fn undo(
+    old: &str,
+    new: &str,
+    lines: &[Option<usize>],
+    mut added: impl FnMut(usize),
+) -> Result<Vec<Option<usize>>, Error> {
+    let mut options = DiffOptions::new();
+    let patch = Patch::from_buffers(
+        old.as_bytes(),
+        None,
+        new.as_bytes(),
+        None,
+        Some(options.context_lines(0).force_text(true)),
+    )?;
+    let (mut before, mut done) = (Vec::new(), 0);
+    for number in 0..patch.num_hunks() {
+        let (hunk, _) = patch.hunk(number)?;
+        let count = hunk.new_lines() as usize;
+        // A hunk without new lines names the line before it.
+        let start = hunk.new_start() as usize - count.min(1);
+        before.extend(&lines[done..start]);
+        before.extend((0..hunk.old_lines()).map(|_| None));
+        lines[start..start + count].iter().flatten().for_each(|line| added(*line));
+        done = start + count;
+    }
+    before.extend(&lines[done..]);
+    Ok(before)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    proptest::proptest! {
+        #[test]
+        fn each_line_is_either_added_or_found_again(old in "[ab\n]{0,30}", new in "[ab\n]{0,30}") {
+            let new_lines: Vec<&str> = new.lines().collect();
+            let (lines, mut added) = (Vec::from_iter((0..new_lines.len()).map(Some)), 0);
+            let before = undo(&old, &new, &lines, |_| added += 1).unwrap();
+            assert_eq!(before.len(), old.lines().count());
+            assert_eq!(before.iter().flatten().count() + added, new_lines.len());
+            assert!(old.lines().zip(before).all(|(text, line)| line.is_none_or(|line| new_lines[line] == text)));
+        }
+    }
+}

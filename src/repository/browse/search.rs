@@ -1,0 +1,71 @@
+//! Looks for a text in the names and lines of the files of a revision.
+
+use std::time::Instant;
+
+use git2::{ObjectType, Oid, Repository};
+
+use super::BrowsedPath;
+use super::history::TIME_LIMIT;
+use crate::repository::{Error, Subcluster};
+
+/// Maximum number of hits.
+const MAX_HITS: usize = 200;
+/// Maximum number of characters of a line that are shown.
+const MAX_LINE: usize = 300;
+
+/// Where the text stands.
+pub struct SearchHit {
+    /// The file.
+    pub path: String,
+    /// The number of the line and its beginning; none if the text is in the name of the file.
+    pub line: Option<(usize, String)>,
+}
+
+impl Subcluster {
+    /// The first hits below a directory, in upper or lower case, and whether these are all. Blocks.
+    ///
+    /// # Errors
+    /// [`Error::NotFound`] if there is no such revision.
+    pub fn search(
+        &self,
+        revision: u64,
+        directory: &str,
+        wanted: &str,
+    ) -> Result<(Vec<SearchHit>, bool), Error> {
+        let (begun, wanted) = (Instant::now(), wanted.to_lowercase());
+        self.read(|repository| {
+            let top = self.object_at(repository, revision, directory)?;
+            let (mut hits, mut rest) =
+                (Vec::new(), Vec::from_iter(top.map(|id| (directory.to_owned(), id))));
+            while hits.len() <= MAX_HITS
+                && begun.elapsed() < TIME_LIMIT
+                && let Some((path, id)) = rest.pop()
+            {
+                match BrowsedPath::read(repository, id)? {
+                    BrowsedPath::Directory(_) => rest.extend(entries(repository, &path, id)?),
+                    file => hits.extend(hits_in(&path, file.text(), &wanted).take(MAX_HITS + 1)),
+                }
+            }
+            let is_whole = rest.is_empty() && hits.len() <= MAX_HITS;
+            hits.truncate(MAX_HITS);
+            Ok((hits, is_whole))
+        })
+    }
+}
+
+/// The paths and objects in a directory, the first last.
+fn entries(repository: &Repository, path: &str, id: Oid) -> Result<Vec<(String, Oid)>, Error> {
+    let (tree, slash) = (repository.find_tree(id)?, if path.is_empty() { "" } else { "/" });
+    let entries = tree.iter().rev().filter(|entry| entry.kind() != Some(ObjectType::Commit));
+    Ok(entries
+        .map(|it| (format!("{path}{slash}{}", String::from_utf8_lossy(it.name_bytes())), it.id()))
+        .collect())
+}
+
+fn hits_in(path: &str, text: &str, wanted: &str) -> impl Iterator<Item = SearchHit> {
+    let in_name = path.to_lowercase().contains(wanted).then_some(None);
+    let lines =
+        (1..).zip(text.lines()).filter(move |(_, line)| line.to_lowercase().contains(wanted));
+    let lines = lines.map(|(number, line)| Some((number, line.chars().take(MAX_LINE).collect())));
+    in_name.into_iter().chain(lines).map(|line| SearchHit { path: path.to_owned(), line })
+}

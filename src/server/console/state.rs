@@ -1,0 +1,152 @@
+//! What the console keeps in the memory of one server: sessions, the key of the tokens of forms, refused logins.
+
+use std::collections::{HashMap, VecDeque};
+use std::net::IpAddr;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use hmac::{Hmac, KeyInit, Mac};
+use sha2::Sha256;
+
+use crate::audit::AuditRecord;
+
+/// A session ends when nobody has opened a page for so long.
+const IDLE_LIMIT: Duration = Duration::from_secs(30 * 60);
+/// It ends so long after the login in any case.
+const ABSOLUTE_LIMIT: Duration = Duration::from_secs(12 * 60 * 60);
+/// Maximum number of sessions of one account. The one that was used least recently goes first.
+const MAX_SESSIONS: usize = 32;
+/// Maximum number of refused logins that are kept. They are not replicated: strangers could flush the records with them.
+const MAX_REFUSED: usize = 100;
+
+/// The state of the console.
+pub(in crate::server) struct ConsoleState {
+    mac: Hmac<Sha256>,
+    /// By the tags of their cookies, so that the time of a look-up tells nothing of a cookie.
+    sessions: Mutex<HashMap<String, ConsoleSession>>,
+    refused: Mutex<VecDeque<AuditRecord>>,
+}
+
+#[derive(Clone)]
+pub(super) struct ConsoleSession {
+    pub(super) account: String,
+    /// Stands for the password with which it began.
+    pub(super) stamp: String,
+    begun: Instant,
+    used: Instant,
+}
+
+impl ConsoleState {
+    pub(in crate::server) fn new() -> Self {
+        let mac = Hmac::new_from_slice(&random()).expect("any length is a key");
+        Self { mac, sessions: Mutex::default(), refused: Mutex::default() }
+    }
+
+    /// Something that only this process can make of a text, and that is another for each purpose.
+    pub(super) fn tag(&self, purpose: &str, text: &str) -> String {
+        URL_SAFE_NO_PAD.encode(
+            self.mac.clone().chain_update(format!("{purpose}\0{text}")).finalize().into_bytes(),
+        )
+    }
+
+    /// Begins a session, and returns its cookie.
+    pub(super) fn begin(&self, account: &str, stamp: &str, now: Instant) -> String {
+        let mut sessions = lock(&self.sessions);
+        sessions.retain(|_, session| session.is_valid(now));
+        let own = sessions.iter().filter(|(_, session)| session.account == account);
+        if own.clone().count() >= MAX_SESSIONS {
+            let oldest = own.min_by_key(|(_, session)| session.used).map(|(tag, _)| tag.clone());
+            sessions.remove(&oldest.unwrap_or_default());
+        }
+        let cookie = URL_SAFE_NO_PAD.encode(random());
+        let session = ConsoleSession {
+            account: account.to_owned(),
+            stamp: stamp.to_owned(),
+            begun: now,
+            used: now,
+        };
+        sessions.insert(self.tag("session", &cookie), session);
+        cookie
+    }
+
+    /// The session of a cookie. What a page asks for by itself is no use that keeps it.
+    pub(super) fn session(
+        &self,
+        cookie: &str,
+        is_use: bool,
+        now: Instant,
+    ) -> Option<ConsoleSession> {
+        let mut sessions = lock(&self.sessions);
+        let session =
+            sessions.get_mut(&self.tag("session", cookie)).filter(|it| it.is_valid(now))?;
+        if is_use {
+            session.used = now;
+        }
+        Some(session.clone())
+    }
+
+    pub(super) fn end(&self, cookie: &str) {
+        lock(&self.sessions).remove(&self.tag("session", cookie));
+    }
+
+    /// An unknown name is not kept: it may be a password that was typed into the wrong field.
+    pub(in crate::server) fn note_refused_login(&self, name: &str, is_known: bool, client: IpAddr) {
+        let who = if is_known { name } else { "an unknown name" };
+        let mut refused = lock(&self.refused);
+        refused.truncate(MAX_REFUSED - 1);
+        refused.push_front(AuditRecord::now(
+            who,
+            client.to_string(),
+            "was refused a login at this server",
+        ));
+    }
+
+    pub(super) fn refused_logins(&self) -> VecDeque<AuditRecord> {
+        lock(&self.refused).clone()
+    }
+}
+
+impl ConsoleSession {
+    fn is_valid(&self, now: Instant) -> bool {
+        now < self.used + IDLE_LIMIT && now < self.begun + ABSOLUTE_LIMIT
+    }
+}
+
+fn random() -> [u8; 32] {
+    let mut bytes = [0; 32];
+    getrandom::fill(&mut bytes).expect("a system that has given random numbers for TLS gives more");
+    bytes
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    // Each entry stands for itself, so those that a panic left are good.
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_session_ends_after_half_an_hour_without_use_and_after_twelve_hours() {
+        let (state, now) = (ConsoleState::new(), Instant::now());
+        let minutes = |is_use| {
+            let cookie = state.begin("admin", "", now);
+            (1..).find(|minute| {
+                state.session(&cookie, is_use, now + Duration::from_secs(minute * 60)).is_none()
+            })
+        };
+        assert_eq!([minutes(false), minutes(true)], [Some(30), Some(720)]);
+    }
+
+    #[test]
+    fn many_logins_end_only_sessions_of_the_same_account() {
+        let (state, now) = (ConsoleState::new(), Instant::now());
+        let cookie = state.begin("admin", "", now);
+        (0..100).for_each(|_| drop(state.begin("reader", "", now)));
+        assert!(state.session(&cookie, true, now).is_some());
+        assert_eq!(lock(&state.sessions).len(), MAX_SESSIONS + 1);
+    }
+}
