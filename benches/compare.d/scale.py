@@ -27,6 +27,8 @@ class Scale:
     working_copies: int = 200
     fleet: int = 3000
     """Nodes with keys."""
+    wide: int = 50000
+    """Files in one directory."""
     swaps: int = 3
     subclusters: int = 20
     long_history: int = 10000
@@ -37,5 +39,5 @@ FULL = Scale()
 SHORT = Scale(
     directories=2, subdirectories=2, files=3, revisions=20, rounds=1, seconds=1, connections=4,
     clones=2, nodes=5, commits=2, pushes=20, waiting=(10, 20), changes=2, working_copies=3, swaps=1,
-    subclusters=2, long_history=50, starts=2, fleet=12,
+    subclusters=2, long_history=50, starts=2, fleet=12, wide=10,
 )

@@ -102,7 +102,6 @@ fn hostile_names_stay_text() {
 fn an_address_without_its_slash_leads_to_the_one_with_it() {
     let (server, _clone) = site();
     for (from, to) in [
-        ("/", "/config/"),
         ("/config", "/config/"),
         ("/config/default", "./default/"),
         ("/config/default.git", "./default.git/"),

@@ -1,7 +1,8 @@
 """What is measured, by name. Each returns the lines of the table."""
 
 from . import (
-    alone, at_once, clones, commits, files, fleet, memory, pushes, question, replication, start, told, update, watch)
+    alone, at_once, clones, commits, console, files, fleet, memory, pushes, question, replication, start,
+    told, update, watch)
 
 WORKS = {
     "question": question.measure,
@@ -17,5 +18,6 @@ WORKS = {
     "start": start.measure,
     "pushes": pushes.measure,
     "fleet": fleet.measure,
+    "console": console.measure,
     "replication": replication.measure,
 }

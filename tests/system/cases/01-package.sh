@@ -47,6 +47,7 @@ documented=$(sed 's/^-\([rwx-]*\)/-\1 0\/0/' <<'END_OF_LIST' | sort -k 3
 -rw-r--r-- /usr/share/doc/ecconfigd/approvals.md
 -rw-r--r-- /usr/share/doc/ecconfigd/architecture.md
 -rw-r--r-- /usr/share/doc/ecconfigd/backup.md
+-rw-r--r-- /usr/share/doc/ecconfigd/console.md
 -rw-r--r-- /usr/share/doc/ecconfigd/copyright
 -rw-r--r-- /usr/share/doc/ecconfigd/diagnostics.md
 -rw-r--r-- /usr/share/doc/ecconfigd/differences.md

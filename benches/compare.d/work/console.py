@@ -1,0 +1,52 @@
+"""The console of a large site: many subclusters with long histories, thousands of nodes, a huge directory."""
+
+import shutil
+import subprocess
+from dataclasses import replace
+
+import histories
+from peers.ecconfigd import Ecconfigd
+from table import Line
+
+from .fleet import nodes_at, order
+
+
+def measure(bench):
+    scale, place = bench.scale, bench.place / "console"
+    place.mkdir()
+    flat = replace(scale, directories=1, subdirectories=1)
+    histories.git(place / "history", replace(flat, files=50, revisions=scale.long_history))
+    server = Ecconfigd(place, bench.programs, place / "history")
+    server.process.stop()
+    for number in range(1, scale.subclusters):
+        shutil.copytree(place / "history", server.repository.with_name(f"subcluster{number}"))
+    histories.git(wide := server.repository.with_name("wide"), replace(flat, files=scale.wide, revisions=1))
+    server.start()
+    bench.add(server)
+    with nodes_at(bench, server) as nodes:
+        order(nodes, "connect")
+        order(nodes, "ask")
+    file, directory = _first_file(server.repository), _first_file(wide).rpartition("/")[0]
+    pages = [
+        (f"first screen, {scale.fleet:,} nodes, {scale.subclusters} subclusters", "/", 10),
+        ("/metrics of these", "/metrics", None),
+        (f"history of a file in {scale.long_history:,} revisions", f"/console/history?s=default&path={file}", None),
+        ("blame of it", f"/console/blame?s=default&path={file}", None),
+        (f"directory of {scale.wide:,} files", f"/console/files?s=wide&path={directory}", None),
+    ]
+    lines = [Line(f"{what}, CPU", "ms", _cpu(server, path, 10 * scale.rounds), at_most=goal) for what, path, goal in pages]
+    bench.stop(server)
+    return lines
+
+
+def _first_file(repository):
+    paths = subprocess.check_output(["git", "-C", repository, "ls-tree", "-r", "--name-only", "boot"], text=True)
+    return max(paths.split(), key=lambda path: path.count("/"))
+
+
+def _cpu(server, path, count):
+    server.process.rest()
+    before = server.process.cpu()
+    subprocess.check_output(["curl", "--silent", "--fail", "--cacert", server.certificates / "server.crt", "--user",
+                             server.account, *[f"https://localhost:{server.port}{path}"] * count])
+    return server.process.cpu_since(before, count)

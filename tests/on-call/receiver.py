@@ -1,0 +1,56 @@
+"""The receiver of a webhook, with a certificate of its own. The first part of the path says how it behaves."""
+
+import json
+import ssl
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+from servers import run
+
+ANSWERS = {
+    "ok": b"HTTP/1.1 204 No Content\r\n\r\n",
+    "fails": b"HTTP/1.1 500 No\r\nContent-Length: 0\r\n\r\n",
+    "hangs": b"",
+    "babbles": b"220 this is no HTTP\r\n\r\n",
+    "redirects": b"HTTP/1.1 307 There\r\nLocation: /ok/redirected\r\nContent-Length: 0\r\n\r\n",
+    "lies": b"HTTP/1.1 200 OK\r\nContent-Length: 99999999999\r\n\r\n",
+}
+
+
+def make_certificate(certificate, key, days=90):
+    run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", days,
+        "-subj", "/CN=localhost", "-addext", "subjectAltName=DNS:localhost", "-addext", "basicConstraints=CA:FALSE",
+        "-out", certificate, "-keyout", key)
+
+
+class Receiver(ThreadingHTTPServer):
+    def __init__(self, cleanup, directory):
+        super().__init__(("127.0.0.1", 0), _Request)
+        self.requests, self.is_mended, self.certificate = [], False, directory / "receiver.crt"
+        make_certificate(self.certificate, directory / "receiver.key")
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(self.certificate, directory / "receiver.key")
+        self.socket = context.wrap_socket(self.socket, server_side=True)
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+        cleanup(self.shutdown)
+
+    def stanza(self, path, more=""):
+        return (f'webhook "{path}" {{ url = "https://localhost:{self.server_port}/{path}" '
+                f'ca_file = "{self.certificate}" allow = ( "127.0.0.1" ) {more} }}\n')
+
+    def events(self, path, **wanted):
+        bodies = [json.loads(request.body) for request in self.requests if request.path == f"/{path}"]
+        return [body for body in bodies if wanted.items() <= body.items()]
+
+    def handle_error(self, *_):
+        """Senders are killed."""
+
+
+class _Request(BaseHTTPRequestHandler):
+    def do_POST(self):
+        self.body = self.rfile.read(int(self.headers["Content-Length"]))
+        answer = ANSWERS["ok" if self.server.is_mended else self.path.split("/")[1]]
+        self.server.requests.append(self)
+        self.wfile.write(answer)
+        # Until the sender has had enough.
+        self.rfile.read()

@@ -1,0 +1,19 @@
+"""Makes the pictures of docs/console.md."""
+
+from contextlib import ExitStack
+
+import incident
+from browser import Browser
+from servers import PROJECT, cluster
+
+(PROJECT / "docs/pictures").mkdir(exist_ok=True)
+with ExitStack() as stack:
+    server, *_ = cluster(stack.callback)
+    incident.happen(server)
+    for name, path, look in [
+        ("overview", "/", {}),
+        ("revision", "/console/revision?s=default", {}),
+        ("phone", "/console/node?name=mta1", {"width": 360, "dark": True}),
+    ]:
+        browser = Browser(stack.callback, server, **look).log_in("admin", path)
+        assert browser.save_screenshot(PROJECT / f"docs/pictures/{name}.png")

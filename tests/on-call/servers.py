@@ -1,0 +1,152 @@
+"""Real servers below temporary directories, and what administrators and nodes do with them."""
+
+import base64
+import hashlib
+import http.client
+import json
+import os
+import random
+import shutil
+import socket
+import ssl
+import subprocess
+import tempfile
+import time
+from pathlib import Path
+from urllib.parse import quote, urlencode
+
+PROGRAMS = Path(os.environ["BIN_DIR"])
+PROJECT = Path(__file__).resolve().parents[2]
+PATIENCE = 60
+
+
+def until(what, look):
+    """What `look` finds as soon as it finds anything. Whom it asks may not be there yet."""
+    end = time.monotonic() + PATIENCE
+    while time.monotonic() < end:
+        try:
+            if found := look():
+                return found
+        except OSError:
+            pass
+        time.sleep(0.1)
+    raise AssertionError(f"not within {PATIENCE} s: {what}")
+
+
+def free_port():
+    """One that no connection gets for its own end."""
+    while True:
+        with socket.socket() as probe:
+            if probe.connect_ex(("127.0.0.1", port := random.randrange(10_000, 32_000))):
+                return port
+
+
+def run(*words, code=0, input="", **options):
+    done = subprocess.run(list(map(str, words)), input=input, text=True, capture_output=True, timeout=PATIENCE, **options)
+    assert code in (None, done.returncode), (words, done.returncode, done.stdout, done.stderr)
+    return done.stdout + done.stderr
+
+
+class Server:
+    """`cleanup` registers what is to be done at the end."""
+
+    def __init__(self, cleanup, name="cm1"):
+        self.name, self.port, self.root = name, free_port(), Path(tempfile.mkdtemp())
+        cleanup(shutil.rmtree, self.root, True)
+        self.address, self.state = f"localhost:{self.port}", self.root / "var/ecconfigd"
+        self.certificate = self.state / "apache/server.crt"
+        (etc := self.root / "opt/msys/ecelerity/etc").mkdir(parents=True)
+        (etc / "cluster.boot").write_text(f"cluster_name=default\nnode_name={name}\n")
+        cleanup(self.kill)
+        self.start()
+        self.passwords = dict(line.split() for line in (self.state / "initial-passwords").read_text().splitlines())
+
+    def start(self):
+        with open(self.root / "log", "a") as log:
+            self.child = subprocess.Popen(self._command("--log-level", "6"), stdout=log, stderr=log)
+        until("it listens", lambda: self.ask("/livez", None).status == 200)
+
+    def kill(self):
+        self.child.kill()
+        self.child.wait()
+
+    def _command(self, *words):
+        return [PROGRAMS / "ecconfigd", "--root", self.root, "--listen", f"127.0.0.1:{self.port}", *words]
+
+    def ecconfigd(self, *words, **options):
+        return run(*self._command(*words), **options)
+
+    def add_account(self, name, role, password="secret"):
+        self.ecconfigd("passwd", "--create", "--force", "--role", role, name, input=password)
+        self.passwords[name] = password
+
+    def ask(self, path, account="admin", form=None, **headers):
+        """The answer, with its `text`. With a form the request is a POST."""
+        connection = http.client.HTTPSConnection(
+            self.address, timeout=PATIENCE, context=ssl.create_default_context(cafile=self.certificate))
+        if account:
+            headers["Authorization"] = b"Basic " + base64.b64encode(f"{account}:{self.passwords[account]}".encode())
+        headers = {name.replace("_", "-"): value for name, value in headers.items()}
+        connection.request("GET" if form is None else "POST", path, urlencode(form or {}) or None, headers)
+        answer = connection.getresponse()
+        answer.text = answer.read().decode()
+        connection.close()
+        return answer
+
+    def get(self, path):
+        answer = self.ask(path)
+        return json.loads(answer.text) if answer.status == 200 else {}
+
+    def commit(self, subcluster, files, message="Change", author="admin", code=0):
+        """Pushes with git, and returns the commit."""
+        clone = Path(tempfile.mkdtemp(dir=self.root))
+
+        def git(*words, code=0):
+            environment = {"PATH": os.environ["PATH"], "GIT_SSL_CAINFO": str(self.certificate)}
+            who = ["-c", f"user.name={author}", "-c", "user.email=admin@example.com"]
+            return run("git", *who, *words, cwd=clone, env=environment, code=code)
+
+        git("clone", f"https://admin:{self.passwords['admin']}@{self.address}/config/{subcluster}", ".")
+        for path, content in files.items():
+            (clone / path).parent.mkdir(parents=True, exist_ok=True)
+            (clone / path).write_bytes(content.encode())
+        git("add", "--all")
+        git("commit", "--message", message)
+        git("push", code=code)
+        return git("rev-parse", "HEAD").strip()
+
+    def configure(self, settings, code=0):
+        self.commit("global", {"ecconfigd.conf": settings + "\n"}, "Change the settings", code=code)
+
+    def report(self, node, commit, **more):
+        """As a node of `default` does."""
+        query = urlencode({"name": "default", "node": node, "commit": commit, "reload": "ok", **more}, quote_via=quote)
+        return self.ask(f"/subclusters?{query}", form={}).status
+
+    def trust(self):
+        """The last words of eccfg bootstrap and join."""
+        digest = hashlib.sha256(ssl.PEM_cert_to_DER_cert(self.certificate.read_text())).hexdigest()
+        return ["--fingerprint", f"SHA256:{digest}", f"127.0.0.1:{self.port}"]
+
+    def eccfg(self, root, *words, **options):
+        return run(PROGRAMS / "eccfg", "--root", root, "-u", "admin", "-p", self.passwords["admin"], *words, **options)
+
+
+def cluster(cleanup):
+    """Three members, the leader first."""
+    first, *others = servers = [Server(cleanup, f"cm{number}") for number in (1, 2, 3)]
+    peers = "".join(f'{server.name} = "127.0.0.1:{server.port}"\n' for server in servers)
+    first.commit("global", {"msgc_server.conf": f"msgc_server {{ peers = [\n{peers}] }}\n"}, "List the members")
+    for server in others:
+        first.eccfg(server.root, "join", *first.trust())
+        server.kill()
+        server.start()
+        server.passwords = first.passwords
+
+    def roles():
+        found = {member["name"]: member["role"] for member in first.get("/members")["members"]}
+        return sorted(found.values()) == ["follower", "follower", "leader"] and found
+
+    found = until("all vote", roles)
+    until("all have everything", lambda: all(server.get("/subclusters?consistent") for server in servers))
+    return sorted(servers, key=lambda server: found[server.name] != "leader")

@@ -1,0 +1,64 @@
+"""What administrators change in a browser, without scripts."""
+
+from unittest import TestCase
+
+import incident
+from browser import Browser
+from servers import Server, run
+
+EDIT = "/console/edit?s=default&path=a.conf"
+
+
+class Changes(TestCase):
+    def setUp(self):
+        self.server = Server(self.addCleanup)
+        self.browser = Browser(self.addCleanup, self.server, scripts=False).log_in("admin")
+
+    def file(self, path="a.conf"):
+        return self.server.ask(f"/config/default/boot/{path}").text
+
+    def test_an_edit_is_checked_and_keeps_line_ends_and_the_changes_of_others(self):
+        self.server.commit("default", {"a.conf": "\r\n# a\r\n"})
+        browser = self.browser.open(EDIT)
+        self.assertIn("would change no file", browser.fill(message="Why").press("Commit").text)
+        self.assertIn("is never closed", browser.fill(content="Domain x {\n").press("Check").text)
+        self.assertIn("not accepted: a.conf, line 1", browser.press("Commit").text)
+        self.server.commit("default", {"b.conf": "# b\n"})
+        self.assertIn("Revision 4 of default", browser.fill(content="# ä\n").press("Commit").text)
+        self.assertEqual([self.file(), self.file("b.conf")], ["# ä\r\n", "# b\n"])
+
+        browser.open(EDIT).fill(content="# mine\n", message="Mine")
+        self.server.commit("default", {"a.conf": "# theirs\n"})
+        for _ in range(2):
+            self.assertRegex(browser.press("Commit").text, "(?s)changed this file meanwhile.*theirs.*mine")
+        self.assertEqual(self.file(), "# theirs\n")
+
+    def test_what_was_typed_is_not_lost_with_the_session(self):
+        form = {"content": "# an hour of work", "token": "old"}
+        self.assertIn("log in in another tab", self.server.ask("/console/edit", None, form, Accept="text/html").text)
+        self.assertIn(form["content"], self.server.ask("/console/edit", form=form).text)
+
+    def test_approval_and_signatures_hold_here_too(self):
+        self.server.commit("default", {"a.conf": "# a\n"})
+        run("ssh-keygen", "-t", "ed25519", "-N", "", "-f", self.server.root / "key")
+        key = (self.server.root / "key.pub").read_text().strip()
+        self.server.configure(f'signatures = required\nsigner "a" {{ keys = ( "{key}" ) }}')
+        self.assertIn("must be signed", self.browser.open(EDIT).fill(content="# b", message="B").press("Commit").text)
+        self.setUp()
+        self.server.commit("default", {"a.conf": "# a\n"})
+        self.server.configure("approval { }")
+        self.assertIn("eccfg approve", self.browser.open(EDIT).fill(content="# b", message="B").press("Commit").text)
+        self.assertIn("A change by admin waits for approval", self.browser.open("/").text)
+        self.assertEqual(self.file(), "# a\n")
+
+    def test_a_rollout_is_steered_and_only_what_was_shown_is_rolled_back(self):
+        incident.happen(self.server)
+        browser = self.browser.open("/console/revision?s=default")
+        for button, state in [("Begin again", "running"), ("Pause", "paused"), ("Go on", "running"), ("Stop", "stopped")]:
+            self.assertIn(f"{state} in wave 1", browser.press(button).text)
+        browser.press("Roll back to before")
+        self.server.commit("default", {"unseen": "a"}, "Unseen")
+        self.assertIn("somebody has just committed", browser.press("Roll back").text)
+        self.assertIn("Unseen", browser.open("/console/rollback?s=default&r=2").text)
+        self.assertIn("Revision 5 of default", browser.press("Roll back").text)
+        self.assertEqual(self.file(incident.FILE), incident.GOOD)

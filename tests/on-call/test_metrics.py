@@ -1,0 +1,81 @@
+"""The metrics in a real Prometheus, and the answers for Nagios."""
+
+import json
+import re
+import subprocess
+from unittest import TestCase
+from urllib.parse import quote
+from urllib.request import ProxyHandler, build_opener
+
+import incident
+from servers import PROJECT, Server, cluster, free_port, run, until
+
+MONITORING = PROJECT / "packaging/monitoring"
+DOCUMENTED = re.findall(r"^\| `(\w+)` \|.*\| (histogram)?.+ \|$", (PROJECT / "docs/metrics.md").read_text(), re.M)
+
+
+class Metrics(TestCase):
+    def prometheus(self, servers):
+        """Starts one, and returns what gives the values of an expression."""
+        root, port = servers[0].root, free_port()
+        jobs = [{"job_name": it.name, "scheme": "https", "tls_config": {"ca_file": str(it.certificate)},
+                 "static_configs": [{"targets": [it.address], "labels": {"job": "ecconfigd"}}]} for it in servers]
+        settings = {"global": {"scrape_interval": "3s", "evaluation_interval": "1s"}, "scrape_configs": jobs,
+                    "rule_files": [str(MONITORING / "alerts.yml")]}
+        (root / "prometheus.yml").write_text(json.dumps(settings))
+        child = subprocess.Popen(["prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=data",
+                                  f"--web.listen-address=127.0.0.1:{port}", "--log.level=error"], cwd=root)
+        self.addCleanup(lambda: (child.kill(), child.wait()))
+
+        def query(expression):
+            with build_opener(ProxyHandler({})).open(f"http://127.0.0.1:{port}/api/v1/query?query={quote(expression)}") as it:
+                return sorted(float(series["value"][1]) for series in json.load(it)["data"]["result"])
+        return query
+
+    def test_the_alert_rules_hold(self):
+        run("promtool", "check", "rules", MONITORING / "alerts.yml")
+        run("promtool", "test", "rules", "alerts-test.yml")
+
+    def test_prometheus_gets_what_is_documented_and_it_is_so(self):
+        leader, second, third = servers = cluster(self.addCleanup)
+        incident.happen(leader)
+        leader.commit("default", {"a.conf": "Listener {"}, code=1)
+        leader.configure('metrics { allow = ( "127.0.0.0/8" ) }')
+        query = self.prometheus(servers)
+        until("all are scraped", lambda: query("up") == [1, 1, 1])
+        served = set(re.findall(r"^\w+", leader.ask("/metrics").text, re.M))
+        self.assertEqual({re.sub("_(sum|count|bucket)$", "", name) for name in served}, {name for name, _ in DOCUMENTED})
+        panels = json.loads((MONITORING / "dashboard.json").read_text())["panels"]
+        expressions = [name + "_count" * bool(histogram) for name, histogram in DOCUMENTED]
+        for expression in expressions + [target["expr"] for panel in panels for target in panel["targets"]]:
+            until(expression, lambda: query(expression))
+        for expression, values in {
+            "ecconfigd_is_leader": [0, 0, 1],
+            'ecconfigd_head_revision{subcluster="default"}': [3] * 3,
+            'ecconfigd_nodes{subcluster="default",state="waiting"}': [10] * 3,
+            'ecconfigd_refusals_total{reason="invalid"}': [0, 0, 1],
+            'ecconfigd_validation_total{severity="error"}': [0, 0, 1],
+            'ALERTS{alertstate="firing",alertname=~".*(ReloadFailed|RolloutStopped)"}': [1, 1],
+        }.items():
+            until(expression, lambda: query(expression) == values)
+
+        self.assertRegex(leader.ecconfigd("members", "--nagios"), r"^ECCONFIGD OK - 3 of 3 .* \| well=3;;;0;3 behind=")
+        third.kill()
+        self.assertIn(f"WARNING - 2 of 3 members are well; {third.name}", leader.ecconfigd("members", "--nagios", code=1))
+        until("it is missed", lambda: query(f'ecconfigd_member_up{{member="{third.name}"}}') == [0, 0])
+        second.kill()
+        until("there is no leader", lambda: query("ecconfigd_has_leader + ecconfigd_is_leader + ecconfigd_ready") == [0])
+        for command in ("ping", "members"):
+            self.assertIn("no-leader", leader.ecconfigd(command, "--nagios", code=2))
+            self.assertIn("CRITICAL - no answer", second.ecconfigd(command, "--nagios", code=2))
+
+    def test_a_server_alone_tells_them_to_accounts_and_to_no_address_that_is_not_listed(self):
+        server = Server(self.addCleanup)
+        server.configure('metrics { allow = ( "monitor" ) }', code=1)
+        server.configure('metrics { allow = ( "192.0.2.0/24" ) }')
+        self.assertEqual(server.ask("/metrics", None).status, 401)
+        text = server.ask("/metrics", "ecuser").text
+        self.assertIn("\necconfigd_has_leader 1\n", text)
+        self.assertIn('{route="monitoring",code="401"} 1\n', text)
+        for command in ("ping", "members"):
+            self.assertIn("ECCONFIGD OK - ", server.ecconfigd(command, "--nagios"))

@@ -1,0 +1,60 @@
+"""Who gets into the console, and whose forms count."""
+
+import re
+from unittest import TestCase
+
+from servers import Server, until
+
+
+class Sessions(TestCase):
+    def setUp(self):
+        self.server = Server(self.addCleanup)
+        self.server.add_account("reader", "reader")
+
+    def log_in(self, account, **more):
+        form = {"account": account, "password": self.server.passwords.get(account), **more}
+        return self.server.ask("/console/login", None, form)
+
+    def session(self, account):
+        cookie = self.log_in(account).getheader("set-cookie").split(";")[0]
+        return cookie, re.search('name="token" value="(.+?)"', self.server.ask("/", None, Cookie=cookie).text)[1]
+
+    def test_a_cookie_opens_the_console_only_and_ends_with_the_logout_or_the_password(self):
+        self.assertIn("; Secure; HttpOnly; SameSite=Strict", self.log_in("reader").getheader("set-cookie"))
+        (first, token), (second, _) = self.session("reader"), self.session("reader")
+        self.assertEqual(self.server.ask("/config/", None, Cookie=first).status, 401)
+        self.server.ask("/console/logout", None, {"token": token}, Cookie=first)
+        self.assertEqual([self.server.ask("/", None, Cookie=it).status for it in (first, second)], [401, 200])
+        self.server.add_account("reader", "reader", "another")
+        until("it has ended", lambda: self.server.ask("/", None, Cookie=second).status == 401)
+
+    def test_a_change_needs_an_administrator_the_own_token_and_the_own_site(self):
+        self.server.commit("default", {"a": "a"})
+        (cookie, token), (reader, other) = self.session("admin"), self.session("reader")
+
+        def roll_back(token, account=None, **headers):
+            form = {"s": "default", "r": 1, "newest": 2, "message": "Back", "token": token}
+            return self.server.ask("/console/rollback", account, form, **headers).status
+
+        refused = [roll_back("", "admin"), roll_back(other, Cookie=cookie), roll_back(other, Cookie=reader),
+                   roll_back(token, Cookie=cookie, Sec_Fetch_Site="same-site")]
+        self.assertEqual(refused, [403] * 4)
+        self.assertEqual(roll_back(token, Cookie=cookie), 303)
+
+    def test_a_login_leads_to_no_other_site(self):
+        for wanted in ["//example.com/", "https://example.com/console/", "/\\example.com", "example.com"]:
+            self.assertEqual(self.log_in("admin", next=wanted).getheader("location"), "/")
+
+    def test_guesses_in_the_form_count_with_those_by_basic(self):
+        cookie, _ = self.session("admin")
+        for guess in range(3):
+            self.assertEqual(self.log_in("typed-password", password=guess).status, 403)
+            self.server.passwords["reader"] = guess
+            self.assertEqual(self.server.ask("/", "reader").status, 401)
+        self.assertIn("6 logins from 127.0.0.1 have been refused", (self.server.root / "log").read_text())
+        page = self.server.ask("/console/audit", None, Cookie=cookie)
+        self.assertEqual([page.text.count("was refused"), page.text.count("typed-password")], [6, 0])
+
+    def test_the_policy_is_strict_and_the_script_is_small(self):
+        self.assertNotIn("unsafe", self.server.ask("/").getheader("content-security-policy"))
+        self.assertLess(len(self.server.ask("/console/live.js").text), 5000)
