@@ -119,7 +119,9 @@ fn follow(random: &mut Random) {
     let writer = server.git().clone_of("default");
     writer.push_file("default/second.conf", "first");
     let mut mirrors = vec![server.git().clone_with("default", &["--mirror"])];
-    for number in 0..25 {
+    let has_segments = || segments(&server, "update-").len() > 5;
+    // Some seeds draw hardly anything but tags and branches, which need no segments.
+    for number in (0..100).take_while(|number| *number < 25 || !has_segments()) {
         change(random, &writer, number);
         if below(random, 3) == 0 {
             mirrors.push(server.git().clone_with("default", &["--mirror"]));
@@ -127,7 +129,7 @@ fn follow(random: &mut Random) {
         let index = below(random, mirrors.len());
         update(&mirrors[index], &server);
     }
-    assert!(segments(&server, "update-").len() > 5, "no segments have been made");
+    assert!(has_segments(), "no segments have been made");
     for program in all_gits() {
         for version in ["0", "1", "2"] {
             let git = server.git().program(&program).option(&format!("protocol.version={version}"));
