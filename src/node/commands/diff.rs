@@ -3,6 +3,8 @@
 
 use std::path::PathBuf;
 
+use git2::Oid;
+
 use super::revision_arguments::take_revisions;
 use crate::node::Error;
 use crate::node::args::DiffOptions;
@@ -24,12 +26,27 @@ pub fn run(session: &Session, options: DiffOptions) -> Result<(), Error> {
     let style = PatchStyle { colours: session.output.colours, form };
     // This is how users of Subversion ask for what the server has.
     let is_of_server = options.server || options.revision == ["BASE:HEAD"];
+    // Their HEAD is that of the server. git's is written without `-r`.
+    if !is_of_server
+        && options.revision.iter().chain(&options.change).any(|text| text.contains("HEAD"))
+        && let Err(error) = fetch_head(session)
+    {
+        session
+            .output
+            .warn(format_args!("HEAD is the newest revision that this node knows of: {error}"));
+    }
     let patch = match is_of_server {
         true => diff_with_server(session, &options.files, style)?,
         false => diff_here(session, options, style)?,
     };
     session.show_pages()?;
     session.output.print_bytes(&patch)
+}
+
+fn fetch_head(session: &Session) -> Result<Vec<Oid>, Error> {
+    let (_lock, working_copy) = session.lock_working_copy()?;
+    let mut remote = session.connect(&working_copy, &working_copy.checkouts[0], LoginAs::Reader)?;
+    fetch_newest(session, &mut remote, &working_copy)
 }
 
 /// Compares what this node has.

@@ -87,6 +87,7 @@ fn what_the_server_has_beyond_this_node_is_shown_and_not_taken() {
     one.commit_file("default/new.conf", "new\n");
     one.commit_file("global/all.conf", "all\n");
     two.write("default/common.conf", "local\n");
+    assert!(two.ok("diff -r HEAD").contains("-new\n"));
     let shown = two.ok("diff --server");
     assert!(shown.contains("+new\n") && shown.contains("+++ b/global/all.conf\n"), "{shown}");
     assert!(!shown.contains("local"), "{shown}");
