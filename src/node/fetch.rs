@@ -28,17 +28,18 @@ pub fn fetch_commit(
     })
 }
 
-/// Fetches the newest revisions of the server: one commit for each checkout.
+/// Fetches the newest revisions of the server: one commit for each checkout. Returns a warning for each that goes back.
 ///
 /// # Errors
-/// [`Error::Older`] if the node would go back, unless `may_go_back` is set, which gives a warning.
+/// [`Error::Older`] if the node would go back, unless `may_go_back` is set.
 pub fn fetch_upstream(
     session: &Session,
     remote: &mut Remote,
     working_copy: &WorkingCopy,
     commits: &[Oid],
     may_go_back: bool,
-) -> Result<(), Error> {
+) -> Result<Vec<String>, Error> {
+    let mut warnings = Vec::new();
     for (checkout, &commit) in working_copy.checkouts.iter().zip(commits) {
         fetch_commit(session, remote, checkout, commit)?;
         if !working_copy.is_progress(checkout, commit)? {
@@ -52,14 +53,14 @@ pub fn fetch_upstream(
                      restored, use eccfg pull --allow-older"
                 )));
             }
-            session.output.warn(format_args!("{what}: the node goes back to that"));
+            warnings.push(format!("{what}: the node goes back to that"));
         }
         // The newest commit of another subcluster says nothing about this one, if the node stays.
         if !working_copy.is_moving() {
             checkout.set_upstream(commit)?;
         }
     }
-    Ok(())
+    Ok(warnings)
 }
 
 /// Asks for the newest revisions, fetches them, and returns their commits, one for each checkout.

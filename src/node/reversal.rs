@@ -1,6 +1,7 @@
 //! What `eccfg rollback` is about to undo: worked out and shown before anything is done.
 
 use std::collections::BTreeSet;
+use std::fs;
 
 use git2::Oid;
 
@@ -73,7 +74,7 @@ impl<'r> Reversal<'r> {
     }
 
     /// The numbers of the undone revisions that the working copy does not have yet. One that the check has
-    /// refused here is known: it is not to come here before it is undone.
+    /// refused here, or that was withdrawn from here, is known: it is not to come here before it is undone.
     pub fn unknown_here(
         &self,
         working_copy: &WorkingCopy,
@@ -81,8 +82,10 @@ impl<'r> Reversal<'r> {
     ) -> Result<Vec<usize>, Error> {
         let refused = Refusal::last(&working_copy.paths);
         let refused = refused.iter().flat_map(Refusal::commits);
+        let withdrawn = fs::read_to_string(working_copy.paths.withdrawn()).unwrap_or_default();
+        let withdrawn = withdrawn.lines().filter_map(|line| line.parse().ok());
         let mut here = BTreeSet::new();
-        for newest in refused.chain([working_copy.head(checkout)?]) {
+        for newest in refused.chain(withdrawn).chain([working_copy.head(checkout)?]) {
             if checkout.repository.find_commit(newest).is_ok() {
                 here.extend(revisions(&checkout.repository, newest)?);
             }

@@ -212,13 +212,17 @@ impl<'a> Update<'a> {
                 .info("There are local changes, and cluster.boot says autoupdate=ifunchanged.");
             return Ok(UpdateResult::Postponed);
         }
-        if targets.is_withdrawn {
-            self.session.output.info(
-                "The revision of this node was withdrawn, because others have failed with it.",
-            );
-        }
         let may_go_back = may_go_back || targets.is_withdrawn;
-        fetch_upstream(self.session, remote, working_copy, &targets.commits, may_go_back)?;
+        let warnings =
+            fetch_upstream(self.session, remote, working_copy, &targets.commits, may_go_back)?;
+        if targets.is_withdrawn {
+            note(working_copy, &working_copy.paths.withdrawn())?;
+            self.session.output.warn(
+                "the revision of this node was withdrawn, so it goes back: eccfg rollout tells why",
+            );
+        } else {
+            warnings.iter().for_each(|warning| self.session.output.warn(warning));
+        }
         self.check_out(lock, working_copy, targets, directory)
     }
 

@@ -127,6 +127,19 @@ fn an_administrator_stops_a_revision_and_its_nodes_go_back() {
 }
 
 #[test]
+fn a_withdrawn_revision_is_undone_where_it_was_made_without_coming_back_first() {
+    let site = Site::new("bake = 0");
+    site.nodes[0].commit_file("a.conf", "bad\n");
+    eventually("the node goes back", || {
+        let told = text(&site.pull(0));
+        assert!(!told.contains("another history"), "{told}");
+        site.files()[0] == "first"
+    });
+    site.nodes[0].ok("rollback --yes 2");
+    assert_eq!(site.server.curl("/config/default/boot/a.conf").send().text(), "first\n");
+}
+
+#[test]
 fn a_new_node_begins_with_what_the_others_run() {
     let site = Site::new("bake = 0");
     site.clone.push_file("a.conf", "second\n");

@@ -137,6 +137,11 @@ impl WorkingCopyPaths {
         self.state.join("refused")
     }
 
+    /// Holds the commits that the node has last left because their rollout had stopped.
+    pub fn withdrawn(&self) -> PathBuf {
+        self.state.join("withdrawn")
+    }
+
     /// Holds the commits that the mail server has confirmed.
     pub fn confirmed(&self) -> PathBuf {
         self.state.join("confirmed")
