@@ -17,14 +17,14 @@
 //! | [`notify`] | events, and how a webhook or a mail takes one. `server/notifications` notices them, and `replication` keeps them until they are sent |
 //! | [`validation`] | whether the configuration of a subcluster is valid: one answer for eccfg and the server |
 //! | [`accounts`] | names, roles and hashed passwords |
-//! | [`tls`] | certificates: made, served, and renewed 30 days before their end (`renewal`) |
+//! | [`tls`] | certificates: made, served, and, if they were made here, renewed 30 days before their end (`renewal`) |
 //! | [`protocol`] | git's wire format, without I/O |
-//! | [`node`] | eccfg: `working_copy` changes files, `remote` asks servers, `watch` waits for revisions (`watch/jitter` spreads the nodes), `confirmation` has the mail server take a revision or the node go back. Stands beside the floors below, on those above |
+//! | [`node`] | eccfg: `working_copy` changes files, `remote` asks servers, `watch` waits for revisions (`watch/jitter` spreads the nodes that connect again), `confirmation` has the mail server take a revision or the node go back. Stands beside the floors below, on those above |
 //! | [`rollout`] | decisions alone, while a revision goes out in waves: `rollouts` which node is to run which revision, `plan` the waves and their order, `decide` what happens next |
-//! | [`repository`] | libgit2: quarantine, compare-and-swap, packs, files. Blocks. `repository/policy` has what may be pushed: `fast_forward`, and `content`, where a check of pushed files belongs. `repository/proposals` has changes that wait for approval |
+//! | [`repository`] | libgit2: quarantine, compare-and-swap, packs, files. Blocks. `repository/policy` has what may be pushed: `fast_forward`, and `content`, for files that no node could check out. `repository/checks` asks `validation` about the others. `repository/proposals` has changes that wait for approval |
 //! | [`replication`] | the log through which every change goes, on one server or on all of a cluster. `proposal/entry` has the form of an entry |
 //! | [`backup`] | all that a server has in one archive: made, checked, put back |
-//! | [`server`] | HTTP: connections, routes, who asks, bounded work, draining. A new address goes into `route`, and `service` calls its function. `console` has the pages for browsers |
+//! | [`server`] | HTTP: connections, routes, who asks (`login_throttle` slows guessing), bounded work, draining. A new address goes into `route`, and `service` calls its function. `console` has the pages for browsers |
 //! | [`daemon`] | the process: arguments, log, sockets, what systemd is told, first start, signals, the look at the certificate |
 //!
 //! Four ways through it:

@@ -114,7 +114,10 @@ fn the_lines_that_were_edited_on_a_node_are_seen_on_another_one() {
     }
     machine.ok("revert a.conf");
     pull_by_timer(&machine);
-    assert_eq!(other.ok("drift"), "No drift has been reported.\n");
+    assert_eq!(
+        other.ok("drift"),
+        "No drift has been reported. Nodes look for it every five minutes.\n"
+    );
 }
 
 #[test]

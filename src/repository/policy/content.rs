@@ -1,7 +1,8 @@
 //! What the new commits of a push bring: their headers, directories and files.
 //!
-//! A new check of the content of pushed files, such as one of their syntax, belongs into
-//! [`NewObjects::check_file`], which is called once for each new file with its path.
+//! A new check for files that no node could check out belongs into
+//! [`NewObjects::check_file`], which is called once for each new file with its path. One for what the mail
+//! server would not understand belongs into [`crate::validation`].
 
 use git2::{ObjectType, Odb, Oid, Repository, Tag, Tree, TreeEntry};
 

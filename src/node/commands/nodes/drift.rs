@@ -47,7 +47,7 @@ pub fn drift(session: &Session, wanted: Option<&str>) -> Result<(), Error> {
     if !rows.is_empty() {
         return Err(Error::Refused(format!("there is drift on {} of {total} nodes", rows.len())));
     }
-    session.output.info("No drift has been reported.");
+    session.output.info("No drift has been reported. Nodes look for it every five minutes.");
     Ok(())
 }
 
