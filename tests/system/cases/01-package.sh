@@ -94,7 +94,7 @@ if [ -e "$(echo "$PACKAGES"/*.rpm)" ]; then
     there=$(sed -e 's# 0/0 # root/root #' -e 's#/zsh/vendor-completions/#/zsh/site-functions/#' \
         -e 's#doc/ecconfigd/copyright#licenses/ecconfigd/LICENSE#' \
         -e 's#lintian/overrides/ecconfigd#../lib/systemd/system-preset/50-ecconfigd.preset#' \
-        -e 's#share/\.\./##' -e '\#/usr/share/ecconfigd/#d' <<<"$documented" | sort -k 3)
+        -e 's#share/\.\./##' -e '\#/usr/share/ecconfigd/etc/#d' <<<"$documented" | sort -k 3)
     check_equal "$there" "$(listing_of_rpm)" "so does the .rpm"
     scriptlets() {
         rpm --query --dbpath "$WORK/rpm" --nosignature --package "$PACKAGES"/*.rpm --scripts | grep -c 'scriptlet:$'
