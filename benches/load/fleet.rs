@@ -56,18 +56,19 @@ impl Node {
         Ok(std::mem::replace(&mut self.commits, due)[0] != self.commits[0])
     }
 
-    async fn ask_until_answered(&mut self) -> Result<bool, Failure> {
+    /// Connects again, as real nodes do, if the server has not let it in or has closed its connection.
+    async fn ask_until_answered(&mut self, more: &str) -> Result<bool, Failure> {
         for _ in 1..MAX_ATTEMPTS {
-            match self.ask("reload=ok").await {
+            match self.ask(more).await {
                 Err(_) => sleep(Duration::from_millis(200)).await,
                 answered => return answered,
             }
         }
-        self.ask("reload=ok").await
+        self.ask(more).await
     }
 
     async fn wait_for_revision(&mut self) -> Result<Instant, Failure> {
-        while !self.ask("reload=ok&wait=300").await? {}
+        while !self.ask_until_answered("reload=ok&wait=300").await? {}
         Ok(Instant::now())
     }
 }
@@ -99,7 +100,7 @@ pub async fn obey(peer: Peer, count: usize, has_keys: bool) -> Result<Value, Fai
 
 async fn ask_all(nodes: &mut Vec<Node>) -> Result<Value, Failure> {
     let (begun, mut times) = (Instant::now(), Vec::new());
-    let ask = |mut node: Node| async { node.ask_until_answered().await.map(|_| node) };
+    let ask = |mut node: Node| async { node.ask_until_answered("reload=ok").await.map(|_| node) };
     let mut asking: JoinSet<_> = nodes.drain(..).map(ask).collect();
     while let Some(node) = asking.join_next().await {
         nodes.push(node??);
@@ -127,7 +128,7 @@ async fn follow(nodes: Vec<Node>) -> Result<Value, Failure> {
         going_back.spawn(async move { node.wait_for_revision().await });
     };
     let failed = Instant::now();
-    failing.ask("reload=failed").await?;
+    failing.ask_until_answered("reload=failed").await?;
     let back = going_back.join_all().await.into_iter().map(|when| Ok(micros(failed, when?)));
     Ok(json!({ "told": sorted(times), "back": sorted(back.collect::<Result<_, Failure>>()?) }))
 }

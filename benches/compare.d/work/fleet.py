@@ -19,6 +19,7 @@ def measure(bench):
         bench.add(member)
     cluster.commit_global("ecconfigd.conf", f'rollout {{ waves = ( "1%" "10%" "50%" ) bake = 0 at_once = {count} }}\n')
     server = cluster.members[-1]
+    clone = cluster.bare_clone(server)
     with nodes_at(bench, server) as nodes:
         by_password = _idle_cost(server, nodes, count)
     with nodes_at(bench, server, "--keys") as nodes:
@@ -28,7 +29,8 @@ def measure(bench):
         handshakes = order(nodes, "connect")[-1] / 1e6
         cluster.wait_for_votes(MEMBERS)
         listed = max(statistics.median(_time_of_list(member) for _ in range(5)) for member in cluster.members)
-        bench.load.run(server, 1, "commits", cluster.bare_clone(server))
+        resident = max(member.process.memory() for member in cluster.members) / 1e6
+        bench.load.run(server, 1, "commits", clone)
         times = order(nodes, "follow")
         memory = max(member.process.memory("VmHWM") for member in cluster.members) / 1e6
     for member in cluster.members:
@@ -37,6 +39,7 @@ def measure(bench):
         Line("idle node with a key, CPU of a question", "us", by_key, "with a password", by_password, at_least=0.77),
         Line(f"{count:,} nodes with keys connect after a restart", "s", handshakes, at_most=5),
         Line(f"GET /nodes of {count:,}, at the slowest member", "ms", listed, at_most=100),
+        Line("memory of the member that has them all", "MB", resident, at_most=150),
         Line(f"{count // 2:,} nodes told in waves", "s", times["told"][-1] / 1e6),
         Line("a node fails -> these are told to go back, p99", "s",
              times["back"][len(times["back"]) * 99 // 100] / 1e6, at_most=2),
