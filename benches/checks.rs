@@ -13,17 +13,22 @@ use ecconfigd::repository::{BOOT, ChangeSource, PushRights, Pusher, Store, judge
 const DIRECTORIES: usize = 100;
 const FILES: usize = 20;
 
-/// A file of the mail server with 40 lines.
-fn content(number: usize) -> String {
+/// A file of the mail server with 40 lines. Another number renames its stanzas, so that all other files must be
+/// looked at. With warnings, what is found in all files is more than the server keeps.
+fn content(number: usize, has_warnings: bool) -> String {
+    let last = match has_warnings {
+        true => "Relay_Hosts = ( \"192.0.2.0/24\" \"198.51.100.0/24\" )",
+        false => "Bind_Address = \"192.0.2.1\"",
+    };
     let stanza = format!(
         "Binding \"customer{number}\" {{\n  EHLO_Hostname = \"mta{number}.example.com\"\n  \
-         Max_Outbound_Connections = {number}\n  Relay_Hosts = ( \"192.0.2.0/24\" \"198.51.100.0/24\" )\n}}\n"
+         Max_Outbound_Connections = {number}\n  {last}\n}}\n"
     );
     format!("# Customer {number}\n{}", stanza.repeat(8))
 }
 
 /// Makes a revision, and one after it that changes so many files.
-fn make(dir: &Path, changed: usize) -> Result<[Oid; 2], git2::Error> {
+fn make(dir: &Path, changed: usize, has_warnings: bool) -> Result<[Oid; 2], git2::Error> {
     let repository = Repository::init_bare(dir.join("default"))?;
     let who = Signature::now("bench", "bench@localhost")?;
     let commit = |first: usize, parent: Option<Oid>| {
@@ -34,7 +39,7 @@ fn make(dir: &Path, changed: usize) -> Result<[Oid; 2], git2::Error> {
                 let number = directory * FILES + file;
                 let number =
                     if number % 100 == 1 && number / 100 < first { number + 9_000 } else { number };
-                let blob = repository.blob(content(number).as_bytes())?;
+                let blob = repository.blob(content(number, has_warnings).as_bytes())?;
                 tree.insert(format!("{file}.conf"), blob, 0o100644)?;
             }
             root.insert(format!("{directory}"), tree.write()?, 0o040000)?;
@@ -52,9 +57,11 @@ fn make(dir: &Path, changed: usize) -> Result<[Oid; 2], git2::Error> {
 
 fn checks(c: &mut Criterion) {
     let mut group = c.benchmark_group("checks");
-    for changed in [1, 20] {
+    for (changed, has_warnings) in [(1, false), (20, false), (20, true)] {
+        let files = if has_warnings { "files with 16,000 warnings" } else { "files" };
         let dir = tempfile::tempdir().expect("there is a place for temporary files");
-        let [old, new] = make(dir.path(), changed).expect("a repository can be made there");
+        let [old, new] =
+            make(dir.path(), changed, has_warnings).expect("a repository can be made there");
         let open = || Store::open(dir.path().to_owned()).expect("the repository can be read");
         let push = |store: &Store, name: &str| {
             let subcluster = store.get("default").expect("it is there");
@@ -71,11 +78,11 @@ fn checks(c: &mut Criterion) {
         let store = open();
         assert!(!push(&store, BOOT).findings.has_errors);
         for (name, branch) in [("checked", BOOT), ("not checked", "refs/heads/other")] {
-            group.bench_function(format!("{changed} of 2,000 files, {name}"), |b| {
+            group.bench_function(format!("{changed} of 2,000 {files}, {name}"), |b| {
                 b.iter(|| push(black_box(&store), branch));
             });
         }
-        group.bench_function(format!("{changed} of 2,000 files, after a start"), |b| {
+        group.bench_function(format!("{changed} of 2,000 {files}, after a start"), |b| {
             b.iter_batched(open, |store| push(&store, BOOT), BatchSize::PerIteration);
         });
     }

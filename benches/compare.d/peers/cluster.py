@@ -22,7 +22,8 @@ class Cluster:
         self._list()
         for member in self.members[1:]:
             self._join(member, first)
-        self.wait_for_votes(count)
+        if count > 1:
+            self.wait_for_votes(count)
 
     def _member(self, place, number):
         place.mkdir(parents=True)

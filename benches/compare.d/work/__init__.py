@@ -1,8 +1,8 @@
 """What is measured, by name. Each returns the lines of the table."""
 
 from . import (
-    alone, at_once, clones, commits, console, files, fleet, memory, pushes, question, replication, start,
-    told, update, watch)
+    alone, at_once, checked_push, clones, commits, console, files, fleet, memory, pushes, question,
+    replication, start, told, update, watch)
 
 WORKS = {
     "question": question.measure,
@@ -11,6 +11,7 @@ WORKS = {
     "clones": clones.measure,
     "at-once": at_once.measure,
     "commits": commits.measure,
+    "checked-push": checked_push.measure,
     "told": told.measure,
     "watch": watch.measure,
     "memory": memory.measure,
