@@ -59,6 +59,15 @@ class Notifications(TestCase):
         until("all have taken it", lambda: is_idle(server))
         self.assertEqual(len({request.headers["X-Ecconfigd-Id"] for request in receiver.requests}), 1)
 
+    def test_no_author_is_blamed_for_a_failure_of_the_node_itself(self):
+        server, receiver = self.alone()
+        commit = server.commit("default", {"a": "a"})
+        server.configure(receiver.stanza("ok"))
+        for node, report, author in [("mta1", {"error": "its disk is full"}, None), ("mta2", {"reload": "failed"}, "admin")]:
+            server.report(node, commit, **report)
+            [event] = until("the node is told of", lambda: receiver.events("ok", nodes=[node]))
+            self.assertEqual(event["author"], author)
+
     def test_nothing_goes_to_this_host_or_to_an_unverified_one_unless_that_is_meant(self):
         server, receiver = self.alone()
         stanza = receiver.stanza("ok", "events = ( no_leader )")
