@@ -65,7 +65,7 @@ fn those_who_are_under_way_are_refused_too() {
         server.bare("default", &["for-each-ref", "--format=%(refname)"]),
         "refs/heads/boot\n"
     );
-    server.bare("default", &["fsck"]);
+    server.fsck("default");
 }
 
 #[test]

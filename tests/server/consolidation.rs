@@ -55,7 +55,7 @@ fn many_pushes_leave_few_packs_and_every_object() {
     succeeds(clone.git(&["push", "--quiet", "origin", ":refs/heads/gone"]));
     push(&clone, PUSHES);
     eventually("there are few packs", || packs(&server) <= 12);
-    assert!(objects(&server).is_superset(&before));
+    eventually("git sees all objects", || objects(&server).is_superset(&before));
     server.fsck("default");
     server.assert_tidy("default");
     assert_eq!(server.git().clone_of("default").rev("HEAD"), clone.rev("HEAD"));
@@ -118,7 +118,7 @@ fn a_server_killed_while_packs_become_one_loses_nothing() {
         server = server.start_again(Options::default());
         server.assert_tidy("default");
         server.fsck("default");
-        assert!(objects(&server).is_superset(&before));
+        eventually("git sees all objects", || objects(&server).is_superset(&before));
         clone = server.git().clone_of("default");
     }
     println!("kills left {left} unfinished files");

@@ -13,7 +13,7 @@ def final_histories(members, registers):
         for member in members:
             refs[member.git(register, "for-each-ref")].append(member.name)
             try:
-                member.git(register, "fsck", "--strict", "--no-dangling")
+                member.fsck_at_rest(register)
             except RuntimeError as error:
                 wrong.append(str(error))
         if len(refs) > 1:

@@ -117,6 +117,17 @@ class Member:
                     return str(error)
                 time.sleep(0.5)
 
+    def fsck_at_rest(self, register):
+        """git fails if packs are consolidated while it reads them, so such a check is repeated."""
+        packs = self.state / "repo" / register / "objects/pack"
+        while True:
+            before = set(packs.glob("*"))
+            try:
+                return self.git(register, "fsck", "--strict", "--no-dangling")
+            except RuntimeError:
+                if set(packs.glob("*")) == before:
+                    raise
+
     def _fsck(self, register):
         """git looks at references and their logs last: what was committed while it read the objects is
         none of those that it has seen."""

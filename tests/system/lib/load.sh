@@ -130,6 +130,7 @@ $again asked again, longest request $(load_longest_s) s"
     check_equal "$((commits + 2))" \
         "$(git --git-dir "$(state_dir)/repo/default" -c safe.directory='*' rev-list --first-parent --count boot)" \
         "each acknowledged commit is there, once"
-    check "git fsck finds nothing" git --git-dir "$(state_dir)/repo/default" \
+    # git fails if packs are consolidated while it reads them. Damage would stay.
+    check_within 30 "git fsck finds nothing" git --git-dir "$(state_dir)/repo/default" \
         -c safe.directory='*' fsck --full --strict --no-dangling
 }
