@@ -44,8 +44,7 @@ fn a_bit_of_what_a_follower_wrote_last_loses_nothing() {
     machines.kill(third);
     let log = file(&machines, other, "log");
     let before = fs::read(&log).unwrap();
-    succeeds(machines.push(leader, "default", "some.conf", "acknowledged\n"));
-    let commit = machines.all[leader].running().bare("default", &["rev-parse", "boot"]);
+    let commit = machines.git(leader).clone_of("default").push_file("some.conf", "acknowledged\n");
     machines.kill(other);
     machines.kill(leader);
     change(&log, |content| {
@@ -55,6 +54,7 @@ fn a_bit_of_what_a_follower_wrote_last_loses_nothing() {
     machines.start(other);
     machines.all[other].running().wait_for_log("have been made again");
     machines.start(third);
+    machines.catch_up(other);
     succeeds(machines.push(other, "default", "other.conf", "after\n"));
     machines.start(leader);
     all_have(&machines, "acknowledged\n");

@@ -65,7 +65,7 @@ fn newest(repository: &Path, ending: &str) -> PathBuf {
     let files = fs::read_dir(repository.join("objects/pack")).unwrap();
     let files = files.map(|entry| entry.unwrap().path());
     let files = files.filter(|path| path.extension().is_some_and(|found| found == ending));
-    files.max_by_key(|path| fs::metadata(path).unwrap().modified().unwrap()).unwrap()
+    files.max_by_key(|path| fs::metadata(path).and_then(|data| data.modified()).ok()).unwrap()
 }
 
 fn flip(file: &Path) {
@@ -137,7 +137,11 @@ fn a_change_is_made_on_a_repository_that_has_been_damaged_while_its_member_runs(
             machines.curl(follower, path).send().text() == content
         });
         // What did not stand in the way of the change is found by a reload.
-        machines.all[follower].running().signal(Signal::SIGHUP);
+        let (member, reloaded) =
+            (machines.all[follower].running(), "repositories have been read again");
+        let before = member.log().matches(reloaded).count();
+        member.signal(Signal::SIGHUP);
+        member.wait_for_log_times(reloaded, before + 1);
         eventually(what, || !is_damaged(&machines, follower));
     }
     machines.assert_same("default");

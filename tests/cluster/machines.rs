@@ -5,6 +5,7 @@ use std::fs;
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
+use std::sync::Mutex;
 
 use ecconfigd::tls;
 use serde_json::Value;
@@ -39,6 +40,15 @@ impl Machines {
             machines.join(number);
         }
         machines.wait_for_members(0..count);
+        // The list of members shows a change of the voters before it is committed.
+        let voters = machines.members().iter().filter(|member| member["role"] != "learner").count();
+        eventually("the voters are decided", || {
+            let log: String = machines.all.iter().map(Machine::log).collect();
+            let mut told =
+                log.lines().filter_map(|line| line.split_once("these members vote now: "));
+            voters == 1 || told.any(|(_, names)| names.split(", ").count() == voters)
+        });
+        (0..count).for_each(|number| machines.catch_up(number));
         machines
     }
 
@@ -223,7 +233,7 @@ impl Machines {
     pub fn assert_same(&self, subcluster: &str) {
         let mut refs = BTreeSet::new();
         for (number, machine) in self.all.iter().enumerate() {
-            self.curl(number, "/subclusters?consistent").send();
+            self.catch_up(number);
             let server = machine.running();
             refs.insert(server.bare(subcluster, &["for-each-ref"]));
             server.fsck(subcluster);
@@ -238,6 +248,14 @@ impl Machines {
         command.arg("--root").arg(machine.root());
         command.args(["--listen", &format!("127.0.0.1:{}", machine.port)]).args(arguments);
         command.output().unwrap()
+    }
+
+    /// Waits until this member has applied all that was acknowledged.
+    #[track_caller]
+    pub fn catch_up(&self, number: usize) {
+        eventually("it has caught up", || {
+            self.curl(number, "/members?consistent").send().status == 200
+        });
     }
 }
 
@@ -291,7 +309,11 @@ fn options(port: u16) -> Options {
 fn free_port() -> u16 {
     loop {
         let port = 10_000 + (getrandom::u32().unwrap() % 22_000) as u16;
-        if TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok() {
+        // The port of a member that is stopped is free, too.
+        static GIVEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
+        if GIVEN.lock().unwrap().insert(port)
+            && TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok()
+        {
             return port;
         }
     }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use serde_json::{Value, json};
 
+use crate::fixture::eventually;
 use crate::machines::Machines;
 
 const NODES: usize = 3000;
@@ -29,9 +30,13 @@ fn three_thousand_nodes_are_listed_while_one_looks() {
     let mut times: Vec<Duration> = (0..9)
         .map(|round| {
             let begun = Instant::now();
-            let reply = machines.curl(round % 3, "/nodes").send();
-            let time = begun.elapsed();
-            assert_eq!(reply.header("x-silent-members"), None);
+            let mut reply = None;
+            // A member that takes a second counts as silent. Asking again adds to the time.
+            eventually("all members answer", || {
+                let reply = reply.insert(machines.curl(round % 3, "/nodes").send());
+                reply.header("x-silent-members").is_none()
+            });
+            let (time, reply) = (begun.elapsed(), reply.unwrap());
             assert_eq!(reply.json().as_array().unwrap().len(), 2 * NODES);
             time
         })

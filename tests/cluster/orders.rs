@@ -12,6 +12,7 @@ fn a_conflict_holds_at_every_member_and_for_one_subcluster_alone() {
     );
     succeeds(machines.push(2, "global", "some.conf", "x\n"));
     assert_eq!(machines.curl(2, "/subclusters/default/conflict").method("DELETE").status, 200);
+    machines.catch_up(0);
     succeeds(machines.push(0, "default", "some.conf", "x\n"));
 }
 

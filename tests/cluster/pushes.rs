@@ -33,7 +33,9 @@ fn of_two_commits_upon_the_same_revision_at_different_members_one_is_refused() {
 fn a_subcluster_that_is_made_is_made_everywhere() {
     let machines = Machines::cluster(3);
     assert_eq!(machines.curl(1, "/subclusters/west").method("PUT").status, 201);
+    machines.catch_up(2);
     succeeds(machines.push(2, "west", "some.conf", "west\n"));
+    machines.catch_up(0);
     let body = r#"{"to":"east","history":true}"#;
     assert_eq!(machines.curl(0, "/subclusters/west/copy").json("POST", body).status, 201);
     assert_eq!(machines.read(1, "east/boot/some.conf"), "west\n");

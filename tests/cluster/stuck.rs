@@ -81,6 +81,9 @@ fn objects_that_no_other_member_can_give_are_asked_for_until_one_is_back() {
     member.wait_for_log("no other member could give them");
     member.wait_for_log("start the others, or put the files");
     machines.start(0);
+    eventually("it is repaired", || {
+        machines.curl(1, "/config/default/boot/some.conf?consistent").send().status == 200
+    });
     assert_eq!(machines.read(1, "default/boot/some.conf"), "x\n");
     machines.assert_same("default");
 }
