@@ -154,6 +154,14 @@ impl WorkingCopy {
                 index.add(&entry_with_stat(path, version, placed.get(path), now))?;
             }
         }
+        for (path, &version) in &plan.merged.files {
+            let is_scheduled_for_addition = !plan.upstream.contains_key(path)
+                && !plan.base.contains_key(path)
+                && old_index.get_path(&disk::join("".as_ref(), path), 0).is_some();
+            if is_scheduled_for_addition && !conflicting.contains(&path[..]) {
+                index.add(&index_entry(path.clone(), version, 0))?;
+            }
+        }
         for conflict in &plan.merged.conflicts {
             let sides = [&conflict.base, &conflict.local, &conflict.upstream];
             for (stage, side) in (1..).zip(sides) {
