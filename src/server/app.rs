@@ -121,7 +121,8 @@ impl App {
         let nodes = Arc::new(NodeRegistry::load(layout.nodes()));
         let shared = nodes.clone();
         log.share_node_reports(Box::new(move |question| node_reports::answer(&shared, question)));
-        let settings = store.settings().unwrap_or_default();
+        // Settings that cannot be read may close this door, and without `global` no node can update anyway.
+        let settings = store.settings().unwrap_or_else(|_| b"shared_node_password = off".to_vec());
         Ok(Self {
             log,
             tls,
