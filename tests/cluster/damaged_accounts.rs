@@ -50,6 +50,7 @@ fn a_file_that_was_damaged_while_its_member_was_down_is_written_again() {
         assert_all_let_in(&machines, what);
         eventually(what, || fs::read(file(&machines, 1)).is_ok_and(|now| now == good));
     }
+    machines.all[1].running().wait_for_log_times("with the accounts of the cluster", DAMAGE.len());
     let told = machines.all[1].log();
     assert_eq!(told.matches("with the accounts of the cluster").count(), DAMAGE.len(), "{told}");
     // Had anybody been told of it, these would be others.
