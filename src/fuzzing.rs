@@ -6,6 +6,7 @@
 use std::io;
 use std::sync::{Arc, Once};
 
+pub use crate::import::svn_dump;
 use crate::momentum::{ClusterBoot, config, peers};
 use crate::protocol::{self, Id, ObjectLookup, Pkt, PktReader, PushRequest, ShallowUpdate, pkt};
 pub use crate::replication::fuzzing::member_message;

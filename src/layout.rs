@@ -105,6 +105,11 @@ impl Layout {
         self.state().join("tmp")
     }
 
+    /// Root's backup of the original, and what is needed to bring it back: `/var/ecconfigd-takeover`.
+    pub fn takeover(&self) -> PathBuf {
+        self.root.join("var/ecconfigd-takeover")
+    }
+
     /// What the administrator of a node edits: `/opt/msys/ecelerity/etc`.
     pub fn etc(&self) -> PathBuf {
         self.root.join("opt/msys/ecelerity/etc")

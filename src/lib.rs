@@ -12,6 +12,7 @@
 //! | [`files`] | files written atomically and durably, to which account they belong, what is mounted among them |
 //! | [`libgit2`] | the settings of that library |
 //! | `pack_intake` | how a pack enters a repository: incoming directory, publication, left-overs |
+//! | `package_switch` | the script that exchanges the original's programs and the package's |
 //! | [`audit`] | who changed what: the record, and the notes that commands on the host leave |
 //! | [`momentum`] | the vendor's files: configuration syntax, cluster.boot, environment, peers; and what a node can check out |
 //! | [`notify`] | events, and how a webhook or a mail takes one. `server/notifications` notices them, and `replication` keeps them until they are sent |
@@ -24,6 +25,8 @@
 //! | [`repository`] | libgit2: quarantine, compare-and-swap, packs, files. Blocks. `repository/policy` has what may be pushed: `fast_forward`, and `content`, for files that no node could check out. `repository/checks` asks `validation` about the others. `repository/proposals` has changes that wait for approval |
 //! | [`replication`] | the log through which every change goes, on one server or on all of a cluster. `proposal/entry` has the form of an entry |
 //! | [`backup`] | all that a server has in one archive: made, checked, put back |
+//! | [`import`] | Subversion's dumps as commits, and commits as dumps |
+//! | [`takeover`] | what the original has on this host, and what each part of it becomes |
 //! | [`server`] | HTTP: connections, routes, who asks (`login_throttle` slows guessing), bounded work, draining. A new address goes into `route`, and `service` calls its function. `console` has the pages for browsers |
 //! | [`daemon`] | the process: arguments, log, sockets, what systemd is told, first start, signals, the look at the certificate |
 //!
@@ -66,6 +69,7 @@ pub mod files;
 #[cfg(fuzzing)]
 #[doc(hidden)]
 pub mod fuzzing;
+pub mod import;
 pub mod layout;
 pub mod libgit2;
 pub mod metrics;
@@ -73,6 +77,7 @@ pub mod momentum;
 pub mod node;
 pub mod notify;
 mod pack_intake;
+mod package_switch;
 mod print;
 pub mod process;
 pub mod protocol;
@@ -80,6 +85,7 @@ pub mod replication;
 pub mod repository;
 pub mod rollout;
 pub mod server;
+pub mod takeover;
 pub mod tls;
 pub mod validation;
 mod wildcard;

@@ -2,6 +2,7 @@
 
 import shutil
 import subprocess
+import time
 from pathlib import Path
 
 import content
@@ -43,7 +44,9 @@ def _svn_dump(scale, branch):
     yield b"SVN-fs-dump-format-version: 2\n\n"
     known = set()
     for number, changed in enumerate(content.revisions(scale), 1):
-        properties = b"K 7\nsvn:log\nV 8\nRevision\nPROPS-END\n"
+        date = time.strftime("%Y-%m-%dT%H:%M:%S.000000Z", time.gmtime(BEGIN + 60 * number)).encode()
+        properties = b"K 10\nsvn:author\nV 5\nbench\nK 8\nsvn:date\nV 27\n%s\n" % date
+        properties += b"K 7\nsvn:log\nV 8\nRevision\nPROPS-END\n"
         yield b"Revision-number: %d\nProp-content-length: %d\nContent-length: %d\n\n%s\n" % (
             number, len(properties), len(properties), properties)
         for path, data in changed.items():

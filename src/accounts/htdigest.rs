@@ -8,7 +8,7 @@ use std::{fs, io};
 use md5::{Digest, Md5};
 use subtle::ConstantTimeEq;
 
-use super::{Error, REALM};
+use super::{Error, REALM, Role, StoredAccount, password};
 
 /// A password's digest.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,12 +17,13 @@ pub(super) struct HtDigest(String);
 impl HtDigest {
     /// Whether this is the digest of the user's password.
     pub(super) fn matches(&self, user: &str, password: &str) -> bool {
-        digest(user, password).as_bytes().ct_eq(self.0.as_bytes()).into()
+        digest(&format!("{user}:{REALM}"), password).as_bytes().ct_eq(self.0.as_bytes()).into()
     }
 }
 
-fn digest(user: &str, password: &str) -> String {
-    let digest = Md5::digest(format!("{user}:{REALM}:{password}"));
+/// `owner` is `USER:REALM`.
+pub(super) fn digest(owner: &str, password: &str) -> String {
+    let digest = Md5::digest(format!("{owner}:{password}"));
     digest.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
@@ -45,15 +46,42 @@ pub(super) fn read(path: &Path) -> Result<Vec<(String, HtDigest)>, Error> {
 
 /// The users of [`REALM`]. Lines of another form or for another realm are skipped.
 fn parse(text: &str) -> Vec<(String, HtDigest)> {
-    text.lines()
-        .filter_map(|line| {
-            let (user, rest) = line.trim().split_once(':')?;
-            let (realm, digest) = rest.split_once(':')?;
-            let is_digest = digest.len() == 32 && digest.bytes().all(|b| b.is_ascii_hexdigit());
-            (realm == REALM && is_digest)
-                .then(|| (user.to_owned(), HtDigest(digest.to_ascii_lowercase())))
-        })
+    htdigest_lines(text)
+        .filter(|line| line.realm == REALM)
+        .map(|line| (line.user, line.digest))
         .collect()
+}
+
+/// A line of the file.
+#[derive(Debug, PartialEq)]
+pub struct HtDigestLine {
+    /// The name of the account.
+    pub user: String,
+    /// The realm for which the digest was made.
+    pub realm: String,
+    digest: HtDigest,
+}
+
+impl HtDigestLine {
+    /// An account with the same password, which needs the file no longer.
+    ///
+    /// # Errors
+    /// [`Error::Hash`] if the system gives no random numbers.
+    pub fn account(&self, role: Role) -> Result<StoredAccount, Error> {
+        let hash = password::hash_digest(&format!("{}:{}", self.user, self.realm), &self.digest.0)?;
+        Ok(StoredAccount { role, hash })
+    }
+}
+
+/// The lines of all realms. Comments and lines of another form are skipped.
+pub fn htdigest_lines(text: &str) -> impl Iterator<Item = HtDigestLine> {
+    text.lines().filter(|line| !line.starts_with('#')).filter_map(|line| {
+        let (user, rest) = line.trim().split_once(':')?;
+        let (realm, digest) = rest.split_once(':')?;
+        let is_digest = digest.len() == 32 && digest.bytes().all(|b| b.is_ascii_hexdigit());
+        let digest = HtDigest(digest.to_ascii_lowercase());
+        is_digest.then(|| HtDigestLine { user: user.to_owned(), realm: realm.to_owned(), digest })
+    })
 }
 
 /// The users of other realms, and which these are.

@@ -20,12 +20,13 @@ mod original;
 mod password;
 mod role;
 mod strength;
+mod svn_access;
 
 pub use changes::AccountChange;
 pub use entry::{StoredAccount, StoredAccounts};
 pub use error::Error;
 pub use file::{AccountsFile, LockedAccounts, check_name};
-pub use htdigest::htdigest_names;
+pub use htdigest::{HtDigestLine, htdigest_lines, htdigest_names};
 pub use in_memory::{Account, Accounts, ClusterAccounts};
 pub use join_token::{JoinTokenHash, new_join_token};
 pub use last_logins::{LastLogin, LastLogins, read as read_last_logins};
@@ -34,6 +35,7 @@ pub use original::differences;
 pub use password::{check_password, generate};
 pub use role::Role;
 pub use strength::check_strength;
+pub use svn_access::{SvnAccess, SvnRight};
 
 /// The name of the first administrator's account.
 pub const ADMIN: &str = "admin";

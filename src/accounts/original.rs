@@ -1,10 +1,10 @@
 //! What the files of the original server say of accounts and this server does not go by. An administrator
 //! who moves here should learn it from the log, and not from a login that fails.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
 
-use super::{Accounts, REALM, Role, htdigest};
+use super::{Accounts, REALM, Role, SvnAccess, htdigest};
 use crate::layout::Layout;
 
 /// A sentence for each account that can do less here than those files say.
@@ -22,8 +22,9 @@ pub fn differences(layout: &Layout, accounts: &Accounts) -> Vec<String> {
     });
     let path = layout.svn_access();
     let text = fs::read(&path).unwrap_or_default();
-    let writers = writers(&String::from_utf8_lossy(&text)).into_iter();
-    let demoted = writers.filter(|name| known.get(name.as_str()) == Some(&Role::Reader));
+    let access = SvnAccess::parse(&String::from_utf8_lossy(&text));
+    let demoted =
+        known.keys().filter(|name| known[*name] == Role::Reader && access.lets_write(name));
     let demoted = demoted.map(|name| {
         format!(
             "{name} is a reader here, though {} lets {name} write: that file is not read; to make {name} an administrator: ecconfigd passwd --role administrator {name}",
@@ -31,41 +32,4 @@ pub fn differences(layout: &Layout, accounts: &Accounts) -> Vec<String> {
         )
     });
     locked_out.chain(demoted).map(|line| line.replace(char::is_control, " ")).collect()
-}
-
-/// Who may write anything, by a file in the form of Subversion's `authz`.
-fn writers(text: &str) -> BTreeSet<String> {
-    let (mut groups, mut writers) = (BTreeMap::new(), BTreeSet::new());
-    let mut section = "";
-    for line in text.lines().map(str::trim) {
-        if let Some(name) = line.strip_prefix('[') {
-            section = name.trim_end_matches(']');
-        } else if let Some((name, value)) = line.split_once('=') {
-            let (name, value) = (name.trim(), value.trim());
-            match section {
-                "groups" => _ = groups.insert(name, value),
-                _ if value.contains('w') => _ = writers.insert(name),
-                _ => {}
-            }
-        }
-    }
-    let members = |name: &str| match name.strip_prefix('@') {
-        Some(group) => {
-            let members = groups.get(group).copied().unwrap_or_default().split(',');
-            members.map(|member| member.trim().to_owned()).collect()
-        }
-        None => vec![name.to_owned()],
-    };
-    writers.into_iter().flat_map(members).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn who_may_write_is_found_by_name_and_by_group() {
-        let text = "[groups]\nadmins = ann, bob\nothers = eve\n[/]\n* = r\n@admins = rw\n@others = r\nzoe = rw\n";
-        assert_eq!(writers(text).into_iter().collect::<Vec<_>>(), ["ann", "bob", "zoe"]);
-    }
 }

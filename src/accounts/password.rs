@@ -3,8 +3,9 @@
 use argon2::Argon2;
 use argon2::password_hash::phc::PasswordHash;
 use argon2::password_hash::{PasswordHasher, PasswordVerifier};
+use base64::prelude::{BASE64_STANDARD, Engine};
 
-use super::{Error, MAX_PASSWORD};
+use super::{Error, MAX_PASSWORD, htdigest};
 
 /// The characters of generated passwords. Those that look alike are left out, as people type them
 /// from a screen.
@@ -33,14 +34,33 @@ pub(super) fn hash(password: &str) -> Result<String, Error> {
     hash.map(|hash| hash.to_string()).map_err(|e| Error::Hash(e.to_string()))
 }
 
+/// What the hash of a digest of the original server begins with. `USER:REALM` in base64 follows.
+const OF_DIGEST: &str = "$htdigest$";
+
+/// Hashes the MD5 digest of a password, which is then as hard to guess as any other. `owner` is `USER:REALM`.
+pub(super) fn hash_digest(owner: &str, digest: &str) -> Result<String, Error> {
+    Ok(format!("{OF_DIGEST}{}{}", BASE64_STANDARD.encode(owner), hash(digest)?))
+}
+
+/// The owner and the hash proper, if this is the hash of a digest.
+fn split_digest(hash: &str) -> Option<(String, &str)> {
+    let rest = hash.strip_prefix(OF_DIGEST)?;
+    let (owner, hash) = rest.split_at(rest.find('$')?);
+    Some((String::from_utf8(BASE64_STANDARD.decode(owner).ok()?).ok()?, hash))
+}
+
 /// Whether this is the hash of the password. Costs as much as [`hash`].
 pub(super) fn matches(password: &str, hash: &str) -> bool {
+    if let Some((owner, hash)) = split_digest(hash) {
+        return matches(&htdigest::digest(&owner, password), hash);
+    }
     PasswordHash::new(hash)
         .is_ok_and(|hash| Argon2::default().verify_password(password.as_bytes(), &hash).is_ok())
 }
 
 /// Whether this is a hash that [`matches`] understands.
 pub(super) fn is_hash(text: &str) -> bool {
+    let text = split_digest(text).map_or(text, |(_, hash)| hash);
     text.starts_with("$argon2") && PasswordHash::new(text).is_ok()
 }
 

@@ -7,10 +7,10 @@ use std::path::Path;
 use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use super::Error;
 use super::file_rules::{self, INTRODUCTION, PLAIN, PRIVATE, STATE, in_repository};
 use super::manifest::{self, Format, Member, SubclusterSummary};
 use super::writer::Writer;
+use super::{Error, incremental};
 use crate::accounts;
 use crate::layout::Layout;
 use crate::protocol::Id;
@@ -36,19 +36,24 @@ pub struct BackupReport {
 }
 
 /// Writes an archive of everything that the server with this layout has. The server may be running
-/// and is not disturbed.
+/// and is not disturbed. What the backup `since` has is left out.
 ///
 /// # Errors
 /// If a repository is damaged, or a file cannot be read or written.
-pub fn create(layout: &Layout, to: impl Write) -> Result<BackupReport, Error> {
+pub fn create(
+    layout: &Layout,
+    since: Option<Box<dyn Read>>,
+    to: impl Write,
+) -> Result<BackupReport, Error> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let mut writer = Writer::new(to, &layout.state(), now.as_secs() as i64)?;
     let format = Format {
-        format: manifest::FORMAT,
+        format: if since.is_some() { manifest::FORMAT } else { manifest::FULL_FORMAT },
         program: env!("CARGO_PKG_VERSION").into(),
         made: now.as_secs() as i64,
         member: member(layout)?,
     };
+    writer.earlier = since.map(incremental::files_of).transpose()?.unwrap_or_default();
     writer.json(file_rules::FORMAT, &format)?;
     for (directory, mode) in [("", 0o755), ("/apache", 0o755), ("/repo", 0o750)] {
         writer.directory(&format!("{STATE}{directory}"), mode)?;

@@ -8,7 +8,9 @@ use super::checksum::Checksum;
 use crate::protocol::Id;
 
 /// The version of the format. Programs refuse archives with a newer version than they know.
-pub(super) const FORMAT: u32 = 1;
+pub(super) const FORMAT: u32 = 2;
+/// The version of backups that build on no other one, which earlier programs can restore.
+pub(super) const FULL_FORMAT: u32 = 1;
 
 /// The header: the first file of an archive. Newer versions of the format keep these fields.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -39,6 +41,9 @@ pub(super) struct Manifest {
     pub(super) subclusters: BTreeMap<String, SubclusterSummary>,
     /// All files except the manifest, by their names in the archive.
     pub(super) files: BTreeMap<String, Checksum>,
+    /// The files that were left out because an earlier backup has them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) inherited: BTreeMap<String, Checksum>,
 }
 
 /// The state of a subcluster.

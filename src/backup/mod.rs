@@ -17,6 +17,7 @@ mod checksum;
 mod create;
 mod error;
 mod file_rules;
+mod incremental;
 mod limits;
 mod manifest;
 mod reader;

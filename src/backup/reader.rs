@@ -10,12 +10,12 @@ use std::path::{Path, PathBuf};
 use serde::de::DeserializeOwned;
 use tar::{Archive, Entries, EntryType};
 
-use super::Error;
 use super::checksum::{Checksum, ChecksumReader};
 use super::create::DIRECTORIES;
 use super::file_rules::{self, in_repository, rule_for};
 use super::limits::MAX_ENTRIES;
 use super::manifest::{self, Format, Manifest};
+use super::{Error, incremental};
 use crate::repository::SubclusterName;
 
 const NO_TAR: &str = "it is no tar archive; if it is compressed, unpack it first, as with zcat FILE | ecconfigd restore -";
@@ -57,7 +57,22 @@ impl<'a, R: Read> Reader<'a, R> {
     }
 
     /// Extracts all files below `dir`, which must be empty, and compares them with the manifest.
-    pub(super) fn extract(mut self, dir: &Path) -> Result<Manifest, Error> {
+    /// `bases` are the backups that this one builds on.
+    pub(super) fn extract(self, dir: &Path, bases: Vec<Box<dyn Read>>) -> Result<Manifest, Error> {
+        let mut manifest = self.read(Some(dir))?;
+        incremental::supply(dir, std::mem::take(&mut manifest.inherited), bases)?;
+        for name in manifest.subclusters.keys() {
+            let bad = || Error::Damaged(format!("\"{}\" is no name", name.escape_debug()));
+            let name = SubclusterName::new(name).ok_or_else(bad)?;
+            for directory in DIRECTORIES {
+                make_dir(&dir.join(in_repository(&name, directory)))?;
+            }
+        }
+        Ok(manifest)
+    }
+
+    /// Compares the files of this archive with its manifest, and writes them below `dir` if there is one.
+    pub(super) fn read(mut self, dir: Option<&Path>) -> Result<Manifest, Error> {
         while let Some(entry) = self.entries.next() {
             let entry = entry.map_err(cannot_read)?;
             self.count += 1;
@@ -76,7 +91,7 @@ impl<'a, R: Read> Reader<'a, R> {
             let path = String::from_utf8(path).map_err(|_| damaged("is no name in a backup"))?;
             if path == file_rules::MANIFEST {
                 let (manifest, _) = json::<Manifest>(entry, file_rules::MANIFEST)?;
-                return self.finish(manifest, dir);
+                return self.finish(manifest);
             }
             let place = rule_for(&path).ok_or_else(|| damaged("is no name in a backup"))?;
             if entry.size() > place.max_length {
@@ -86,13 +101,16 @@ impl<'a, R: Read> Reader<'a, R> {
                 return Err(damaged("is in it twice"));
             }
             let length = entry.size();
-            let sum = write(&dir.join(&path), entry, length, place.mode)?;
+            let sum = match dir {
+                Some(dir) => write(&dir.join(&path), entry, length, place.mode)?,
+                None => copy_summing(entry, length, &mut io::sink(), Path::new(&path))?,
+            };
             self.files.insert(path, sum);
         }
         Err(Error::Damaged("it ends too early".into()))
     }
 
-    fn finish(self, manifest: Manifest, dir: &Path) -> Result<Manifest, Error> {
+    fn finish(self, manifest: Manifest) -> Result<Manifest, Error> {
         let differs = |path: &String| self.files.get(path) != manifest.files.get(path);
         if let Some(path) =
             self.files.keys().chain(manifest.files.keys()).find(|path| differs(path))
@@ -101,13 +119,6 @@ impl<'a, R: Read> Reader<'a, R> {
             return Err(Error::Damaged(format!(
                 "\"{path}\" is not what it was when the backup was made"
             )));
-        }
-        for name in manifest.subclusters.keys() {
-            let bad = || Error::Damaged(format!("\"{}\" is no name", name.escape_debug()));
-            let name = SubclusterName::new(name).ok_or_else(bad)?;
-            for directory in DIRECTORIES {
-                make_dir(&dir.join(in_repository(&name, directory)))?;
-            }
         }
         Ok(manifest)
     }
@@ -150,8 +161,17 @@ fn write(path: &Path, content: impl Read, length: u64, mode: u32) -> Result<Chec
     let mut file = file.map_err(Error::file(path))?;
     // The permissions do not depend on the umask: clients on this machine need the certificate.
     file.set_permissions(Permissions::from_mode(mode)).map_err(Error::file(path))?;
+    copy_summing(content, length, &mut file, path)
+}
+
+fn copy_summing(
+    content: impl Read,
+    length: u64,
+    to: &mut impl io::Write,
+    path: &Path,
+) -> Result<Checksum, Error> {
     let mut summing = ChecksumReader::new(content, length);
-    copy(&mut summing, &mut file, path)?;
+    copy(&mut summing, to, path)?;
     summing.finish().map_err(|_| Error::Damaged("it ends too early".into()))
 }
 
@@ -167,7 +187,7 @@ fn copy(from: &mut impl Read, to: &mut impl io::Write, path: &Path) -> Result<()
 }
 
 /// Creates a directory and those above it.
-fn make_dir(path: &Path) -> Result<(), Error> {
+pub(super) fn make_dir(path: &Path) -> Result<(), Error> {
     let path: PathBuf = path.components().collect();
     if path.is_dir() {
         return Ok(());

@@ -48,6 +48,7 @@ pub enum RestoreMode {
 pub fn restore(
     layout: &Layout,
     from: impl Read,
+    bases: Vec<Box<dyn Read>>,
     form: RestoreMode,
     host: &str,
 ) -> Result<BTreeMap<String, SubclusterSummary>, Error> {
@@ -59,7 +60,7 @@ pub fn restore(
     check_mode(form, &reader.format, host)?;
     let unfinished = state.join(UNFINISHED);
     fs::create_dir(&unfinished).map_err(Error::file(&unfinished))?;
-    let restored = extract_checked(reader, &unfinished, form);
+    let restored = extract_checked(reader, bases, &unfinished, form);
     if restored.is_err() {
         // The next start removes what cannot be removed here.
         let _ = fs::remove_dir_all(&unfinished);
@@ -73,10 +74,11 @@ pub fn restore(
 
 fn extract_checked(
     reader: Reader<'_, impl Read>,
+    bases: Vec<Box<dyn Read>>,
     dir: &Path,
     form: RestoreMode,
 ) -> Result<BTreeMap<String, SubclusterSummary>, Error> {
-    let manifest = reader.extract(dir)?;
+    let manifest = reader.extract(dir, bases)?;
     let summaries = check_extracted(dir, &manifest.subclusters)?;
     // A member gets the repositories from the others; a new cluster has no other members yet.
     let superfluous = match form {

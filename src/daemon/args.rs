@@ -1,5 +1,7 @@
 //! The command line, followed by further arguments of the environment.
 
+mod subversion;
+
 use std::ffi::OsString;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
@@ -9,12 +11,14 @@ use std::time::Duration;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{CommandFactory, Parser, Subcommand};
 
+pub(super) use self::subversion::{ConversionOptions, ImportOptions, TakeoverOptions};
 use super::extra_args::ExtraArgs;
 use super::failure::Failure;
 use super::token::parse_time;
 use crate::accounts::Role;
 use crate::layout::Layout;
 use crate::print::OutputFormat;
+use crate::repository::SubclusterName;
 use crate::validation::ReportFormat;
 
 /// The port that the original server used, too.
@@ -154,6 +158,9 @@ pub(super) enum Command {
     /// in it; that is checked before the file gets its name. It holds secrets: only its owner may
     /// read it.
     Backup {
+        /// Leave out what this earlier backup has, which is then needed for a restore.
+        #[arg(long, value_name = "FILE")]
+        since: Option<PathBuf>,
         /// The archive, in the form of tar; - is the standard output.
         #[arg(value_name = "FILE|-")]
         file: PathBuf,
@@ -163,6 +170,9 @@ pub(super) enum Command {
     /// Of a backup the sum of each file, and in any case everything that branches and tags lead to.
     /// Changes nothing, and tells the newest revision of each subcluster.
     Verify {
+        /// An earlier backup that this one builds on. May be repeated.
+        #[arg(long, value_name = "FILE")]
+        base: Vec<PathBuf>,
         /// A backup, - for one on the standard input, or a directory like /var/ecconfigd [default:
         /// what this server has].
         #[arg(value_name = "FILE|DIRECTORY")]
@@ -172,6 +182,9 @@ pub(super) enum Command {
     ///
     /// All of it is checked first. Start the server afterwards.
     Restore {
+        /// An earlier backup that this one builds on. May be repeated.
+        #[arg(long, value_name = "FILE")]
+        base: Vec<PathBuf>,
         /// It was a member of a cluster and others of them live: it becomes one again, with another
         /// number, and gets everything from them.
         #[arg(long, conflicts_with = "force_new_cluster")]
@@ -185,6 +198,26 @@ pub(super) enum Command {
         #[arg(value_name = "FILE")]
         file: PathBuf,
     },
+    /// Import the history of a Subversion repository as a subcluster, with the same revision numbers.
+    ///
+    /// The server may be running. The source is only read; a second run adds what is new in it. All is imported or
+    /// nothing, and a report tells what git keeps otherwise.
+    ImportSvn(ImportOptions),
+    /// Print the revisions since an import as a dump for svnadmin load.
+    ///
+    /// With it the old server goes on serving the nodes that have not moved yet.
+    ExportSvn {
+        /// The newest revision that Subversion has [default: the last imported one].
+        #[arg(long, value_name = "REVISION")]
+        after: Option<u64>,
+        /// The subcluster.
+        #[arg(value_parser = subversion::subcluster_name)]
+        name: SubclusterName,
+    },
+    /// Take the place of the original ecconfigd on this host: histories, accounts, rights and certificate.
+    ///
+    /// Makes a backup first, and stops the original last. Begin with --plan.
+    Takeover(TakeoverOptions),
     /// Ask the server on this machine whether it is well: exit code 0 if it answers.
     ///
     /// Asks /livez where it listens, or where --listen says, and /readyz whether it can serve.
@@ -246,7 +279,14 @@ impl Command {
     /// Whether the command reads or writes a file of the caller, who may be root. Such a command
     /// gives up the rights of root itself, after it has opened that file.
     pub(super) fn has_archive(&self) -> bool {
-        matches!(self, Self::Backup { .. } | Self::Verify { .. } | Self::Restore { .. })
+        matches!(
+            self,
+            Self::Backup { .. }
+                | Self::Verify { .. }
+                | Self::Restore { .. }
+                | Self::ImportSvn(_)
+                | Self::Takeover(_)
+        )
     }
 
     /// Whether the command tells what the server's files say.
@@ -260,8 +300,9 @@ impl Command {
                 | Self::Notify(_)
                 | Self::Check { .. }
                 | Self::Recover { .. }
+                | Self::ExportSvn { .. }
                 | Self::Backup { .. }
-                | Self::Verify { what: None }
+                | Self::Verify { what: None, .. }
         )
     }
 }

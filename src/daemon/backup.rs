@@ -3,7 +3,7 @@
 use std::io::{BufWriter, Write};
 use std::path::Path;
 
-use super::backup_file::BackupTarget;
+use super::backup_file::{self, BackupTarget};
 use super::failure::Failure;
 use super::system_limits;
 use crate::layout::Layout;
@@ -16,7 +16,7 @@ const BUFFER: usize = 1 << 20;
 ///
 /// # Errors
 /// If there is nothing to back up, or the archive cannot be written.
-pub(super) fn backup(layout: &Layout, file: &Path) -> Result<(), Failure> {
+pub(super) fn backup(layout: &Layout, file: &Path, since: Option<&Path>) -> Result<(), Failure> {
     system_limits::set_umask();
     libgit2::configure().map_err(Failure::system)?;
     let state = layout.state();
@@ -26,11 +26,19 @@ pub(super) fn backup(layout: &Layout, file: &Path) -> Result<(), Failure> {
             "there is nothing to back up in {state}: {e}; give --root if it is elsewhere"
         ))
     };
+    if since.is_some_and(|since| {
+        since.canonicalize().is_ok_and(|it| file.canonicalize().ok() == Some(it))
+    }) {
+        return Err(Failure::usage(
+            "this backup would take the place of the one that it builds on: name another file",
+        ));
+    }
+    let since = since.map(backup_file::open).transpose()?;
     let mut target = BackupTarget::open(file)?;
     let made = {
         let _owner = files::act_as_owner_of(&state).map_err(no_state)?;
         let mut buffered = BufWriter::with_capacity(BUFFER, &mut target);
-        let made = backup::create(layout, &mut buffered)?;
+        let made = backup::create(layout, since, &mut buffered)?;
         buffered.flush().map_err(backup::Error::Write)?;
         made
     };

@@ -86,3 +86,11 @@ pub(super) fn open(path: &Path) -> Result<Box<dyn Read>, Failure> {
         Err(error) => Err(Error::Read(error).into()),
     }
 }
+
+/// Opens the backups that another one builds on.
+///
+/// # Errors
+/// As [`open`].
+pub(super) fn open_all(paths: &[PathBuf]) -> Result<Vec<Box<dyn Read>>, Failure> {
+    paths.iter().map(|path| open(path)).collect()
+}

@@ -11,7 +11,7 @@ use libsystemd::logging::connected_to_journal;
 
 use crate::accounts::SERVICE;
 use crate::layout::Layout;
-use crate::{accounts, backup, print, repository, tls};
+use crate::{accounts, backup, import, print, repository, takeover, tls};
 
 /// The target of the log line with the message. It is logged at all log levels.
 pub(super) const TARGET: &str = module_path!();
@@ -201,6 +201,23 @@ impl From<backup::Error> for Failure {
             _ if error.is_content_error() => Self::data(error),
             _ => Self::system(error),
         }
+    }
+}
+
+impl From<import::Error> for Failure {
+    fn from(error: import::Error) -> Self {
+        match &error {
+            import::Error::Damaged(_) => Self::data(error),
+            import::Error::Refused(_) => Self::usage(error),
+            import::Error::Io(cause) => Self::cannot_create(format!("{error}{}", advice(cause))),
+            import::Error::Git(_) => Self::system(error),
+        }
+    }
+}
+
+impl From<takeover::Error> for Failure {
+    fn from(error: takeover::Error) -> Self {
+        Self::system(error)
     }
 }
 

@@ -62,7 +62,7 @@ fn cannot_make(path: &Path, error: std::io::Error) -> Failure {
     ))
 }
 
-/// Removes the files that a killed server left in the spool directory.
+/// Removes the files that a killed server or import left in the spool directory.
 ///
 /// # Errors
 /// If a file cannot be removed.
@@ -70,7 +70,9 @@ pub(super) fn empty_spool(layout: &Layout) -> Result<(), Failure> {
     let spool = layout.spool();
     let failed = |e| Failure::cannot_create(format!("cannot empty {}: {e}", spool.display()));
     for entry in fs::read_dir(&spool).map_err(failed)? {
-        fs::remove_file(entry.map_err(failed)?.path()).map_err(failed)?;
+        let path = entry.map_err(failed)?.path();
+        let remove = if path.is_dir() { fs::remove_dir_all } else { fs::remove_file };
+        remove(path).map_err(failed)?;
     }
     Ok(())
 }

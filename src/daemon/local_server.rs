@@ -1,8 +1,10 @@
 //! Where the server of this machine listens: for the commands that ask it.
 
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
+use std::io::{Read, Write};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use super::args::{Args, PORT};
 use super::lock;
@@ -16,6 +18,21 @@ pub(super) fn address(args: &Args) -> SocketAddr {
     let found = args.listen.or_else(|| lock::server_address(&args.layout()));
     let found = found.or_else(|| args.root.is_none().then(address_of_socket_unit).flatten());
     reachable(found.unwrap_or((Ipv4Addr::UNSPECIFIED, PORT).into()))
+}
+
+/// Whether the server runs, after systemd has been made to start it if that waits at its port.
+pub(super) fn runs_or_starts(args: &Args) -> bool {
+    const START_TIME: Duration = Duration::from_secs(60);
+    let runs = || lock::server_address(&args.layout()).is_some();
+    if !runs() && args.root.is_none() {
+        // A server that has started ends this connection, which is no TLS. If nobody listens, that is the answer.
+        let _ = TcpStream::connect_timeout(&address(args), START_TIME).and_then(|mut stream| {
+            stream.set_read_timeout(Some(START_TIME))?;
+            stream.write_all(b"GET /livez HTTP/1.0\r\n\r\n")?;
+            stream.read(&mut [0])
+        });
+    }
+    runs()
 }
 
 /// The first address of `ecconfigd.socket`, as its administrator may have changed it.

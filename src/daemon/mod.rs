@@ -10,6 +10,7 @@ mod cluster_name;
 mod extra_args;
 mod failure;
 mod first_start;
+mod import_svn;
 mod initial_accounts;
 mod local_server;
 mod lock;
@@ -17,6 +18,7 @@ mod logging;
 mod members;
 mod nagios;
 mod notify;
+mod opened_state;
 mod passwd;
 mod ping;
 mod reload;
@@ -26,6 +28,7 @@ mod signals;
 mod sockets;
 mod status;
 mod system_limits;
+mod takeover;
 mod test_notification;
 mod token;
 mod user;
@@ -90,11 +93,20 @@ pub fn main() -> ExitCode {
             }
         }
         Some(Command::Recover { .. }) => members::recover(&args.layout()),
-        Some(Command::Backup { file }) => backup::backup(&args.layout(), file),
-        Some(Command::Verify { what }) => verify::verify(&args.layout(), what.as_deref()),
-        Some(Command::Restore { member, force_new_cluster, file }) => {
-            restore::restore(&args.layout(), file, *member, *force_new_cluster)
+        Some(Command::Backup { file, since }) => {
+            backup::backup(&args.layout(), file, since.as_deref())
         }
+        Some(Command::Verify { what, base }) => {
+            verify::verify(&args.layout(), what.as_deref(), base)
+        }
+        Some(Command::Restore { member, force_new_cluster, file, base }) => {
+            restore::restore(&args.layout(), file, base, *member, *force_new_cluster)
+        }
+        Some(Command::ImportSvn(options)) => import_svn::import(&args, options),
+        Some(Command::ExportSvn { after, name }) => {
+            import_svn::export(&args.layout(), name, *after)
+        }
+        Some(Command::Takeover(options)) => takeover::run(&args, options),
         Some(Command::Token { node, valid_for }) => token::token(&args, node, *valid_for),
         Some(Command::Notify(NotifyCommand::Test { name })) => {
             test_notification::send(&args.layout(), name)

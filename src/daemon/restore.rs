@@ -1,6 +1,6 @@
 //! `ecconfigd restore`
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use nix::unistd::geteuid;
 
@@ -19,6 +19,7 @@ use crate::{files, libgit2, print};
 pub(super) fn restore(
     layout: &Layout,
     file: &Path,
+    bases: &[PathBuf],
     member: bool,
     force_new_cluster: bool,
 ) -> Result<(), Failure> {
@@ -29,7 +30,7 @@ pub(super) fn restore(
         (_, true) => RestoreMode::NewCluster,
         _ => RestoreMode::Alone,
     };
-    let archive = backup_file::open(file)?;
+    let (archive, bases) = (backup_file::open(file)?, backup_file::open_all(bases)?);
     // After root has opened the archive, the owner of the directory restores it, and owns the files
     // so.
     user::make_state(layout)?;
@@ -38,7 +39,7 @@ pub(super) fn restore(
     let _owner = files::act_as_owner_of(&state).map_err(no_rights)?;
     let _lock = lock::take(layout)?;
     let host = cluster_name(layout);
-    let stands = backup::restore(layout, archive, form, &host)?;
+    let stands = backup::restore(layout, archive, bases, form, &host)?;
     audit::note(layout, format!("restored this server from {}", file.display()));
     if form == RestoreMode::Member {
         print::line(

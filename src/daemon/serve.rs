@@ -4,31 +4,24 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use tokio::runtime;
 use tokio::sync::{mpsc, watch as signal};
 use tokio::task::{self, JoinSet};
 use tokio::time::timeout;
 
 use super::args::Args;
-use super::certificate::{self, Certificate};
-use super::cluster_name::cluster_name;
+use super::certificate;
 use super::failure::Failure;
+use super::opened_state::OpenedState;
 use super::reload::Reload;
 use super::signals::{SignalRequest, Signals};
 use super::sockets::{self, PassedSockets};
 use super::status::Status;
-use super::{
-    first_start, initial_accounts, lock, logging, notify, system_limits, watch, watchdog, welcome,
-};
-use crate::accounts;
-use crate::backup;
+use super::{first_start, logging, notify, system_limits, watch, watchdog, welcome};
 use crate::events;
 use crate::layout::Layout;
 use crate::libgit2;
-use crate::replication::{Log, Setting};
-use crate::repository::Store;
 use crate::server::{Acceptor, App, ConnectionSlots, Drain, Listener, Ping};
 
 /// Starts the server, and runs it until it is told to stop.
@@ -46,37 +39,7 @@ pub(super) fn serve(args: &Args) -> Result<(), Failure> {
     libgit2::configure().map_err(Failure::system)?;
 
     let layout = args.layout();
-    first_start::make_state(&layout)?;
-    let mut lock = lock::take(&layout)?;
-    backup::complete_restore(&layout)?;
-    let has_lost_log = first_start::put_aside(&layout)?;
-    first_start::make_directories(&layout)?;
-    first_start::empty_spool(&layout)?;
-    let certificate = Arc::new(Certificate::start(&layout, SystemTime::now())?);
-    let open = match accounts::AccountsFile::of(&layout).is_of_member() {
-        true => Store::open_for_member,
-        false => Store::open,
-    };
-    let store = open(layout.repositories())
-        .map_err(|e| Failure::repositories(&layout.repositories(), e))?;
-    let store = Arc::new(store);
-    let runtime = runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-        .map_err(|e| Failure::system(format!("cannot start threads: {e}")))?;
-    initial_accounts::make_accounts(&layout)?;
-    let setting = Setting {
-        layout: layout.clone(),
-        store: store.clone(),
-        tls: certificate.tls().clone(),
-        runtime: runtime.handle().clone(),
-        only_votes: args.vote_only,
-        has_lost_log,
-        port: Arc::default(),
-    };
-    let port = setting.port.clone();
-    let log = Log::start(setting, cluster_name(&layout))
-        .map_err(|error| Failure::log_unusable(&layout.cluster(), &error))?;
+    let OpenedState { mut lock, certificate, store, runtime, port, log } = OpenedState::open(args)?;
     first_start::make_repositories(&store, &log)?;
     if args.vote_only && !log.is_member() {
         tracing::warn!(

@@ -1,6 +1,6 @@
 //! `ecconfigd verify`
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::failure::Failure;
 use super::{backup_file, system_limits};
@@ -12,7 +12,11 @@ use crate::{files, libgit2, print};
 ///
 /// # Errors
 /// If something is damaged or cannot be read.
-pub(super) fn verify(layout: &Layout, what: Option<&Path>) -> Result<(), Failure> {
+pub(super) fn verify(
+    layout: &Layout,
+    what: Option<&Path>,
+    bases: &[PathBuf],
+) -> Result<(), Failure> {
     system_limits::set_umask();
     libgit2::configure().map_err(Failure::system)?;
     let state = layout.state();
@@ -24,12 +28,12 @@ pub(super) fn verify(layout: &Layout, what: Option<&Path>) -> Result<(), Failure
             backup::check_directory(what)?
         }
         false => {
-            let archive = backup_file::open(what)?;
+            let (archive, bases) = (backup_file::open(what)?, backup_file::open_all(bases)?);
             // Root must not parse what another user may have made.
             let no_rights = |e| Failure::config(format!("cannot read {}: {e}", state.display()));
             let owner = state.is_dir().then(|| files::act_as_owner_of(&state)).transpose();
             let _owner = owner.map_err(no_rights)?;
-            backup::check_archive(archive)?
+            backup::check_archive(archive, bases)?
         }
     };
     let CheckReport { format, whole, wrong } = checked;

@@ -23,7 +23,14 @@ pub struct ActingAsOwner {
 /// # Errors
 /// If the directory does not exist, or the system refuses the change of account.
 pub fn act_as_owner_of(dir: &Path) -> io::Result<Option<ActingAsOwner>> {
-    let owner = fs::metadata(dir)?;
+    act_as_owner(&fs::metadata(dir)?)
+}
+
+/// The same for the owner of anything, a link included.
+///
+/// # Errors
+/// If the system refuses the change of account.
+pub fn act_as_owner(owner: &fs::Metadata) -> io::Result<Option<ActingAsOwner>> {
     if !geteuid().is_root() || owner.uid() == 0 {
         return Ok(None);
     }

@@ -9,10 +9,10 @@ mod owner;
 mod path_control;
 mod sync;
 
-pub use act_as_owner::{ActingAsOwner, act_as_owner_of};
+pub use act_as_owner::{ActingAsOwner, act_as_owner, act_as_owner_of};
 pub use atomic::{AtomicFile, replace, replace_private};
 pub use file_stamp::FileStamp;
 pub use mounts::{mount_id, mount_points_below};
 pub use owner::{Owner, OwnerError, become_account, become_user};
-pub use path_control::is_controlled_by_root;
+pub use path_control::{first_of_other_user, is_controlled_by_root};
 pub use sync::{remove_durably, sync_dir, sync_tree};

@@ -22,6 +22,13 @@ pub fn is_controlled_by_root(path: &Path) -> io::Result<bool> {
     is_controlled_from(PathBuf::from("/"), path, &mut links_left)
 }
 
+/// For root, the outermost part of a path that belongs to another user, who could have the path lead anywhere.
+/// So root is to read it with the rights of that user.
+pub fn first_of_other_user(path: &Path) -> Option<&Path> {
+    let is_of_other = |part: &&Path| fs::symlink_metadata(part).is_ok_and(|it| it.uid() != 0);
+    path.ancestors().filter(is_of_other).last().filter(|_| nix::unistd::geteuid().is_root())
+}
+
 /// Like [`is_controlled_by_root`], for a path relative to the directory `here`, which root
 /// controls.
 fn is_controlled_from(mut here: PathBuf, path: &Path, links_left: &mut u32) -> io::Result<bool> {

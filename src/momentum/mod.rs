@@ -13,6 +13,7 @@ mod node_name;
 pub mod peers;
 #[cfg(test)]
 mod samples;
+mod subversion;
 
 pub use address::{Address, AddressError};
 pub use checkout::{GLOBAL, checkout_obstacle};
@@ -20,3 +21,4 @@ pub use cluster_boot::{AutoUpdate, ClusterBoot, ClusterBootError, DEFAULT_PORT, 
 pub use effective::{EffectiveOptions, IncludeTarget};
 pub use environment::{BadLine, Environment};
 pub use node_name::{is_node_name, is_same_node};
+pub use subversion::{is_subversion_repository, subversion_repositories};

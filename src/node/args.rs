@@ -1,6 +1,7 @@
 //! The definition of the command line. The comments on commands and options are what `--help` prints.
 
 mod changing;
+mod joining;
 mod looking;
 mod nodes;
 mod proposals;
@@ -14,6 +15,10 @@ pub use changing::{
     ResolveOptions, RestoreOptions, UndoOptions,
 };
 use clap::{Args, Parser, Subcommand};
+pub use joining::{
+    BootstrapOptions, FirstContactOptions, JoinOptions, NodeTakeoverOptions, RegisterOptions,
+    VerificationOptions,
+};
 pub use looking::{BlameOptions, CheckOptions, DiffOptions, ListOptions, LogOptions, OutputFormat};
 pub use nodes::{NodesCommand, NodesOptions, TimesOptions, WaitOptions};
 pub use proposals::{ApproveOptions, ProposalsOptions};
@@ -83,6 +88,11 @@ pub struct GlobalOptions {
 pub enum EccfgCommand {
     /// Check the configuration out of a server for the first time.
     Bootstrap(BootstrapOptions),
+    /// Make the working copy of Subversion one of this server, in place.
+    ///
+    /// It stays at its revision, with its local changes and unknown files. The original's programs and cron jobs
+    /// are replaced. Running it again changes nothing.
+    Takeover(NodeTakeoverOptions),
     /// Give this node a key of its own, by which the servers know it.
     ///
     /// From then on it needs no stored password, and nobody else can speak in its name. Takes an administrator,
@@ -160,6 +170,15 @@ pub enum EccfgCommand {
         /// The file or directory.
         source: PathBuf,
         /// Its new name, or the directory that it is to be in.
+        destination: PathBuf,
+    },
+    /// Copy a file or directory, and keep its history.
+    ///
+    /// The next commit sends it. The log of a copied file goes on with that of its source.
+    Cp {
+        /// The file or directory.
+        source: PathBuf,
+        /// The name of the copy, or the directory that it is to be in.
         destination: PathBuf,
     },
     /// Take new files into the next commit.
@@ -277,64 +296,6 @@ impl EccfgCommand {
                 | Self::Put(PutOptions { destination: Some(_), .. })
         )
     }
-}
-
-/// How to verify the certificate of a server that is not trusted yet.
-#[derive(Debug, Args)]
-#[group(multiple = false)]
-pub struct VerificationOptions {
-    /// The fingerprint of the server's certificate. On the server,
-    /// `openssl x509 -noout -fingerprint -sha256 -in /var/ecconfigd/apache/server.crt` tells it.
-    #[arg(long, value_name = "SHA256:HEX")]
-    pub fingerprint: Option<String>,
-    /// A file of certificates that sign those of the servers.
-    #[arg(long, value_name = "FILE")]
-    pub ca_file: Option<PathBuf>,
-}
-
-#[derive(Debug, Args)]
-pub struct BootstrapOptions {
-    /// The subcluster that this node is to be a member of [default: default].
-    #[arg(long, value_name = "NAME", conflicts_with = "singlenode")]
-    pub clustername: Option<String>,
-    /// This node is no member of a cluster: cluster.boot is not written.
-    #[arg(long)]
-    pub singlenode: bool,
-    /// The name of this node [default: node_name in cluster.boot, or the short name of the host].
-    #[arg(long, value_name = "NAME")]
-    pub node_name: Option<String>,
-    /// In place of a password: what `ecconfigd token --node NAME` has printed on a server. - reads it from
-    /// the standard input [default: $ECCFG_TOKEN].
-    #[arg(long, value_name = "TOKEN")]
-    pub token: Option<String>,
-    #[command(flatten)]
-    pub verification: VerificationOptions,
-    /// The server [default: the one on this machine].
-    #[arg(value_name = "HOST[:PORT]")]
-    pub server: Option<String>,
-}
-
-#[derive(Debug, Args)]
-pub struct RegisterOptions {
-    /// The name of this node [default: node_name in cluster.boot, or the short name of the host].
-    #[arg(long, value_name = "NAME")]
-    pub node_name: Option<String>,
-    /// In place of a password: what `ecconfigd token --node NAME` has printed on a server. - reads it from
-    /// the standard input [default: $ECCFG_TOKEN].
-    #[arg(long, value_name = "TOKEN")]
-    pub token: Option<String>,
-    /// Take the place of another machine that has this name.
-    #[arg(long)]
-    pub replace: bool,
-}
-
-#[derive(Debug, Args)]
-pub struct JoinOptions {
-    #[command(flatten)]
-    pub verification: VerificationOptions,
-    /// A server of the cluster, or the one that is to be the first of it.
-    #[arg(value_name = "HOST[:PORT]")]
-    pub server: String,
 }
 
 #[derive(Debug, Args)]

@@ -23,7 +23,8 @@ impl CallerFiles {
     /// Reads the files that this command names.
     pub fn read(command: &EccfgCommand) -> Result<Self, Error> {
         let verification = match command {
-            EccfgCommand::Bootstrap(options) => &options.verification,
+            EccfgCommand::Bootstrap(options) => &options.contact.verification,
+            EccfgCommand::Takeover(options) => &options.contact.verification,
             EccfgCommand::Join(options) => &options.verification,
             EccfgCommand::Trust(options) => &options.verification,
             EccfgCommand::Put(PutOptions { source, destination: Some(_), .. }) => {

@@ -27,6 +27,7 @@ pub const GROUPS: [(&str, &[&str]); 4] = [
             "commit",
             "delete",
             "mv",
+            "cp",
             "revert",
             "restore",
             "resolve",
@@ -42,7 +43,17 @@ pub const GROUPS: [(&str, &[&str]); 4] = [
     ("Subclusters", &["subcluster", "rollout"]),
     (
         "This node",
-        &["bootstrap", "register", "pull", "watch", "join", "trust", "passwd", "store-password"],
+        &[
+            "bootstrap",
+            "takeover",
+            "register",
+            "pull",
+            "watch",
+            "join",
+            "trust",
+            "passwd",
+            "store-password",
+        ],
     ),
 ];
 

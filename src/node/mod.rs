@@ -15,6 +15,7 @@
 //! | `watch` | does that as soon as there is a new revision, for `eccfg watch` |
 //! | `check` | judges the configuration before others get it |
 //! | `working_copy` | changes files on disk, and nothing else does |
+//! | `subversion` | reads the working copies of the original, for `eccfg takeover` |
 //! | `remote` | talks to the server, and nothing else does |
 //! | `trust`, `login` | which servers this machine trusts, and who eccfg logs in as |
 //! | `identity`, `registration` | the key by which servers know this node, and how it gets one |
@@ -81,6 +82,7 @@ mod settings;
 mod shell;
 mod signer;
 mod state_directory;
+mod subversion;
 mod system_error;
 mod tree_check;
 pub mod trust;

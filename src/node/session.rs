@@ -106,10 +106,11 @@ impl Session {
     pub fn working_copy(&self) -> Result<WorkingCopy, Error> {
         let paths = self.paths()?;
         WorkingCopy::open(&paths)?.ok_or_else(|| {
-            Error::Refused(format!(
-                "there is no working copy in {}: eccfg bootstrap HOST makes one",
-                paths.tree.display()
-            ))
+            let how = match paths.tree.join(super::subversion::SVN).exists() {
+                true => "eccfg takeover makes one of Subversion's",
+                false => "eccfg bootstrap HOST makes one",
+            };
+            Error::Refused(format!("there is no working copy in {}: {how}", paths.tree.display()))
         })
     }
 

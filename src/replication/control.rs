@@ -14,16 +14,19 @@ use super::raft::MemberInfo;
 use super::state_machine::node_keys::NodeKeyChange;
 use super::status::MemberStatus;
 use super::transport::{
-    ADMITTED, AUDIT, MEMBERS, NODE_KEY, PeerError, PeerLink, REVOKE, TRY_ADDRESS,
+    ADMITTED, AUDIT, IMPORT, MEMBERS, NODE_KEY, PeerError, PeerLink, REVOKE, TRY_ADDRESS,
 };
 use crate::audit::AuditRecord;
 use crate::layout::Layout;
+use crate::repository::ImportedHistory;
 use crate::tls::{Pair, ServerTls};
 
 /// Time limit for an answer: the server asks the other members meanwhile.
 const ASK_TIME: Duration = Duration::from_secs(10);
 /// Time limit for a change of the whole cluster.
 const CHANGE_TIME: Duration = Duration::from_secs(60);
+/// Time limit for an import: a whole history is indexed, and sent to the other members.
+const IMPORT_TIME: Duration = Duration::from_secs(3600);
 
 const EARLIER_VERSION: &str =
     "the server that runs is of an earlier version: restart it (systemctl restart ecconfigd)";
@@ -69,7 +72,7 @@ pub fn ask_audit(
 /// # Errors
 /// If the server does not answer.
 pub fn put_out(layout: &Layout, address: SocketAddr, name: &str) -> io::Result<Result<(), String>> {
-    request_change(layout, address, REVOKE, serde_json::to_vec(name)?)
+    request_change(layout, address, REVOKE, serde_json::to_vec(name)?, CHANGE_TIME)
 }
 
 /// Changes the nodes' keys. The inner error is the answer.
@@ -81,7 +84,7 @@ pub fn change_node_key(
     address: SocketAddr,
     change: NodeKeyChange,
 ) -> io::Result<Result<(), String>> {
-    request_change(layout, address, NODE_KEY, serde_json::to_vec(&change)?)
+    request_change(layout, address, NODE_KEY, serde_json::to_vec(&change)?, CHANGE_TIME)
 }
 
 /// Has the server look for a member at another address. The inner error is the answer.
@@ -94,7 +97,19 @@ pub fn try_address(
     name: &str,
     at: &str,
 ) -> io::Result<Result<(), String>> {
-    request_change(layout, address, TRY_ADDRESS, serde_json::to_vec(&(name, at))?)
+    request_change(layout, address, TRY_ADDRESS, serde_json::to_vec(&(name, at))?, CHANGE_TIME)
+}
+
+/// Has the server import a history. The inner error is the answer.
+///
+/// # Errors
+/// If the server does not answer.
+pub fn import(
+    layout: &Layout,
+    address: SocketAddr,
+    history: &ImportedHistory,
+) -> io::Result<Result<(), String>> {
+    request_change(layout, address, IMPORT, serde_json::to_vec(history)?, IMPORT_TIME)
 }
 
 fn request_change(
@@ -102,8 +117,9 @@ fn request_change(
     address: SocketAddr,
     path: &str,
     request: Vec<u8>,
+    limit: Duration,
 ) -> io::Result<Result<(), String>> {
-    match ask(layout, address, path, request, CHANGE_TIME) {
+    match ask(layout, address, path, request, limit) {
         Err(PeerError::Refused { status: StatusCode::NOT_FOUND, .. }) => {
             Ok(Err(EARLIER_VERSION.into()))
         }

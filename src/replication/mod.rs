@@ -20,7 +20,7 @@
 //! log), `node_keys` (by which the server knows nodes), `audit_log` (who changed what), `notifications` (who is to be told),
 //! `node_reports` (what nodes have told the members), `stale_log` (a restored or damaged log does not vote), `impairment`
 //! (why a server cannot do what it should) and `status`, `shutdown`, `control` (commands on the same
-//! machine) and `recover` (one survivor goes on alone).
+//! machine), `import` (a history from Subversion) and `recover` (one survivor goes on alone).
 //!
 //! The life of a change:
 //!
@@ -40,6 +40,7 @@ mod forget_node;
 pub(crate) mod fuzzing;
 mod host_names;
 mod impairment;
+mod import;
 mod leadership;
 mod log;
 mod member;
@@ -62,7 +63,9 @@ mod status;
 mod tests;
 mod transport;
 
-pub use control::{ask_admitted, ask_audit, ask_members, change_node_key, put_out, try_address};
+pub use control::{
+    ask_admitted, ask_audit, ask_members, change_node_key, import, put_out, try_address,
+};
 pub use facade::Log;
 pub use impairment::Impairment;
 pub use membership::{Admitted, Introduction};

@@ -33,8 +33,8 @@ mod subclusters;
 
 pub use browse::{BrowsedPath, MAX_TEXT, RevisionFacts, SearchHit};
 pub use changes::{
-    Applied, Author, NewFiles, Operation, Origin, Overrides, PreparedChange, RefTransaction,
-    RefUpdate, SavedFile, SubclusterChange,
+    Applied, Author, ImportedHistory, NewFiles, Operation, Origin, Overrides, PreparedChange,
+    RefTransaction, RefUpdate, SavedFile, SubclusterChange, is_from_templates,
 };
 pub use checks::{
     Findings, MAX_EXAMINED_BYTES, MAX_FINDINGS, MAX_SITE_BYTES, WholeReport, settings_on_disk,
@@ -43,7 +43,10 @@ pub use error::Error;
 pub use fetch::FetchAnswer;
 pub use incoming::{Inbox, InlinePack, PackLimits, Quarantine, ReceiveOptions};
 pub use objects::{Blob, DirEntry, EntryKind, PathContent, ResolvedRevision, is_text};
-pub use policy::{ChangeSource, Judgement, OthersRevisions, PushRights, Pusher, Verdict, judge};
+pub use policy::{
+    ChangeSource, Judgement, OthersRevisions, PushRights, Pusher, Verdict, is_ordinary_ref, judge,
+    refuse_entry,
+};
 pub use proposals::{ChangeProposal, Review};
 pub use refs::{BOOT, Head, RUNNING, RefValue, Snapshot};
 pub use repair::{

@@ -37,4 +37,5 @@ mod rollouts;
 mod statements;
 mod stopping;
 mod stuck;
+mod svn_import;
 mod vote_only;

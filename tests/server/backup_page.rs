@@ -48,6 +48,6 @@ fn the_commands_of_the_page_work_as_they_are_printed() {
         .output()
         .unwrap();
     let told = succeeds(output);
-    assert_eq!(told.matches("default                  revision 1,").count(), 4, "{told}");
+    assert_eq!(told.matches("default                  revision 1,").count(), 5, "{told}");
     assert!(told.contains("ecelerity.conf"), "{told}");
 }

@@ -34,7 +34,7 @@ const COMMANDS: [(&[&str], &[&str]); 26] = [
     (&["cluster", "sub"], &["subcluster"]),
     (&["subclusters", "clusters"], &["subcluster clusters"]),
     (&["new", "make", "add"], &["create"]),
-    (&["cp"], &["copy"]),
+    (&["cp", "copy"], &["copy", "cp"]),
     (&["restore"], &["undelete"]),
     (&["undelete", "recover"], &["restore"]),
     (&["create"], &["subcluster create"]),
@@ -43,16 +43,12 @@ const COMMANDS: [(&[&str], &[&str]); 26] = [
     (&["members"], &["slaves"]),
 ];
 
-const ADVICE: [(&[&str], &str); 9] = [
+const ADVICE: [(&[&str], &str); 8] = [
     (&["push"], "eccfg commit has sent it already; eccfg status lists what is not committed"),
     (
         &["merge", "rebase"],
         "eccfg pull merges the newest revision with the local changes, and eccfg revert-revision REVISION undoes \
          one revision",
-    ),
-    (
-        &["cp", "copy"],
-        "copy the file with cp, then run eccfg commit; eccfg clone copies a directory in the repository",
     ),
     (&["mkdir"], "make the directory with mkdir: eccfg commit takes the files in it"),
     (

@@ -8,8 +8,10 @@ mod check;
 mod commit;
 mod commit_selection;
 mod copy_directory;
+mod cp;
 mod delete;
 mod diff;
+mod first_contact;
 mod info;
 mod join;
 mod log;
@@ -33,6 +35,8 @@ mod selected_changes;
 mod status;
 mod store_password;
 mod subcluster;
+mod takeover;
+mod transfer;
 mod trust;
 
 use self::copy_directory::ExtraFiles;
@@ -61,6 +65,10 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
     if command.commits() {
         session.signer.replace(Signer::start(session.options.signing_key.as_deref())?);
     }
+    let switch = match &command {
+        EccfgCommand::Takeover(options) => takeover::prepare_switch(session, options)?,
+        _ => None,
+    };
     drop_privileges(session)?;
     warn_of_place(session);
     match command {
@@ -85,6 +93,8 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
         }
         EccfgCommand::Add(options) => add::run(session, &options),
         EccfgCommand::Mv { source, destination } => mv::run(session, &source, &destination),
+        EccfgCommand::Cp { source, destination } => cp::run(session, &source, &destination),
+        EccfgCommand::Takeover(options) => takeover::run(session, &options, files, switch),
         EccfgCommand::Cat { revision, file } => cat::run(session, revision.as_deref(), &file),
         EccfgCommand::Bootstrap(options) => bootstrap::run(session, &options, files),
         EccfgCommand::Register(options) => register::run(session, &options),

@@ -1,6 +1,6 @@
 //! The files that a revision changed.
 
-use git2::{Commit, Delta, DiffDelta, DiffFindOptions, ObjectType, Oid, Repository};
+use git2::{Commit, Delta, DiffDelta, DiffFindOptions, DiffOptions, ObjectType, Oid, Repository};
 
 use crate::node::working_copy::FileStatus;
 
@@ -44,6 +44,30 @@ pub fn changed_paths(
     }
     changed.sort_by(|one, other| one.path.cmp(&other.path));
     Ok(changed)
+}
+
+/// The file of which a new one is a copy, by their similarity, as `git log --follow` finds it.
+pub fn copied_from(
+    repository: &Repository,
+    commit: &Commit<'_>,
+    path: &[u8],
+) -> Result<Option<Vec<u8>>, git2::Error> {
+    /// Maximum number of files that are compared with each new one.
+    const MAX_SOURCES: usize = 20_000;
+    let before = commit.parents().next().map(|parent| parent.tree()).transpose()?;
+    let mut diff = repository.diff_tree_to_tree(
+        before.as_ref(),
+        Some(&commit.tree()?),
+        Some(DiffOptions::new().include_unmodified(true)),
+    )?;
+    diff.find_similar(Some(
+        DiffFindOptions::new().copies(true).copies_from_unmodified(true).rename_limit(MAX_SOURCES),
+    ))?;
+    let empty = Oid::hash_object(ObjectType::Blob, b"")?;
+    let copies = diff
+        .deltas()
+        .filter(|delta| delta.status() == Delta::Copied && delta.new_file().id() != empty);
+    Ok(copies.map(|delta| paths(&delta)).find(|(_, new)| *new == path).map(|(old, _)| old.to_vec()))
 }
 
 fn paths<'d>(delta: &DiffDelta<'d>) -> (&'d [u8], &'d [u8]) {

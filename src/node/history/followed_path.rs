@@ -6,7 +6,7 @@ use std::path::Path;
 
 use git2::{Commit, Repository, Tree};
 
-use super::changed_paths::changed_paths;
+use super::changed_paths::{ChangedPath, changed_paths, copied_from};
 
 /// A file or directory, under the name that it has in the revision that is looked at.
 pub struct FollowedPath<'r> {
@@ -21,7 +21,7 @@ impl<'r> FollowedPath<'r> {
     }
 
     /// Its name in a commit, if the commit changed it. Commits have to be given from the newest to the oldest:
-    /// where one has renamed the file, it has its old name from there on.
+    /// where one has renamed or copied the file, it has its old name from there on.
     pub fn name_if_changed(&mut self, commit: &Commit<'_>) -> Result<Option<Vec<u8>>, git2::Error> {
         let before = commit.parents().next().map(|parent| parent.tree()).transpose()?;
         let before = before.and_then(|tree| self.version_in(&tree));
@@ -33,7 +33,13 @@ impl<'r> FollowedPath<'r> {
         if before.is_none() {
             let changed = changed_paths(self.repository, commit)?;
             let renamed = changed.into_iter().find(|changed| changed.path == name);
-            if let Some(old_name) = renamed.and_then(|changed| changed.renamed_from) {
+            let source = match renamed {
+                Some(ChangedPath { renamed_from: None, .. }) => {
+                    copied_from(self.repository, commit, &name)?
+                }
+                other => other.and_then(|changed| changed.renamed_from),
+            };
+            if let Some(old_name) = source {
                 self.path = old_name;
             }
         }

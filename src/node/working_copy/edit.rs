@@ -103,6 +103,28 @@ impl WorkingCopy {
         })
     }
 
+    /// Copies a file, with its permissions, and adds the copy. Returns whether there was a file. Both are paths of
+    /// the tree.
+    ///
+    /// # Errors
+    /// As [`WorkingCopy::revert`].
+    pub fn copy(&self, lock: &WorkingCopyLock, from: &[u8], to: &[u8]) -> Result<bool, Error> {
+        let ((number, path), tree) = (self.locate_index(to), &self.paths.tree);
+        let Some(version) = super::store_file(&self.checkouts[number].repository, tree, from)?
+        else {
+            return Ok(false);
+        };
+        // The copy of a secret must not be readable by others for a moment either.
+        if !version.is_link() {
+            let copy = disk::join(tree, to);
+            let parent = fs::create_dir_all(copy.parent().unwrap_or(tree));
+            parent
+                .and_then(|()| fs::copy(disk::join(tree, from), &copy))
+                .map_err(Error::file(&copy))?;
+        }
+        self.put_version(lock, number, path, version).map(|()| true)
+    }
+
     /// Puts a file back in one system call, so that readers see the old or the new content.
     pub(super) fn restore(
         &self,

@@ -182,6 +182,11 @@ impl WorkingCopyPaths {
         self.state.join("edited")
     }
 
+    /// Holds the directories `.svn` from a takeover until it is finished.
+    pub fn subversion(&self) -> PathBuf {
+        self.state.join("subversion")
+    }
+
     /// What is left of replaced trees, because it could not be removed.
     pub(in crate::node) fn remains(&self) -> PathBuf {
         self.state.join("remains")

@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 
 use super::server::ErrorResponse;
 use super::wire::{
-    ADMITTED, ANNOUNCE, APPEND, AUDIT, MAX_QUESTION, MEMBERS, NODE_KEY, REVOKE, SNAPSHOT,
+    ADMITTED, ANNOUNCE, APPEND, AUDIT, IMPORT, MAX_QUESTION, MEMBERS, NODE_KEY, REVOKE, SNAPSHOT,
     TRY_ADDRESS, VOTE,
 };
 use crate::replication::membership::{KeyRight, KeyRights};
@@ -16,9 +16,9 @@ use crate::tls::KeyId;
 /// Requests to one log, whose number follows the path.
 const TO_LOG: [&str; 3] = [APPEND, VOTE, SNAPSHOT];
 /// Requests of commands on this host.
-const OF_COMMANDS: [&str; 6] = [AUDIT, MEMBERS, ADMITTED, REVOKE, TRY_ADDRESS, NODE_KEY];
+const OF_COMMANDS: [&str; 7] = [AUDIT, IMPORT, MEMBERS, ADMITTED, REVOKE, TRY_ADDRESS, NODE_KEY];
 /// Requests that no other member may make: an administrator on this host does.
-const OF_COMMANDS_ONLY: [&str; 3] = [REVOKE, TRY_ADDRESS, NODE_KEY];
+const OF_COMMANDS_ONLY: [&str; 4] = [IMPORT, REVOKE, TRY_ADDRESS, NODE_KEY];
 
 /// A request whose key may make it.
 pub struct AuthorizedRequest<'a> {

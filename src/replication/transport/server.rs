@@ -18,8 +18,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use super::authorize::AuthorizedRequest;
 use super::wire::{
     ADMITTED, ANNOUNCE, APPEND, AUDIT, Body, COMPARE, FORGET_NODE, FORWARD, Forward, HAND_OVER,
-    LEAD, LOG_POSITION, MEMBERS, NODE_KEY, NODE_REPORTS, OBJECTS, PACKS, PORT, PROPOSE, Propose,
-    READ, REVOKE, ReadIndex, SNAPSHOT, STATUS, SnapshotSent, TRY_ADDRESS, VOTE,
+    IMPORT, LEAD, LOG_POSITION, MEMBERS, NODE_KEY, NODE_REPORTS, OBJECTS, PACKS, PORT, PROPOSE,
+    Propose, READ, REVOKE, ReadIndex, SNAPSHOT, STATUS, SnapshotSent, TRY_ADDRESS, VOTE,
 };
 use super::{body, transfer};
 use crate::momentum::is_same_node;
@@ -70,7 +70,7 @@ impl Member {
     }
 
     async fn respond(
-        &self,
+        self: &Arc<Self>,
         request: Request<Incoming>,
         key: KeyId,
     ) -> Result<Response<Body>, ErrorResponse> {
@@ -127,6 +127,11 @@ impl Member {
                 let change: NodeKeyChange = authorized.json(request).await?;
                 let done = self.change_node_keys(change).await;
                 json(&done.map_err(|error| error.to_string()))
+            }
+            (Method::POST, IMPORT) => {
+                let (history, member) = (authorized.json(request).await?, self.clone());
+                let done = tokio::task::spawn_blocking(move || member.import(history)).await;
+                json(&done.map_err(unavailable)?.map_err(|error| error.to_string()))
             }
             (Method::POST, STATUS) => json(&self.own_status()),
             (Method::POST, FORGET_NODE) => {

@@ -51,6 +51,8 @@ pub const AUDIT: &str = "/audit";
 pub const REVOKE: &str = "/put-out";
 /// A change of the nodes' keys, from a command on this host.
 pub const NODE_KEY: &str = "/node-key";
+/// A history from Subversion, from a command on this host.
+pub const IMPORT: &str = "/import";
 /// Has the member look for another one, by name, at another address.
 pub const TRY_ADDRESS: &str = "/look-at";
 /// Has the member forget what the node of this name has said.

@@ -1,6 +1,6 @@
 //! The first revision of a new subcluster, which holds the packaged templates.
 
-use git2::{Buf, Oid, Repository};
+use git2::{Buf, Commit, Oid, Repository};
 
 use crate::momentum::GLOBAL;
 use crate::protocol::Id;
@@ -24,6 +24,14 @@ const DEFAULT_FILES: &[(&str, &[u8])] = &[
     template!("ecelerity-cluster.conf"),
     template!("ecelerity.conf"),
 ];
+
+/// The end of the message of such a revision.
+const FROM_TEMPLATES: &str = ", from the templates\n";
+
+/// Whether this is a first revision that a server has made.
+pub fn is_from_templates(commit: &Commit<'_>) -> bool {
+    commit.parent_count() == 0 && commit.message_bytes().ends_with(FROM_TEMPLATES.as_bytes())
+}
 
 impl Store {
     /// Prepares a new subcluster whose revision 1 holds the packaged templates.
@@ -65,7 +73,7 @@ fn first_revision(
         root = tree.write()?;
     }
     let who = author.signature()?;
-    let message = format!("The first configuration of subcluster {name}, from the templates\n");
+    let message = format!("The first configuration of subcluster {name}{FROM_TEMPLATES}");
     let tree = repository.find_tree(root)?;
     Ok(repository.commit(None, &who, &who, &message, &tree, &[])?)
 }

@@ -11,6 +11,7 @@ mod disk_reserve;
 pub(super) mod early_visibility;
 mod edit;
 mod first_revision;
+mod imported_history;
 mod interrupted;
 pub(super) mod journal;
 pub(super) mod new_objects;
@@ -24,6 +25,8 @@ pub(super) mod write_refs;
 
 pub use apply::Applied;
 pub use edit::NewFiles;
+pub use first_revision::is_from_templates;
+pub use imported_history::ImportedHistory;
 pub use overrides::Overrides;
 pub use prepared_change::PreparedChange;
 pub use saved_files::SavedFile;

@@ -55,7 +55,9 @@ pub struct ReceiveOptions<'a> {
 }
 
 impl ReceiveOptions<'static> {
-    /// For packs that this server or another member has built.
-    pub(super) const TRUSTED: Self =
-        Self { limits: PackLimits::ADMINISTRATOR, should_continue: &|| true };
+    /// For packs that this server or another member has built. They may have all versions of all files.
+    pub(super) const TRUSTED: Self = Self {
+        limits: PackLimits { unpacked: u64::MAX, ..PackLimits::ADMINISTRATOR },
+        should_continue: &|| true,
+    };
 }

@@ -16,7 +16,7 @@ use crate::repository::{Error, Snapshot};
 const MAX_HEADER: usize = 1 << 20;
 
 /// Maximum size of a symbolic link or a `.gitattributes`, in bytes: they are read as a whole.
-const MAX_CHECKED_FILE: usize = 1 << 20;
+pub(super) const MAX_CHECKED_FILE: usize = 1 << 20;
 
 /// A push whose content is checked. Its repository sees the objects in quarantine too.
 pub(super) struct Content<'a> {
@@ -35,13 +35,18 @@ impl Content<'_> {
     /// # Errors
     /// [`Error::BadPack`] with the reason, in words for the client.
     pub(super) fn check(&self, tip: Oid) -> Result<(), Error> {
+        self.check_all(&[tip])
+    }
+
+    /// The same for several commits, whose common history is checked once.
+    pub(super) fn check_all(&self, tips: &[Oid]) -> Result<(), Error> {
         let mut seen = tree_walk::Seen::new();
         let mut objects = NewObjects {
             odb: self.repository.odb()?,
             rules: TreeRules::new(self.repository)?,
             should_continue: self.should_continue,
         };
-        for commit in self.new_commits(tip)? {
+        for commit in self.new_commits(tips)? {
             self.check_header(commit, headers::check_commit)?;
             let commit = self.repository.find_commit(commit)?;
             let parents = commit.parents().map(|parent| parent.tree_id()).collect::<Vec<_>>();
@@ -88,17 +93,21 @@ impl Content<'_> {
     }
 
     /// The commits that no reference reaches yet, parents first.
-    fn new_commits(&self, tip: Oid) -> Result<Vec<Oid>, Error> {
+    fn new_commits(&self, tips: &[Oid]) -> Result<Vec<Oid>, Error> {
         let kept = || self.snapshot.refs().iter().map(|r| Oid::from(r.peeled.unwrap_or(r.target)));
         let is_kept = |id: Oid| kept().any(|kept| kept == id);
-        let commit = self.repository.find_commit(tip)?;
         // Most pushes bring one commit, and no history has to be walked.
-        if !is_kept(tip) && commit.parent_count() > 0 && commit.parent_ids().all(is_kept) {
+        if let [tip] = *tips
+            && let commit = self.repository.find_commit(tip)?
+            && !is_kept(tip)
+            && commit.parent_count() > 0
+            && commit.parent_ids().all(is_kept)
+        {
             return Ok(vec![tip]);
         }
         let mut walk = self.repository.revwalk()?;
         walk.set_sorting(tree_walk::PARENTS_FIRST)?;
-        walk.push(tip)?;
+        tips.iter().try_for_each(|tip| walk.push(*tip))?;
         for commit in kept() {
             // Hiding fails for a tag that leads to something other than a commit.
             let _ = walk.hide(commit);

@@ -11,6 +11,7 @@
 //! | `headers` | the headers of commits and tags |
 //! | `tree_rules`, `tree_extent` | modes and order of directory entries, and how large a tree may be |
 //! | `file_names` | names of files and directories |
+//! | `imported` | which of these rules hold for a history from Subversion |
 //! | `others_revisions` | no rule: which revisions name another author than the account that pushes |
 //!
 //! Whether the mail server understands the new files, `checks` tells.
@@ -23,6 +24,7 @@ mod content;
 mod fast_forward;
 mod file_names;
 mod headers;
+mod imported;
 mod judge;
 mod others_revisions;
 mod tree_extent;
@@ -30,6 +32,8 @@ mod tree_rules;
 
 pub(super) use changed_paths::{changed_between, changed_paths};
 pub use commit_rules::ChangeSource;
+pub(super) use imported::check_imported;
+pub use imported::{is_ordinary_ref, refuse_entry};
 pub use judge::{Judgement, PushRights, Pusher, Verdict, judge};
 pub use others_revisions::OthersRevisions;
 pub(super) use tree_rules::MAX_DEPTH;

@@ -9,6 +9,7 @@ use std::time::Duration;
 use git2::{Oid, Repository};
 
 use super::restore::Ref;
+use crate::momentum::is_subversion_repository;
 use crate::protocol::Id;
 use crate::repository::changes::{journal, overrides};
 use crate::repository::objects::pack_index::PackIndex;
@@ -111,7 +112,7 @@ impl RepositoryFiles {
     /// # Errors
     /// [`Error::Subversion`] if it is a Subversion repository, others if it cannot be opened.
     pub fn open(path: &Path) -> Result<Self, Error> {
-        if path.join("format").is_file() && path.join("db").is_dir() {
+        if is_subversion_repository(path) {
             return Err(Error::Subversion);
         }
         Repository::open_bare(path)?;

@@ -380,7 +380,7 @@ impl Store {
                 "this one is fixed with what the other members have"
             }
             Error::Unreadable { source, .. } if matches!(**source, Error::Subversion) => {
-                "move this one away and run `systemctl restart ecconfigd`, which makes a new global and default"
+                "move this one away and run `systemctl restart ecconfigd`, which makes a new global and default; `ecconfigd import-svn` then brings its history over"
             }
             _ => "repair this one and run `systemctl reload ecconfigd`",
         };

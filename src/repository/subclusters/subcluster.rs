@@ -12,6 +12,7 @@ use super::handles::Handles;
 use super::upkeep::Upkeep;
 use crate::events;
 use crate::libgit2;
+use crate::momentum::is_subversion_repository;
 use crate::protocol::Id;
 use crate::repository::changes::early_visibility::{EarlyChange, apply_updates};
 use crate::repository::changes::unsynced::UnsyncedFiles;
@@ -83,7 +84,7 @@ impl Subcluster {
     }
 
     fn start(&self) -> Result<(), Error> {
-        if self.path.join("format").is_file() && self.path.join("db").is_dir() {
+        if is_subversion_repository(&self.path) {
             return Err(Error::Subversion);
         }
         startup_cleanup::clean_up(&self.path)?;

@@ -1,0 +1,154 @@
+//! Subversion's file of rights, as the chapter "Path-Based Authorization" of its book describes it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+/// What somebody may do at a path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum SvnRight {
+    /// Not even read.
+    Nothing,
+    /// Read.
+    Read,
+    /// Read and commit.
+    Write,
+}
+
+/// The content of the file.
+#[derive(Debug, Default)]
+pub struct SvnAccess {
+    /// The members of each `@group`, and the name behind each `&alias`.
+    groups: BTreeMap<String, String>,
+    rules: Vec<Rule>,
+    /// Lines, with their numbers, that say nothing about accounts and directories of `boot`, or cannot be read.
+    pub other_lines: Vec<(usize, String)>,
+}
+
+#[derive(Debug)]
+struct Rule {
+    repository: Option<String>,
+    path: String,
+    who: String,
+    right: SvnRight,
+}
+
+impl SvnAccess {
+    /// Reads it.
+    pub fn parse(text: &str) -> Self {
+        let (mut access, mut section) = (Self::default(), String::new());
+        for (number, line) in joined_lines(text) {
+            if let Some((name, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+                section = name.to_owned();
+            } else if !line
+                .split_once(['=', ':'])
+                .is_some_and(|(name, value)| access.add(&section, name.trim(), value))
+            {
+                access.other_lines.push((number, format!("[{section}] {line}")));
+            }
+        }
+        access
+    }
+
+    fn add(&mut self, section: &str, name: &str, value: &str) -> bool {
+        if let Some((_, sign)) =
+            [("groups", '@'), ("aliases", '&')].iter().find(|(it, _)| *it == section)
+        {
+            self.groups.insert(format!("{sign}{name}"), value.to_owned());
+            return true;
+        }
+        let (repository, path) = match section.split_once(':').filter(|_| !section.starts_with('/'))
+        {
+            Some((repository, path)) => (Some(repository.to_owned()), path),
+            None => (None, section),
+        };
+        let right = match value {
+            _ if value.contains('w') => SvnRight::Write,
+            _ if value.contains('r') => SvnRight::Read,
+            _ => SvnRight::Nothing,
+        };
+        self.rules.push(Rule { repository, path: path.to_owned(), who: name.to_owned(), right });
+        name != "$anonymous" && (path == "/" || Path::new(path).starts_with("/boot"))
+    }
+
+    /// The right of a user. The innermost section that names the user decides, that of the repository before the
+    /// general one, and within a section rights add up.
+    pub fn right(&self, user: &str, repository: &str, path: &str) -> SvnRight {
+        let rules = self
+            .rules_of(repository)
+            .filter(|rule| Path::new(path).starts_with(&rule.path) && self.names(&rule.who, user));
+        let ranked = rules.map(|rule| {
+            (Path::new(&rule.path).components().count(), rule.repository.is_some(), rule.right)
+        });
+        ranked.max().map_or(SvnRight::Nothing, |(.., right)| right)
+    }
+
+    /// `/boot`, and the paths below it at which rights may change in a repository; each before those below it.
+    pub fn boundaries(&self, repository: &str) -> BTreeSet<&str> {
+        let paths = self.rules_of(repository).map(|rule| rule.path.trim_end_matches('/'));
+        paths.filter(|path| path.starts_with("/boot/")).chain(["/boot"]).collect()
+    }
+
+    /// Whether any rule lets this user commit.
+    pub fn lets_write(&self, user: &str) -> bool {
+        self.rules.iter().any(|rule| rule.right == SvnRight::Write && self.names(&rule.who, user))
+    }
+
+    fn rules_of<'a>(&'a self, repository: &str) -> impl Iterator<Item = &'a Rule> {
+        self.rules
+            .iter()
+            .filter(move |rule| rule.repository.as_deref().is_none_or(|it| it == repository))
+    }
+
+    fn names(&self, who: &str, user: &str) -> bool {
+        // Who is not in a group that is defined elsewhere, nobody can tell here.
+        if who
+            .strip_prefix('~')
+            .is_some_and(|it| it.starts_with(['@', '&']) && !self.groups.contains_key(it))
+        {
+            return false;
+        }
+        let (mut seen, mut next) = (BTreeSet::new(), vec![who.trim_start_matches('~')]);
+        while let Some(name) = next.pop() {
+            if let (true, Some(members)) = (seen.insert(name), self.groups.get(name)) {
+                next.extend(members.split(',').map(str::trim));
+            }
+        }
+        [user, "*", "$authenticated"].iter().any(|name| seen.contains(name)) != who.starts_with('~')
+    }
+}
+
+/// The lines with their numbers, without comments. An indented line continues the value before.
+fn joined_lines(text: &str) -> Vec<(usize, String)> {
+    let mut lines: Vec<(usize, String)> = Vec::new();
+    for (number, line) in (1..).zip(text.lines()) {
+        match lines.last_mut() {
+            _ if line.trim().is_empty() || line.trim().starts_with('#') => {}
+            Some((_, last)) if line.starts_with([' ', '\t']) && !line.contains('=') => {
+                last.push_str(line)
+            }
+            _ => lines.push((number, line.trim().to_owned())),
+        }
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::SvnRight::{Nothing, Read, Write};
+    use super::*;
+
+    #[test]
+    fn the_innermost_section_that_names_a_user_decides() {
+        let access = SvnAccess::parse(
+            "[aliases]\nb = two\n[groups]\nops = one,\n  @more\nmore = &b, @ops\n[/]\n* = r\n@ops = rw\n\
+             [/boot/a]\ntwo = rw\n~@ops =\n[west:/boot/a]\ntwo = r\n[:glob:/**/x]\none =\n",
+        );
+        let rights = |repository, path| {
+            ["one", "two", "three"].map(|user| access.right(user, repository, path))
+        };
+        assert_eq!(rights("west", "/boot/ab"), [Write, Write, Read]);
+        assert_eq!(rights("east", "/boot/a"), [Write, Write, Nothing]);
+        assert_eq!(rights("west", "/boot/a/b"), [Write, Read, Nothing]);
+        assert_eq!(access.other_lines, [(16, "[:glob:/**/x] one =".to_owned())]);
+    }
+}

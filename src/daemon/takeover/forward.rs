@@ -1,0 +1,202 @@
+//! The steps of a takeover. Until the original is stopped, nothing of it changes; if a later step fails, it is
+//! brought back.
+
+use std::fs::{self, File};
+use std::io;
+use std::process::Command;
+
+use nix::unistd::geteuid;
+
+use super::plan::Plan;
+use super::{switch, undo};
+use crate::accounts::SERVICE;
+use crate::daemon::args::{Args, ConversionOptions};
+use crate::daemon::failure::Failure;
+use crate::daemon::{first_start, import_svn};
+use crate::files::Owner;
+use crate::import::{AuthorMap, DumpSource, ImportSettings};
+use crate::momentum::GLOBAL;
+use crate::repository::{self, Author, Operation, Store, SubclusterChange, SubclusterName};
+use crate::takeover::{OriginalRepository, OriginalSite, Staging, TakeoverRecord};
+use crate::{print, tls};
+
+pub(super) fn take_over(
+    args: &Args,
+    plan: &Plan<'_>,
+    options: &ConversionOptions,
+) -> Result<(), Failure> {
+    let layout = plan.layout;
+    plan.print_cost();
+    print::line(format_args!("1. Backing up into {}", plan.backup().display()));
+    back_up(plan).map_err(|error| Failure::cannot_write(&plan.backup(), &error))?;
+    let prepared = (!plan.site.repositories.is_empty())
+        .then(|| Prepared::new(args, plan, options))
+        .transpose();
+    let prepared =
+        prepared.map_err(|failure| with(failure, "the original has not been touched"))?;
+    print::line("4. Stopping the original");
+    if let Err(failure) = exchange(plan, prepared) {
+        let back =
+            TakeoverRecord::read(layout).map_err(Failure::from).and_then(|record| match record {
+                Some(record) => undo::undo(layout, record, None, false),
+                None => switch(layout, "start-original"),
+            });
+        return Err(match back {
+            Ok(()) => with(failure, "the original is as before"),
+            Err(other) => with(
+                failure,
+                &format!(
+                    "the original is NOT back ({}): run ecconfigd takeover --undo",
+                    other.message
+                ),
+            ),
+        });
+    }
+    plan.print_not_carried();
+    print::line(
+        "This host is taken over. The way back is ecconfigd takeover --undo, until --finish.",
+    );
+    if let Ok(fingerprint) = tls::fingerprint(&layout.certificates()) {
+        print::line(format_args!(
+            "Next, on each node: /usr/lib/ecconfigd/eccfg takeover --fingerprint {fingerprint}"
+        ));
+    }
+    Ok(())
+}
+
+fn exchange(plan: &Plan<'_>, prepared: Option<Prepared<'_>>) -> Result<(), Failure> {
+    TakeoverRecord::begin(plan.layout)?;
+    switch(plan.layout, "stop-original")?;
+    if !OriginalSite::find(plan.layout)?.is_same_as(&plan.site) {
+        return Err(Failure::temporary(
+            "subclusters, accounts or rights have changed meanwhile: run the takeover again",
+        ));
+    }
+    let staging = prepared.map(Prepared::complete).transpose()?;
+    print::line("5. Exchanging the data");
+    staging.map_or(Ok(()), |staging| TakeoverRecord::put_in_place(plan.layout, &staging))?;
+    print::line("6. Exchanging the programs, and starting");
+    switch(plan.layout, "in")?;
+    Ok(TakeoverRecord::complete(plan.layout)?)
+}
+
+fn with(mut failure: Failure, consequence: &str) -> Failure {
+    failure.message = format!("{}; {consequence}", failure.message);
+    failure
+}
+
+fn back_up(plan: &Plan<'_>) -> io::Result<()> {
+    let (new, mut tar) = (plan.backup().with_extension("new"), Command::new("tar"));
+    tar.args(["--create", "--directory=/", "--files-from=/dev/null", "--file"]).arg(&new).arg("--");
+    tar.args(plan.site.paths.iter().filter_map(|path| path.strip_prefix("/").ok()));
+    // With 1, a file has changed meanwhile, as the logs of a running server do.
+    if !matches!(tar.status()?.code(), Some(0 | 1)) {
+        return Err(io::Error::other("tar has failed"));
+    }
+    File::open(&new)?.sync_all()?;
+    fs::rename(new, plan.backup())
+}
+
+/// All that can be done while the original serves.
+struct Prepared<'a> {
+    plan: &'a Plan<'a>,
+    staging: Staging,
+    store: Store,
+    authors: AuthorMap,
+    running: &'a str,
+    /// The newest imported revision of each repository.
+    imported: Vec<u64>,
+}
+
+impl<'a> Prepared<'a> {
+    fn new(
+        args: &Args,
+        plan: &'a Plan<'a>,
+        options: &'a ConversionOptions,
+    ) -> Result<Self, Failure> {
+        let authors = import_svn::authors(options)?;
+        let owner = if args.root.is_none() {
+            Owner::account(SERVICE, geteuid()).map_err(Failure::system)?
+        } else {
+            None
+        };
+        first_start::make_state(plan.layout)?;
+        let staging = Staging::create(plan.layout, owner)?;
+        let store = {
+            let _owner = staging.act_as_owner()?;
+            first_start::make_directories(&staging.layout)?;
+            Store::open(staging.layout.repositories()).map_err(Failure::system)?
+        };
+        let mut prepared =
+            Self { plan, staging, store, authors, running: &options.running, imported: Vec::new() };
+        print::line("2. Importing");
+        prepared.imported = plan
+            .site
+            .repositories
+            .iter()
+            .map(|it| prepared.import(it))
+            .collect::<Result<_, _>>()?;
+        print::line("3. Carrying over accounts, rights, key and certificate");
+        let _owner = prepared.staging.act_as_owner()?;
+        prepared.staging.write_accounts(&plan.site.rights)?;
+        plan.print_rights();
+        print::line(format_args!("     {}", prepared.staging.write_pair(plan.site.pair.as_ref())?));
+        Ok(prepared)
+    }
+
+    /// Returns the newest revision. There is no log yet: the first start begins one with what is there.
+    fn import(&self, repository: &OriginalRepository) -> Result<u64, Failure> {
+        let (source, name) = (DumpSource::open(&repository.path, &[])?, repository.name.as_str());
+        let _owner = self.staging.act_as_owner()?;
+        let settings = ImportSettings {
+            subcluster: name,
+            repository: &self.store.dir().join(name),
+            temporary: &self.staging.layout.spool(),
+            authors: &self.authors,
+            running: self.running,
+            replaces: false,
+            verifies: true,
+        };
+        let conversion = import_svn::convert(source, &settings)?;
+        if let Some(history) = import_svn::history_of(name, &conversion) {
+            let applied = self
+                .store
+                .prepare_import(history)
+                .and_then(|(change, pack)| self.store.apply(&change, Some(&pack)));
+            applied
+                .map_err(|error| Failure::system(format!("{name} cannot be imported: {error}")))?;
+        }
+        import_svn::print_result(name, &conversion, "imported");
+        Ok(conversion.newest)
+    }
+
+    /// Adds what the original has taken until it was stopped.
+    fn complete(self) -> Result<Staging, Failure> {
+        for (repository, imported) in self.plan.site.repositories.iter().zip(&self.imported) {
+            if repository.newest() != Some(*imported) {
+                self.import(repository)?;
+            }
+        }
+        if let writers @ [_, ..] = &self.plan.site.rights.writers[..] {
+            let _owner = self.staging.act_as_owner()?;
+            self.make_global().map_err(Failure::system)?;
+            self.staging.commit_writers(writers)?;
+        }
+        Ok(self.staging)
+    }
+
+    fn make_global(&self) -> Result<(), repository::Error> {
+        let (name, author) =
+            (SubclusterName::new(GLOBAL).expect("it is a lower-case word"), Author::of_server());
+        if !self.store.is_taken(&name) {
+            let first = self.store.from_templates(&name, &author)?;
+            let change = SubclusterChange {
+                subcluster: GLOBAL.into(),
+                change: Operation::Create(first.change),
+                author,
+            };
+            self.store.apply(&change, Some(&first.quarantine))?;
+        }
+        Ok(())
+    }
+}

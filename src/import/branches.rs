@@ -1,0 +1,127 @@
+//! Which directories are branches and tags, and their commits.
+
+use std::collections::BTreeMap;
+
+use git2::{ObjectType, Oid};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+
+use super::directory::{SvnDirectory, SvnNode, join};
+use super::dump::SvnRevision;
+use super::file_system::FileSystem;
+use super::import_tag::IMPORT_TAG;
+use super::trees::Trees;
+use super::{Error, ImportSettings, authors};
+use crate::repository::{BOOT, RUNNING, is_ordinary_ref};
+
+/// The directory of the live configuration.
+pub const BOOT_PATH: &str = "boot";
+/// By Subversion's convention, each directory in one of these is a branch or a tag.
+pub const CONTAINERS: [&str; 2] = ["branches", "tags"];
+
+/// A directory with a history of its own. It only moves forward, and stays when the directory is deleted.
+pub struct SvnBranch {
+    pub reference: String,
+    pub commits: Vec<ConvertedRevision>,
+}
+
+#[derive(Clone, Copy)]
+pub struct ConvertedRevision {
+    pub number: u64,
+    pub directory: SvnNode,
+    pub commit: Oid,
+}
+
+impl SvnBranch {
+    /// Its newest commit at the time of a revision.
+    pub fn at(&self, revision: u64) -> Option<Oid> {
+        let end = self.commits.partition_point(|it| it.number <= revision);
+        self.commits[..end].last().map(|it| it.commit)
+    }
+}
+
+#[derive(Default)]
+pub struct SvnBranches {
+    pub by_path: BTreeMap<String, SvnBranch>,
+    /// The entries of the root in the revision before.
+    top: SvnDirectory,
+}
+
+impl SvnBranches {
+    /// Makes the commits of the newest revision.
+    pub fn commit(
+        &mut self,
+        files: &FileSystem,
+        revision: &SvnRevision,
+        trees: &mut Trees,
+        settings: &ImportSettings<'_>,
+    ) -> Result<(), Error> {
+        let (who, message) = (settings.authors.signature(revision), authors::message(revision));
+        for (path, directory) in self.changed(files)? {
+            let tree = trees.of_branch(&files.texts, directory)?;
+            let copied = || {
+                files
+                    .copies
+                    .get(&path)
+                    .and_then(|(from, number)| self.by_path.get(from)?.at(*number))
+            };
+            let parent = self.by_path.get(&path).map_or_else(copied, |own| own.at(revision.number));
+            let parent = parent.map(|id| format!("parent {id}\n")).unwrap_or_default();
+            let text = format!("tree {tree}\n{parent}author {who}\ncommitter {who}\n\n{message}");
+            let commit = trees.pack.add(ObjectType::Commit, text.as_bytes(), None)?;
+            let known = self.by_path.remove(&path);
+            let mut branch = known.unwrap_or_else(|| SvnBranch {
+                reference: self.name_for(&path, settings.running),
+                commits: Vec::new(),
+            });
+            branch.commits.push(ConvertedRevision { number: revision.number, directory, commit });
+            self.by_path.insert(path, branch);
+        }
+        Ok(())
+    }
+
+    /// The branches that the newest revision has changed, and `boot` in any case, whose commits are counted
+    /// as revisions.
+    fn changed(&mut self, files: &FileSystem) -> Result<SvnDirectory, Error> {
+        let before = std::mem::replace(&mut self.top, files.root().entries(&files.texts)?);
+        let mut changed = SvnDirectory::new();
+        for (name, node) in self.top.iter().filter(|(name, node)| before.get(*name) != Some(node)) {
+            match CONTAINERS.contains(&name.as_str()) {
+                true => changed.extend(
+                    node.entries(&files.texts)?
+                        .into_iter()
+                        .map(|(below, node)| (join(name, &below), node)),
+                ),
+                false => _ = changed.insert(name.clone(), *node),
+            }
+        }
+        let last = |path: &str| Some(self.by_path.get(path)?.commits.last()?.directory);
+        changed.retain(|path, node| node.is_directory() && last(path) != Some(*node));
+        changed.insert(BOOT_PATH.into(), self.boot().unwrap_or(SvnNode::EMPTY_DIRECTORY));
+        Ok(changed)
+    }
+
+    /// The live configuration in the newest revision.
+    pub fn boot(&self) -> Option<SvnNode> {
+        self.top.get(BOOT_PATH).copied().filter(|node| node.is_directory())
+    }
+
+    /// A name that git does not take, or that has a meaning here or is taken, is spelt out below `svn/`.
+    fn name_for(&self, path: &str, running: &str) -> String {
+        let (kind, name) = match path.split_once('/') {
+            _ if path == BOOT_PATH => return BOOT.into(),
+            _ if path == running => return RUNNING.into(),
+            Some(("tags", name)) => ("tags", name),
+            Some((_, name)) => ("heads", name),
+            None => ("heads", path),
+        };
+        let plain = format!("refs/{kind}/{name}");
+        let is_taken = name == "svn"
+            || plain == IMPORT_TAG
+            || self.by_path.values().any(|it| it.reference == plain);
+        let spelt = format!("refs/{kind}/svn/{}", utf8_percent_encode(path, NON_ALPHANUMERIC));
+        let mut names = (!is_taken).then_some(plain).into_iter().chain([spelt]);
+        names
+            .find(|name| is_ordinary_ref(name))
+            .unwrap_or_else(|| format!("refs/{kind}/svn/number-{}", self.by_path.len()))
+    }
+}

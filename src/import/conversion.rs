@@ -1,0 +1,102 @@
+//! Converts one dump, and finds what that changes in a subcluster. Nothing is changed here.
+
+use std::io::BufRead;
+use std::path::Path;
+
+use git2::ObjectType;
+use tempfile::NamedTempFile;
+
+use super::branches::{BOOT_PATH, SvnBranches};
+use super::destination::Destination;
+use super::dump::DumpReader;
+use super::file_system::FileSystem;
+use super::import_tag::ImportTag;
+use super::pack_writer::PackWriter;
+use super::survey::Survey;
+use super::trees::Trees;
+use super::verify::Verification;
+use super::{AuthorMap, Error};
+use crate::repository::RefUpdate;
+
+/// How a dump is converted, and for which subcluster.
+pub struct ImportSettings<'a> {
+    /// The name of the subcluster.
+    pub subcluster: &'a str,
+    /// Its repository, which need not exist.
+    pub repository: &'a Path,
+    /// The directory for the pack and other temporary files.
+    pub temporary: &'a Path,
+    /// Who the accounts are.
+    pub authors: &'a AuthorMap,
+    /// The directory in Subversion that has the running configurations.
+    pub running: &'a str,
+    /// Whether the history takes the place of another one.
+    pub replaces: bool,
+    /// Whether every file is read back.
+    pub verifies: bool,
+}
+
+/// A history that is ready to be imported.
+pub struct Conversion {
+    /// The new objects.
+    pub pack: NamedTempFile,
+    /// The references that change; none if there is nothing new.
+    pub updates: Vec<RefUpdate>,
+    /// The newest revision that was imported before, or 0.
+    pub known: u64,
+    /// The newest revision of the dump.
+    pub newest: u64,
+    /// Lines for people.
+    pub report: Vec<String>,
+}
+
+impl Conversion {
+    /// Reads a whole dump. `progress` is told the number of each revision.
+    ///
+    /// # Errors
+    /// [`Error::Damaged`] with revision and offset, [`Error::Refused`] if the subcluster has another history
+    /// or could not have this one.
+    pub fn of(
+        dump: impl BufRead,
+        settings: &ImportSettings<'_>,
+        progress: &dyn Fn(u64),
+    ) -> Result<Self, Error> {
+        let destination = Destination::read(settings)?;
+        let known = destination.known();
+        let (mut dump, mut files) = (DumpReader::new(dump)?, FileSystem::new(settings.temporary)?);
+        let mut trees = Trees::new(PackWriter::new(settings.temporary)?, settings.subcluster);
+        let (mut branches, mut last) = (SvnBranches::default(), None);
+        while let Some(revision) =
+            files.read_revision(&mut dump).map_err(|error| dump.locate(error))?
+        {
+            trees.pack.is_skipping = revision.number <= known;
+            branches.commit(&files, &revision, &mut trees, settings)?;
+            progress(revision.number);
+            last = Some(revision);
+        }
+        let last = last.ok_or_else(|| Error::Refused("there is no revision in it".into()))?;
+        let survey = Survey::of(&files, &branches, &trees)?;
+        let (mut report, newest) = (survey.lines(), last.number);
+        let commit =
+            branches.by_path[BOOT_PATH].at(newest).expect("each revision has a commit of boot");
+        let tag =
+            ImportTag { revision: newest, commit, empty_directories: survey.empty_directories };
+        let tag = trees.pack.add(
+            ObjectType::Tag,
+            tag.encode(&settings.authors.signature(&last)).as_bytes(),
+            None,
+        )?;
+        let updates = destination.updates(&branches, newest, tag, &mut report)?;
+        let pack = trees.pack.finish()?;
+        if settings.verifies {
+            let verification = Verification {
+                texts: &files.texts,
+                left_out: &trees.left_out,
+                seen: Default::default(),
+            };
+            let count = verification.run(&branches, pack.path(), settings)?;
+            report.push(format!("Verified: {count} versions of files in {newest} revisions have Subversion's checksums."));
+        }
+        Ok(Self { pack, updates, known, newest, report })
+    }
+}

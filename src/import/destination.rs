@@ -1,0 +1,98 @@
+//! What a subcluster has before an import, and which of its references the import may move.
+
+use std::collections::BTreeMap;
+
+use git2::{Oid, Repository};
+
+use super::branches::{BOOT_PATH, SvnBranches};
+use super::import_tag::{IMPORT_TAG, ImportTag};
+use super::{Error, ImportSettings};
+use crate::protocol::Id;
+use crate::repository::{BOOT, RefUpdate, is_from_templates};
+
+#[derive(Default)]
+pub struct Destination {
+    refs: BTreeMap<String, Id>,
+    /// The earlier import that this one continues.
+    earlier: Option<ImportTag>,
+    /// Whether its only revision has the templates, as `default` and `global` have after an installation.
+    is_unused: bool,
+}
+
+impl Destination {
+    pub fn read(settings: &ImportSettings<'_>) -> Result<Self, Error> {
+        if !settings.repository.exists() {
+            return Ok(Self::default());
+        }
+        let repository = Repository::open_bare(settings.repository)?;
+        let mut refs = BTreeMap::new();
+        for reference in repository.references()? {
+            let reference = reference?;
+            let name = String::from_utf8_lossy(reference.name_bytes()).into_owned();
+            refs.extend(reference.target().map(|id| (name, Id::from(id))));
+        }
+        let head = refs.get(BOOT).map(|id| repository.find_commit((*id).into())).transpose()?;
+        let is_unused = head.is_none_or(|head| is_from_templates(&head));
+        match ImportTag::read(&repository)? {
+            _ if settings.replaces => Ok(Self { refs, earlier: None, is_unused }),
+            None if !is_unused => {
+                Err(other_history("the subcluster has revisions that are not from Subversion"))
+            }
+            earlier => Ok(Self { refs, earlier, is_unused }),
+        }
+    }
+
+    /// The newest revision that was imported before, or 0.
+    pub fn known(&self) -> u64 {
+        self.earlier.as_ref().map_or(0, |tag| tag.revision)
+    }
+
+    /// The changes of references. A history that is replaced gets a tag, of which `report` tells.
+    pub fn updates(
+        &self,
+        branches: &SvnBranches,
+        newest: u64,
+        tag: Oid,
+        report: &mut Vec<String>,
+    ) -> Result<Vec<RefUpdate>, Error> {
+        let known = self.known();
+        if branches.by_path[BOOT_PATH].at(known) != self.earlier.as_ref().map(|tag| tag.commit) {
+            return Err(other_history(&format!(
+                "the {known} revisions that were imported before are not the first ones of this source: it is older or another one, or authors or messages differ"
+            )));
+        }
+        let mut values = BTreeMap::from([(IMPORT_TAG.to_owned(), Id::from(tag))]);
+        for branch in branches.by_path.values() {
+            let [before, after] =
+                [known, newest].map(|it| branch.at(it).map_or(Id::ZERO, Id::from));
+            let (name, here) = (&branch.reference, self.value(&branch.reference));
+            if before == after || here == after {
+                continue;
+            }
+            if here != before && !(name == BOOT && self.is_unused) {
+                if self.earlier.is_some() {
+                    return Err(other_history(&format!(
+                        "since revision {known}, {name} was changed both here and in Subversion"
+                    )));
+                }
+                let kept = format!("before-import/{here}");
+                report.push(format!("What {name} was before is in the tag {kept}."));
+                values.insert(format!("refs/tags/{kept}"), here);
+            }
+            values.insert(name.clone(), after);
+        }
+        let updates =
+            values.into_iter().map(|(name, new)| RefUpdate { old: self.value(&name), new, name });
+        Ok(updates.filter(|update| update.old != update.new).collect())
+    }
+
+    fn value(&self, name: &str) -> Id {
+        self.refs.get(name).copied().unwrap_or(Id::ZERO)
+    }
+}
+
+fn other_history(why: &str) -> Error {
+    Error::Refused(format!(
+        "{why}; with --replace Subversion's history goes live, and the present one is kept in a tag"
+    ))
+}

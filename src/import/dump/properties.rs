@@ -1,0 +1,59 @@
+//! Blocks of properties: `K length`, the name, `V length`, the value; or `D length` and a name that is deleted.
+
+use std::collections::BTreeMap;
+
+use crate::import::Error;
+
+const END: &[u8] = b"PROPS-END\n";
+
+/// Values by their names.
+pub type Properties = BTreeMap<String, Vec<u8>>;
+
+/// Sets and deletes properties as a block says.
+pub fn apply(mut properties: Properties, mut block: &[u8]) -> Result<Properties, Error> {
+    let damaged = || Error::damaged("a block of properties is malformed");
+    while block != END {
+        let is_deleted = block.starts_with(b"D ");
+        let name = field(&mut block, if is_deleted { "D " } else { "K " }).ok_or_else(damaged)?;
+        let name = String::from_utf8_lossy(name).into_owned();
+        match is_deleted {
+            true => properties.remove(&name),
+            false => properties.insert(name, field(&mut block, "V ").ok_or_else(damaged)?.to_vec()),
+        };
+    }
+    Ok(properties)
+}
+
+/// The block that sets these properties.
+pub fn encode(properties: &Properties) -> Vec<u8> {
+    let mut block = Vec::new();
+    for (name, value) in properties {
+        block.extend(format!("K {}\n{name}\nV {}\n", name.len(), value.len()).bytes());
+        block.extend(value);
+        block.push(b'\n');
+    }
+    block.extend(END);
+    block
+}
+
+fn field<'a>(block: &mut &'a [u8], start: &str) -> Option<&'a [u8]> {
+    let (line, rest) = block.split_at(block.iter().position(|&byte| byte == b'\n')?);
+    let length = str::from_utf8(line).ok()?.strip_prefix(start)?.parse().ok()?;
+    let (content, rest) = rest[1..].split_at_checked(length)?;
+    *block = rest.strip_prefix(b"\n")?;
+    Some(content)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    proptest::proptest! {
+        #[test]
+        fn a_block_is_read_as_it_was_written_and_not_if_it_is_cut(properties: Properties, cut: usize) {
+            let block = encode(&properties);
+            assert_eq!(apply(Properties::new(), &block).unwrap(), properties);
+            assert!(apply(Properties::new(), &block[..cut % block.len()]).is_err());
+        }
+    }
+}

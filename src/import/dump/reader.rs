@@ -1,0 +1,154 @@
+//! Reads the records of a dump, one at a time.
+
+use std::io::{self, BufRead, Read};
+
+use super::properties::{self, Properties};
+use super::{Headers, MAX_TEXT};
+use crate::import::Error;
+
+/// Maximum length of a header, in bytes.
+const MAX_LINE: u64 = 16 << 10;
+/// Maximum size of a block of properties, in bytes.
+const MAX_PROPERTIES: u64 = 16 << 20;
+const VERSION: &str = "SVN-fs-dump-format-version";
+const CUT: &str = "it ends in the middle of a record";
+
+/// A revision, without what it changes.
+pub struct SvnRevision {
+    pub number: u64,
+    pub properties: Properties,
+}
+
+/// What a revision does to one path.
+pub struct NodeRecord {
+    pub headers: Headers,
+    /// The block of properties, if they change.
+    pub properties: Option<Vec<u8>>,
+    pub text: NodeText,
+}
+
+/// The text of a record: the content of a file, or a delta.
+pub enum NodeText {
+    Unchanged,
+    New(Vec<u8>),
+    /// It is larger than [`MAX_TEXT`], and was skipped.
+    TooLarge,
+}
+
+/// A dump that is being read.
+pub struct DumpReader<R> {
+    input: R,
+    /// The headers that ended the last revision.
+    next: Option<Headers>,
+    offset: u64,
+    revision: u64,
+}
+
+impl<R: BufRead> DumpReader<R> {
+    pub fn new(input: R) -> Result<Self, Error> {
+        let mut reader = Self { input, next: None, offset: 0, revision: 0 };
+        reader.input.fill_buf().map_err(unreadable)?;
+        let first = reader.headers().ok().flatten().unwrap_or_default();
+        match first.get(VERSION) {
+            Some("2" | "3") => Ok(reader),
+            Some(other) => Err(Error::damaged(format!(
+                "the dump is of format {other:?}, and only 2 and 3 can be read"
+            ))),
+            None => Err(Error::damaged(
+                "this is no dump of Subversion (the name of a compressed one must end in .gz or .zst)",
+            )),
+        }
+    }
+
+    /// Adds the present place in the dump to an error about its content.
+    pub fn locate(&self, error: Error) -> Error {
+        let Error::Damaged(what) = error else { return error };
+        let Self { revision, offset, .. } = self;
+        Error::Damaged(format!(
+            "the dump cannot be read in revision {revision}, at offset {offset}: {what}"
+        ))
+    }
+
+    /// The next revision, when all nodes of the one before have been read.
+    pub fn revision(&mut self) -> Result<Option<SvnRevision>, Error> {
+        while let Some(headers) = self.headers()? {
+            if let Some(number) = headers.number("Revision-number")? {
+                self.revision = number;
+                let block = self.record(headers)?.properties;
+                let properties = block.map(|block| properties::apply(Properties::new(), &block));
+                return Ok(Some(SvnRevision {
+                    number,
+                    properties: properties.transpose()?.unwrap_or_default(),
+                }));
+            }
+            // These stand between incremental dumps that were joined, too.
+            if headers.get("UUID").or(headers.get(VERSION)).is_none() {
+                return Err(Error::damaged("a revision should begin here, and does not"));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The next node of this revision.
+    pub fn node(&mut self) -> Result<Option<NodeRecord>, Error> {
+        self.next = self.headers()?;
+        let node = self.next.take_if(|headers| headers.get("Node-path").is_some());
+        node.map(|headers| self.record(headers)).transpose()
+    }
+
+    fn headers(&mut self) -> Result<Option<Headers>, Error> {
+        if self.next.is_some() {
+            return Ok(self.next.take());
+        }
+        let (mut headers, mut line) = (Headers::default(), Vec::new());
+        loop {
+            line.clear();
+            let read = self.input.by_ref().take(MAX_LINE).read_until(b'\n', &mut line);
+            self.offset += read.map_err(unreadable)? as u64;
+            match line.strip_suffix(b"\n") {
+                Some([]) if headers.is_empty() => {}
+                Some([]) => return Ok(Some(headers)),
+                Some(line) => headers.push(line)?,
+                None if line.is_empty() && headers.is_empty() => return Ok(None),
+                None if line.len() as u64 == MAX_LINE => {
+                    return Err(Error::damaged("a header has no end"));
+                }
+                None => return Err(Error::damaged(CUT)),
+            }
+        }
+    }
+
+    fn record(&mut self, headers: Headers) -> Result<NodeRecord, Error> {
+        let start = self.offset;
+        let properties = match headers.number("Prop-content-length")? {
+            Some(MAX_PROPERTIES..) => {
+                return Err(Error::damaged("a block of properties is too large"));
+            }
+            length => length.map(|length| self.copy(length, Vec::new())).transpose()?,
+        };
+        let text = match headers.number("Text-content-length")? {
+            None => NodeText::Unchanged,
+            Some(length) if length <= MAX_TEXT as u64 => {
+                NodeText::New(self.copy(length, Vec::new())?)
+            }
+            Some(length) => self.copy(length, io::sink()).map(|_| NodeText::TooLarge)?,
+        };
+        match headers.number("Content-length")? {
+            Some(length) if length != self.offset - start => {
+                Err(Error::damaged("the lengths of a record do not add up"))
+            }
+            _ => Ok(NodeRecord { headers, properties, text }),
+        }
+    }
+
+    fn copy<W: io::Write>(&mut self, length: u64, mut to: W) -> Result<W, Error> {
+        let copied =
+            io::copy(&mut self.input.by_ref().take(length), &mut to).map_err(unreadable)?;
+        self.offset += copied;
+        if copied == length { Ok(to) } else { Err(Error::damaged(CUT)) }
+    }
+}
+
+fn unreadable(error: io::Error) -> Error {
+    Error::Damaged(error.to_string())
+}

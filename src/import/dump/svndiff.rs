@@ -1,0 +1,84 @@
+//! Deltas of files, as `notes/svndiff` in Subversion's sources describes them. Dumps have version 0, which is
+//! not compressed.
+
+use super::MAX_TEXT;
+use crate::import::Error;
+
+/// Maximum size of what one window produces, in bytes. Subversion's own limit is 100 KiB.
+const MAX_WINDOW: usize = 1 << 20;
+
+/// The text that a delta makes of `base`; `None` if it is larger than [`MAX_TEXT`].
+pub fn apply(base: &[u8], delta: &[u8]) -> Result<Option<Vec<u8>>, Error> {
+    let damaged = || Error::damaged("its delta is malformed");
+    let mut windows = delta.strip_prefix(b"SVN\0").ok_or_else(damaged)?;
+    let mut text = Vec::new();
+    while !windows.is_empty() {
+        text.append(&mut window(base, &mut windows).ok_or_else(damaged)?);
+        if text.len() > MAX_TEXT {
+            return Ok(None);
+        }
+    }
+    Ok(Some(text))
+}
+
+fn window(base: &[u8], input: &mut &[u8]) -> Option<Vec<u8>> {
+    let source = match (number(input)?, number(input)?) {
+        (_, 0) => &[],
+        (offset, length) => base.get(offset..)?.get(..length)?,
+    };
+    let length = number(input).filter(|length| *length <= MAX_WINDOW)?;
+    let (instruction_bytes, new_bytes) = (number(input)?, number(input)?);
+    let mut instructions = input.split_off(..instruction_bytes)?;
+    let mut new = input.split_off(..new_bytes)?;
+    let mut target = Vec::with_capacity(length);
+    while let Some(&first) = instructions.split_off_first() {
+        let count = match first & 0x3f {
+            0 => number(&mut instructions)?,
+            count => count.into(),
+        };
+        match first >> 6 {
+            _ if count > length - target.len() => return None,
+            0 => target.extend_from_slice(source.get(number(&mut instructions)?..)?.get(..count)?),
+            1 => repeat(&mut target, number(&mut instructions)?, count)?,
+            2 => target.extend_from_slice(new.split_off(..count)?),
+            _ => return None,
+        }
+    }
+    (target.len() == length).then_some(target)
+}
+
+/// Appends a part of the target itself, which may reach into what is appended.
+fn repeat(target: &mut Vec<u8>, from: usize, count: usize) -> Option<()> {
+    target.get(from)?;
+    let end = target.len() + count;
+    while target.len() < end {
+        let step = (target.len() - from).min(end - target.len());
+        target.extend_from_within(from..from + step);
+    }
+    Some(())
+}
+
+/// Seven bits in each byte, the highest first.
+fn number(input: &mut &[u8]) -> Option<usize> {
+    let mut number: usize = 0;
+    loop {
+        let byte = *input.split_off_first()?;
+        number = number.checked_mul(0x80)? | usize::from(byte & 0x7f);
+        if byte < 0x80 {
+            return Some(number);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_window_copies_from_the_base_from_itself_and_from_new_bytes() {
+        let delta = b"SVN\0\x01\x03\x0b\x05\x02\x02\x01\x82\x47\x02xy";
+        assert_eq!(apply(b"abcd", delta).unwrap().unwrap(), b"cdxyxyxyxyx");
+        assert!(apply(b"abc", delta).is_err());
+        assert!((5..delta.len()).all(|end| apply(b"abcd", &delta[..end]).is_err()));
+    }
+}

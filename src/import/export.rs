@@ -1,0 +1,154 @@
+//! The revisions that were committed after an import, as a dump that `svnadmin load` adds to the old repository.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Write};
+use std::ops::RangeInclusive;
+use std::path::Path;
+
+use git2::{Commit, FileMode, Oid, Repository};
+use md5::{Digest, Md5};
+
+use super::Error;
+use super::directory::{hex, join};
+use super::dump::properties::{self, Properties};
+use super::import_tag::ImportTag;
+use super::trees::LINK_PREFIX;
+use crate::print;
+use crate::repository::BOOT;
+
+/// Writes the revisions of `boot` after this one, or after the last imported one, and returns their numbers.
+///
+/// # Errors
+/// [`Error::Refused`] if the old repository could not go on from there with the same numbers.
+pub fn export(
+    repository: &Path,
+    after: Option<u64>,
+    to: &mut dyn Write,
+) -> Result<RangeInclusive<u64>, Error> {
+    let repository = Repository::open_bare(repository)?;
+    let tag = ImportTag::read(&repository)?;
+    let first = tag.as_ref().map_or(0, |tag| tag.revision);
+    let commits = commits_since(&repository, tag.as_ref().map(|tag| tag.commit))?;
+    let (after, newest) = (after.unwrap_or(first), first + commits.len() as u64);
+    if !(first..=newest).contains(&after) {
+        return Err(Error::Refused(format!(
+            "Subversion's repository must be at a revision from {first} to {newest}, and not at {after}"
+        )));
+    }
+    to.write_all(b"SVN-fs-dump-format-version: 2\n\n")?;
+    let mut empty = tag.map(|tag| tag.empty_directories).unwrap_or_default();
+    for (number, commit) in (first + 1..).zip(commits) {
+        // Earlier revisions tell which directories are still empty.
+        let to: &mut dyn Write = if number > after { to } else { &mut io::sink() };
+        Writer { repository: &repository, empty: &mut empty, to }
+            .revision(number, &repository.find_commit(commit)?)?;
+    }
+    Ok(after + 1..=newest)
+}
+
+/// The later revisions, the oldest first.
+fn commits_since(repository: &Repository, last: Option<Oid>) -> Result<Vec<Oid>, Error> {
+    let (mut commits, mut next) = (Vec::new(), Some(repository.refname_to_id(BOOT)?));
+    while next != last {
+        let id = next.ok_or_else(|| {
+            Error::Refused("a merge has given the imported revisions other numbers".into())
+        })?;
+        commits.push(id);
+        next = repository.find_commit(id)?.parent_ids().next();
+    }
+    commits.reverse();
+    Ok(commits)
+}
+
+struct Writer<'a> {
+    repository: &'a Repository,
+    /// The directories that only Subversion has.
+    empty: &'a mut BTreeSet<String>,
+    to: &'a mut dyn Write,
+}
+
+/// The mode and the id of a file or directory.
+type Entry = (i32, Oid);
+
+impl Writer<'_> {
+    fn revision(&mut self, number: u64, commit: &Commit<'_>) -> Result<(), Error> {
+        let date =
+            print::utc(commit.time().seconds()).replace(" UTC", ".000000Z").replace(' ', "T");
+        // Subversion refuses other line ends.
+        let text = |bytes| String::from_utf8_lossy(bytes).trim_end().replace('\r', "");
+        let author = commit.author();
+        let values = [
+            ("svn:author", text(author.name_bytes())),
+            ("svn:date", date),
+            ("svn:log", text(commit.message_bytes())),
+        ];
+        writeln!(self.to, "Revision-number: {number}")?;
+        self.content(
+            Some(values.map(|(name, value)| (name.to_owned(), value.into_bytes())).into()),
+            b"",
+        )?;
+        let tree = |commit: &Commit<'_>| (FileMode::Tree.into(), commit.tree_id());
+        self.change("", commit.parents().next().as_ref().map(tree), Some(tree(commit)))
+    }
+
+    fn change(&mut self, path: &str, old: Option<Entry>, new: Option<Entry>) -> Result<(), Error> {
+        if old == new {
+            return Ok(());
+        }
+        let directory = i32::from(FileMode::Tree);
+        let old_mode = old.map(|it| it.0).or(self.empty.remove(path).then_some(directory));
+        let stays = old_mode == new.map(|it| it.0);
+        if old_mode.is_some() && !stays {
+            self.empty.retain(|other| !Path::new(other).starts_with(path));
+            self.node(path, "Node-action: delete\n\n")?;
+        }
+        let Some((mode, id)) = new else { return Ok(()) };
+        if mode != directory {
+            return self.file(path, (mode, id), stays);
+        }
+        if !stays {
+            self.node(path, "Node-kind: dir\nNode-action: add\n\n")?;
+        }
+        let (old, new) = (self.entries(old.filter(|_| stays))?, self.entries(new)?);
+        let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
+        names.into_iter().try_for_each(|name| {
+            self.change(&join(path, name), old.get(name).copied(), new.get(name).copied())
+        })
+    }
+
+    fn entries(&self, directory: Option<Entry>) -> Result<BTreeMap<String, Entry>, Error> {
+        let tree = directory.map(|(_, id)| self.repository.find_tree(id)).transpose()?;
+        let entries = tree.iter().flatten();
+        Ok(entries
+            .map(|it| {
+                (String::from_utf8_lossy(it.name_bytes()).into_owned(), (it.filemode(), it.id()))
+            })
+            .collect())
+    }
+
+    fn file(&mut self, path: &str, (mode, id): Entry, exists: bool) -> Result<(), Error> {
+        let prefix = if mode == i32::from(FileMode::Link) { LINK_PREFIX } else { b"" };
+        let text = [prefix, self.repository.find_blob(id)?.content()].concat();
+        let (action, length, md5) =
+            (if exists { "change" } else { "add" }, text.len(), hex(Md5::digest(&text).into()));
+        self.node(path, &format!("Node-kind: file\nNode-action: {action}\nText-content-length: {length}\nText-content-md5: {md5}\n"))?;
+        let flags = [(FileMode::Link, "svn:special"), (FileMode::BlobExecutable, "svn:executable")];
+        let flags = flags.into_iter().filter(|(of, _)| i32::from(*of) == mode);
+        let properties = flags.map(|(_, name)| (name.to_owned(), b"*".to_vec())).collect();
+        Ok(self.content((!exists).then_some(properties), &text)?)
+    }
+
+    fn node(&mut self, path: &str, headers: &str) -> io::Result<()> {
+        write!(self.to, "Node-path: {}\n{headers}", join("boot", path).trim_end_matches('/'))
+    }
+
+    /// Ends the headers of a record, and writes the rest of it.
+    fn content(&mut self, properties: Option<Properties>, text: &[u8]) -> io::Result<()> {
+        let block = properties.as_ref().map(properties::encode).unwrap_or_default();
+        if properties.is_some() {
+            writeln!(self.to, "Prop-content-length: {}", block.len())?;
+        }
+        writeln!(self.to, "Content-length: {}\n", block.len() + text.len())?;
+        [&block[..], text, b"\n"].iter().try_for_each(|part| self.to.write_all(part))
+    }
+}

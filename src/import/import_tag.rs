@@ -1,0 +1,44 @@
+//! The tag `svn-import`: it is on the last revision that came from Subversion, and names the directories that
+//! Subversion has there and git has not, as there are no files in them.
+
+use std::collections::BTreeSet;
+
+use git2::{ErrorCode, Oid, Repository};
+
+use super::Error;
+
+pub const IMPORT_TAG: &str = "refs/tags/svn-import";
+const REVISION: &str = "Imported from Subversion up to revision ";
+const EMPTY_DIRECTORY: &str = "Empty directory: ";
+
+pub struct ImportTag {
+    pub revision: u64,
+    pub commit: Oid,
+    pub empty_directories: BTreeSet<String>,
+}
+
+impl ImportTag {
+    /// `None` if nothing was imported into this repository.
+    pub fn read(repository: &Repository) -> Result<Option<Self>, Error> {
+        let tag = match repository.refname_to_id(IMPORT_TAG).and_then(|id| repository.find_tag(id))
+        {
+            Err(error) if error.code() == ErrorCode::NotFound => return Ok(None),
+            tag => tag?,
+        };
+        let message = String::from_utf8_lossy(tag.message_bytes().unwrap_or_default());
+        let values = |start| message.lines().filter_map(move |line| line.strip_prefix(start));
+        let revision = values(REVISION).find_map(|number| number.parse().ok());
+        let empty_directories = values(EMPTY_DIRECTORY).map(str::to_owned).collect();
+        Ok(revision.map(|revision| Self { revision, commit: tag.target_id(), empty_directories }))
+    }
+
+    /// The content of the object.
+    pub fn encode(&self, tagger: &str) -> String {
+        let Self { revision, commit, empty_directories } = self;
+        let lines: String =
+            empty_directories.iter().map(|path| format!("{EMPTY_DIRECTORY}{path}\n")).collect();
+        format!(
+            "object {commit}\ntype commit\ntag svn-import\ntagger {tagger}\n\n{REVISION}{revision}\n\n{lines}"
+        )
+    }
+}

@@ -1,0 +1,159 @@
+//! Writes objects into a pack (gitformat-pack(5)) as they come. libgit2 makes packs only of objects that are
+//! stored already, which would take a file for each.
+
+use std::collections::{HashMap, HashSet};
+use std::io::{self, BufRead, BufReader, BufWriter, Seek, Write};
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+
+use flate2::Compression;
+use flate2::write::ZlibEncoder;
+use git2::{ObjectType, Oid};
+use sha1::{Digest, Sha1};
+use tempfile::NamedTempFile;
+
+use super::Error;
+use super::text_store::{TextId, TextStore, common_ends};
+
+/// Maximum length of a chain of deltas.
+const MAX_DEPTH: u8 = 20;
+/// Larger objects, in bytes, are stored whole. One instruction of a delta can copy twice as much.
+const MAX_WITH_DELTA: usize = 8 << 20;
+const OFFSET_DELTA: u8 = 6;
+
+pub struct PackWriter {
+    file: BufWriter<NamedTempFile>,
+    offset: u64,
+    count: u32,
+    /// It is used again for each object, because making one takes longer than most objects do.
+    encoder: ZlibEncoder<Vec<u8>>,
+    seen: HashSet<Oid>,
+    texts: TextStore,
+    /// The last object of each kind at each path.
+    bases: HashMap<(u8, String), Base>,
+    /// Whether the repository has the objects that are added now.
+    pub is_skipping: bool,
+}
+
+#[derive(Clone, Copy)]
+struct Base {
+    text: TextId,
+    offset: u64,
+    depth: u8,
+}
+
+impl PackWriter {
+    pub fn new(directory: &Path) -> io::Result<Self> {
+        const HEADER: &[u8] = b"PACK\0\0\0\x02\0\0\0\0";
+        let mut file = BufWriter::new(NamedTempFile::new_in(directory)?);
+        file.write_all(HEADER)?;
+        Ok(Self {
+            file,
+            offset: HEADER.len() as u64,
+            count: 0,
+            encoder: ZlibEncoder::new(Vec::new(), Compression::default()),
+            seen: HashSet::new(),
+            texts: TextStore::new(directory)?,
+            bases: HashMap::new(),
+            is_skipping: false,
+        })
+    }
+
+    /// Adds an object, unless it was added before. The last one at the same `path` may be its base.
+    pub fn add(
+        &mut self,
+        kind: ObjectType,
+        content: &[u8],
+        path: Option<&str>,
+    ) -> Result<Oid, Error> {
+        let (id, kind) = (Oid::hash_object(kind, content)?, kind.raw() as u8);
+        if self.seen.insert(id) && !self.is_skipping {
+            match path.filter(|_| content.len() <= MAX_WITH_DELTA) {
+                Some(path) => self.write_version(kind, content, path)?,
+                None => self.write(kind, &[], content)?,
+            }
+        }
+        Ok(id)
+    }
+
+    fn write_version(&mut self, kind: u8, content: &[u8], path: &str) -> io::Result<()> {
+        let (key, offset) = ((kind, path.to_owned()), self.offset);
+        let base = self.bases.remove(&key).filter(|base| base.depth < MAX_DEPTH);
+        let before = base.map_or(TextId::EMPTY, |base| base.text);
+        let depth = match base.zip(delta(&self.texts.get(before)?, content)) {
+            Some((base, delta)) => self
+                .write(OFFSET_DELTA, &distance(offset - base.offset), &delta)
+                .map(|()| base.depth + 1)?,
+            None => self.write(kind, &[], content).map(|()| 0)?,
+        };
+        self.bases.insert(key, Base { text: self.texts.put(content, before)?, offset, depth });
+        Ok(())
+    }
+
+    fn write(&mut self, kind: u8, base: &[u8], content: &[u8]) -> io::Result<()> {
+        // The kind stands between the lowest four bits of the length and the others.
+        let header =
+            number((content.len() >> 4) << 7 | usize::from(kind) << 4 | content.len() & 0xf);
+        self.encoder.write_all(content)?;
+        for part in [&header[..], base, &self.encoder.reset(Vec::new())?] {
+            self.file.write_all(part)?;
+            self.offset += part.len() as u64;
+        }
+        self.count += 1;
+        Ok(())
+    }
+
+    /// Completes the pack with the number of its objects and its checksum.
+    pub fn finish(self) -> io::Result<NamedTempFile> {
+        let mut file = self.file.into_inner()?;
+        file.as_file().write_all_at(&self.count.to_be_bytes(), 8)?;
+        file.rewind()?;
+        let (mut hash, mut reader) = (Sha1::new(), BufReader::new(&file));
+        while let length @ 1.. = reader.fill_buf()?.len() {
+            hash.update(reader.buffer());
+            reader.consume(length);
+        }
+        file.write_all(&hash.finalize())?;
+        Ok(file)
+    }
+}
+
+/// A delta that takes the beginning and the end from `old`; `None` if that saves too little.
+fn delta(old: &[u8], new: &[u8]) -> Option<Vec<u8>> {
+    let (prefix, suffix) = common_ends(old, new);
+    if prefix + suffix <= new.len() / 4 {
+        return None;
+    }
+    let copy = |from: usize, length: usize| match length {
+        0 => Vec::new(),
+        _ => [&[0xff], &from.to_le_bytes()[..4], &length.to_le_bytes()[..3]].concat(),
+    };
+    let mut delta = [number(old.len()), number(new.len()), copy(0, prefix)].concat();
+    for inserted in new[prefix..new.len() - suffix].chunks(0x7f) {
+        delta.push(inserted.len() as u8);
+        delta.extend_from_slice(inserted);
+    }
+    delta.extend(copy(old.len() - suffix, suffix));
+    Some(delta)
+}
+
+/// Seven bits in each byte, the lowest first.
+fn number(mut number: usize) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    while number >= 0x80 {
+        bytes.push(number as u8 | 0x80);
+        number >>= 7;
+    }
+    bytes.push(number as u8);
+    bytes
+}
+
+/// The "offset encoding" of gitformat-pack(5).
+fn distance(mut number: u64) -> Vec<u8> {
+    let mut bytes = vec![number as u8 & 0x7f];
+    while number >= 0x80 {
+        number = (number >> 7) - 1;
+        bytes.insert(0, number as u8 | 0x80);
+    }
+    bytes
+}

@@ -1,0 +1,106 @@
+//! Where a dump comes from.
+
+use std::ffi::OsStr;
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufReader, Read};
+use std::os::unix::fs::MetadataExt;
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Child, ChildStdout, Command, Stdio};
+
+use flate2::read::MultiGzDecoder;
+
+use super::Error;
+use crate::files::{first_of_other_user, is_controlled_by_root};
+use crate::momentum::is_subversion_repository;
+
+/// Where Momentum has its own Subversion, which can read its repositories in any case.
+const VENDOR_PROGRAMS: &str = "/opt/msys/3rdParty/bin";
+
+/// A dump that is ready to be read.
+pub struct DumpSource {
+    /// The dump itself.
+    pub dump: Box<dyn BufRead>,
+    /// How many revisions it has, if that is known in advance.
+    pub revisions: Option<u64>,
+}
+
+impl DumpSource {
+    /// Opens a repository, a URL, a file, or `-` for the standard input. `options` are for Subversion's program.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if there is no such thing, or no program to read it.
+    pub fn open(source: &Path, options: &[String]) -> Result<Self, Error> {
+        let refused =
+            |error| Error::Refused(format!("{} cannot be read: {error}", source.display()));
+        let input: Box<dyn Read> = if source == Path::new("-") {
+            Box::new(io::stdin())
+        } else if source.to_string_lossy().contains("://") {
+            Box::new(Program::start("svnrdump", source, options, None)?)
+        } else if is_subversion_repository(source) {
+            let source = std::path::absolute(source)?;
+            Box::new(Program::start("svnadmin", &source, options, first_of_other_user(&source))?)
+        } else if source.is_dir() {
+            return Err(refused(io::Error::other(
+                "it is a directory, and no repository of Subversion",
+            )));
+        } else {
+            let file = File::open(source).map_err(refused)?;
+            match source.extension().and_then(OsStr::to_str) {
+                Some("gz") => Box::new(MultiGzDecoder::new(file)),
+                Some("zst") => Box::new(zstd::Decoder::new(file)?),
+                _ => Box::new(file),
+            }
+        };
+        Ok(Self {
+            dump: Box::new(BufReader::with_capacity(64 << 10, input)),
+            revisions: Self::newest_revision(source),
+        })
+    }
+
+    /// The newest revision of a repository in the format FSFS.
+    pub fn newest_revision(repository: &Path) -> Option<u64> {
+        let text =
+            io::read_to_string(File::open(repository.join("db/current")).ok()?.take(64)).ok()?;
+        text.split_whitespace().next()?.parse().ok()
+    }
+}
+
+/// A program that writes a dump. If it fails, so does reading: its output may end between two records.
+struct Program {
+    name: &'static str,
+    output: ChildStdout,
+    child: Child,
+}
+
+impl Program {
+    fn start(
+        name: &'static str,
+        source: &Path,
+        options: &[String],
+        owned: Option<&Path>,
+    ) -> Result<Self, Error> {
+        let vendors = Path::new(VENDOR_PROGRAMS).join(name);
+        let has_vendors = vendors.exists() && is_controlled_by_root(&vendors)?;
+        let mut command = Command::new(if has_vendors { &vendors } else { Path::new(name) });
+        command.args(["dump", "--quiet"]).args(options).arg(source).stdout(Stdio::piped());
+        if let Some(owner) = owned.map(fs::symlink_metadata).transpose()? {
+            command.uid(owner.uid()).gid(owner.gid()).current_dir("/").stdin(Stdio::null());
+        }
+        let mut child = command.spawn().map_err(|error| {
+            Error::Refused(format!("{name} cannot be run ({error}): install the package subversion, or name a dump that was made elsewhere"))
+        })?;
+        Ok(Self { name, output: child.stdout.take().expect("the output is a pipe"), child })
+    }
+}
+
+impl Read for Program {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        match self.output.read(buffer)? {
+            0 if !buffer.is_empty() && !self.child.wait()?.success() => {
+                Err(io::Error::other(format!("{} has failed", self.name)))
+            }
+            length => Ok(length),
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! A temporary file for every version of every file and directory, so that memory need not hold them.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+
+/// Maximum number of earlier versions that are read for one text.
+const MAX_DEPTH: u64 = 12;
+
+/// Where a text is stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct TextId(pub u64);
+
+impl TextId {
+    /// The empty text, which takes no room.
+    pub const EMPTY: Self = Self(0);
+    /// Stands for a file that was too large to be kept.
+    pub const TOO_LARGE: Self = Self(u64::MAX);
+}
+
+/// Texts that never change. Of each, only what differs from an earlier one is written, behind five numbers:
+/// that earlier text, the length of the chain, and the lengths of the beginning, the middle and the end.
+pub struct TextStore {
+    file: File,
+    end: u64,
+}
+
+type Header = [[u8; 8]; 5];
+
+impl TextStore {
+    pub fn new(directory: &Path) -> io::Result<Self> {
+        Ok(Self { file: tempfile::tempfile_in(directory)?, end: 1 })
+    }
+
+    /// Stores a text that may be similar to `base`.
+    pub fn put(&mut self, text: &[u8], base: TextId) -> io::Result<TextId> {
+        if text.is_empty() {
+            return Ok(TextId::EMPTY);
+        }
+        let (base, depth) = match self.header(base)? {
+            Some([_, depth @ ..MAX_DEPTH, ..]) => (base, depth + 1),
+            _ => (TextId::EMPTY, 0),
+        };
+        let (prefix, suffix) = common_ends(&self.get(base)?, text);
+        let middle = &text[prefix..text.len() - suffix];
+        let header: Header = [base.0, depth, prefix as u64, middle.len() as u64, suffix as u64]
+            .map(u64::to_ne_bytes);
+        let id = TextId(self.end);
+        for part in [header.as_flattened(), middle] {
+            self.file.write_all_at(part, self.end)?;
+            self.end += part.len() as u64;
+        }
+        Ok(id)
+    }
+
+    /// A text. That of [`TextId::TOO_LARGE`] is empty.
+    pub fn get(&self, id: TextId) -> io::Result<Vec<u8>> {
+        let Some([base, _, prefix, middle, suffix]) = self.header(id)? else {
+            return Ok(Vec::new());
+        };
+        let mut text = self.get(TextId(base))?;
+        let end = text.split_off(text.len() - suffix as usize);
+        text.resize((prefix + middle) as usize, 0);
+        self.file.read_exact_at(&mut text[prefix as usize..], id.0 + size_of::<Header>() as u64)?;
+        text.extend_from_slice(&end);
+        Ok(text)
+    }
+
+    fn header(&self, id: TextId) -> io::Result<Option<[u64; 5]>> {
+        if id == TextId::EMPTY || id == TextId::TOO_LARGE {
+            return Ok(None);
+        }
+        let mut header = Header::default();
+        self.file.read_exact_at(header.as_flattened_mut(), id.0)?;
+        Ok(Some(header.map(u64::from_ne_bytes)))
+    }
+}
+
+/// How many bytes two texts have in common at their beginnings and at their ends, in whole blocks.
+pub fn common_ends(old: &[u8], new: &[u8]) -> (usize, usize) {
+    const BLOCK: usize = 16;
+    let is_same = |(one, other): &(&[u8], &[u8])| one == other;
+    let prefix =
+        BLOCK * old.chunks_exact(BLOCK).zip(new.chunks_exact(BLOCK)).take_while(is_same).count();
+    let ends = old[prefix..].rchunks_exact(BLOCK).zip(new[prefix..].rchunks_exact(BLOCK));
+    (prefix, BLOCK * ends.take_while(is_same).count())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    proptest::proptest! {
+        #[test]
+        fn every_version_is_read_as_it_was_stored(texts in proptest::collection::vec("a{0,70}b?a{0,70}", 0..30)) {
+            let mut store = TextStore::new(&std::env::temp_dir()).unwrap();
+            let mut ids = vec![TextId::EMPTY];
+            for text in &texts {
+                ids.push(store.put(text.as_bytes(), ids[ids.len() - 1]).unwrap());
+            }
+            for (id, text) in ids[1..].iter().zip(&texts) {
+                assert_eq!(store.get(*id).unwrap(), text.as_bytes());
+            }
+        }
+    }
+}

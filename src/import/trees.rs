@@ -1,0 +1,115 @@
+//! What Subversion's files and directories become in git.
+
+use std::collections::{BTreeMap, HashMap};
+
+use git2::{FileMode, ObjectType, Oid};
+
+use super::Error;
+use super::directory::{SvnNode, join};
+use super::pack_writer::PackWriter;
+use super::text_store::{TextId, TextStore};
+use crate::repository::refuse_entry;
+
+/// What stands before the target of a link in a file with the property `svn:special`.
+pub const LINK_PREFIX: &[u8] = b"link ";
+
+/// Converts each version of a file or directory once.
+pub struct Trees {
+    pub pack: PackWriter,
+    subcluster: String,
+    /// `None` for a directory without files.
+    converted: HashMap<SvnNode, Option<(FileMode, Oid)>>,
+    /// The paths that were left out of any revision, each with the reason.
+    pub left_out: BTreeMap<String, String>,
+}
+
+impl Trees {
+    pub fn new(pack: PackWriter, subcluster: &str) -> Self {
+        Self {
+            pack,
+            subcluster: subcluster.to_owned(),
+            converted: HashMap::new(),
+            left_out: BTreeMap::new(),
+        }
+    }
+
+    /// The tree of a commit, from the directory of a branch.
+    pub fn of_branch(&mut self, texts: &TextStore, root: SvnNode) -> Result<Oid, Error> {
+        let content = self.tree_content(texts, root, "")?;
+        self.pack.add(ObjectType::Tree, &content, Some(""))
+    }
+
+    /// Why no revision can have this at this path of a branch.
+    pub fn obstacle(
+        &self,
+        texts: &TextStore,
+        node: SvnNode,
+        path: &str,
+    ) -> Result<Option<String>, Error> {
+        if node.text == TextId::TOO_LARGE {
+            return Ok(Some("has more than 128 MiB, or is a delta of such a file".into()));
+        }
+        let may_be_link = node.properties != TextId::EMPTY && !self.converted.contains_key(&node);
+        let (mode, content) = match may_be_link || path.ends_with(".gitattributes") {
+            true if !node.is_directory() => git_file(texts, node)?,
+            _ => (FileMode::Blob, Vec::new()),
+        };
+        Ok(refuse_entry(&self.subcluster, path, mode, &content))
+    }
+
+    fn convert(
+        &mut self,
+        texts: &TextStore,
+        node: SvnNode,
+        path: &str,
+    ) -> Result<Option<(FileMode, Oid)>, Error> {
+        if let Some(why) = self.obstacle(texts, node, path)? {
+            self.left_out.insert(path.to_owned(), why);
+            return Ok(None);
+        }
+        if let Some(known) = self.converted.get(&node) {
+            return Ok(*known);
+        }
+        let left_out = self.left_out.len();
+        let (kind, (mode, content)) = match node.is_directory() {
+            true => (ObjectType::Tree, (FileMode::Tree, self.tree_content(texts, node, path)?)),
+            false => (ObjectType::Blob, git_file(texts, node)?),
+        };
+        let converted = match node.is_directory() && content.is_empty() {
+            true => None,
+            false => Some((mode, self.pack.add(kind, &content, Some(path))?)),
+        };
+        // What lies too deep here may be kept when the directory is moved.
+        if self.left_out.len() == left_out {
+            self.converted.insert(node, converted);
+        }
+        Ok(converted)
+    }
+
+    fn tree_content(
+        &mut self,
+        texts: &TextStore,
+        directory: SvnNode,
+        path: &str,
+    ) -> Result<Vec<u8>, Error> {
+        let mut entries = BTreeMap::new();
+        for (name, node) in directory.entries(texts)? {
+            let Some((mode, id)) = self.convert(texts, node, &join(path, &name))? else { continue };
+            let entry =
+                [format!("{:o} {name}\0", u32::from(mode)).as_bytes(), id.as_bytes()].concat();
+            // Git sorts a directory as if its name ended in a slash.
+            entries.insert(if node.is_directory() { name + "/" } else { name }, entry);
+        }
+        Ok(entries.into_values().collect::<Vec<_>>().concat())
+    }
+}
+
+/// The mode and the content of a file in git.
+fn git_file(texts: &TextStore, file: SvnNode) -> Result<(FileMode, Vec<u8>), Error> {
+    let (properties, text) = (file.properties(texts)?, texts.get(file.text)?);
+    Ok(match text.strip_prefix(LINK_PREFIX) {
+        Some(target) if properties.contains_key("svn:special") => (FileMode::Link, target.to_vec()),
+        _ if properties.contains_key("svn:executable") => (FileMode::BlobExecutable, text),
+        _ => (FileMode::Blob, text),
+    })
+}

@@ -1,0 +1,99 @@
+//! Reads every file of every commit back, as git does, and compares it with the checksum in the dump.
+
+use std::collections::{BTreeMap, HashSet};
+use std::fs::{self, File};
+use std::io;
+use std::path::Path;
+
+use git2::{FileMode, Indexer, Odb, Oid, Repository};
+use md5::{Digest, Md5};
+
+use super::branches::SvnBranches;
+use super::directory::{SvnNode, join};
+use super::text_store::TextStore;
+use super::trees::LINK_PREFIX;
+use super::{Error, ImportSettings};
+
+pub struct Verification<'a> {
+    pub texts: &'a TextStore,
+    pub left_out: &'a BTreeMap<String, String>,
+    /// What has been compared with what.
+    pub seen: HashSet<(SvnNode, Option<Oid>)>,
+}
+
+impl Verification<'_> {
+    /// Returns how many versions of files there are. The objects are in `pack` and in the subcluster.
+    pub fn run(
+        mut self,
+        branches: &SvnBranches,
+        pack: &Path,
+        settings: &ImportSettings<'_>,
+    ) -> Result<usize, Error> {
+        let objects = tempfile::tempdir_in(settings.temporary)?;
+        let packs = objects.path().join("pack");
+        fs::create_dir(&packs)?;
+        let mut indexer = Indexer::new(None, &packs, 0o440, false)?;
+        io::copy(&mut File::open(pack)?, &mut indexer)?;
+        indexer.commit()?;
+        let odb = Odb::new()?;
+        for directory in [objects.path(), &settings.repository.join("objects")] {
+            odb.add_disk_alternate(&directory.to_string_lossy())?;
+        }
+        let repository = Repository::from_odb(odb)?;
+        for (branch, revision) in branches
+            .by_path
+            .iter()
+            .flat_map(|(path, it)| it.commits.iter().map(move |it| (path, it)))
+        {
+            let tree = (FileMode::Tree.into(), repository.find_commit(revision.commit)?.tree_id());
+            if let Some(path) = self.difference(&repository, revision.directory, Some(tree), "")? {
+                return Err(Error::damaged(format!(
+                    "{:?} of revision {} is not as in Subversion",
+                    join(branch, &path),
+                    revision.number
+                )));
+            }
+        }
+        Ok(self.seen.iter().filter(|(node, _)| !node.is_directory()).count())
+    }
+
+    /// The first path that differs. `found` is the mode and the id that git has for `node`.
+    fn difference(
+        &mut self,
+        repository: &Repository,
+        node: SvnNode,
+        found: Option<(i32, Oid)>,
+        path: &str,
+    ) -> Result<Option<String>, Error> {
+        if found.is_none() && self.left_out.contains_key(path)
+            || !self.seen.insert((node, found.map(|it| it.1)))
+        {
+            return Ok(None);
+        }
+        if !node.is_directory() {
+            let md5 = found.map(|(mode, id)| checksum(repository, mode, id)).transpose()?;
+            return Ok((md5 != node.md5).then(|| path.to_owned()));
+        }
+        let tree = found.map(|(_, id)| repository.find_tree(id)).transpose()?;
+        let mut unmatched = tree.as_ref().map_or(0, git2::Tree::len);
+        for (name, below) in node.entries(self.texts)? {
+            let found = tree
+                .as_ref()
+                .and_then(|tree| tree.get_name(&name))
+                .map(|it| (it.filemode(), it.id()));
+            unmatched -= usize::from(found.is_some());
+            if let Some(path) = self.difference(repository, below, found, &join(path, &name))? {
+                return Ok(Some(path));
+            }
+        }
+        Ok((unmatched > 0).then(|| path.to_owned()))
+    }
+}
+
+fn checksum(repository: &Repository, mode: i32, id: Oid) -> Result<[u8; 16], Error> {
+    let prefix = if mode == i32::from(FileMode::Link) { LINK_PREFIX } else { b"" };
+    Ok(Md5::new_with_prefix(prefix)
+        .chain_update(repository.find_blob(id)?.content())
+        .finalize()
+        .into())
+}

@@ -1,0 +1,71 @@
+//! Subversion's working copies, as far as `eccfg takeover` has to know them. `wc_db` reads those of 1.7 and later,
+//! `entries` the older ones, and `base` finds their files among the revisions of the server.
+
+mod base;
+mod entries;
+mod wc_db;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use super::Error;
+use super::printable::printable_list;
+
+/// The name of Subversion's own directories.
+pub const SVN: &str = ".svn";
+
+/// What Subversion has checked out of one repository.
+#[derive(Debug, Default)]
+pub struct SvnCheckout {
+    /// Where from, such as `https://HOST:2027/config/default/boot`.
+    pub url: String,
+    /// The revision of its root. Files that were committed or updated by themselves have another.
+    pub revision: usize,
+    /// The revision of each file, and its MD5 or SHA-1 if that is known.
+    files: BTreeMap<String, (usize, Option<String>)>,
+    /// What the next commit would have added.
+    pub added: BTreeSet<String>,
+    /// What it would have deleted.
+    pub deleted: BTreeSet<String>,
+    conflicts: Vec<String>,
+}
+
+impl SvnCheckout {
+    /// `None` if the directory is no working copy of Subversion.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if it cannot be read, or has conflicts.
+    pub fn read(root: &Path) -> Result<Option<Self>, Error> {
+        if !root.join(SVN).exists() {
+            return Ok(None);
+        }
+        let database = root.join(SVN).join("wc.db");
+        let read = if database.exists() { wc_db::read(&database) } else { entries::read(root) };
+        let checkout = read.map_err(|why| Error::Refused(format!("Subversion's working copy {} cannot be read ({why}): run svn cleanup there, and try again", root.display())))?;
+        if checkout.conflicts.is_empty() {
+            return Ok(Some(checkout));
+        }
+        let paths = printable_list(checkout.conflicts.iter().map(String::as_bytes));
+        Err(Error::Refused(format!(
+            "files in {} are in conflict: {paths}; resolve that with Subversion first",
+            root.display()
+        )))
+    }
+
+    /// The server, which a URL of a file has not, and the subcluster.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if this is no checkout of a live configuration.
+    pub fn origin(&self) -> Result<(Option<&str>, &str), Error> {
+        let parts: Vec<&str> = self.url.trim_end_matches('/').split('/').collect();
+        match parts[..] {
+            [_, "", authority, .., name, "boot"] => {
+                Ok((authority.rsplit('@').next().filter(|it| !it.is_empty()), name))
+            }
+            _ => Err(Error::Refused(format!(
+                "the working copy is of {:?}, and not of the directory boot of a subcluster",
+                self.url
+            ))),
+        }
+    }
+}

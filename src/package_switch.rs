@@ -1,0 +1,56 @@
+//! The package's script that exchanges the original's programs, init script and cron file with its own, and
+//! starts and stops either server: `packaging/switch`.
+
+use std::io::{self, Write};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use nix::unistd::geteuid;
+
+use crate::layout::Layout;
+
+const SCRIPT: &str = "/usr/lib/ecconfigd/switch";
+/// Exists while the original's files are in the places of the package's.
+const WAITING: &str = "/var/lib/ecconfigd/waiting";
+
+/// Whether this installation is that of the package. No other has anything to exchange.
+pub fn is_packaged(layout: &Layout) -> bool {
+    layout.root() == Path::new("/") && Path::new(SCRIPT).exists()
+}
+
+/// Whether the package waits for a takeover.
+pub fn is_waiting(layout: &Layout) -> bool {
+    is_packaged(layout) && Path::new(WAITING).exists()
+}
+
+/// A step of the script that root has prepared. It can be taken after root's rights were given up, and is not
+/// taken if this is dropped.
+pub struct SwitchStep(Option<Child>);
+
+impl SwitchStep {
+    pub fn prepare(layout: &Layout, step: &str) -> io::Result<Self> {
+        if !is_packaged(layout) {
+            return Ok(Self(None));
+        }
+        if !geteuid().is_root() {
+            return Err(io::Error::other("only root can exchange the programs of this host"));
+        }
+        let mut shell = Command::new("/bin/sh");
+        shell.args(["-c", "read -r _ && exec \"$0\" \"$1\" </dev/null", SCRIPT, step]);
+        shell
+            .env_clear()
+            .current_dir("/")
+            .stdin(Stdio::piped())
+            .spawn()
+            .map(|child| Self(Some(child)))
+    }
+
+    pub fn take(self) -> io::Result<()> {
+        let Some(mut child) = self.0 else { return Ok(()) };
+        child.stdin.take().expect("the input is a pipe").write_all(b"\n")?;
+        match child.wait()?.success() {
+            true => Ok(()),
+            false => Err(io::Error::other(format!("{SCRIPT} has failed, and has said why"))),
+        }
+    }
+}

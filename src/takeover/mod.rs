@@ -1,0 +1,42 @@
+//! What the original ecconfigd has on this host, and what each part of it becomes.
+//!
+//! `original_site` finds it, with the help of `apache_conf`, and `rights` makes accounts and rules of its users.
+//! `staging` holds the new server's files while the original still serves. `record` exchanges the two, and knows
+//! the way back. The order of the steps is in `daemon/takeover`.
+
+mod apache_conf;
+mod original_site;
+mod record;
+mod rights;
+mod staging;
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+pub use original_site::{OriginalRepository, OriginalSite, is_original_in_place};
+pub use record::TakeoverRecord;
+pub use rights::CarriedRights;
+pub use staging::Staging;
+
+/// Why a step of a takeover has failed.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// A file cannot be read, written or moved.
+    #[error("{}: {}", .0.display(), .1)]
+    File(PathBuf, io::Error),
+    /// The accounts cannot be written.
+    #[error(transparent)]
+    Accounts(#[from] crate::accounts::Error),
+    /// No certificate can be made.
+    #[error(transparent)]
+    Tls(#[from] crate::tls::Error),
+    /// A new repository cannot be read or written.
+    #[error("a repository cannot be used: {}", .0.message())]
+    Git(#[from] git2::Error),
+}
+
+impl Error {
+    fn file(path: &Path) -> impl FnOnce(io::Error) -> Self {
+        move |source| Self::File(path.to_owned(), source)
+    }
+}

@@ -1,0 +1,162 @@
+//! Finds the original's repositories, users and certificate. Nothing is changed here.
+
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use super::apache_conf::ApacheConf;
+use super::{CarriedRights, Error};
+use crate::accounts::SvnAccess;
+use crate::files;
+use crate::import::DumpSource;
+use crate::layout::Layout;
+use crate::momentum::subversion_repositories;
+use crate::repository::SubclusterName;
+
+/// Whether the directory of the server has the original's repositories, and this server has never run there.
+pub fn is_original_in_place(layout: &Layout) -> bool {
+    !layout.accounts().exists() && !subversion_repositories(&layout.repositories()).is_empty()
+}
+
+/// What the original has.
+pub struct OriginalSite {
+    /// Its subclusters.
+    pub repositories: Vec<OriginalRepository>,
+    /// What becomes of its users.
+    pub rights: CarriedRights,
+    /// The content of its key and of its certificate.
+    pub pair: Option<[String; 2]>,
+    /// What a backup has to hold.
+    pub paths: Vec<PathBuf>,
+    /// What is not carried over, a line for each.
+    pub not_carried: Vec<String>,
+}
+
+/// The repository of one subcluster.
+#[derive(PartialEq)]
+pub struct OriginalRepository {
+    /// The subcluster.
+    pub name: SubclusterName,
+    /// Its directory.
+    pub path: PathBuf,
+}
+
+impl OriginalRepository {
+    /// Its newest revision now, unless it is one of Berkeley DB.
+    pub fn newest(&self) -> Option<u64> {
+        DumpSource::newest_revision(&self.path)
+    }
+}
+
+impl OriginalSite {
+    /// Looks where `ecconfigd.conf` says, or else where the manual does.
+    ///
+    /// # Errors
+    /// If that file, the passwords or the rights cannot be read.
+    pub fn find(layout: &Layout) -> Result<Self, Error> {
+        let conf_path = layout.etc().join("ecconfigd.conf");
+        let conf = ApacheConf::parse(&read(&conf_path, &conf_path)?.unwrap_or_default());
+        let place = |names: &[&str], usual: PathBuf| {
+            let named = conf
+                .get(names)
+                .map(|path| Path::new(conf.get(&["ServerRoot"]).unwrap_or("/")).join(path));
+            named.map_or(usual, |path| layout.root().join(path.strip_prefix("/").unwrap_or(&path)))
+        };
+        let parent = place(&["SVNParentPath"], layout.repositories());
+        let passwords = place(&["AuthUserFile", "AuthDigestFile"], layout.htdigest());
+        let access = place(&["AuthzSVNAccessFile"], layout.svn_access());
+        let key = place(&["SSLCertificateKeyFile"], layout.certificates().join("server.key"));
+        let certificate = place(&["SSLCertificateFile"], layout.certificates().join("server.crt"));
+        for (named, usual) in [(&passwords, layout.htdigest()), (&access, layout.svn_access())] {
+            if *named != usual {
+                fs::metadata(named).map_err(Error::file(named))?;
+            }
+        }
+        let mut not_carried: Vec<String> = conf.not_carried().collect();
+        let repositories = repositories(&parent, &mut not_carried);
+        let rights = CarriedRights::new(
+            (&read(&passwords, &conf_path)?.unwrap_or_default(), conf.get(&["AuthName"])),
+            read(&access, &conf_path)?.map(|text| SvnAccess::parse(&text)).as_ref(),
+            &repositories.iter().map(|it| it.name.as_str()).collect::<Vec<_>>(),
+            &mut not_carried,
+        );
+        let pair =
+            read(&key, &conf_path).and_then(|key| Ok(key.zip(read(&certificate, &conf_path)?)));
+        let pair =
+            pair.inspect_err(|error| not_carried.push(error.to_string())).unwrap_or_default();
+        let paths = outermost(
+            [layout.state(), layout.etc(), parent, passwords, access, key, certificate]
+                .into_iter()
+                .chain(repositories.iter().map(|it| it.path.clone())),
+        );
+        Ok(Self { repositories, rights, pair: pair.map(Into::into), paths, not_carried })
+    }
+
+    /// Whether both have the same subclusters, accounts and rights.
+    pub fn is_same_as(&self, other: &Self) -> bool {
+        self.repositories == other.repositories && self.rights == other.rights
+    }
+
+    /// The room that all of it takes on the disk, in bytes.
+    pub fn bytes(&self) -> u64 {
+        self.paths.iter().map(|path| bytes_below(path)).sum()
+    }
+}
+
+fn repositories(parent: &Path, not_carried: &mut Vec<String>) -> Vec<OriginalRepository> {
+    let mut found = Vec::new();
+    for path in subversion_repositories(parent) {
+        let hooks =
+            fs::read_dir(path.join("hooks")).into_iter().flatten().flatten().map(|it| it.path());
+        not_carried.extend(hooks.filter(|it| it.extension().is_none()).map(|hook| {
+            format!("{}: hooks are not run; see approvals.md and notifications.md", hook.display())
+        }));
+        match SubclusterName::new(&path.file_name().unwrap_or_default().to_string_lossy()) {
+            _ if DumpSource::newest_revision(&path) == Some(0) => {
+                not_carried.push(format!("{}: it has no revision", path.display()))
+            }
+            Some(name) => found.push(OriginalRepository { name, path }),
+            None => not_carried.push(format!(
+                "{}: no subcluster can have this name; ecconfigd import-svn can give it another",
+                path.display()
+            )),
+        }
+    }
+    found
+}
+
+/// Reads a file with the rights of whoever could have chosen another one, by a link or in `conf`.
+fn read(path: &Path, conf: &Path) -> Result<Option<String>, Error> {
+    let read = || -> io::Result<Vec<u8>> {
+        let owned = files::first_of_other_user(conf).or(files::first_of_other_user(path));
+        let _owner = owned.map(|it| files::act_as_owner(&fs::symlink_metadata(it)?)).transpose()?;
+        fs::read(path)
+    };
+    match read() {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        content => {
+            Ok(Some(String::from_utf8_lossy(&content.map_err(Error::file(path))?).into_owned()))
+        }
+    }
+}
+
+/// Where these paths lead, without those that lie in others.
+fn outermost(paths: impl Iterator<Item = PathBuf>) -> Vec<PathBuf> {
+    let mut paths: Vec<PathBuf> = paths.filter_map(|path| path.canonicalize().ok()).collect();
+    paths.sort();
+    paths.dedup_by(|inner, outer| inner.starts_with(outer));
+    paths
+}
+
+fn bytes_below(path: &Path) -> u64 {
+    match fs::symlink_metadata(path) {
+        Ok(it) if it.is_dir() => fs::read_dir(path)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|it| bytes_below(&it.path()))
+            .sum(),
+        other => other.map_or(0, |it| it.blocks() * 512),
+    }
+}

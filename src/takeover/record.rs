@@ -1,0 +1,204 @@
+//! Exchanges the original's data with the new server's, and back. The record is on the disk before the first
+//! rename, and the way back can begin anywhere.
+//!
+//! Root works in a directory of the service's user here. So it only renames, and between opened directories.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use git2::Repository;
+use nix::fcntl::renameat;
+use nix::unistd::syncfs;
+use serde::{Deserialize, Serialize};
+
+use super::staging::create_private;
+use super::{Error, Staging};
+use crate::files;
+use crate::layout::Layout;
+use crate::repository::{BOOT, SubclusterName, is_from_templates};
+
+/// The directories that both servers may have. Those of the original get [`ORIGINAL`] behind their names.
+const SHARED: [&str; 3] = ["repo", "apache", "tmp"];
+const ORIGINAL: &str = ".original";
+
+/// A takeover that can be undone.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct TakeoverRecord {
+    /// Whether its last step has succeeded.
+    pub is_complete: bool,
+    /// What was in the server's directory before; `None` if no data was exchanged.
+    names: Option<BTreeSet<String>>,
+    /// The newest commit of each subcluster when it was taken over.
+    heads: BTreeMap<String, String>,
+}
+
+impl TakeoverRecord {
+    /// `None` if there is nothing to undo.
+    ///
+    /// # Errors
+    /// If it cannot be read.
+    pub fn read(layout: &Layout) -> Result<Option<Self>, Error> {
+        match fs::read(path(layout)).and_then(|text| Ok(serde_json::from_slice(&text)?)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            record => record.map(Some).map_err(Error::file(&path(layout))),
+        }
+    }
+
+    /// Why the directories could not be exchanged.
+    pub fn obstacle(layout: &Layout) -> Option<String> {
+        let state = layout.state().canonicalize().ok()?;
+        let mounts = files::mount_points_below(&state).unwrap_or_default();
+        SHARED.iter().find_map(|name| match aside(&state, name) {
+            aside if aside.symlink_metadata().is_ok() => {
+                Some(format!("{} is in the way: move it away", aside.display()))
+            }
+            _ => mounts.contains(&state.join(name)).then(|| {
+                format!(
+                    "{} is a mount point: mount that disk elsewhere, and put a link in its place",
+                    state.join(name).display()
+                )
+            }),
+        })
+    }
+
+    /// Writes the record, and puts the staged files in place. No server may run.
+    ///
+    /// # Errors
+    /// If a directory cannot be renamed. [`TakeoverRecord::put_back`] undoes what was done.
+    pub fn put_in_place(layout: &Layout, staging: &Staging) -> Result<(), Error> {
+        let state = layout.state();
+        let heads = staging.act_as_owner().and_then(|_owner| heads(&staging.layout))?;
+        Self { is_complete: false, names: Some(names(&state)?), heads }.write(layout)?;
+        let exchange = || -> io::Result<()> {
+            let (from, to) = (File::open(staging.layout.state())?, File::open(&state)?);
+            if from.metadata()?.uid() != staging.metadata.uid() {
+                return Err(ErrorKind::PermissionDenied.into());
+            }
+            syncfs(&from)?;
+            for name in SHARED.into_iter().chain(["accounts"]) {
+                if state.join(name).symlink_metadata().is_ok() {
+                    fs::rename(state.join(name), aside(&state, name))?;
+                }
+                renameat(&from, name, &to, name)?;
+            }
+            to.sync_all()
+        };
+        exchange().map_err(Error::file(&state))
+    }
+
+    /// The subclusters that have got revisions since.
+    ///
+    /// # Errors
+    /// If a repository cannot be read.
+    pub fn changed(&self, layout: &Layout) -> Result<Vec<String>, Error> {
+        let now = if self.names.is_some() && layout.repositories().exists() {
+            heads(layout)?
+        } else {
+            BTreeMap::new()
+        };
+        Ok(now
+            .into_iter()
+            .filter(|(name, id)| self.heads.get(name) != Some(id))
+            .map(|(name, _)| name)
+            .collect())
+    }
+
+    /// Gives the original its directories back. Returns where the new server's files are then. No server may run.
+    ///
+    /// # Errors
+    /// If something cannot be renamed. This can be called again.
+    pub fn put_back(&self, layout: &Layout) -> Result<Option<PathBuf>, Error> {
+        let (state, Some(before)) = (layout.state(), &self.names) else { return Ok(None) };
+        let now = names(&state)?;
+        let undone =
+            (1..).map(|number| format!("undone-{number}")).find(|name| !now.contains(name));
+        let undone =
+            state.join(undone.expect("a directory has fewer entries than there are numbers"));
+        let is_aside =
+            |name: &str| SHARED.contains(&name) && now.contains(&format!("{name}{ORIGINAL}"));
+        let exchange = || -> io::Result<()> {
+            let (from, to) = (File::open(&state)?, create_private(&undone)?);
+            for name in now.iter().filter(|name| {
+                is_aside(name) || !before.contains(*name) && !name.ends_with(ORIGINAL)
+            }) {
+                renameat(&from, name.as_str(), &to, name.as_str())?;
+            }
+            for name in SHARED.into_iter().filter(|name| is_aside(name)) {
+                fs::rename(aside(&state, name), state.join(name))?;
+            }
+            from.sync_all()
+        };
+        exchange().map_err(Error::file(&state)).map(|()| Some(undone))
+    }
+
+    /// Notes that the original is about to be stopped.
+    ///
+    /// # Errors
+    /// If the record cannot be written.
+    pub fn begin(layout: &Layout) -> Result<(), Error> {
+        Self::default().write(layout)
+    }
+
+    /// Notes that the new server runs.
+    ///
+    /// # Errors
+    /// If the record cannot be written.
+    pub fn complete(layout: &Layout) -> Result<(), Error> {
+        Self { is_complete: true, ..Self::read(layout)?.unwrap_or_default() }.write(layout)
+    }
+
+    /// Where the original's repositories should be, if somebody has taken them away.
+    pub fn missing_original(&self, layout: &Layout) -> Option<PathBuf> {
+        let had_them = self.names.as_ref().is_some_and(|names| names.contains("repo"));
+        let has_ours =
+            self.heads.keys().any(|name| layout.repositories().join(name).join("HEAD").exists());
+        Some(aside(&layout.state(), "repo")).filter(|aside| had_them && has_ours && !aside.exists())
+    }
+
+    /// Ends the takeover.
+    ///
+    /// # Errors
+    /// If the record cannot be removed.
+    pub fn close(self, layout: &Layout) -> Result<(), Error> {
+        files::remove_durably(&path(layout)).map_err(Error::file(&path(layout)))
+    }
+
+    fn write(&self, layout: &Layout) -> Result<(), Error> {
+        let write = || files::replace_private(&path(layout), &serde_json::to_vec_pretty(self)?);
+        write().map_err(Error::file(&path(layout)))
+    }
+}
+
+fn path(layout: &Layout) -> PathBuf {
+    layout.takeover().join("server.json")
+}
+
+fn aside(state: &Path, name: &str) -> PathBuf {
+    state.join(format!("{name}{ORIGINAL}"))
+}
+
+fn names(directory: &Path) -> Result<BTreeSet<String>, Error> {
+    let entries = fs::read_dir(directory).and_then(Iterator::collect::<io::Result<Vec<_>>>);
+    Ok(entries
+        .map_err(Error::file(directory))?
+        .iter()
+        .filter_map(|it| it.file_name().into_string().ok())
+        .collect())
+}
+
+/// The newest commits of the subclusters that have more than the templates.
+fn heads(layout: &Layout) -> Result<BTreeMap<String, String>, Error> {
+    let mut heads = BTreeMap::new();
+    for name in names(&layout.repositories())? {
+        let path = layout.repositories().join(&name);
+        if SubclusterName::new(&name).is_some() && path.join("HEAD").exists() {
+            let repository = Repository::open_bare(path)?;
+            let head = repository.find_commit(repository.refname_to_id(BOOT)?)?;
+            heads.extend((!is_from_templates(&head)).then(|| (name, head.id().to_string())));
+        }
+    }
+    Ok(heads)
+}

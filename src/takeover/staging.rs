@@ -1,0 +1,150 @@
+//! The new server's files while the original still serves: a root of their own, on the same disk.
+
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::Path;
+use std::time::SystemTime;
+
+use git2::{FileMode, Signature};
+use nix::libc::{O_DIRECTORY, O_NOFOLLOW};
+use rustls::server::ParsedCertificate;
+
+use super::{CarriedRights, Error};
+use crate::accounts::AccountsFile;
+use crate::files::{self, ActingAsOwner, Owner};
+use crate::layout::Layout;
+use crate::libgit2;
+use crate::momentum::GLOBAL;
+use crate::repository::BOOT;
+use crate::tls::{self, Names, Pair};
+
+/// A directory that is removed when this is dropped. Its files are written while acting as its owner.
+pub struct Staging {
+    /// The paths in it.
+    pub layout: Layout,
+    pub(super) metadata: fs::Metadata,
+}
+
+impl Staging {
+    /// Makes it, in place of one that a killed command has left.
+    ///
+    /// # Errors
+    /// If it cannot be made or given to `owner`.
+    pub fn create(layout: &Layout, owner: Option<Owner>) -> Result<Self, Error> {
+        let root = layout.state().join(".takeover");
+        let create = || {
+            remove_if_there(&root)?;
+            let directory = create_private(&root)?;
+            owner.map_or(Ok(()), |owner| owner.take(&directory))?;
+            directory.metadata()
+        };
+        Ok(Self { metadata: create().map_err(Error::file(&root))?, layout: Layout::new(root) })
+    }
+
+    /// Gives up the rights of root for a while.
+    ///
+    /// # Errors
+    /// If the system refuses that.
+    pub fn act_as_owner(&self) -> Result<Option<ActingAsOwner>, Error> {
+        files::act_as_owner(&self.metadata).map_err(Error::file(self.layout.root()))
+    }
+
+    /// Writes the accounts.
+    ///
+    /// # Errors
+    /// If they cannot be written.
+    pub fn write_accounts(&self, rights: &CarriedRights) -> Result<(), Error> {
+        let accounts = rights
+            .accounts
+            .iter()
+            .map(|(line, role)| line.account(*role).map(|it| (line.user.clone(), it)));
+        Ok(AccountsFile::of(&self.layout).lock()?.write(&accounts.collect::<Result<_, _>>()?)?)
+    }
+
+    /// Keeps as much of key and certificate as today's clients accept, and says how much that is.
+    ///
+    /// # Errors
+    /// If they cannot be written.
+    pub fn write_pair(&self, original: Option<&[String; 2]>) -> Result<&'static str, Error> {
+        let (directory, now) = (self.layout.certificates(), SystemTime::now());
+        let [key, certificate] = ["server.key", "server.crt"].map(|name| directory.join(name));
+        let complete = || tls::ensure(&directory, &Names::of_this_machine()?, now);
+        if let Some([key_text, certificate_text]) = original {
+            files::replace_private(&key, key_text).map_err(Error::file(&key))?;
+            files::replace(&certificate, certificate_text, 0o644, None)
+                .map_err(Error::file(&certificate))?;
+            // rustls refuses certificates of X.509 version 1, which old scripts make. And everybody may read the file.
+            let is_usable = |pair: Pair| {
+                !tls::is_due(&pair, now) && ParsedCertificate::try_from(&pair.chain()[0]).is_ok()
+            };
+            if Pair::load(&directory).is_ok_and(is_usable)
+                && !certificate_text.contains("PRIVATE KEY")
+            {
+                return Ok(
+                    "Key and certificate are kept. The certificate is not renewed by itself; one of create_ssl_cert --force is.",
+                );
+            }
+            fs::remove_file(&certificate).map_err(Error::file(&certificate))?;
+            if complete().is_ok() {
+                return Ok(
+                    "The key is kept. The certificate is new: the old one has ended, ends within 30 days, or cannot be used.",
+                );
+            }
+            fs::remove_file(&key).map_err(Error::file(&key))?;
+        }
+        complete()?;
+        Ok("Key and certificate are new: the original has none that can be used.")
+    }
+
+    /// Commits the rules for directories to the settings, after the last import.
+    ///
+    /// # Errors
+    /// If the repository cannot be written.
+    pub fn commit_writers(&self, writers: &[String]) -> Result<(), Error> {
+        const FILE: &str = "ecconfigd.conf";
+        let repository = libgit2::open(&self.layout.repositories().join(GLOBAL))?;
+        let parent = repository.find_commit(repository.refname_to_id(BOOT)?)?;
+        let mut tree = repository.treebuilder(Some(&parent.tree()?))?;
+        let before = tree.get(FILE)?.map(|entry| repository.find_blob(entry.id())).transpose()?;
+        let rules = format!(
+            "# Who may change what, as the original's svn-access said.\n{}\n",
+            writers.join("\n")
+        );
+        let text = [rules.as_bytes(), before.as_ref().map_or(b"", |it| it.content())].concat();
+        tree.insert(FILE, repository.blob(&text)?, FileMode::Blob.into())?;
+        let (who, tree) = (
+            Signature::now("ecconfigd", "ecconfigd@localhost")?,
+            repository.find_tree(tree.write()?)?,
+        );
+        repository.commit(
+            Some(BOOT),
+            &who,
+            &who,
+            "The rights of svn-access\n",
+            &tree,
+            &[&parent],
+        )?;
+        Ok(())
+    }
+}
+
+impl Drop for Staging {
+    fn drop(&mut self) {
+        // The next takeover removes what cannot be removed here.
+        let _ = fs::remove_dir_all(self.layout.root());
+    }
+}
+
+/// Makes a directory and opens it, and not a link that the owner of the one above has put in its place.
+pub(super) fn create_private(path: &Path) -> io::Result<File> {
+    DirBuilder::new().mode(0o700).create(path)?;
+    File::options().read(true).custom_flags(O_DIRECTORY | O_NOFOLLOW).open(path)
+}
+
+fn remove_if_there(directory: &Path) -> io::Result<()> {
+    match fs::remove_dir_all(directory) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    }
+}

@@ -1,0 +1,26 @@
+//! An import from Subversion is an entry of the log.
+
+use crate::fixture::{Svn, fails, succeeds};
+use crate::machines::Machines;
+
+#[test]
+fn what_is_imported_at_one_member_comes_to_all() {
+    let mut machines = Machines::cluster(3);
+    let svn = Svn::new("default", "head -c 100k /dev/urandom >boot/big; ci");
+    machines.stop(2);
+    assert!(
+        fails(machines.ecconfigd(2, &["import-svn", svn.path(), "west"])).contains("has to run")
+    );
+    for member in [0, 1] {
+        machines.catch_up(member);
+        svn.run(&format!("echo {member} >boot/new; ci"));
+        for name in ["default", "west"] {
+            succeeds(machines.ecconfigd(member, &["import-svn", svn.path(), name]));
+        }
+    }
+    machines.start(2);
+    for name in ["default", "west"] {
+        machines.assert_same(name);
+        svn.assert_same_as(&machines.all[2].running().repository(name));
+    }
+}

@@ -1,0 +1,89 @@
+//! `eccfg takeover`. tests/system has the programs and the cron jobs.
+
+use std::fs;
+
+use crate::fixture::{Server, Svn, succeeds};
+use crate::machine::Machine;
+
+const HISTORY: &str = "cd boot/default; mkdir empty; ln -s a.conf link
+    for n in b c d; do echo \"# $n\" >$n.conf; done; echo '# $Id$' >k.conf; ci; svn ps svn:keywords Id k.conf; ci";
+
+/// A server and a node that has checked out with this client.
+fn site(client: &str) -> (Server, Svn, Machine) {
+    let (server, svn, global) =
+        (Server::start_with_checks(), Svn::new("west", HISTORY), Svn::new("global", ""));
+    let machine = Machine::new(&server);
+    machine.write_etc("cluster.boot", "cluster_name=west\nrepo=local\n");
+    svn.run(&format!("{client} checkout $URL/boot {:?}", machine.conf));
+    global.run(&format!("{client} checkout $URL/boot {:?}/global", machine.conf));
+    succeeds(server.ecconfigd(&["import-svn", global.path(), "global"], ""));
+    (server, svn, machine)
+}
+
+fn takeover(machine: &Machine) -> String {
+    format!("takeover --fingerprint {} {}", machine.fingerprint, machine.server)
+}
+
+fn keeps_everything(client: &str) {
+    let (server, svn, machine) = site(client);
+    svn.run("sed -i 1s/1/theirs/ boot/default/a.conf; ci");
+    svn.run_in(&machine.conf.join("default"), &format!(
+        "echo '# committed' >b.conf; {client} rm d.conf; {client} commit -m Mixed
+        echo '# mine' >>a.conf; echo '# new' >new.conf; {client} add new.conf; {client} rm c.conf; echo >unknown"));
+    succeeds(server.ecconfigd(&["import-svn", svn.path(), "west"], ""));
+    let old_status = || svn.run_in(&machine.conf, &format!("{client} status"));
+    let before = old_status();
+    let status =
+        "M    default/a.conf\nD    default/c.conf\nA    default/new.conf\n?    default/unknown\n";
+    assert!(machine.ok(&takeover(&machine)).contains("west is taken over, at revision 3 of 5."));
+    assert_eq!(machine.ok("status"), status);
+    machine.ok("pull");
+    machine.ok("takeover --undo");
+    assert_eq!(old_status(), before);
+    machine.ok(&takeover(&machine));
+    // As if it had been killed before its last step.
+    fs::rename(machine.etc(".eccfg/conf/subversion/.svn"), machine.conf.join(".svn")).unwrap();
+    machine.ok("takeover");
+    assert_eq!(machine.ok("status"), status);
+    machine.ok("pull");
+    let merged = machine.read("default/a.conf");
+    assert!(merged.starts_with("# theirs\n") && merged.ends_with("# mine\n"));
+    assert!(machine.conf.join("default/empty").is_dir());
+    assert_eq!(machine.ok("status"), status);
+    assert!(machine.ok("commit --add-all -m Ours").contains("Committed revision 6."));
+    machine.ok("takeover --finish");
+    assert!(machine.fails(1, "takeover --undo").contains("finished"));
+}
+
+#[test]
+fn a_working_copy_of_several_revisions_keeps_its_local_changes() {
+    keeps_everything("svn");
+}
+
+#[test]
+#[ignore = "needs the packages svnkit and liblz4-java"]
+fn so_does_one_of_subversion_1_6() {
+    let client = "java -Dsvnkit.wc.17=false -cp '/usr/share/svnkit/*:/usr/share/java/svnkit.jar:/usr/share/java/lz4-java.jar' org.tmatesoft.svn.cli.SVN";
+    assert!(site(client).2.read("default/.svn/entries").starts_with("10\n"));
+    keeps_everything(client);
+}
+
+#[test]
+fn another_history_an_older_one_and_conflicts_are_refused() {
+    let (server, svn, machine) = site("svn");
+    let (other, before) = (Svn::new("west", ""), machine.files());
+    for (script, why) in
+        [("", "and the server only 1"), (&HISTORY.replace("# $n", "# other"), "another history")]
+    {
+        other.run(script);
+        succeeds(server.ecconfigd(&["import-svn", other.path(), "west"], ""));
+        assert!(machine.fails(1, &takeover(&machine)).contains(why));
+        assert_eq!(machine.files(), before);
+    }
+    for command in ["pull", "bootstrap"] {
+        assert!(machine.fails(1, command).contains("eccfg takeover"));
+    }
+    svn.run("echo theirs >boot/default/b.conf; ci");
+    svn.run_in(&machine.conf, "echo mine >default/b.conf; svn update --accept postpone");
+    assert!(machine.fails(1, &takeover(&machine)).contains("in conflict: default/b.conf"));
+}

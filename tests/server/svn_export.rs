@@ -1,0 +1,27 @@
+//! `ecconfigd export-svn`: the old repository follows, revision by revision.
+
+use crate::fixture::{Server, Svn, fails, succeeds};
+
+#[test]
+fn the_old_repository_gets_each_revision_and_its_working_copies_follow() {
+    let (server, svn) =
+        (Server::start(), Svn::new("default", "mkdir -p boot/{empty/below,other}; ci"));
+    succeeds(server.ecconfigd(&["import-svn", svn.path(), "default"], ""));
+    let clone = server.git().clone_of("default");
+    for change in [
+        "echo 2 >default/a.conf; mkdir empty; echo >empty/a; ln -s a.conf default/link; : >other",
+        "mkdir -p empty/below new/deep; echo >empty/below/b; echo >'new/deep/é b'; chmod +x default/a.conf",
+        "rm -r empty other default/link; mkdir other; echo >other/a; echo >default/link",
+        "mkdir empty; mv new empty/below",
+    ] {
+        svn.run_in(&clone.path, change);
+        clone.push_file("change", change);
+        svn.run(&format!("$ECCONFIGD --root {:?} export-svn default --after $(svnlook youngest $REPO) | svnadmin load -q $REPO
+            svn update -q; diff -r -x .git -x below boot {:?}", server.root, clone.path));
+    }
+    svn.assert_same_as(&server.repository("default"));
+    assert!(
+        fails(server.ecconfigd(&["export-svn", "default", "--after", "7"], ""))
+            .contains("from 2 to 6")
+    );
+}

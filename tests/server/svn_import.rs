@@ -1,0 +1,109 @@
+//! `ecconfigd import-svn`: sources, second runs, and what it refuses.
+
+use std::fs;
+use std::process::Output;
+
+use crate::fixture::{Options, Server, Svn, fails, succeeds};
+
+const SECOND: &str = "echo '# 2' >boot/default/a.conf; ci Second";
+
+fn import(server: &Server, arguments: &[&str]) -> Output {
+    server.ecconfigd(&[&["import-svn"], arguments].concat(), "")
+}
+
+#[test]
+fn a_history_takes_the_place_of_the_templates_and_later_runs_add_what_is_new() {
+    let (mut server, svn) = (Server::start(), Svn::new("default", SECOND));
+    server.git().clone_of("default");
+    let told = succeeds(import(&server, &["--dry-run", "--verify", svn.path(), "default"]));
+    assert!(told.starts_with("default: revisions 1 to 2 would be imported."), "{told}");
+    assert_eq!(server.revision("default"), 1);
+    succeeds(import(&server, &[svn.path(), "default"]));
+    assert!(
+        server.curl("/config/default/boot/default/a.conf?r=1").send().text().ends_with("# 99\n")
+    );
+    svn.run("svn cp $URL/boot/default@1 boot/n1; svn cp boot old; ci");
+    assert!(
+        succeeds(import(&server, &["--verify", svn.path(), "default"])).contains("3 to 3 imported")
+    );
+    assert_eq!(
+        server.bare("default", &["rev-parse", "old~"]),
+        server.bare("default", &["rev-parse", "boot~"])
+    );
+    server.kill();
+    svn.run("echo '# 4' >boot/n1/a.conf; ci");
+    assert!(succeeds(import(&server, &[svn.path(), "default"])).contains("4 to 4 imported"));
+    let server = server.start_again(Options::default());
+    let clone = server.git().clone_of("default");
+    assert_eq!((server.revision("default"), &*clone.read("n1/a.conf")), (4, "# 4\n"));
+    svn.assert_same_as(&server.repository("default"));
+}
+
+#[test]
+fn commits_that_were_made_here_are_replaced_only_on_request_and_are_kept() {
+    let (server, svn) = (Server::start(), Svn::new("default", ""));
+    server.git().clone_of("default").push_file("here", "1");
+    assert!(fails(import(&server, &[svn.path(), "default"])).contains("not from Subversion"));
+    succeeds(import(&server, &[svn.path(), "west"]));
+    let here = server.git().clone_of("west").push_file("here", "2");
+    assert!(succeeds(import(&server, &[svn.path(), "west"])).contains("nothing new"));
+    svn.run(SECOND);
+    assert!(fails(import(&server, &[svn.path(), "west"])).contains("both here and in Subversion"));
+    succeeds(import(&server, &["--replace", svn.path(), "west"]));
+    svn.assert_same_as(&server.repository("west"));
+    assert_eq!(server.git().clone_of("west").rev(&format!("before-import/{here}")), here);
+    let other = Svn::new("default", "echo >boot/b; ci; echo >boot/c; ci");
+    assert!(fails(import(&server, &[other.path(), "west"])).contains("older or another one"));
+}
+
+#[test]
+fn compressed_dumps_are_read_and_authors_are_mapped() {
+    let (server, svn) = (Server::start(), Svn::new("default", SECOND));
+    svn.run("cd; svnadmin dump -q $REPO >d; gzip -k d; zstd -q d; echo 'operator = On Call <call@example.com>' >map");
+    let file = |name| svn.dir.path().join(name).display().to_string();
+    for (dump, name) in [("d.gz", "one"), ("d.zst", "two")] {
+        succeeds(import(&server, &["--authors", &file("map"), &file(dump), name]));
+        assert_eq!(
+            server.bare(name, &["log", "-1", "--format=%an %ae %s"]),
+            "On Call call@example.com Second\n"
+        );
+    }
+}
+
+#[test]
+fn of_a_damaged_source_nothing_is_imported_and_the_place_is_told() {
+    let (server, svn) = (Server::start(), Svn::new("default", SECOND));
+    svn.run("cd; svnadmin dump -q $REPO >d; head -c -4 d >cut; sed 's/^# 50/# 05/' d >flipped; gzip <d | head -c -3 >cut.gz
+        svnadmin dump -q --incremental -r 2 $REPO >partial; echo text >text; rm $REPO/db/revs/0/2");
+    let length = fs::metadata(svn.dir.path().join("cut")).unwrap().len();
+    for (source, why) in [
+        ("cut", &*format!("in revision 2, at offset {length}: it ends")),
+        ("cut.gz", "in revision 2, at offset"),
+        ("flipped", "a.conf\": its content does not match"),
+        ("partial", "revision 1 should come here"),
+        ("text", "no dump of Subversion"),
+        ("default", "svnadmin has failed"),
+    ] {
+        let output = import(&server, &[svn.dir.path().join(source).to_str().unwrap(), "west"]);
+        let (code, told) = (output.status.code(), fails(output));
+        assert!(code == Some(65) && told.contains(why), "{source}: {told}");
+        assert!(!server.repository("west").exists());
+    }
+}
+
+#[test]
+fn what_no_node_could_check_out_stops_an_import_only_while_it_is_live() {
+    let script = "cd boot; mkdir .git global; echo >.git/x; echo >global/x; echo '* text' >.gitattributes; truncate -s 129M big; ci";
+    let (server, svn) = (Server::start(), Svn::new("default", script));
+    assert!(
+        fails(import(&server, &[svn.path(), "west"]))
+            .contains("\"boot/.git\" in the newest revision")
+    );
+    svn.run("cd boot; svn rm .git global .gitattributes big; ci");
+    let told = succeeds(import(&server, &["--verify", svn.path(), "west"]));
+    for left_out in [".git has", "global stands", ".gitattributes has", "big has more than 128 MiB"]
+    {
+        assert!(told.contains(left_out), "{told}");
+    }
+    server.fsck("west");
+}

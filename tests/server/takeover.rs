@@ -1,0 +1,141 @@
+//! `ecconfigd takeover`: data, accounts and rights. tests/system has the programs and the real Apache.
+
+use std::fs;
+use std::path::Path;
+use std::process::Output;
+
+use crate::fixture::{Options, Server, Svn, ecconfigd, fails, succeeds};
+
+const SITE: &str = r#"mkdir -p opt/msys/ecelerity/etc var/ecconfigd/{repo,apache}
+    echo 'AuthLDAPURL ldap://example.com' >opt/msys/ecelerity/etc/ecconfigd.conf
+    cd var/ecconfigd/repo; cp -r $REPO default; cp -r $REPO west
+    for u in admin ecuser lists viewer gone; do echo "$u:old:$(printf $u:old:secret | md5sum | cut -c-32)"; done >svn-auth.htdigest
+    printf '[groups]\nteam = lists\n[/]\nadmin = rw\n@team = r\nviewer = r\necuser = r\n[west:/boot/lists]\n@team = rw\n' >svn-access
+    cd ../apache; openssl req -new -newkey rsa:2048 -nodes -subj /CN=old -keyout server.key -out request
+    openssl x509 -in request -req -days 5 -signkey server.key -out server.crt"#;
+
+fn old_site(root: &Path) -> Svn {
+    fs::create_dir_all(root).unwrap();
+    let svn = Svn::new("default", "");
+    svn.run_in(root, SITE);
+    svn
+}
+
+fn takeover(root: &Path, options: &[&str]) -> Output {
+    ecconfigd().arg("--root").arg(root).arg("takeover").args(options).output().unwrap()
+}
+
+#[test]
+fn old_passwords_work_and_everybody_may_change_what_svn_access_allowed() {
+    let prepare = |root: &Path| {
+        old_site(root);
+        assert!(succeeds(takeover(root, &[])).contains("The key is kept. The certificate is new"));
+    };
+    let mut server =
+        Server::with(Options { prepare: Some(prepare), checks: true, ..Options::default() });
+    let push = |user: &str, subcluster: &str, path: &str| {
+        let git = crate::fixture::Git::new(
+            format!("https://{user}:secret@{}/config", server.address),
+            server.certificate(),
+        );
+        let clone = git.clone_of(subcluster);
+        clone.write(path, format!("# {user}\n"));
+        clone.commit("A change");
+        clone.git(&["push"])
+    };
+    succeeds(push("lists", "west", "lists/a.conf"));
+    succeeds(push("admin", "west", "default/a.conf"));
+    for (subcluster, path) in
+        [("west", "default/a.conf"), ("default", "lists/a.conf"), ("global", "ecconfigd.conf")]
+    {
+        assert!(fails(push("lists", subcluster, path)).contains("lists may not change"));
+    }
+    fails(push("viewer", "west", "lists/a.conf"));
+    for login in ["gone:secret", "admin:wrong"] {
+        assert_eq!(server.curl_anonymous("/config/").args(["--user", login]).send().status, 401);
+    }
+    server.stop();
+    assert!(
+        fails(takeover(&server.root, &["--undo"])).contains("commits since the takeover, in west,")
+    );
+    succeeds(takeover(&server.root, &["--finish"]));
+    assert!(fails(takeover(&server.root, &["--undo"])).contains("finished"));
+}
+
+#[test]
+fn a_plan_a_failure_and_an_undo_leave_the_original_as_it_was() {
+    let root = tempfile::tempdir().unwrap();
+    let (svn, root) = (old_site(root.path()), root.path());
+    let sums = || {
+        svn.run_in(
+            root,
+            "find var/ecconfigd -name 'undone-*' -prune -o -type f -exec md5sum {} + | sort",
+        )
+    };
+    let before = sums();
+    let plan = succeeds(takeover(root, &["--plan"]));
+    for told in [
+        "west: 1 revisions",
+        "viewer: reader",
+        "line 1: users of LDAP",
+        "the account gone",
+        "MiB are free",
+    ] {
+        assert!(plan.contains(told), "{plan}");
+    }
+    svn.run_in(root, "mv var/ecconfigd/repo/west/db/revs/0/1 .");
+    assert!(fails(takeover(root, &[])).contains("has not been touched"));
+    svn.run_in(root, "mv 1 var/ecconfigd/repo/west/db/revs/0/");
+    // The later ones are as a takeover leaves it that is killed between two renames.
+    for killed in [
+        ":",
+        "rm -r accounts tmp apache",
+        "rm -r accounts tmp apache repo; mv apache.original apache",
+    ] {
+        assert_eq!(sums(), before);
+        succeeds(takeover(root, &[]));
+        svn.run_in(&root.join("var/ecconfigd"), killed);
+        succeeds(takeover(root, &["--undo"]));
+    }
+    assert_eq!(sums(), before);
+}
+
+#[test]
+fn nobody_gets_in_whom_apache_refused_and_files_that_it_names_must_be_there() {
+    let root = tempfile::tempdir().unwrap();
+    let (svn, root) = (old_site(root.path()), root.path());
+    svn.run_in(root, "echo 'AuthName old' >opt/msys/ecelerity/etc/ecconfigd.conf; cd var/ecconfigd/repo; svnadmin create empty
+        sed -i s/lists:old/lists:other/ svn-auth.htdigest; printf '[/boot]\n~@undefined = rw\n' >>svn-access");
+    let plan = succeeds(takeover(root, &["--plan"]));
+    assert_eq!(plan.matches(": administrator").count(), 1, "{plan}");
+    assert!(plan.contains("empty: it has no revision"), "{plan}");
+    svn.run_in(root, "echo 'AuthzSVNAccessFile /nowhere' >>opt/msys/ecelerity/etc/ecconfigd.conf");
+    assert!(fails(takeover(root, &["--plan"])).contains("/nowhere"));
+}
+
+#[test]
+fn an_undo_needs_the_old_repositories_and_with_force_not_the_new_ones() {
+    let root = tempfile::tempdir().unwrap();
+    let (svn, root) = (old_site(root.path()), root.path());
+    succeeds(takeover(root, &[]));
+    svn.run_in(root, "mv var/ecconfigd/repo.original .");
+    assert!(fails(takeover(root, &["--undo"])).contains("repo.original"));
+    svn.run_in(root, "mv repo.original var/ecconfigd/; rm var/ecconfigd/repo/west/objects/pack/*");
+    assert!(fails(takeover(root, &["--undo"])).contains("--force"));
+    succeeds(takeover(root, &["--undo", "--force"]));
+    svn.run_in(root, "svnadmin verify -q var/ecconfigd/repo/west");
+}
+
+#[test]
+fn a_subcluster_that_is_made_during_a_takeover_is_not_left_behind() {
+    let root = tempfile::tempdir().unwrap();
+    let (svn, root) = (old_site(root.path()), root.path());
+    // The file of authors is read after the plan was made.
+    let told = svn.run_in(
+        root,
+        "mkfifo authors; cp -r $REPO var/ecconfigd/repo/late >authors &
+        ! $ECCONFIGD --root . takeover --authors authors 2>&1",
+    );
+    assert!(told.contains("have changed meanwhile"), "{told}");
+    assert!(succeeds(takeover(root, &[])).contains("late: revisions 1 to 1"));
+}
