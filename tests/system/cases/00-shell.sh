@@ -6,7 +6,7 @@ top=../..
 check "compat: shellcheck finds nothing" \
     shellcheck -s sh "$top/compat/init.d/ecconfigd" "$top/compat/ecconfigd_ctl"
 packaging() (
-    cd "$top" && shellcheck -x packaging/{build,third-party} packaging/lib/* packaging/{deb,rpm}/p*
+    cd "$top" && shellcheck -x packaging/{build,launcher,switch,third-party} packaging/lib/* packaging/{deb,rpm}/p*
 )
 check "packages: shellcheck finds nothing" packaging
 check "CI: shellcheck finds nothing" shellcheck "$top/.ci/run"

@@ -9,7 +9,8 @@ listing_of_deb() {
 }
 listing_of_rpm() {
     rpm --query --dbpath "$WORK/rpm" --nosignature --package "$PACKAGES"/*.rpm --queryformat \
-        '[%{FILEMODES:perms} %{FILEUSERNAME}/%{FILEGROUPNAME} %{FILENAMES}\n]' | grep -v ^d | sort -k 3
+        '[%{FILEMODES:perms} %{FILEUSERNAME}/%{FILEGROUPNAME} %{FILENAMES}\n]' | grep -v ^d |
+        sed 's,/usr/lib/ecconfigd/files,,' | sort -k 3
 }
 documented=$(sed 's/^-\([rwx-]*\)/-\1 0\/0/' <<'END_OF_LIST' | sort -k 3
 -rw-r--r-- /etc/cron.d/msys-ecelerity
@@ -23,6 +24,9 @@ documented=$(sed 's/^-\([rwx-]*\)/-\1 0\/0/' <<'END_OF_LIST' | sort -k 3
 -rw-r--r-- /opt/msys/ecelerity/etc/sample-configs/default/ecelerity.conf
 -rw-r--r-- /opt/msys/ecelerity/etc/sample-configs/default/msgc_server.conf
 -rwxr-xr-x /opt/msys/ecelerity/sbin/ecconfigd
+-rwxr-xr-x /usr/lib/ecconfigd/eccfg
+-rwxr-xr-x /usr/lib/ecconfigd/ecconfigd
+-rwxr-xr-x /usr/lib/ecconfigd/switch
 -rw-r--r-- /usr/lib/systemd/catalog/ecconfigd.catalog
 -rw-r--r-- /usr/lib/systemd/system/eccfg-pull.service
 -rw-r--r-- /usr/lib/systemd/system/eccfg-pull.timer
@@ -47,6 +51,7 @@ documented=$(sed 's/^-\([rwx-]*\)/-\1 0\/0/' <<'END_OF_LIST' | sort -k 3
 -rw-r--r-- /usr/share/doc/ecconfigd/approvals.md
 -rw-r--r-- /usr/share/doc/ecconfigd/architecture.md
 -rw-r--r-- /usr/share/doc/ecconfigd/backup.md
+-rw-r--r-- /usr/share/doc/ecconfigd/coming-over.md
 -rw-r--r-- /usr/share/doc/ecconfigd/console.md
 -rw-r--r-- /usr/share/doc/ecconfigd/copyright
 -rw-r--r-- /usr/share/doc/ecconfigd/diagnostics.md
@@ -99,7 +104,7 @@ if [ -e "$(echo "$PACKAGES"/*.rpm)" ]; then
     scriptlets() {
         rpm --query --dbpath "$WORK/rpm" --nosignature --package "$PACKAGES"/*.rpm --scripts | grep -c 'scriptlet:$'
     }
-    check_equal 4 "$(scriptlets)" "the .rpm has its scripts"
+    check_equal 5 "$(scriptlets)" "the .rpm has its scripts"
 else
     echo "       not checked: there is no .rpm"
 fi

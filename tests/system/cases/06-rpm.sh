@@ -23,6 +23,12 @@ check_equal "enabled disabled disabled disabled disabled" "$(enabled)" "the sock
 check "the first connection is answered" answers
 check_within 10 "it runs as ecuser" in_host pgrep -x -u ecuser ecconfigd
 
+echo "# a job of this host" >>"$host_root/etc/cron.d/msys-ecelerity"
+in_host rm /opt/msys/ecelerity/bin/eccfg
+check "rpm upgrades it" rpm_in_host --upgrade --replacepkgs
+check "a changed file of /etc stays" grep -x "# a job of this host" "$host_root/etc/cron.d/msys-ecelerity"
+check "the programs are in their places" in_host /opt/msys/ecelerity/bin/eccfg --version
+
 # Files of others are beside.
 others=/var/ecconfigd/repo/svn
 in_host systemctl stop ecconfigd.socket ecconfigd.service
@@ -36,10 +42,17 @@ check "it is installed again where its own files are" rpm_in_host --install
 host_remove
 
 host_make "$(bare_layer)"
-host_start_plain
+host_boot
 original_make
-listing >"$WORK/before"
-check_code 1 "over the original rpm does not install it" rpm_in_host --install
-cp "$WORK/output" "$WORK/refusal"
-check "and names what it found" grep -x "  /var/ecconfigd/repo/default" "$WORK/refusal"
-check_same "$WORK/before" "nothing has changed" listing
+original_files >"$WORK/before"
+check_output '^  /var/ecconfigd/repo/default$' "beside the original it names what it found" rpm_in_host --install
+check "it is upgraded there" rpm_in_host --upgrade --replacepkgs
+check_same "$WORK/before" "nothing of the original has changed" original_files
+# This host has no Subversion to read them.
+in_host mv /var/ecconfigd/repo /var/ecconfigd/apache /srv/
+check "a takeover puts its files in place" in_host /usr/lib/ecconfigd/ecconfigd takeover
+check "and it answers" answers
+check "that is undone" in_host /usr/lib/ecconfigd/ecconfigd takeover --undo
+check "rpm erases it" rpm --root "$host_root" --erase ecconfigd
+check_equal "$(grep -v /var/ecconfigd "$WORK/before")" "$(original_files | grep -v /var/ecconfigd)" \
+    "the original's files are as they were"

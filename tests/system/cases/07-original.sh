@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# A host on which the original is, or a part of it: the package is not installed there, and nothing
-# is changed, until the original's files are out of the way. Nor does a purge delete them.
+# A host on which the original is, or a part of it: the package is installed beside it, and neither that
+# nor an upgrade or a purge changes any of its files.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 . lib/package.sh
 . lib/original.sh
@@ -33,21 +33,13 @@ original_make
 made_up=$'/var/ecconfigd/repo/x\n$(touch evil)'
 in_host mkdir -p "$made_up/db"
 in_host touch "$made_up/format"
-check_code 100 "a repository may have any name: apt-get does not install it" apt_install
+original_files >"$WORK/before"
+check "over the original apt-get installs it" apt_install
 cp "$WORK/output" "$WORK/refusal"
-block 2 >"$WORK/commands"
-check "there are commands for root to type" grep -q 'mv -T' "$WORK/commands"
-check_code 1 "and nothing that ecuser has made up in them" grep -q touch "$WORK/commands"
-in_host rm -r "$made_up"
-listing >"$WORK/before"
-check_code 100 "over the original apt-get does not install it" apt_install
-cp "$WORK/output" "$WORK/refusal"
-check_same "$WORK/before" "nothing has changed" listing
-check_equal not-installed "$(status)" "nor does dpkg have it half installed"
-check_equal "" "$(in_host dpkg --audit)" "or find anything to fix"
+check_equal installed "$(status)" "for dpkg, too"
+check_equal "" "$(in_host dpkg --audit)" "which finds nothing to fix"
 check_equal "/etc/cron.d/msys-ecelerity
 /etc/init.d/ecconfigd
-/etc/rc3.d/S85ecconfigd
 /opt/msys/ecelerity/bin/create_ssl_cert
 /opt/msys/ecelerity/bin/eccfg
 /opt/msys/ecelerity/bin/ecconfigd_ctl
@@ -57,22 +49,34 @@ check_equal "/etc/cron.d/msys-ecelerity
 /var/ecconfigd/repo/default
 /var/ecconfigd/repo/global
 /var/ecconfigd/repo/svn-auth.htdigest
-/var/log/ecelerity/ecconfigd.log" "$(block 1 | sed "s/^  //" | sort)" "each path that it found is told"
-block 2 >"$host_root/root/away"
-block 3 >"$host_root/root/back"
-# The time of a directory changes with what is put there.
-at_rest() {
-    listing | sed 's/^\([^ ]* d [^ ]* [^ ]*\).*/\1/'
-}
-at_rest >"$WORK/before"
-check "the commands that it prints move the original away" in_host bash -e /root/away
-check "then it is installed" apt_install
-check_within 10 "and answers" answers
-check "the other commands bring the original back" in_host bash -e /root/back
-in_host rm -r /var/ecconfigd-original
-check "what the package's server had is kept" in_host test -f /var/ecconfigd-new/accounts
-in_host rm -r /var/ecconfigd-new
-check_same "$WORK/before" "all of it is as it was" at_rest
+/var/ecconfigd/repo/x?\$(touch evil)" "$(block 1 | sed "s/^  //" | sort)" "each path that it found is told"
+check_output '^Nothing has been changed' "the next command that it names works" sh_in_host "$(block 2)"
+check_output 'install the package subversion.*has not been touched' "a takeover says what it lacks" \
+    in_host /usr/lib/ecconfigd/ecconfigd takeover
+host_reboot
+check "the port is not taken, after a boot either" not answers
+check_same "$WORK/before" "nothing has changed" original_files
+check "it is upgraded" dpkg_install "$(package_of_version 99.0)"
+check "removed" in_host dpkg --remove ecconfigd
+check "installed again" dpkg_install "$(package)"
+check "and purged" in_host dpkg --purge ecconfigd
+check_same "$WORK/before" "all of the original is as it was" original_files
+check_equal "" "$(in_host dpkg-divert --list '*ecconfigd*')" "and no diversion is left"
+
+# The original's programs belong to a package of their own.
+mkdir -p "$WORK/vendor/DEBIAN"
+printf 'Package: vendor\nVersion: 1\nArchitecture: all\nMaintainer: tests\nDescription: the original\n' \
+    >"$WORK/vendor/DEBIAN/control"
+host_root=$WORK/vendor original_programs
+dpkg-deb --build "$WORK/vendor" "$WORK/vendor.deb" >/dev/null
+in_host rm -r /var/ecconfigd
+check "the original is a package" dpkg_install "$WORK/vendor.deb"
+check "ours is installed beside it" dpkg_install "$(package)"
+check "and takes over" in_host /usr/lib/ecconfigd/ecconfigd takeover
+check_output 'takeover is open' "it cannot be purged now" in_host dpkg --purge ecconfigd
+check "then it can be upgraded" dpkg_install "$(package_of_version 99.0)"
+check "and the original's can be purged" in_host dpkg --purge vendor
+check "ours still answers" in_host /opt/msys/ecelerity/sbin/ecconfigd ping
 host_remove
 
 # Versions that did not look have failed at the init script, and have replaced the programs already.
@@ -113,9 +117,10 @@ host_start_plain
 in_host useradd --system ecuser
 part() { # WHAT COMMAND…
     "${@:2}"
-    listing >"$WORK/before"
-    check_code 1 "$1: it is not installed" dpkg_install "$(package)"
-    check_same "$WORK/before" "$1: nothing has changed" listing
+    original_files >"$WORK/before"
+    check_output 'installed beside the original' "$1: it waits" dpkg_install "$(package)"
+    check "$1: it is purged" in_host dpkg --purge ecconfigd
+    check_same "$WORK/before" "$1: nothing has changed" original_files
     in_host rm -rf /opt/msys /var/ecconfigd /etc/{init.d/ecconfigd,cron.d/msys-ecelerity,rc3.d/S85ecconfigd} \
         /usr/lib/systemd/system/ecconfigd.service
 }
@@ -134,3 +139,4 @@ part "a link to nowhere in place of a program" \
     sh_in_host 'mkdir -p /opt/msys/ecelerity/bin && ln -s /mnt/eccfg /opt/msys/ecelerity/bin/'
 part "somebody's unit" sh_in_host 'echo "[Unit]" >/usr/lib/systemd/system/ecconfigd.service'
 check "when all of it is gone it is installed" dpkg_install "$(package)"
+check_within 10 "and answers" answers

@@ -74,9 +74,9 @@ remains() {
 check_equal "" "$(remains)" "and nothing of the package is there"
 
 # What remains looks like a part of the original now.
-check_code 1 "it is not installed beside the repository of Subversion alone" dpkg_install "$(package)"
+check "it waits beside the repository of Subversion alone" dpkg_install "$(package)"
 cp "$WORK/output" "$WORK/refusal"
 check "which it names" grep -x "  $state/repo/svn" "$WORK/refusal"
-sh_in_host "mv $state/repo/svn /srv/ && rm $links"
-check "without that it is installed again" dpkg_install "$(package)"
+sh_in_host "mv $state/repo/svn $state/repo/default /srv/ && rm $links"
+check "without that it takes over" in_host /usr/lib/ecconfigd/ecconfigd takeover
 check_within 10 "and answers" answers

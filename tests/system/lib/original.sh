@@ -67,6 +67,12 @@ listing() { # [PATH…]
         sort /tmp/listing && rm /tmp/listing' sh "${@:-/}"
 }
 
+# The original's files, what starts a server, and the owners of the directories that the package uses, too.
+original_files() {
+    listing /opt /etc/init.d /etc/cron.d /etc/rc3.d /etc/systemd /usr/lib/systemd/system /var/ecconfigd/ 2>/dev/null |
+        awk '$2 != "d" { print } $2 == "d" && $1 ~ "^/var/ecconfigd" { print $1, $3, $4 }'
+}
+
 # check_same FILE WHAT COMMAND…: what is listed is as it is in the file.
 check_same() {
     local file=$1 what=$2

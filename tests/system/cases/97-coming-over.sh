@@ -1,0 +1,109 @@
+#!/usr/bin/env bash
+# docs/coming-over.md, each block typed: a site of the original is rehearsed, taken over, given back and
+# taken over again, and its server moves to another host.
+. "${BASH_SOURCE[0]%/*}/../lib/case.sh"
+. lib/hosts.sh
+. lib/old_site.sh
+. lib/package.sh
+. lib/readme.sh
+
+page=../../docs/coming-over.md
+conf=/opt/msys/ecelerity/etc/conf
+typed_blocks=()
+
+# Types the blocks of a section, each on the host that its first line names.
+section() { # TITLE [PATTERN OF THE BLOCKS]
+    local block host
+    rm -rf "$blocks"
+    readme_blocks "$1" "$page"
+    for block in "$blocks"/${2:-*}; do
+        host=$(sed -n '1s/^# on //p' "$block")
+        sed -i "1c PATH=/usr/lib/ecconfigd:\$PATH" "$block"
+        check "$1, on $host: $(sed -n 2p "$block")" at "$host" typed "$block"
+        typed_blocks+=("$1 ${block##*/}")
+    done
+}
+eccfg_at() { # HOST ARGUMENTS…
+    at "$1" in_host env ECCFG_PASSWORD="$old_secret" /opt/msys/ecelerity/bin/eccfg --username admin "${@:2}"
+}
+write() { # HOST FILE TEXT
+    at "$1" in_host runuser -u ecuser -- sh -c "echo '# $3' >$conf/$2"
+}
+has() { # HOST TEXT
+    at "$1" in_host grep -qx "# $2" "$conf/default/ecelerity.conf"
+}
+old_commit() { # TEXT
+    write manager default/ecelerity.conf "$1" && at manager old_svn add --force "$conf/default" &&
+        at manager old_svn commit --message "$1" "$conf/default"
+}
+new_commit() { # HOST TEXT
+    eccfg_at "$1" pull && write "$1" default/ecelerity.conf "$2" && eccfg_at "$1" commit --message "$2" default/ecelerity.conf
+}
+programs() {
+    at manager original_files | grep -v -e /var/ecconfigd/ -e /opt/msys/ecelerity/etc/
+}
+
+layer=$(old_layer)
+hosts_boot "$layer" manager mta1 mta2 config2
+for host in manager mta1 mta2; do at "$host" old_host; done
+at manager old_manager
+url=https://manager:2027/config
+check_within 20 "the original serves" at manager old_svn checkout "$url/default/boot" "$conf"
+at manager old_svn --quiet mkdir "$conf/default"
+at manager old_svn --quiet propset svn:externals "global $url/global/boot" "$conf"
+at manager old_svn --quiet commit --message Global "$conf"
+check "and takes commits" old_commit first
+for host in manager mta1 mta2; do
+    check "$host is a node of it" at "$host" old_svn checkout "$url/default/boot" "$conf"
+done
+write mta1 default/mine.txt unversioned
+for host in manager config2; do at "$host" hand_over "$(package)"; done
+programs >"$WORK/programs"
+
+section Before
+section Rehearsal
+check "the original still takes commits" old_commit second
+began=$SECONDS
+section "The day"
+figure "a manager and its three working copies are taken over in $((SECONDS - began)) s"
+check_within 30 "nodes get what Subversion took last" has mta2 second
+check_output '^r4 \| admin ' "with its number and author" eccfg_at mta2 log
+check_equal "?    default/mine.txt" "$(eccfg_at mta1 status)" "an unversioned file has stayed"
+check "the other cron job goes on" at mta1 in_host grep ec_rotate /etc/cron.d/msys-ecelerity-others
+check_output 'Committed revision 5' "the old password commits the next revision" new_commit manager third
+check_within 30 "which comes to the nodes" has mta1 third
+check_code 64 "that is not given up unasked" at manager in_host /usr/lib/ecconfigd/ecconfigd takeover --undo
+section "The way back"
+check_same "$WORK/programs" "the original's programs are back" programs
+check_output 'revision 5' "it has that revision" at mta1 old_svn update "$conf"
+check "and so has the node" has mta1 third
+check_equal "" "$(at mta1 old_svn status --quiet --ignore-externals "$conf")" "and the node has no local change"
+at manager host_reboot
+check_within 20 "a boot starts the original" at manager old_svn update "$conf"
+
+section "A new host, and nodes that move later" '0[12]'
+check "the new host is a node of its own server" at config2 sh_in_host \
+    "echo '$old_secret' | /usr/lib/ecconfigd/ecconfigd passwd --force admin"
+check "with a working copy" eccfg_at config2 bootstrap --singlenode
+check "it takes a commit" new_commit config2 fourth
+section "A new host, and nodes that move later" 03
+check_output 'revision 6' "an old node gets it with svn update" at mta2 old_svn update "$conf"
+check "and has the file" has mta2 fourth
+check_output 'has moved' "the old server takes no commits" at mta2 old_svn mkdir --message No "$url/default/boot/no"
+
+section "The day"
+check_within 30 "after the second takeover nodes follow again" has mta1 fourth
+section After
+check_code 64 "then there is no way back" at manager in_host /usr/lib/ecconfigd/ecconfigd takeover --undo
+check "the package can be upgraded" at manager dpkg_install "$(package_of_version 99.0)"
+at manager host_reboot
+check_within 20 "a boot opens the port of the new server" eccfg_at mta1 pull
+
+section "Moving a server to another host"
+check "the other host takes a commit" new_commit mta1 fifth
+check_within 60 "which comes to the nodes" has mta2 fifth
+for host in mta1 mta2 config2; do at "$host" in_host sed -i 's/config2/config2 config3/' /etc/hosts; done
+section "Renaming a server"
+check "it takes one under its new name" new_commit mta1 sixth
+check_within 60 "which comes to the nodes" has mta2 sixth
+check_equal "$(grep -c '^```sh$' "$page")" "$(printf '%s\n' "${typed_blocks[@]}" | sort -u | wc -l)" "every block was typed"
