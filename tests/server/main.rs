@@ -35,6 +35,7 @@ mod journal;
 mod kept_connections;
 mod logging;
 mod malformed;
+mod many_branches;
 mod master;
 mod memory;
 mod node_revisions;

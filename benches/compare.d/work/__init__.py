@@ -1,7 +1,7 @@
 """What is measured, by name. Each returns the lines of the table."""
 
 from . import (
-    alone, at_once, checked_push, clones, commits, console, files, fleet, memory, pushes, question,
+    alone, at_once, branches, checked_push, clones, commits, console, files, fleet, memory, pushes, question,
     replication, start, told, update, watch)
 
 WORKS = {
@@ -18,6 +18,7 @@ WORKS = {
     "alone": alone.measure,
     "start": start.measure,
     "pushes": pushes.measure,
+    "branches": branches.measure,
     "fleet": fleet.measure,
     "console": console.measure,
     "replication": replication.measure,

@@ -1,7 +1,7 @@
 //! Early visibility: readers see a change before it is on the disk of this server. The replicated
 //! log has the change by then, and applies it again if this server loses it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use git2::Repository;
 
@@ -89,7 +89,8 @@ pub(in crate::repository) fn apply_updates(
     mut refs: Vec<RefValue>,
     updates: &[RefUpdate],
 ) -> Result<Vec<RefValue>, Error> {
-    refs.retain(|reference| updates.iter().all(|update| update.name != reference.name));
+    let changed: BTreeSet<&String> = updates.iter().map(|update| &update.name).collect();
+    refs.retain(|reference| !changed.contains(&reference.name));
     for update in updates.iter().filter(|update| !update.new.is_zero()) {
         refs.push(RefValue::read(repository, update.name.clone(), update.new)?);
     }

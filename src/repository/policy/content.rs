@@ -4,11 +4,14 @@
 //! [`NewObjects::check_file`], which is called once for each new file with its path. One for what the mail
 //! server would not understand belongs into [`crate::validation`].
 
+use std::collections::HashSet;
+
 use git2::{ObjectType, Odb, Oid, Repository, Tag, Tree, TreeEntry};
 
 use super::tree_rules::{LINK, TreeRules, refuse_path};
 use super::{attributes, headers};
 use crate::momentum::{GLOBAL, checkout_obstacle};
+use crate::protocol::RefCommand;
 use crate::repository::objects::tree_walk::{self, Visit};
 use crate::repository::{Error, Snapshot};
 
@@ -63,6 +66,24 @@ impl Content<'_> {
             objects.rules.check_extent(commit.tree_id())?;
         }
         Ok(())
+    }
+
+    /// Checks what several commands bring in one walk, and returns their commits. If anything is wrong, it returns
+    /// none: each is then checked by itself, which tells whose fault it is.
+    pub(super) fn check_together(&self, commands: &[RefCommand]) -> HashSet<Oid> {
+        if commands.len() < 2 {
+            return HashSet::new();
+        }
+        let tip = |command: &RefCommand| {
+            self.repository.find_object(command.new.into(), None)?.peel_to_commit()
+        };
+        let tips: Vec<Oid> = commands
+            .iter()
+            .filter(|it| !it.new.is_zero())
+            .flat_map(tip)
+            .map(|it| it.id())
+            .collect();
+        self.check_all(&tips).map(|()| tips.into_iter().collect()).unwrap_or_default()
     }
 
     /// Checks that nodes can check `tip` out beside the files of `global`, although its files may have

@@ -111,7 +111,11 @@ pub fn judge(
         let name = subcluster.name().as_str();
         let content =
             Content { repository, snapshot: &snapshot, subcluster: name, should_continue };
-        let judge = Judge { repository, subcluster, content, pusher, settings };
+        let checked = match pusher.rights {
+            PushRights::All => content.check_together(commands),
+            _ => HashSet::new(),
+        };
+        let judge = Judge { repository, subcluster, content, checked, pusher, settings };
         let mut names = HashSet::new();
         let verdicts = commands.iter().map(|command| match names.insert(&command.name) {
             true => judge.judge(command),
@@ -143,6 +147,8 @@ struct Judge<'a> {
     repository: &'a Repository,
     subcluster: &'a Subcluster,
     content: Content<'a>,
+    /// The commits whose content has been found in order.
+    checked: HashSet<Oid>,
     /// The content of the newest settings, if a command needs them.
     settings: &'a [u8],
     pusher: Pusher<'a>,
@@ -211,7 +217,9 @@ impl Judge<'_> {
         if let Some(reason) = fast_forward::check(self.repository, command, tip)? {
             return refused(reason);
         }
-        self.content.check(tip)?;
+        if !self.checked.contains(&tip) {
+            self.content.check(tip)?;
+        }
         let mut paths = match is_for_live(command) || command.name == RUNNING {
             true => changed_between(self.repository, self.before(command)?, tip)?,
             false => Vec::new(),

@@ -11,6 +11,10 @@ use super::segment_store::Pending;
 use super::{PushedPack, Segments};
 use crate::repository::{Error, RefUpdate, Spool};
 
+/// A change of more references gets no segments: each would take a walk that hides all other references, and
+/// one walk answers a fetch of all of them.
+const MAX_SEGMENTS_PER_CHANGE: usize = 8;
+
 impl Segments {
     /// Notes accepted changes. Their segments are built by the first request that needs them, or by
     /// [`Segments::build_pending`]. `kept` are the commits that references pointed to before the
@@ -21,6 +25,9 @@ impl Segments {
         kept: &[Oid],
         pushed: Option<&PushedPack>,
     ) {
+        if updates.len() > MAX_SEGMENTS_PER_CHANGE {
+            return;
+        }
         let mut pending = self.store.pending();
         for update in updates.iter().filter(|update| !update.new.is_zero()) {
             let tip = Oid::from(update.new);

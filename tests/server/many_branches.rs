@@ -1,0 +1,27 @@
+//! Many branches in one push are checked in one walk, and get no segments.
+
+use crate::fixture::{Server, fails, succeeds};
+
+#[test]
+fn all_come_to_clones_and_fetches_and_a_bad_one_is_refused_alone() {
+    let server = Server::start();
+    let (clone, other) = (server.git().clone_of("default"), server.git().clone_of("default"));
+    for (kind, bad) in [("first", None), ("second", Some(7))] {
+        for number in 0..12 {
+            succeeds(clone.git(&["checkout", "-b", &format!("{kind}/{number}"), "boot"]));
+            clone.write(
+                if bad == Some(number) { ".gitattributes" } else { kind },
+                format!("{number} text\n"),
+            );
+            clone.commit("A topic");
+        }
+        let pushed = clone.git(&["push", "--all"]);
+        let told = if bad.is_some() { fails(pushed) } else { succeeds(pushed) };
+        assert_eq!(told.matches("remote rejected").count(), bad.iter().count(), "{told}");
+        succeeds(other.git(&["fetch"]));
+    }
+    for copy in [other, server.git().clone_of("default")] {
+        succeeds(copy.git(&["fsck", "--full", "--strict"]));
+        assert_eq!(succeeds(copy.git(&["rev-list", "--count", "--all"])), "24\n");
+    }
+}
