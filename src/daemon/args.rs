@@ -58,6 +58,10 @@ pub(super) struct Args {
     #[arg(long)]
     pub(super) vote_only: bool,
 
+    /// Keep everything and serve, as a member of a cluster, but never vote: for a site that is far away.
+    #[arg(long, conflicts_with = "vote_only")]
+    pub(super) follow_only: bool,
+
     #[command(subcommand)]
     pub(super) command: Option<Command>,
 

@@ -58,6 +58,7 @@ impl OpenedState {
             tls: certificate.tls().clone(),
             runtime: runtime.handle().clone(),
             only_votes: args.vote_only,
+            only_follows: args.follow_only,
             has_lost_log,
             port: Arc::default(),
         };

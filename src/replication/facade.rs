@@ -268,6 +268,7 @@ impl Log {
             Some(cluster) => cluster.status(),
             None => format!("stands alone{}", warning(self.impairment())),
         };
+        status.extend(self.behind_since().map(|since| format!(", {since}")));
         if self.only_votes() {
             status.push_str(", serves nobody");
         }

@@ -5,7 +5,7 @@
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use serde::{Deserialize, Serialize};
 use tokio::task;
@@ -69,6 +69,8 @@ pub(super) struct SelfObservation {
     /// A committed index of which the leader has told, and when. The next one is noted when this one has
     /// been applied.
     committed: Mutex<Option<(u64, Instant)>>,
+    /// When the leader has last been heard.
+    heard: Mutex<Option<Instant>>,
 }
 
 impl SelfObservation {
@@ -79,10 +81,24 @@ impl SelfObservation {
 
     /// Notes what the leader says that is committed.
     pub(super) fn heard_of_commit(&self, committed: u64, applied: u64) {
+        *self.heard.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
         let mut noted = self.committed.lock().unwrap_or_else(PoisonError::into_inner);
         if noted.is_none_or(|(index, _)| index <= applied) {
             *noted = Some((committed, Instant::now()));
         }
+    }
+
+    pub(super) fn hears_no_leader(&self) -> bool {
+        self.heard
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .is_none_or(|at| at.elapsed() > BEHIND_AFTER)
+    }
+
+    /// When this member was last known to lack nothing; `None` if it has heard no leader since its start.
+    pub(super) fn last_current(&self) -> Option<SystemTime> {
+        let (_, at) = (*self.committed.lock().unwrap_or_else(PoisonError::into_inner))?;
+        SystemTime::now().checked_sub(at.elapsed())
     }
 
     fn is_behind(&self, applied: u64) -> bool {

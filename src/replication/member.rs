@@ -62,6 +62,8 @@ pub(super) struct MemberParts {
     pub(super) stale_log: StaleLog,
     /// Whether this server serves no clients.
     pub(super) only_votes: bool,
+    /// Whether it is to have no vote.
+    pub(super) only_follows: bool,
     /// Where the copy of the nodes' keys is.
     pub(super) node_keys_file: PathBuf,
 }
@@ -70,7 +72,7 @@ impl Member {
     /// Starts openraft on the log. Must run inside a runtime.
     pub(super) async fn start(parts: MemberParts, runtime: Handle) -> io::Result<Self> {
         let MemberParts { id, name, key, log, machine, membership, stale_log, .. } = parts;
-        let MemberParts { only_votes, node_keys_file, .. } = parts;
+        let MemberParts { only_votes, only_follows, node_keys_file, .. } = parts;
         let is_suspect = stale_log.is_suspect();
         let config = config(!is_suspect).validate().map_err(io::Error::other)?;
         let peers = machine.peers.clone();
@@ -86,7 +88,14 @@ impl Member {
             id,
             name,
             key,
-            leadership: Leadership::new(id, raft.clone(), peers, is_suspect, only_votes),
+            leadership: Leadership::new(
+                id,
+                raft.clone(),
+                peers,
+                is_suspect,
+                only_votes,
+                only_follows,
+            ),
             raft,
             runtime,
             repairer: Repairer::new(machine.clone()),

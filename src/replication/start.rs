@@ -44,6 +44,8 @@ pub struct Setting {
     pub runtime: Handle,
     /// Whether this server keeps everything and votes, and serves nobody.
     pub only_votes: bool,
+    /// Whether this server is to have no vote.
+    pub only_follows: bool,
     /// Whether this server is a member that has lost its directory of the cluster.
     pub has_lost_log: bool,
     /// The port on which this server listens, once it does; 0 before.
@@ -114,6 +116,7 @@ impl Setting {
             membership,
             stale_log,
             only_votes: self.only_votes,
+            only_follows: self.only_follows,
             node_keys_file: self.layout.node_keys(),
         };
         self.runtime.block_on(Member::start(parts, self.runtime.clone())).map(Arc::new)

@@ -95,9 +95,13 @@ impl fmt::Display for MemberStatus {
         let behind = self.behind().unwrap_or_default();
         write!(f, "{name:<24} {address:<24} {role:<9} ")?;
         match own {
-            Some(OwnStatus { version, log, only_votes, impairment, .. }) => {
+            Some(OwnStatus { version, log, only_votes, only_follows, impairment, .. }) => {
                 let only_votes = if *only_votes { ", serves nobody" } else { "" };
-                write!(f, "log at {log}, {behind} behind, ecconfigd {version}{only_votes}")?;
+                let only_follows = if *only_follows { ", follows only" } else { "" };
+                write!(
+                    f,
+                    "log at {log}, {behind} behind, ecconfigd {version}{only_votes}{only_follows}"
+                )?;
                 if let Some(impairment) = impairment {
                     write!(f, "; {impairment}")?;
                 }
@@ -180,6 +184,7 @@ impl Member {
             log: metrics.last_log_index.unwrap_or_default(),
             applied: metrics.last_applied.map_or(0, |id| id.index),
             only_votes: self.leadership.only_votes(),
+            only_follows: self.leadership.only_follows(),
             knows_node_keys: true,
             impairment: self.impairment(),
         }
@@ -230,7 +235,9 @@ impl Member {
             let since = self.raft.metrics().borrow().millis_since_quorum_ack;
             since.is_some_and(|millis| Duration::from_millis(millis) > ASK_TIME)
         };
-        self.leader().is_none_or(|(id, _)| id == self.id && is_cut_off())
+        // A member without a vote begins no election, and so would remember its leader for ever.
+        let is_unheard = || self.leadership.only_follows() && self.observation.hears_no_leader();
+        self.leader().is_none_or(|(id, _)| if id == self.id { is_cut_off() } else { is_unheard() })
     }
 
     /// Logs who leads and how many members there are, at the start and whenever that changes.

@@ -15,7 +15,8 @@ pub(super) fn ready(app: &App) -> Response<Body> {
     if app.log.only_votes() {
         return text(StatusCode::SERVICE_UNAVAILABLE, "this server serves nobody");
     }
-    if let Some(impairment) = app.log.impairment() {
+    let behind = app.log.behind_since();
+    if let Some(impairment) = app.log.impairment().filter(|_| behind.is_none()) {
         return text(StatusCode::SERVICE_UNAVAILABLE, &impairment.to_string());
     }
     let broken = app.store.count_unreadable().max(app.log.count_damaged());
@@ -24,7 +25,9 @@ pub(super) fn ready(app: &App) -> Response<Body> {
         (all, broken) if all == broken => {
             text(StatusCode::SERVICE_UNAVAILABLE, "no repository can be read")
         }
-        (_, 0) => text(StatusCode::OK, "ok"),
+        (_, 0) => {
+            text(StatusCode::OK, &behind.map_or("ok".into(), |since| format!("ok, but {since}")))
+        }
         (_, broken) => {
             text(StatusCode::OK, &format!("ok, but {broken} repositories cannot be read"))
         }

@@ -16,6 +16,7 @@ mod damaged_repository;
 mod deleted_subclusters;
 mod disks;
 mod fleet;
+mod follow_only;
 mod forgotten_nodes;
 mod joining;
 mod late_member;

@@ -25,6 +25,20 @@ class Cluster:
         if count > 1:
             self.wait_for_votes(count)
 
+    def add_followers(self, place, count):
+        """Servers that never vote."""
+        new = [self.bench.add(self._member(place / f"f{n}", len(self.members) + n)) for n in range(count)]
+        self.members += new
+        self._list()
+        for member in new:
+            member.arguments = ["--follow-only"]
+            self._join(member, self.members[0])
+        end = time.monotonic() + PATIENCE_S + 10 * count
+        while sum(member.get("behind") == 0 for member in self.listed(self.members[0])) < len(self.members):
+            if time.monotonic() > end:
+                raise RuntimeError(f"{count} servers never followed")
+            time.sleep(0.5)
+
     def _member(self, place, number):
         place.mkdir(parents=True)
         boot = place / "ecconfigd/opt/msys/ecelerity/etc/cluster.boot"

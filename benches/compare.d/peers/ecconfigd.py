@@ -8,6 +8,7 @@ from process import Process
 
 class Ecconfigd:
     name = "ecconfigd"
+    arguments = ()
 
     def __init__(self, place, programs, history=None):
         """`history` is a bare repository to begin with."""
@@ -27,7 +28,7 @@ class Ecconfigd:
         self.account = f"admin:{self.passwords['admin']}"
 
     def command(self):
-        return [self.programs / "ecconfigd", "--root", self.root, "--listen", f"127.0.0.1:{self.port}"]
+        return [self.programs / "ecconfigd", "--root", self.root, "--listen", f"127.0.0.1:{self.port}", *self.arguments]
 
     def start(self):
         self.process = Process(self.command(), self.place / "ecconfigd.log")

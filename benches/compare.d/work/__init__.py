@@ -2,7 +2,7 @@
 
 from . import (
     alone, at_once, branches, checked_push, clones, commits, console, files, fleet, memory, pushes, question,
-    replication, start, told, update, watch)
+    replication, sites, start, told, update, watch)
 
 WORKS = {
     "question": question.measure,
@@ -20,6 +20,7 @@ WORKS = {
     "pushes": pushes.measure,
     "branches": branches.measure,
     "fleet": fleet.measure,
+    "sites": sites.measure,
     "console": console.measure,
     "replication": replication.measure,
 }

@@ -27,19 +27,29 @@ pub struct Leadership {
     /// Held for reading by whoever appends to the log, and for writing while another member takes over.
     pub append_gate: RwLock<()>,
     only_votes: bool,
+    only_follows: bool,
 }
 
 impl Leadership {
-    /// `only_votes` tells that this server serves no clients.
+    /// `only_votes` tells that this server serves no clients, and `only_follows` that it is to have no vote.
     pub fn new(
         id: u64,
         raft: Raft,
         peers: Arc<Peers>,
         has_stale_log: bool,
         only_votes: bool,
+        only_follows: bool,
     ) -> Self {
         let candidacy = Candidacy::new(raft.clone(), has_stale_log);
-        Self { id, raft, peers, candidacy, append_gate: RwLock::default(), only_votes }
+        Self {
+            id,
+            raft,
+            peers,
+            candidacy,
+            append_gate: RwLock::default(),
+            only_votes,
+            only_follows,
+        }
     }
 
     /// The leader and its number, as far as this member knows.
@@ -57,6 +67,11 @@ impl Leadership {
     /// Whether this server serves no clients.
     pub fn only_votes(&self) -> bool {
         self.only_votes
+    }
+
+    /// Whether this server is to have no vote.
+    pub fn only_follows(&self) -> bool {
+        self.only_follows
     }
 
     /// The members with a vote, except this one.
@@ -89,10 +104,10 @@ impl Leadership {
         }
     }
 
-    /// Keeps a member that serves no clients from leading while another one can, for as long as it
-    /// runs. It may have been elected because it alone had the newest entries.
+    /// Keeps a member that serves no clients, or is to lose its vote, from leading while another one can, for as
+    /// long as it runs. It may have been elected because it alone had the newest entries.
     pub async fn yield_to_serving_members_loop(&self) {
-        if !self.only_votes {
+        if !self.only_votes && !self.only_follows {
             return;
         }
         loop {

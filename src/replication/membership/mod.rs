@@ -14,6 +14,7 @@ mod admit;
 mod announce;
 mod bootstrap;
 mod confirm_address;
+mod follow_only;
 mod introduction;
 mod listed;
 mod local;

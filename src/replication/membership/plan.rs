@@ -20,6 +20,8 @@ pub struct MembershipView {
     pub voters: BTreeSet<u64>,
     /// The members that have nearly all of the log.
     pub current: BTreeSet<u64>,
+    /// The members that are to have no vote.
+    pub without_vote: BTreeSet<u64>,
 }
 
 impl MembershipView {
@@ -34,6 +36,7 @@ impl MembershipView {
             members: membership.nodes().map(|(id, node)| (*id, node.clone())).collect(),
             voters: membership.voter_ids().collect(),
             current: current.map(|(id, _)| *id).chain([own_id]).collect(),
+            without_vote: BTreeSet::new(),
         }
     }
 }
@@ -80,7 +83,7 @@ pub fn next_step(
 /// The members that should vote: an odd number, for one more survives no more losses. Of two both vote,
 /// or the loss of one could lose entries. Voters stay voters, also while they are away.
 fn voters(wanted: &BTreeMap<u64, MemberInfo>, view: &MembershipView) -> BTreeSet<u64> {
-    let ids = wanted.keys().copied();
+    let ids = wanted.keys().copied().filter(|id| !view.without_vote.contains(id));
     let (old, others): (Vec<u64>, Vec<u64>) = ids.partition(|id| view.voters.contains(id));
     let ready = others.into_iter().filter(|id| view.current.contains(id));
     let candidates: Vec<u64> = old.into_iter().chain(ready).collect();
@@ -110,6 +113,7 @@ mod tests {
     fn view(all: &[u64], voters: &[u64]) -> MembershipView {
         let voters = voters.iter().copied().collect();
         MembershipView {
+            without_vote: BTreeSet::new(),
             members: members(all.to_vec()),
             voters,
             current: all.iter().copied().collect(),

@@ -9,6 +9,7 @@ use tokio::task::{self, JoinSet};
 use tokio::time::sleep;
 
 use super::confirm_address::AddressChecks;
+use super::follow_only::FollowOnlyAnswers;
 use super::listed::{listed_addresses, listed_peers, wanted_members};
 use super::plan::{MembershipStep, MembershipView, next_step};
 use crate::momentum::peers::Peer;
@@ -25,6 +26,7 @@ impl Member {
     pub async fn reconcile_loop(self: Arc<Self>) {
         let mut logged = String::new();
         let mut checks = AddressChecks::default();
+        let mut answers = FollowOnlyAnswers::default();
         loop {
             sleep(INTERVAL).await;
             let store = self.machine.store.clone();
@@ -36,7 +38,7 @@ impl Member {
                 continue;
             }
             let done = match peers {
-                Ok(peers) => self.reconcile_once(&peers, &mut checks).await,
+                Ok(peers) => self.reconcile_once(&peers, &mut checks, &mut answers).await,
                 Err(fault) => Err(fault),
             };
             match done {
@@ -70,8 +72,10 @@ impl Member {
         &self,
         listed: &[Peer],
         checks: &mut AddressChecks,
+        answers: &mut FollowOnlyAnswers,
     ) -> Result<(), String> {
-        let view = MembershipView::of(&self.raft.metrics().borrow(), self.id);
+        let mut view = MembershipView::of(&self.raft.metrics().borrow(), self.id);
+        answers.add_to(&mut view, self).await;
         let wanted = wanted_members(&self.machine.state.now().admissions, listed);
         let wanted = checks.confirm(&self.machine.peers, wanted, &view.members).await;
         match next_step(&wanted, &view) {

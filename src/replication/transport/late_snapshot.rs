@@ -57,6 +57,7 @@ fn a_snapshot_of_a_deposed_leader_is_refused_before_anything_is_fetched() {
         tls: Arc::new(ServerTls::new(pair).unwrap()),
         runtime: runtime.handle().clone(),
         only_votes: false,
+        only_follows: false,
         has_lost_log: false,
         port: Arc::default(),
     };

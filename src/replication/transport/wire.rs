@@ -103,6 +103,9 @@ pub struct OwnStatus {
     /// Whether it serves no clients.
     #[serde(default)]
     pub only_votes: bool,
+    /// Whether it is to have no vote.
+    #[serde(default)]
+    pub only_follows: bool,
     /// Whether it can read entries about the keys of nodes. Earlier versions cannot, and say nothing.
     #[serde(default)]
     pub knows_node_keys: bool,

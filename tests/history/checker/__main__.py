@@ -10,6 +10,7 @@ import traceback
 from pathlib import Path
 
 import check
+import far_sites
 import plan
 import scenario_nodes
 import scenario_waves
@@ -39,6 +40,7 @@ def main():
     parser.add_argument("--loss", type=float, default=0)
     parser.add_argument("--nodes", type=int, default=0)
     parser.add_argument("--scenario", action="store_true")
+    parser.add_argument("--far-sites", action="store_true")
     parser.add_argument("--binaries", type=Path, required=True)
     parser.add_argument("--kept", type=Path, required=True, help=argparse.SUPPRESS)
     args = parser.parse_args()
@@ -46,10 +48,11 @@ def main():
     links = f" --round-trip {args.round_trip} --loss {args.loss}" if args.round_trip or args.loss else ""
     form = f"--members {args.members} --seconds {args.seconds} --seed {args.seed}{links}"
     form = ("--scenario" if args.scenario else form) + f" --nodes {args.nodes}" * bool(args.nodes)
+    form = "--far-sites" if args.far_sites else form
     print(f"tests/history/run {form}", flush=True)
     history = History()
     try:
-        wrong = _scenario(args) if args.scenario else _run(args, history)
+        wrong = far_sites.run(args) if args.far_sites else _scenario(args) if args.scenario else _run(args, history)
     except Exception:
         wrong = [traceback.format_exc()]
     history.write(args.kept / "history.jsonl")

@@ -98,7 +98,7 @@ class Cluster:
     def _whole(self, roles):
         ranks = list(roles.values())
         return set(roles) == {member.name for member in self.members} \
-            and ranks.count("leader") == 1 and "learner" not in ranks
+            and ranks.count("leader") == 1 and all((roles[m.name] == "learner") == m.only_follows for m in self.members)
 
     def leader(self):
         """The number of the member that most of them take for the leader."""

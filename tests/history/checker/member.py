@@ -39,6 +39,7 @@ class Member:
         self.child = None
         self.paused = False
         self.clock_offset = 0
+        self.only_follows = False
         etc = self.root / "opt/msys/ecelerity/etc"
         etc.mkdir(parents=True)
         (etc / "cluster.boot").write_text(f"cluster_name=default\nnode_name={self.name}\n")
@@ -62,7 +63,7 @@ class Member:
         with open(self.log, "ab") as log:
             self.child = subprocess.Popen(
                 [*hosts.at(self.number), self.binaries / "ecconfigd", "--debug", "--root", self.root,
-                 "--listen", f"0.0.0.0:{PORT}"],
+                 "--listen", f"0.0.0.0:{PORT}", *["--follow-only"] * self.only_follows],
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=_environment() | hosts.clock(self.clock_offset))
 
     def wait(self, patience=60):

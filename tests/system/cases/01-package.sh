@@ -67,6 +67,7 @@ documented=$(sed 's/^-\([rwx-]*\)/-\1 0\/0/' <<'END_OF_LIST' | sort -k 3
 -rw-r--r-- /usr/share/doc/ecconfigd/performance.md
 -rw-r--r-- /usr/share/doc/ecconfigd/replication.md
 -rw-r--r-- /usr/share/doc/ecconfigd/rollouts.md
+-rw-r--r-- /usr/share/doc/ecconfigd/scale.md
 -rw-r--r-- /usr/share/doc/ecconfigd/security.md
 -rw-r--r-- /usr/share/doc/ecconfigd/third-party.gz
 -rw-r--r-- /usr/share/fish/vendor_completions.d/create_ssl_cert.fish

@@ -1,0 +1,49 @@
+"""Many sites: what servers that only follow cost their leader, and what the nodes of a site cost their server."""
+
+import time
+
+from peers.cluster import Cluster
+from table import Line
+from turns import percentile
+
+
+def measure(bench):
+    place, scale = bench.place / "sites", bench.scale
+    cluster = Cluster(bench, place, 3)
+    for member in cluster.members:
+        bench.add(member)
+    lines = _leader(bench, cluster, "leader of three")
+    cluster.add_followers(place, scale.sites)
+    lines += _leader(bench, cluster, f"leader with {scale.sites} sites")
+    # The other sites have processors of their own.
+    *others, site = cluster.members[3:]
+    for other in others:
+        bench.stop(other)
+    lines += _site(bench, cluster, site)
+    for member in [*cluster.members[:3], site]:
+        bench.stop(member)
+    return lines
+
+
+def _leader(bench, cluster, what):
+    leader, count = cluster.leader(), 4 * bench.scale.commits
+    clone, process = cluster.bare_clone(leader), leader.process
+    process.rest(patience=5)
+    before = process.cpu()
+    time.sleep(bench.scale.seconds)
+    idle, before = (process.cpu() - before) / bench.scale.seconds, process.cpu()
+    bench.load.run(leader, count, "commits", clone)
+    return [Line(f"{what}, processor while idle", "%", idle * 100),
+            Line(f"{what}, processor for a commit", "ms", process.cpu_since(before, count)),
+            Line(f"{what}, memory", "MB", process.memory() / 1e6)]
+
+
+def _site(bench, cluster, site):
+    count = bench.scale.site_nodes
+    cluster.clients_of(site).run("curl", "--silent", "--fail", "--cacert", site.certificates / "server.crt",
+                                 f"{site.clone_url()}/boot/?consistent")
+    told = bench.load.run(site, count, "told", cluster.bare_clone(site), bench.scale.changes)
+    with bench.load.waiting(site, count):
+        memory = site.process.memory() / 1e6
+    return [Line(f"commit -> {count:,} nodes of a site told, p99", "ms", percentile(told, 99) / 1e3),
+            Line("memory of their server", "MB", memory)]

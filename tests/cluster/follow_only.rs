@@ -1,0 +1,46 @@
+//! A member that serves and never votes. tests/history has it behind a slow line.
+
+use crate::fixture::{eventually, fails, succeeds};
+use crate::machines::Machines;
+
+fn is_learner(machines: &Machines, name: &str) -> bool {
+    machines.members().iter().any(|member| member["name"] == name && member["role"] == "learner")
+}
+
+#[test]
+fn it_hands_changes_on_is_not_needed_for_them_and_serves_while_it_is_cut_off() {
+    let mut machines = Machines::alone(2);
+    machines.list(&[0, 1]);
+    succeeds(machines.ask_to_join(1));
+    machines.stop(1);
+    machines.start_with(1, &["--follow-only"]);
+    let says = |machines: &Machines, text: &str| {
+        eventually(text, || {
+            let reply = machines.curl(1, "/readyz").send();
+            reply.status == 200 && format!("{}.", reply.text().trim()).starts_with(text)
+        })
+    };
+    says(&machines, "ok.");
+    machines.catch_up(1);
+    succeeds(machines.push(1, "default", "some.conf", "far\n"));
+    machines.kill(0);
+    says(&machines, "ok, but behind since 20");
+    assert_eq!(machines.git(1).clone_of("default").read("some.conf"), "far\n");
+    fails(machines.push(1, "default", "other.conf", "cut off\n"));
+    machines.start(0);
+    says(&machines, "ok.");
+    machines.kill(1);
+    succeeds(machines.push(0, "default", "some.conf", "near\n"));
+    assert!(is_learner(&machines, "m1") && !machines.all[0].log().contains("vote now"));
+}
+
+#[test]
+fn a_voter_gives_its_vote_up_and_gets_it_back() {
+    let mut machines = Machines::cluster(3);
+    machines.stop(2);
+    machines.start_with(2, &["--follow-only"]);
+    eventually("it has no vote", || is_learner(&machines, "m2"));
+    machines.stop(2);
+    machines.start(2);
+    machines.wait_for_members(0..3);
+}
