@@ -95,6 +95,7 @@ impl RunningServer {
             pings.push(ping);
             acceptors.spawn(self.acceptor(pinged).run(listener));
         }
+        tokio::spawn(system_limits::trim_continuously());
         tokio::spawn(certificate::keep_current(self.status.certificate.clone()));
         tokio::spawn(self.reload.clone().follow_accounts());
         let app = self.status.app.clone();

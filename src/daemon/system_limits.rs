@@ -1,5 +1,7 @@
 //! What the operating system allows the process: modes of new files, descriptors, and memory.
 
+use std::time::Duration;
+
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::stat::{Mode, umask};
 
@@ -39,5 +41,20 @@ pub(super) fn return_freed_memory() {
     let is_set = true;
     if !is_set {
         tracing::debug!("the allocator keeps large pieces that are free");
+    }
+}
+
+/// Time between two returns of free memory.
+const TRIM_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Returns free memory to the system, for as long as the server runs. By itself glibc returns only the ends of its
+/// arenas, so each stays as large as it has ever been (malloc_trim(3)).
+#[expect(unsafe_code, reason = "nothing wraps malloc_trim")]
+pub(super) async fn trim_continuously() {
+    loop {
+        tokio::time::sleep(TRIM_INTERVAL).await;
+        #[cfg(target_env = "gnu")]
+        // SAFETY: malloc_trim takes a number, and may be called from any thread.
+        let _ = tokio::task::spawn_blocking(|| unsafe { libc::malloc_trim(0) }).await;
     }
 }

@@ -27,7 +27,7 @@ def run(args):
     far = fleet.nodes[FAR[0]]
     far.file.write_text("from afar")
     far.administer("commit", "--message", "From afar")
-    fleet.wait_for("from afar")
+    until("all nodes have it", lambda: all(node.file.read_text() == "from afar" for node in fleet.nodes))
 
     _set_lines(cluster, CUT)
     cluster.members[2].kill()

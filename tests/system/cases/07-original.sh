@@ -139,4 +139,4 @@ part "a link to nowhere in place of a program" \
     sh_in_host 'mkdir -p /opt/msys/ecelerity/bin && ln -s /mnt/eccfg /opt/msys/ecelerity/bin/'
 part "somebody's unit" sh_in_host 'echo "[Unit]" >/usr/lib/systemd/system/ecconfigd.service'
 check "when all of it is gone it is installed" dpkg_install "$(package)"
-check_within 10 "and answers" answers
+check "and does not wait" in_host /opt/msys/ecelerity/bin/eccfg --version
