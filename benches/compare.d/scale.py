@@ -34,6 +34,7 @@ class Scale:
     sites: int = 20
     """Servers that only follow."""
     site_nodes: int = 5000
+    committers: int = 50
     swaps: int = 3
     subclusters: int = 20
     long_history: int = 10000
@@ -44,5 +45,5 @@ FULL = Scale()
 SHORT = Scale(
     directories=2, subdirectories=2, files=3, revisions=20, rounds=1, seconds=1, connections=4,
     clones=2, nodes=5, commits=2, pushes=20, waiting=(10, 20), changes=2, working_copies=3, swaps=1,
-    subclusters=2, long_history=50, starts=2, fleet=12, wide=10, branches=10, sites=1, site_nodes=10,
+    subclusters=2, long_history=50, starts=2, fleet=12, wide=10, committers=3, branches=10, sites=1, site_nodes=10,
 )

@@ -7,7 +7,7 @@ use super::fetch::fetch_commit;
 use super::logging::timed;
 use super::mistakes::ServerWords;
 use super::output::Output;
-use super::remote::{self, Remote, TransferProgress};
+use super::remote::{self, PushResult, Remote, TransferProgress};
 use super::server_heads::request_heads;
 use super::session::Session;
 use super::working_copy::{BOOT, Checkout, TreeFiles, write_tree};
@@ -36,6 +36,8 @@ pub struct PushedCommit {
     pub commit: Oid,
     /// The files of the branch before this commit.
     pub before: TreeFiles,
+    /// Whether the server has put it on top of still newer ones.
+    pub is_rebased: bool,
     /// The number of the revision, on the branch [`BOOT`].
     pub revision: Option<u64>,
 }
@@ -60,11 +62,19 @@ pub fn commit_and_push(
         }
         let commit = create_commit(session, new, parent, &files)?;
         match push_commit(session, remote, new, parent, commit) {
-            Ok(revision) => {
-                if new.branch == BOOT {
+            Ok(PushResult { revision, rebased }) => {
+                let commit = rebased.unwrap_or(commit);
+                // It is committed in any case, and the next pull fetches what cannot be fetched now.
+                if new.branch == BOOT && fetch_commit(session, remote, new.checkout, commit).is_ok()
+                {
                     new.checkout.set_upstream(commit)?;
                 }
-                return Ok(Some(PushedCommit { commit, before, revision }));
+                return Ok(Some(PushedCommit {
+                    commit,
+                    before,
+                    revision,
+                    is_rebased: rebased.is_some(),
+                }));
             }
             Err(Error::Remote(remote::Error::Stale { .. })) => {}
             Err(error) => return Err(error),
@@ -76,8 +86,7 @@ pub fn commit_and_push(
     )))
 }
 
-/// Pushes a commit that was made on top of `parent`. Returns the number of the revision, on the branch
-/// [`BOOT`].
+/// Pushes a commit that was made on top of `parent`.
 ///
 /// # Errors
 /// [`remote::Error::Stale`] if the branch is not at `parent` any more, [`Error::Proposed`] if the commit has
@@ -88,7 +97,7 @@ pub fn push_commit(
     new: &NewCommit<'_>,
     parent: Option<Oid>,
     commit: Oid,
-) -> Result<Option<u64>, Error> {
+) -> Result<PushResult, Error> {
     if !session.proposes.get() {
         match push(session, remote, new, parent, commit) {
             Err(remote::Error::NeedsApproval(_)) => {}
@@ -113,7 +122,7 @@ fn push(
     new: &NewCommit<'_>,
     parent: Option<Oid>,
     commit: Oid,
-) -> Result<Option<u64>, remote::Error> {
+) -> Result<PushResult, remote::Error> {
     let (name, repository) = (&new.checkout.subcluster, &new.checkout.repository);
     let (mut display, mut said) = (session.output.progress(), ServerWords::default());
     let progress = &mut |progress: TransferProgress<'_>| match progress {
@@ -125,7 +134,7 @@ fn push(
     });
     drop(display);
     said.tell(session, &pushed);
-    Ok(pushed?.revision)
+    pushed
 }
 
 /// Prints which revision or commit was made, if any.

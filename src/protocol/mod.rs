@@ -38,7 +38,9 @@ pub use id::Id;
 pub use ls_refs::LsRefs;
 pub use negotiation::{Negotiated, ObjectLookup, ShallowUpdate, answer_v0, answer_v2};
 pub use pkt::{Pkt, PktReader};
-pub use push::{BAKE, FORCE_INVALID, NOW, PushRequest, RefCommand, Reporting, WAVES};
+pub use push::{
+    BAKE, FORCE_INVALID, NOW, PushRequest, REBASE_HEADER, REBASED, RefCommand, Reporting, WAVES,
+};
 pub use report::{RefResult, report};
 pub use server_response::{PushReport, SidebandReader, read_capabilities, read_refs};
 pub use sideband::{Band, Sideband};

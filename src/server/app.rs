@@ -29,6 +29,7 @@ use super::limits::{
 use super::login_attempts::LoginAttempts;
 use super::login_throttle::LoginThrottle;
 use super::node_reports::{self, NodeRegistry, ReportCollector};
+use super::push::CommitQueues;
 use super::quota::Quota;
 use super::rollouts;
 use super::saved_files::SaveQueue;
@@ -96,6 +97,8 @@ pub struct App {
     pub(super) logins: LastLogins,
     /// Files of nodes that wait to be committed.
     pub(super) saves: SaveQueue,
+    /// Commits that wait for their turn.
+    pub(super) commit_queues: CommitQueues,
     /// What the settings say about who gets in.
     pub(super) access: ArcSwap<AccessSettings>,
     /// Who they say is to be told of events.
@@ -162,6 +165,7 @@ impl App {
             shared_keys: SharedKeys::default(),
             logins: LastLogins::load(layout.logins()),
             saves: SaveQueue::default(),
+            commit_queues: CommitQueues::default(),
             access: ArcSwap::from_pointee(AccessSettings::read(&settings)),
             receivers: watch::Sender::new(read_receivers(&settings)),
             htdigest,

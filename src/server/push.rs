@@ -1,5 +1,9 @@
 //! One push, from its bytes to its report: received into a quarantine, judged, proposed.
 
+mod prepared;
+mod rebase;
+
+pub(super) use self::rebase::CommitQueues;
 use super::app::App;
 use super::caller::Caller;
 use super::error::Error;
@@ -12,8 +16,8 @@ use crate::metrics::METRICS;
 use crate::protocol::{PushRequest, RefCommand, Reporting, report};
 use crate::repository::{
     self, Applied, BOOT, ChangeSource, Judgement, Operation, Origin, OthersRevisions, PackLimits,
-    PreparedChange, PushRights, Pusher, Quarantine, ReceiveOptions, RefTransaction, RefUpdate,
-    Subcluster, SubclusterChange, Verdict, judge,
+    PushRights, Pusher, Quarantine, ReceiveOptions, RefTransaction, RefUpdate, Subcluster,
+    SubclusterChange, Verdict, judge,
 };
 
 /// git's own phrase, which its client turns into advice for the person (`push_update_ref_status` in
@@ -65,6 +69,7 @@ impl Push<'_> {
     pub(super) fn run(
         &self,
         upload: &Upload,
+        may_rebase: bool,
         is_wanted: &dyn Fn() -> bool,
         used_quarantine: &mut Option<Quarantine>,
     ) -> Result<Vec<u8>, Error> {
@@ -106,6 +111,14 @@ impl Push<'_> {
                 judgement => judgement?,
             };
         judgement.findings.text.push_str(&options.unknown.concat());
+        if may_rebase
+            && let Some(pushed) = &quarantine
+            && let [Verdict::Allowed { .. }] = judgement.verdicts[..]
+            && let Some(report) = self.rebase(&request, pushed, pusher, &options)
+        {
+            *used_quarantine = quarantine;
+            return Ok(report);
+        }
         let outcomes = self.decide(&request, &judgement, quarantine.as_ref(), &options);
         if outcomes.iter().any(Result::is_ok) {
             *used_quarantine = quarantine;
@@ -263,52 +276,6 @@ impl Push<'_> {
                 outcome
             })
             .collect()
-    }
-
-    /// Commits a change that the server itself has prepared. It is judged and logged like a push.
-    /// Blocks.
-    ///
-    /// # Errors
-    /// If the change is refused or could not be committed.
-    pub(super) fn commit(&self, prepared: &PreparedChange) -> Result<(), Error> {
-        let PreparedChange { change, quarantine } = prepared;
-        let command = |RefUpdate { name, old, new }| RefCommand { old, new, name };
-        let commands: Vec<RefCommand> = change.updates.iter().cloned().map(command).collect();
-        self.commit_commands(
-            &commands,
-            Some(quarantine),
-            ChangeSource::Server,
-            &PushOptions::default(),
-        )
-        .map(drop)
-    }
-
-    /// The same for any commands, which succeed or fail together. Blocks.
-    ///
-    /// # Errors
-    /// If one is refused, or they could not be committed.
-    pub(super) fn commit_commands(
-        &self,
-        commands: &[RefCommand],
-        quarantine: Option<&Quarantine>,
-        source: ChangeSource<'_>,
-        options: &PushOptions,
-    ) -> Result<Applied, Error> {
-        let force_invalid = options.force_invalid.as_deref();
-        // Which node's files they change was judged when the server took those.
-        let pusher = Pusher { source, force_invalid, ..self.pusher(&[]) };
-        let judgement = self.judge(quarantine, commands, pusher, &|| true)?;
-        for verdict in &judgement.verdicts {
-            if let Verdict::Refused(reason) = verdict {
-                return Err(repository::Error::BadRef(reason.clone()).into());
-            }
-        }
-        let applied = self.propose(commands, Pushed::new(quarantine, &judgement, options))?;
-        for (command, verdict) in commands.iter().zip(&judgement.verdicts) {
-            self.log(command, verdict, &Ok(applied));
-        }
-        self.log_findings(commands, &judgement, &vec![Ok(applied); commands.len()]);
-        Ok(applied)
     }
 
     /// Changes the references of all commands together.

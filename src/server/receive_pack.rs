@@ -18,7 +18,7 @@ use super::request_body::RequestBody;
 use super::response::{Body, full};
 use super::upload::Upload;
 use crate::metrics::METRICS;
-use crate::protocol::Service;
+use crate::protocol::{REBASE_HEADER, Service};
 use crate::repository::{MAX_FINDINGS, Subcluster};
 
 /// Takes in a push, and answers with git's report of it.
@@ -41,12 +41,14 @@ pub(super) async fn post(
     auth::confirm(app, &head.headers, caller).await?;
     // Taken before the work begins, as the report must be sent in any case afterwards.
     let report_share = app.small_answers.take_for(caller, SMALL_ANSWER + MAX_FINDINGS)?;
+    let may_rebase = head.headers.contains_key(REBASE_HEADER) && caller.is_administrator();
+    let _turn = if may_rebase { app.commit_queues.turn(subcluster.name()).await } else { None };
     let (worker, pusher) = (app.clone(), caller.clone());
     let work = move |answer: Sender<_>| {
         let push = Push { app: &worker, subcluster: &subcluster, caller: &pusher };
         let mut used_quarantine = None;
         let report = match failure {
-            None => push.run(&upload, &|| !answer.is_closed(), &mut used_quarantine),
+            None => push.run(&upload, may_rebase, &|| !answer.is_closed(), &mut used_quarantine),
             Some(failure) => push.fail(&upload, failure),
         };
         // A client that has gone away meanwhile needs no report.

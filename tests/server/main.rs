@@ -45,6 +45,7 @@ mod partial;
 mod ping;
 mod purge;
 mod readme;
+mod rebase;
 mod recurring_trees;
 mod references;
 mod requests;

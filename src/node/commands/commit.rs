@@ -181,6 +181,8 @@ fn commit_checkout(
     let mut remote = session.connect(working_copy, checkout, LoginAs::Caller)?;
     set_push_options(session, &mut remote, checkout, &options.going_live)?;
     let new = NewCommit { checkout, branch: BOOT, author: session.author(), message };
+    // It changes these files whatever the others are, which is not so for a rollback or a copy.
+    remote.may_rebase = true;
     let mut is_printed = false;
     let pushed = commit_and_push(session, &mut remote, &new, |newest| {
         let files = apply_edits(checkout, &base, newest, &edits)?;
@@ -195,7 +197,7 @@ fn commit_checkout(
     };
     // If others have committed as well, the new commit holds files that this node does not have
     // until the next pull. It cannot be recorded as the one that is checked out.
-    let head = (pushed.before == base).then_some(pushed.commit);
+    let head = (pushed.before == base && !pushed.is_rebased).then_some(pushed.commit);
     working_copy.record_commit(lock, checkout, &edits, head)?;
     if let Some(revision) = pushed.revision {
         print_revision(session.output, checkout, revision);

@@ -70,8 +70,8 @@ pub fn run(
     tell_mistakes(session, &comparison, &comparison.judge_change()?);
     confirm(session, &working_copy, checkout, &reversal, options.yes)?;
     let revision = push_commit(session, &mut remote, &new, Some(newest), commit);
-    let revision = revision.map_err(|error| overtaken(error, checkout))?;
-    let pushed = PushedCommit { commit, before: reversal.before, revision };
+    let revision = revision.map_err(|error| overtaken(error, checkout))?.revision;
+    let pushed = PushedCommit { commit, before: reversal.before, revision, is_rebased: false };
     print_result(session.output, checkout, Some(&pushed));
     drop(remote);
     pull_new_revision(session)

@@ -63,6 +63,8 @@ pub struct Remote {
     is_get_only: bool,
     /// What is sent with each push.
     push_options: Vec<String>,
+    /// Whether the server may put a pushed commit on top of newer ones.
+    pub(super) may_rebase: bool,
 }
 
 impl Remote {
@@ -79,6 +81,7 @@ impl Remote {
             client: HttpClient::connect(&addresses, tls)?,
             is_get_only: false,
             push_options: Vec::new(),
+            may_rebase: false,
         })
     }
 

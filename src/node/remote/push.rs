@@ -12,10 +12,11 @@ use super::push_report::{BranchUpdate, PushResult, read_report};
 use super::request::{HttpRequest, RequestError, StaticHeaders, percent_encode};
 use super::request_body::RequestContent;
 use super::{Error, Remote, TransferProgress};
-use crate::protocol::{Id, RefCommand, SidebandReader, encode_push_head};
+use crate::protocol::{Id, REBASE_HEADER, RefCommand, SidebandReader, encode_push_head};
 
 const RECEIVE_PACK_RESULT: &str = "application/x-git-receive-pack-result";
 const HEADERS: StaticHeaders = &[("content-type", "application/x-git-receive-pack-request")];
+const HEADERS_TO_REBASE: StaticHeaders = &[HEADERS[0], (REBASE_HEADER, "yes")];
 
 impl Remote {
     /// Moves `branch` from the commit `old` to `new` with one request, completely or not at all.
@@ -107,7 +108,11 @@ impl Remote {
     ) -> Result<PushResult, RequestError> {
         let total = update.content.len();
         let mut on_sent = |bytes| progress(TransferProgress::Sending { bytes, total });
-        let request = receive_pack_request(update.subcluster, update.content.clone());
+        let headers = if self.may_rebase { HEADERS_TO_REBASE } else { HEADERS };
+        let request = HttpRequest {
+            headers,
+            ..receive_pack_request(update.subcluster, update.content.clone())
+        };
         let response = self.client.execute(&request, &mut on_sent)?;
         let (address, newest) = (response.address().clone(), response.revision());
         let reader =
@@ -115,7 +120,7 @@ impl Remote {
         let bands = SidebandReader::new(reader.take(MAX_REPORT_BYTES));
         let report = read_report(bands, &address, progress)?;
         update.check(&report, &address).map_err(RequestError::NotExecuted)?;
-        Ok(update.result(report.revision.or(newest)))
+        Ok(PushResult { rebased: report.rebased, ..update.result(report.revision.or(newest)) })
     }
 
     fn outcome_unknown(&self) -> Error {

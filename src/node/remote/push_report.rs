@@ -12,7 +12,7 @@ use super::status_error::not_an_ecconfigd;
 use super::{Error, TransferProgress};
 use crate::momentum::Address;
 use crate::protocol::{
-    Band, NEEDS_APPROVAL, PushReport, SidebandReader, UNKNOWN_OUTCOME, is_conflict,
+    Band, NEEDS_APPROVAL, PushReport, REBASED, SidebandReader, UNKNOWN_OUTCOME, is_conflict,
 };
 
 /// The branch whose commits have revision numbers.
@@ -25,6 +25,8 @@ const STALE_REASONS: [&str; 3] = ["fetch first", "non-fast forward", "non-fast-f
 pub struct PushResult {
     /// The number of the new revision; `None` on other branches than `boot`.
     pub revision: Option<u64>,
+    /// The commit that the server has made in place of the pushed one, if others came first.
+    pub rebased: Option<Oid>,
 }
 
 /// The update of a branch that is pushed.
@@ -42,6 +44,7 @@ pub(super) struct ServerReport {
     report: PushReport,
     /// The number of the new revision, if the server names it.
     pub(super) revision: Option<u64>,
+    pub(super) rebased: Option<Oid>,
 }
 
 /// Reads the answer to a push. `progress` gets the server's messages.
@@ -51,7 +54,7 @@ pub(super) fn read_report(
     progress: &mut dyn FnMut(TransferProgress<'_>),
 ) -> Result<ServerReport, RequestError> {
     let unreadable = |error| RequestError::ConnectionLost(protocol_error(address, error));
-    let (mut report, mut revision) = (Vec::new(), None);
+    let (mut report, mut revision, mut rebased) = (Vec::new(), None, None);
     while let Some((band, content)) = bands.packet().map_err(unreadable)? {
         match band {
             Band::Data => report.extend_from_slice(content),
@@ -63,13 +66,16 @@ pub(super) fn read_report(
                 for line in String::from_utf8_lossy(content).lines() {
                     let line = sanitize_line(line);
                     revision = committed_revision(&line).or(revision);
-                    progress(TransferProgress::Server(&line));
+                    match line.strip_prefix(REBASED) {
+                        Some(id) => rebased = id.parse().ok(),
+                        None => progress(TransferProgress::Server(&line)),
+                    }
                 }
             }
         }
     }
     let report = PushReport::parse(&report).map_err(unreadable)?;
-    Ok(ServerReport { report, revision })
+    Ok(ServerReport { report, revision, rebased })
 }
 
 /// The number in `Committed revision 47.`
@@ -110,6 +116,6 @@ impl BranchUpdate<'_> {
 
     /// The result if the server has taken the update.
     pub(super) fn result(&self, revision: Option<u64>) -> PushResult {
-        PushResult { revision: revision.filter(|_| self.branch == BOOT) }
+        PushResult { revision: revision.filter(|_| self.branch == BOOT), rebased: None }
     }
 }

@@ -18,6 +18,7 @@ pub(super) mod new_objects;
 mod overlay;
 pub(super) mod overrides;
 mod prepared_change;
+mod rebase;
 mod saved_files;
 mod subcluster_change;
 pub(super) mod unsynced;

@@ -7,6 +7,7 @@ mod cat;
 mod check;
 mod clone_overlay;
 mod commit;
+mod commits_at_once;
 mod completion;
 mod cp;
 mod delete;

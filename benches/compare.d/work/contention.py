@@ -1,0 +1,57 @@
+"""Many commit other files of one subcluster at once, each with the real eccfg, through three members."""
+
+import statistics
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+from peers.cluster import Cluster
+from table import Line
+
+
+def measure(bench):
+    cluster, count = Cluster(bench, bench.place / "contention", 3), bench.scale.committers
+    for member in cluster.members:
+        bench.add(member)
+    first = cluster.members[0]
+    _curl(cluster, first, "--request", "PUT", "/subclusters/small")
+    nodes = [_Node(bench, cluster, number) for number in range(count)]
+    began, before = time.monotonic(), sum(member.process.cpu() for member in cluster.members)
+    with ThreadPoolExecutor(count) as pool:
+        times = [one for own in pool.map(lambda node: node.commits(bench.scale.rounds), nodes) for one in own]
+    took, done = time.monotonic() - began, [one for one in times if one]
+    cpu = sum(member.process.cpu() for member in cluster.members) - before
+    for member in cluster.members:
+        bench.stop(member)
+    return [Line(f"{count} eccfg commit to one branch", "/s", len(done) / took, "goal", 200, at_least=1, more_is_better=True),
+            Line("the slowest of them, to the median", "x", max(done) / statistics.median(done), at_most=3),
+            Line("those that gave up", "", len(times) - len(done), at_most=0),
+            Line("processor of three servers for each", "ms", cpu / len(done) * 1e3)]
+
+
+def _curl(cluster, server, *words):
+    cluster.clients.run("curl", "--silent", "--fail", "--cacert", server.certificates / "server.crt", "--user", server.account,
+                        *words[:-1], f"https://localhost:{server.port}{words[-1]}")
+
+
+class _Node:
+    def __init__(self, bench, cluster, number):
+        server, root, self.clients = cluster.members[number % 3], bench.new_place(), cluster.clients
+        self.file = root / f"opt/msys/ecelerity/etc/conf/default/{number}.conf"
+        self.eccfg = [bench.programs / "eccfg", "--root", root, "-u", "admin", "-p", server.account.partition(":")[2]]
+        _curl(cluster, server, "/subclusters?consistent")
+        self.clients.run("openssl", "x509", "-noout", "-fingerprint", "-sha256", "-in", server.certificates / "server.crt")
+        self.clients.run(*self.eccfg, "bootstrap", "--clustername", "small", "--node-name", f"n{number}",
+                         "--fingerprint", "SHA256:" + self.clients.said.partition("=")[2], f"localhost:{server.port}")
+
+    def commits(self, count):
+        """The seconds of each; None for one that gave up."""
+        return [self._commit(number) for number in range(count)]
+
+    def _commit(self, number):
+        self.file.write_text(f"# {number}\n")
+        try:
+            return self.clients.run(*self.eccfg, "commit", "--add-all", "--message", "Change a file")
+        except RuntimeError as error:
+            if "others committed" not in str(error):
+                raise
+            return None

@@ -1,0 +1,56 @@
+"""Nodes save their running configurations as `eccfg put running` does: a new connection, a question, and the file
+if it differs."""
+
+import base64
+import hashlib
+import http.client
+import ssl
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+from peers.cluster import Cluster
+from table import Line
+
+PERIOD_S = 300
+OPTIONS = "".join(f"option_{number} = {number * 7919}\n" for number in range(1000))
+
+
+def measure(bench):
+    cluster, count = Cluster(bench, bench.place / "saves", 3), bench.scale.fleet
+    for member in cluster.members:
+        bench.add(member)
+    server, some = cluster.leader(), count // 10
+    tls = ssl.create_default_context(cafile=server.certificates / "server.crt")
+    login = {"Authorization": "Basic " + base64.b64encode(f"ecuser:{cluster.members[0].passwords['ecuser']}".encode()).decode()}
+
+    def turn(nodes, version, at_once):
+        """Seconds, and the percent of a processor that the server needs if all nodes do so in five minutes."""
+        server.process.rest()
+        began, before = time.monotonic(), server.process.cpu()
+        with ThreadPoolExecutor(at_once) as pool:
+            list(pool.map(lambda node: _save(server.port, tls, login, node, version), range(nodes)))
+        return time.monotonic() - began, (server.process.cpu() - before) / nodes * count / PERIOD_S * 100
+
+    turn(count, 0, 100)
+    lines = [Line(f"{count:,} put running in five minutes, unchanged", "%", turn(count, 0, 1)[1], at_most=2),
+             Line("the same if all have changed, one after the other", "%", turn(some, 1, 1)[1], at_most=2),
+             Line(f"{some} put running at once, all in at the first try", "s", turn(some, 2, some)[0], at_most=2)]
+    for member in cluster.members:
+        bench.stop(member)
+    return lines
+
+
+def _save(port, tls, login, node, version):
+    content, path = f"# {node} {version}\n{OPTIONS}".encode(), f"/config/default/running/mta{node}/running.conf"
+    tag = hashlib.sha1(b"blob %d\0%s" % (len(content), content)).hexdigest()
+    connection = http.client.HTTPSConnection("localhost", port, context=tls, timeout=60)
+
+    def ask(method, body, headers):
+        connection.request(method, path, body, login | headers)
+        with connection.getresponse() as answer:
+            answer.read()
+            return answer.status
+
+    if ask("HEAD", None, {"If-None-Match": f'"{tag}"'}) != 304 and (status := ask("PUT", content, {})) != 200:
+        raise RuntimeError(f"{path} is answered with {status}")
+    connection.close()

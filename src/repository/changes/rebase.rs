@@ -1,0 +1,89 @@
+//! Puts a pushed commit on top of the revisions that came while it was on its way.
+
+use std::collections::BTreeSet;
+use std::io::BufReader;
+use std::path::Path;
+
+use git2::build::TreeUpdateBuilder;
+use git2::{Commit, FileMode, Oid, Repository};
+
+use super::new_objects::{MEMORY_PRIORITY, pack_of};
+use crate::protocol::RefCommand;
+use crate::repository::policy::changed_between;
+use crate::repository::{BOOT, Error, Quarantine, Subcluster};
+
+impl Subcluster {
+    /// Prepares the same change upon the newest revision. The command must have been judged. `None` unless it brings
+    /// one plain commit, upon an older revision, whose files nobody else has changed. Blocks.
+    ///
+    /// # Errors
+    /// If an object cannot be read or written.
+    pub fn prepare_rebase(
+        &self,
+        command: &RefCommand,
+        pushed: &Quarantine,
+        spool_dir: &Path,
+    ) -> Result<Option<(RefCommand, Quarantine)>, Error> {
+        let newer =
+            self.snapshot().head.map(|head| head.commit).filter(|head| *head != command.old);
+        let Some(head) =
+            newer.filter(|_| command.name == BOOT && self.revision_of(command.old).is_some())
+        else {
+            return Ok(None);
+        };
+        let repository = pushed.repository(self)?;
+        repository.odb()?.add_new_mempack_backend(MEMORY_PRIORITY)?;
+        let (commit, parent) =
+            (repository.find_commit(command.new.into())?, repository.find_commit(head.into())?);
+        // Any further header, such as a signature, would be lost.
+        let is_plain =
+            commit.raw_header_bytes().split_inclusive(|&byte| byte == b'\n').count() == 4;
+        let (Ok(message), true) =
+            (commit.message_raw(), is_plain && commit.parent_ids().eq([Oid::from(command.old)]))
+        else {
+            return Ok(None);
+        };
+        let Some(tree) = rebased_tree(&repository, &commit, &parent)? else { return Ok(None) };
+        let new = repository.commit(
+            None,
+            &commit.author(),
+            &commit.committer(),
+            message,
+            &repository.find_tree(tree)?,
+            &[&parent],
+        )?;
+        let pack = pack_of(&repository, new, Some(parent.id()), spool_dir)?;
+        let quarantine = Quarantine::receive_trusted(self, BufReader::new(pack.reader()))?;
+        Ok(Some((RefCommand { name: BOOT.into(), old: head, new: new.into() }, quarantine)))
+    }
+}
+
+fn rebased_tree(
+    repository: &Repository,
+    commit: &Commit<'_>,
+    head: &Commit<'_>,
+) -> Result<Option<Oid>, Error> {
+    let own = changed_between(repository, commit.parent_id(0)?, commit.id())?;
+    let of_others = changed_between(repository, commit.parent_id(0)?, head.id())?;
+    let all: BTreeSet<&Path> = own.iter().chain(&of_others).map(Path::new).collect();
+    let replaces_directory =
+        all.iter().any(|path| path.ancestors().skip(1).any(|above| all.contains(above)));
+    if replaces_directory || all.len() < own.len() + of_others.len() {
+        return Ok(None);
+    }
+    let (tree, mut update) = (commit.tree()?, TreeUpdateBuilder::new());
+    let mode = |raw| {
+        [FileMode::BlobExecutable, FileMode::Link]
+            .into_iter()
+            .find(|it| i32::from(*it) == raw)
+            .unwrap_or(FileMode::Blob)
+    };
+    for path in own {
+        match tree.get_path(path.as_ref()) {
+            Ok(entry) => update.upsert(path, entry.id(), mode(entry.filemode())),
+            Err(error) if error.code() == git2::ErrorCode::NotFound => update.remove(path),
+            Err(error) => return Err(error.into()),
+        };
+    }
+    Ok(Some(update.create_updated(repository, &head.tree()?)?))
+}

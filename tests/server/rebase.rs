@@ -1,0 +1,96 @@
+//! A commit upon an older revision is put on top of the newest one, if its client asks for that.
+
+use std::fs;
+
+use crate::fixture::{Clone, Server, succeeds};
+
+/// Pushes the clone's last commit without asking where the branch is, and returns the report.
+fn push(server: &Server, clone: &Clone, header: &str) -> String {
+    let (old, new, file) = (clone.rev("@~"), clone.rev("@"), server.root.join("body"));
+    fs::write(&file, format!("{new}\n^{old}\n")).unwrap();
+    let pack = clone
+        .git
+        .command(&clone.path)
+        .args(["pack-objects", "--revs", "--stdout"])
+        .stdin(fs::File::open(&file).unwrap())
+        .output()
+        .unwrap()
+        .stdout;
+    let line = format!("{old} {new} refs/heads/boot\0report-status side-band-64k");
+    fs::write(&file, [format!("{:04x}{line}0000", line.len() + 4).as_bytes(), &pack].concat())
+        .unwrap();
+    let curl = server.curl("/config/default/git-receive-pack").args([
+        "-H",
+        "Content-Type: application/x-git-receive-pack-request",
+        "-H",
+        header,
+    ]);
+    curl.args(["--data-binary", &format!("@{}", file.display())]).send().text()
+}
+
+const ASKED: &str = "X-Config-Rebase: yes";
+
+#[test]
+fn only_on_request_and_only_over_changes_of_other_files() {
+    let server = Server::start();
+    let clones: Vec<Clone> = (0..5).map(|_| server.git().clone_of("default")).collect();
+    clones[0].push_file("n1/a", "first");
+    for (clone, path) in clones[1..].iter().zip(["n1/a", "n1", "n1/a/below", "n1/b"]) {
+        clone.write(path, "second");
+        succeeds(clone.git(&["rm", "default/common.conf"]));
+        clone.commit("Late");
+        assert!(push(&server, clone, "X-Other: yes").contains("fetch first"));
+        let told = push(&server, clone, ASKED);
+        assert!(
+            told.contains(if path == "n1/b" { "Committed revision 3." } else { "fetch first" }),
+            "{path}: {told}"
+        );
+    }
+    assert!(push(&server, &clones[4], ASKED).contains("fetch first"), "it is not committed twice");
+    assert_eq!(
+        server.bare("default", &["show", "--name-status", "--format=%s"]),
+        "Late\n\nD\tdefault/common.conf\nA\tn1/b\n"
+    );
+    assert_eq!(server.git().clone_of("default").read("n1/a"), "first");
+    server.fsck("default");
+}
+
+#[test]
+fn two_changes_that_are_valid_alone_are_judged_together() {
+    let server = Server::start_with_checks();
+    let first = server.git().clone_of("default");
+    first.write("default/a.conf", "# a\n");
+    first.push_file("default/b.conf", "# b\n");
+    let second = server.git().clone_of("default");
+    first.push_file("default/a.conf", "include \"b.conf\"\n");
+    second.write("default/b.conf", "include \"a.conf\"\n");
+    second.commit("The other way round");
+    let told = push(&server, &second, ASKED);
+    assert!(told.contains("ng refs/heads/boot") && told.contains("include"), "{told}");
+    assert_eq!(server.revision("default"), 3);
+}
+
+#[test]
+fn a_signed_commit_is_not_rebased() {
+    let server = Server::start();
+    let (clone, key) = (server.git().clone_of("default"), server.root.join("key"));
+    server.git().clone_of("default").push_file("a", "first");
+    succeeds(
+        std::process::Command::new("ssh-keygen")
+            .args(["-t", "ed25519", "-N", "", "-f"])
+            .arg(&key)
+            .output()
+            .unwrap(),
+    );
+    clone.write("b", "second");
+    clone.commit("Signed");
+    succeeds(clone.git(&[
+        "-c",
+        "gpg.format=ssh",
+        "commit",
+        "--amend",
+        "--no-edit",
+        &format!("-S{}", key.display()),
+    ]));
+    assert!(push(&server, &clone, ASKED).contains("fetch first"));
+}
