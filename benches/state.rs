@@ -54,6 +54,7 @@ fn start(layout: &Layout, runtime: &Runtime) -> Log {
         tls: tls.into(),
         runtime: runtime.handle().clone(),
         only_votes: false,
+        only_follows: false,
         has_lost_log: false,
         port: Default::default(),
     };

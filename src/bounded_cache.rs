@@ -49,6 +49,11 @@ impl<K: Eq + Hash, V: Clone> BoundedCache<K, V> {
         }
     }
 
+    /// Drops what nobody has asked for since the last call.
+    pub(crate) fn age(&self) {
+        self.lock().age();
+    }
+
     fn lock(&self) -> MutexGuard<'_, Generations<K, V>> {
         // Each value stands for itself, so those that a panic left are good.
         self.generations.lock().unwrap_or_else(PoisonError::into_inner)
@@ -56,10 +61,14 @@ impl<K: Eq + Hash, V: Clone> BoundedCache<K, V> {
 }
 
 impl<K: Eq + Hash, V> Generations<K, V> {
+    fn age(&mut self) {
+        self.old = mem::take(&mut self.young);
+        self.young_bytes = 0;
+    }
+
     fn insert(&mut self, key: K, entry: Entry<V>, max_bytes: usize) {
         if self.young_bytes + entry.bytes > max_bytes / 2 {
-            self.old = mem::take(&mut self.young);
-            self.young_bytes = 0;
+            self.age();
         }
         self.young_bytes += entry.bytes;
         if let Some(replaced) = self.young.insert(key, entry) {

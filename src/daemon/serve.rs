@@ -96,6 +96,7 @@ impl RunningServer {
             acceptors.spawn(self.acceptor(pinged).run(listener));
         }
         tokio::spawn(system_limits::trim_continuously());
+        tokio::spawn(self.status.app.clone().expire_cached_files());
         tokio::spawn(certificate::keep_current(self.status.certificate.clone()));
         tokio::spawn(self.reload.clone().follow_accounts());
         let app = self.status.app.clone();

@@ -32,15 +32,25 @@ const MMAP_THRESHOLD: std::ffi::c_int = 4 << 20;
 /// Has the allocator return the memory for hashing passwords to the system. By default, glibc keeps
 /// 19 MiB for each thread that has hashed one, as it adapts to repeated allocations (mallopt(3),
 /// M_MMAP_THRESHOLD).
+///
+/// Also has threads share few arenas, unless `MALLOC_ARENA_MAX` says how many: what is free in one is of no use to
+/// the others. Small allocations come from a cache of each thread in any case.
 #[expect(unsafe_code, reason = "nothing wraps mallopt")]
 pub(super) fn return_freed_memory() {
     #[cfg(target_env = "gnu")]
-    // SAFETY: mallopt takes two numbers, and there is no second thread yet.
-    let is_set = unsafe { libc::mallopt(libc::M_MMAP_THRESHOLD, MMAP_THRESHOLD) } == 1;
-    #[cfg(not(target_env = "gnu"))]
-    let is_set = true;
-    if !is_set {
-        tracing::debug!("the allocator keeps large pieces that are free");
+    {
+        let arenas =
+            std::thread::available_parallelism().map_or(1, |count| count.get().div_ceil(2));
+        let arenas = std::env::var_os("MALLOC_ARENA_MAX")
+            .is_none()
+            .then_some((libc::M_ARENA_MAX, arenas as libc::c_int));
+        for (option, value) in [(libc::M_MMAP_THRESHOLD, MMAP_THRESHOLD)].into_iter().chain(arenas)
+        {
+            // SAFETY: mallopt takes two numbers, and there is no second thread yet.
+            if unsafe { libc::mallopt(option, value) } != 1 {
+                tracing::debug!("the allocator keeps more free memory than it should");
+            }
+        }
     }
 }
 

@@ -1,7 +1,9 @@
 //! A cache of small files in memory: a fleet of nodes asks for the same ones again and again.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use super::app::App;
 use super::conditional::Representation;
 use super::limits::{MAX_CACHED_BYTES, MAX_CACHED_FILE};
 use crate::bounded_cache::BoundedCache;
@@ -13,6 +15,8 @@ type Key = (Id, Option<u64>, String);
 
 /// What an entry takes beside its content and its path.
 const OVERHEAD: usize = 2048;
+/// A file that is not asked for stays at least this long, and at most twice as long.
+const UNUSED_TIME: Duration = Duration::from_secs(15);
 
 /// The cache.
 pub(super) struct FileCache(BoundedCache<Key, Arc<Representation>>);
@@ -20,6 +24,16 @@ pub(super) struct FileCache(BoundedCache<Key, Arc<Representation>>);
 impl Default for FileCache {
     fn default() -> Self {
         Self(BoundedCache::new(MAX_CACHED_BYTES))
+    }
+}
+
+impl App {
+    /// Drops files that nobody asks for any more, for as long as the server runs. Each revision leaves some behind.
+    pub async fn expire_cached_files(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(UNUSED_TIME).await;
+            self.file_cache.0.age();
+        }
     }
 }
 

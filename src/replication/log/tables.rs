@@ -24,6 +24,8 @@ pub(super) const FACTS: &str = "facts";
 const HANDOVER_TIME: Duration = Duration::from_secs(10);
 /// Time between two attempts to open the file.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+/// Memory for pages of the file. With redb's own 1 GiB all of the log would stay in memory.
+const CACHE_BYTES: usize = 2 << 20;
 
 /// A row as it is written.
 #[derive(Clone, Debug, PartialEq)]
@@ -67,7 +69,11 @@ pub(super) fn open(path: &Path) -> Result<Database, Error> {
 fn open_when_free(path: &Path) -> Result<Database, DatabaseError> {
     let deadline = Instant::now() + HANDOVER_TIME;
     loop {
-        match Builder::new().set_check_integrity_on_open(true).create(path) {
+        match Builder::new()
+            .set_cache_size(CACHE_BYTES)
+            .set_check_integrity_on_open(true)
+            .create(path)
+        {
             Err(DatabaseError::DatabaseAlreadyOpen) if Instant::now() < deadline => {
                 sleep(RETRY_INTERVAL);
             }
