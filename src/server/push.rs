@@ -28,7 +28,7 @@ const FETCH_FIRST: &str = "fetch first";
 const ATOMIC_FAILURE: &str = "atomic push failure";
 
 /// Maximum number of references that change together unless the client asks for it: each takes an open file.
-const MAX_TOGETHER: usize = 256;
+const MAX_TOGETHER: usize = 64;
 
 /// A push to a subcluster.
 pub(super) struct Push<'a> {

@@ -25,3 +25,14 @@ fn all_come_to_clones_and_fetches_and_a_bad_one_is_refused_alone() {
         assert_eq!(succeeds(copy.git(&["rev-list", "--count", "--all"])), "24\n");
     }
 }
+
+#[test]
+fn the_same_content_under_a_harmless_name_hides_no_forbidden_file() {
+    let server = Server::start();
+    let clone = server.git().clone_of("default");
+    for path in ["a", "z/.gitattributes"] {
+        clone.write(path, "* text\n");
+    }
+    clone.commit("Twice");
+    assert!(fails(clone.git(&["push"])).contains("has git convert files"));
+}

@@ -16,6 +16,10 @@ pub(in crate::repository) trait Visit {
     fn tree_again(&mut self) {}
     /// Visits an entry that is no directory, with its full path.
     fn file(&mut self, entry: &TreeEntry<'_>, path: &[u8]) -> Result<(), Error>;
+    /// Whether a file is visited although its content has been seen, because its name or its mode matters.
+    fn is_special(&self, _entry: &TreeEntry<'_>) -> bool {
+        false
+    }
     /// Directories and files at this depth and below are not visited. The root has the depth 0.
     fn depth_limit(&self) -> u16 {
         u16::MAX
@@ -97,7 +101,11 @@ impl<V: Visit> Walk<'_, V> {
         let there: Vec<TreeEntry<'_>> =
             bases.iter().filter_map(|base| base.get_name_bytes(entry.name_bytes())).collect();
         // The same object with another type is another entry, and an invalid one.
-        if there.iter().any(|old| old.id() == entry.id() && old.kind() == entry.kind()) {
+        let is_same_kind = |old: &TreeEntry<'_>| {
+            old.filemode_raw() == entry.filemode_raw()
+                || old.kind() == entry.kind() && !self.visit.is_special(entry)
+        };
+        if there.iter().any(|old| old.id() == entry.id() && is_same_kind(old)) {
             return Ok(());
         }
         let length = path.len();
@@ -109,7 +117,9 @@ impl<V: Visit> Walk<'_, V> {
             let is_tree = |old: &&TreeEntry<'_>| old.kind() == Some(ObjectType::Tree);
             let bases: Vec<Oid> = there.iter().filter(is_tree).map(TreeEntry::id).collect();
             self.tree(entry.id(), &bases, path, depth)?;
-        } else if depth < self.visit.depth_limit() && self.is_new((entry.id(), false), depth) {
+        } else if depth < self.visit.depth_limit()
+            && (self.is_new((entry.id(), false), depth) || self.visit.is_special(entry))
+        {
             self.visit.file(entry, path)?;
         }
         path.truncate(length);

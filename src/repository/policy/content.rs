@@ -174,7 +174,7 @@ impl NewObjects<'_> {
             Err(_) => return Err(refuse_path(path, "is missing from the push")),
         };
         let is_link = file.filemode_raw() == LINK;
-        if !is_link && file.name_bytes() != b".gitattributes" {
+        if !self.is_special(file) {
             return Ok(());
         }
         if length > MAX_CHECKED_FILE {
@@ -198,6 +198,10 @@ impl Visit for NewObjects<'_> {
             true => self.rules.check(tree, path),
             false => Err(Error::Cancelled),
         }
+    }
+
+    fn is_special(&self, file: &TreeEntry<'_>) -> bool {
+        file.filemode_raw() == LINK || file.name_bytes() == b".gitattributes"
     }
 
     fn tree_again(&mut self) {
