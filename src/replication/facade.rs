@@ -109,6 +109,9 @@ impl Log {
                 "this server has just lost its copy of the cluster's log and takes no changes yet: nothing was changed; try again in a few seconds, or through another server".into(),
             ));
         }
+        if self.setting.only_follows && self.impairment() == Some(Impairment::NoLeader) {
+            return Err(Error::Unreplicated("this server only follows, and does not hear the cluster's leader: nothing was changed; try again when its line is back, or through another server".into()));
+        }
         if self.member.is_standalone() {
             self.member.check_for_manual_changes(change)?;
         }

@@ -14,6 +14,8 @@ use super::transport::{ErrorResponse, LinkPurpose, NODE_REPORTS, unavailable};
 
 /// Time limit for the answers of all members.
 const ASK_TIME: Duration = Duration::from_secs(1);
+/// The same to and from a member without a vote, which may be far away.
+const FAR_ASK_TIME: Duration = Duration::from_secs(5);
 
 /// Answers a member's question for what nodes have reported here. Returns none if it is of another version.
 /// May block.
@@ -47,11 +49,13 @@ impl Member {
     pub(super) async fn other_node_reports(&self, question: &Value) -> NodeReportAnswers {
         let others = self.members().into_iter().filter(|(id, _)| *id != self.id);
         let requests: Vec<_> = others
-            .map(|(_, (member, _))| {
+            .map(|(_, (member, votes))| {
+                let limit =
+                    if votes && !self.leadership.only_follows() { ASK_TIME } else { FAR_ASK_TIME };
                 let link = self.machine.peers.link(&member, LinkPurpose::Control);
                 let question = question.to_string().into_bytes();
                 let asked = async move {
-                    let answer = link.ask(NODE_REPORTS, question, ASK_TIME).await;
+                    let answer = link.ask(NODE_REPORTS, question, limit).await;
                     answer.map(|answer| (SystemTime::now(), answer))
                 };
                 (member.name, tokio::spawn(asked))

@@ -29,7 +29,8 @@ pub(super) fn ready(app: &App) -> Response<Body> {
             text(StatusCode::OK, &behind.map_or("ok".into(), |since| format!("ok, but {since}")))
         }
         (_, broken) => {
-            text(StatusCode::OK, &format!("ok, but {broken} repositories cannot be read"))
+            let behind = behind.map(|since| format!(", and {since}")).unwrap_or_default();
+            text(StatusCode::OK, &format!("ok, but {broken} repositories cannot be read{behind}"))
         }
     }
 }

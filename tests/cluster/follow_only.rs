@@ -26,7 +26,10 @@ fn it_hands_changes_on_is_not_needed_for_them_and_serves_while_it_is_cut_off() {
     machines.kill(0);
     says(&machines, "ok, but behind since 20");
     assert_eq!(machines.git(1).clone_of("default").read("some.conf"), "far\n");
-    fails(machines.push(1, "default", "other.conf", "cut off\n"));
+    assert!(
+        fails(machines.push(1, "default", "other.conf", "cut off\n"))
+            .contains("nothing was changed")
+    );
     machines.start(0);
     says(&machines, "ok.");
     machines.kill(1);

@@ -1,7 +1,7 @@
 //! Members that serve a site of their own and never vote (`--follow-only`). Each says so itself when the leader asks,
 //! so nothing about it is in the log.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use tokio::task::JoinSet;
@@ -17,31 +17,45 @@ const ASK_INTERVAL: Duration = Duration::from_secs(10);
 /// Time limit for its answer.
 const ASK_TIME: Duration = Duration::from_secs(2);
 
-/// Whether each member only follows, and when it was last asked.
+/// What the members have answered.
 #[derive(Default)]
-pub(super) struct FollowOnlyAnswers(BTreeMap<u64, (bool, Instant)>);
+pub(super) struct FollowOnlyAnswers {
+    only_follows: BTreeMap<u64, bool>,
+    silent: BTreeSet<u64>,
+    asked: Option<Instant>,
+}
 
 impl FollowOnlyAnswers {
     /// Notes in the view who is to have no vote. A member that has never answered gets none and loses none.
     pub(super) async fn add_to(&mut self, view: &mut MembershipView, leader: &Member) {
-        self.0.retain(|id, _| view.members.contains_key(id) && *id != leader.id);
-        let mut asking = JoinSet::new();
-        for (&id, member) in
-            view.members.iter().filter(|(id, _)| **id != leader.id && view.current.contains(id))
+        self.only_follows.retain(|id, _| view.members.contains_key(id));
+        let is_new = |id: &u64| !view.voters.contains(id) && !self.only_follows.contains_key(id);
+        if view.current.iter().any(is_new)
+            || self.asked.is_none_or(|at| at.elapsed() > ASK_INTERVAL)
         {
-            if self.0.get(&id).is_none_or(|(_, asked)| asked.elapsed() > ASK_INTERVAL) {
-                let link = leader.machine.peers.link(member, LinkPurpose::Control);
-                asking
-                    .spawn(async move { (id, link.ask(STATUS, Vec::new(), ASK_TIME).await.ok()) });
+            self.ask(view, leader).await;
+        }
+        let has_no_vote =
+            |id: &u64| self.only_follows.get(id).copied().unwrap_or(!view.voters.contains(id));
+        view.without_vote =
+            view.members.keys().copied().filter(|id| *id != leader.id && has_no_vote(id)).collect();
+        view.silent = self.silent.clone();
+    }
+
+    async fn ask(&mut self, view: &MembershipView, leader: &Member) {
+        let mut asking = JoinSet::new();
+        for (&id, member) in view.members.iter().filter(|(id, _)| **id != leader.id) {
+            let link = leader.machine.peers.link(member, LinkPurpose::Control);
+            asking.spawn(async move { (id, link.ask(STATUS, Vec::new(), ASK_TIME).await.ok()) });
+        }
+        self.silent.clear();
+        for (id, answer) in asking.join_all().await {
+            match answer.and_then(|answer| serde_json::from_slice::<OwnStatus>(&answer).ok()) {
+                Some(said) => _ = self.only_follows.insert(id, said.only_follows),
+                None => _ = self.silent.insert(id),
             }
         }
-        for (id, answer) in asking.join_all().await {
-            let said = answer.and_then(|answer| serde_json::from_slice::<OwnStatus>(&answer).ok());
-            let only_follows = said.map(|it| it.only_follows).or(self.0.get(&id).map(|it| it.0));
-            self.0.extend(only_follows.map(|it| (id, (it, Instant::now()))));
-        }
-        let has_no_vote = |id: &u64| self.0.get(id).map_or(!view.voters.contains(id), |it| it.0);
-        view.without_vote = view.members.keys().copied().filter(has_no_vote).collect();
+        self.asked = Some(Instant::now());
     }
 }
 

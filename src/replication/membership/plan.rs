@@ -22,6 +22,9 @@ pub struct MembershipView {
     pub current: BTreeSet<u64>,
     /// The members that are to have no vote.
     pub without_vote: BTreeSet<u64>,
+    /// Those that did not answer when they were last asked.
+    pub silent: BTreeSet<u64>,
+    pub leader: u64,
 }
 
 impl MembershipView {
@@ -37,6 +40,8 @@ impl MembershipView {
             voters: membership.voter_ids().collect(),
             current: current.map(|(id, _)| *id).chain([own_id]).collect(),
             without_vote: BTreeSet::new(),
+            silent: BTreeSet::new(),
+            leader: own_id,
         }
     }
 }
@@ -84,7 +89,11 @@ pub fn next_step(
 /// or the loss of one could lose entries. Voters stay voters, also while they are away.
 fn voters(wanted: &BTreeMap<u64, MemberInfo>, view: &MembershipView) -> BTreeSet<u64> {
     let ids = wanted.keys().copied().filter(|id| !view.without_vote.contains(id));
-    let (old, others): (Vec<u64>, Vec<u64>) = ids.partition(|id| view.voters.contains(id));
+    let (mut old, others): (Vec<u64>, Vec<u64>) = ids.partition(|id| view.voters.contains(id));
+    // If some have to go, those stay that are of use.
+    old.sort_by_key(|id| {
+        (*id != view.leader, view.silent.contains(id) || !view.current.contains(id))
+    });
     let ready = others.into_iter().filter(|id| view.current.contains(id));
     let candidates: Vec<u64> = old.into_iter().chain(ready).collect();
     let count = match candidates.len() {
@@ -113,11 +122,23 @@ mod tests {
     fn view(all: &[u64], voters: &[u64]) -> MembershipView {
         let voters = voters.iter().copied().collect();
         MembershipView {
-            without_vote: BTreeSet::new(),
             members: members(all.to_vec()),
             voters,
             current: all.iter().copied().collect(),
+            ..MembershipView::default()
         }
+    }
+
+    #[test]
+    fn where_fewer_are_to_vote_the_leader_and_those_that_answer_stay() {
+        let all = [1, 2, 3, 4, 5];
+        let view = MembershipView {
+            without_vote: [5].into(),
+            silent: [1].into(),
+            leader: 4,
+            ..view(&all, &all)
+        };
+        assert_eq!(next_step(&members(all), &view), Some(MembershipStep::Vote([2, 3, 4].into())));
     }
 
     #[test]
