@@ -7,6 +7,7 @@ use super::fetch::fetch_commit;
 use super::logging::timed;
 use super::mistakes::ServerWords;
 use super::output::Output;
+use super::rebased_commit::find_rebased;
 use super::remote::{self, PushResult, Remote, TransferProgress};
 use super::server_heads::request_heads;
 use super::session::Session;
@@ -53,9 +54,22 @@ pub fn commit_and_push(
     new: &NewCommit<'_>,
     mut edit: impl FnMut(&TreeFiles) -> Result<TreeFiles, Error>,
 ) -> Result<Option<PushedCommit>, Error> {
+    let mut sent = None;
     for _ in 0..MAX_ATTEMPTS {
         let parent = fetch_branch(session, remote, new)?;
         let before = new.checkout.files(parent)?;
+        if let Some((sent, newest)) = sent.zip(parent)
+            && remote.may_rebase
+            && let Some((commit, revision)) = find_rebased(&new.checkout.repository, sent, newest)?
+        {
+            new.checkout.set_upstream(newest)?;
+            return Ok(Some(PushedCommit {
+                commit,
+                before,
+                revision: Some(revision),
+                is_rebased: true,
+            }));
+        }
         let files = edit(&before)?;
         if files == before {
             return Ok(None);
@@ -76,7 +90,7 @@ pub fn commit_and_push(
                     is_rebased: rebased.is_some(),
                 }));
             }
-            Err(Error::Remote(remote::Error::Stale { .. })) => {}
+            Err(Error::Remote(remote::Error::Stale { .. })) => sent = Some(commit),
             Err(error) => return Err(error),
         }
     }

@@ -69,6 +69,7 @@ mod progress_display;
 mod pull;
 mod pull_preview;
 mod quick_question;
+mod rebased_commit;
 mod refusal;
 mod registration;
 mod reload;

@@ -111,15 +111,19 @@ impl Push<'_> {
                 judgement => judgement?,
             };
         judgement.findings.text.push_str(&options.unknown.concat());
-        if may_rebase
-            && let Some(pushed) = &quarantine
-            && let [Verdict::Allowed { .. }] = judgement.verdicts[..]
-            && let Some(report) = self.rebase(&request, pushed, pusher, &options)
-        {
-            *used_quarantine = quarantine;
+        let may_rebase = may_rebase && matches!(judgement.verdicts[..], [Verdict::Allowed { .. }]);
+        let rebase =
+            || self.rebase(&request, quarantine.as_ref().filter(|_| may_rebase)?, pusher, &options);
+        if let Some(report) = rebase() {
             return Ok(report);
         }
         let outcomes = self.decide(&request, &judgement, quarantine.as_ref(), &options);
+        // Another member's commit has come first.
+        if matches!(&outcomes[..], [Err(why)] if why == FETCH_FIRST)
+            && let Some(report) = rebase()
+        {
+            return Ok(report);
+        }
         if outcomes.iter().any(Result::is_ok) {
             *used_quarantine = quarantine;
         }

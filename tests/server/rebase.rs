@@ -52,12 +52,20 @@ fn only_on_request_and_only_over_changes_of_other_files() {
         "Late\n\nD\tdefault/common.conf\nA\tn1/b\n"
     );
     assert_eq!(server.git().clone_of("default").read("n1/a"), "first");
+    for command in [&["pull"][..], &["revert", "--no-edit", "@"], &["push"]] {
+        succeeds(clones[0].git(command));
+    }
+    assert!(push(&server, &clones[4], ASKED).contains("fetch first"), "nor after it was undone");
     server.fsck("default");
 }
 
 #[test]
 fn two_changes_that_are_valid_alone_are_judged_together() {
     let server = Server::start_with_checks();
+    server
+        .git()
+        .clone_of("global")
+        .push_file("ecconfigd.conf", "validation { warnings = refuse }\n");
     let first = server.git().clone_of("default");
     first.write("default/a.conf", "# a\n");
     first.push_file("default/b.conf", "# b\n");

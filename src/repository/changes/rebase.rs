@@ -12,6 +12,9 @@ use crate::protocol::RefCommand;
 use crate::repository::policy::changed_between;
 use crate::repository::{BOOT, Error, Quarantine, Subcluster};
 
+/// Maximum number of revisions that a commit is moved over.
+const MAX_REVISIONS: usize = 1_000;
+
 impl Subcluster {
     /// Prepares the same change upon the newest revision. The command must have been judged. `None` unless it brings
     /// one plain commit, upon an older revision, whose files nobody else has changed. Blocks.
@@ -64,7 +67,9 @@ fn rebased_tree(
     head: &Commit<'_>,
 ) -> Result<Option<Oid>, Error> {
     let own = changed_between(repository, commit.parent_id(0)?, commit.id())?;
-    let of_others = changed_between(repository, commit.parent_id(0)?, head.id())?;
+    let Some(of_others) = touched_since(repository, commit.parent_id(0)?, head.id())? else {
+        return Ok(None);
+    };
     let all: BTreeSet<&Path> = own.iter().chain(&of_others).map(Path::new).collect();
     let replaces_directory =
         all.iter().any(|path| path.ancestors().skip(1).any(|above| all.contains(above)));
@@ -86,4 +91,22 @@ fn rebased_tree(
         };
     }
     Ok(Some(update.create_updated(repository, &head.tree()?)?))
+}
+
+/// The files that any later revision has changed, also back: a push that comes twice must not undo its own rollback.
+fn touched_since(
+    repository: &Repository,
+    base: Oid,
+    mut head: Oid,
+) -> Result<Option<BTreeSet<String>>, Error> {
+    let mut paths = BTreeSet::new();
+    for _ in 0..MAX_REVISIONS {
+        let Some(parent) = repository.find_commit(head)?.parent_ids().next() else { break };
+        paths.extend(changed_between(repository, parent, head)?);
+        if parent == base {
+            return Ok(Some(paths));
+        }
+        head = parent;
+    }
+    Ok(None)
 }

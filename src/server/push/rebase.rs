@@ -13,8 +13,8 @@ use crate::server::push_options::PushOptions;
 
 /// How often a commit is rebased because others come through other members meanwhile.
 const MAX_ATTEMPTS: usize = 20;
-/// Time limit for a turn. After it a commit takes its chance beside the others, as a push of git does.
-const TURN_TIME: Duration = Duration::from_secs(5);
+/// Time limit for the wait. After it a commit takes its chance beside the others, as a push of git does.
+const TURN_TIME: Duration = Duration::from_secs(20);
 
 /// Who waits to commit to each subcluster. tokio's lock is handed on in the order of arrival.
 #[derive(Default)]
