@@ -23,18 +23,20 @@ def measure(bench):
     tls = ssl.create_default_context(cafile=server.certificates / "server.crt")
     login = {"Authorization": "Basic " + base64.b64encode(f"ecuser:{cluster.members[0].passwords['ecuser']}".encode()).decode()}
 
-    def turn(nodes, version, at_once):
+    def turn(nodes, version, at_once, pause=0):
         """Seconds, and the percent of a processor that the server needs if all nodes do so in five minutes."""
         server.process.rest()
         began, before = time.monotonic(), server.process.cpu()
         with ThreadPoolExecutor(at_once) as pool:
-            list(pool.map(lambda node: _save(server.port, tls, login, node, version), range(nodes)))
+            arrivals = (time.sleep(pause) or node for node in range(nodes))
+            list(pool.map(lambda node: _save(server.port, tls, login, node, version), arrivals))
         return time.monotonic() - began, (server.process.cpu() - before) / nodes * count / PERIOD_S * 100
 
-    turn(count, 0, 100)
+    at_once, _ = turn(some, 2, some)
+    turn(count, 0, 200)
     lines = [Line(f"{count:,} put running in five minutes, unchanged", "%", turn(count, 0, 1)[1], at_most=2),
-             Line("the same if all have changed, one after the other", "%", turn(some, 1, 1)[1], at_most=2),
-             Line(f"{some} put running at once, all in at the first try", "s", turn(some, 2, some)[0], at_most=2)]
+             Line("the same if all have changed, ten in a second", "%", turn(2 * some, 1, 100, 0.1)[1], at_most=2),
+             Line(f"{some} put running at once, all in at the first try", "s", at_once, at_most=2)]
     for member in cluster.members:
         bench.stop(member)
     return lines

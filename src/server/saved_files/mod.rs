@@ -3,6 +3,7 @@
 //! The server makes the commit, upon whatever the newest one is. So nodes that save at the same moment do not
 //! get in each other's way, as they do with pushes.
 
+mod pace;
 mod queue;
 
 use std::io::Read;

@@ -4,9 +4,12 @@
 use std::collections::HashMap;
 use std::slice;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
+use tokio::sync::Notify;
 use tokio::sync::oneshot::{self, Sender};
 
+use super::pace::Pace;
 use crate::protocol::Id;
 use crate::repository::{self, SavedFile, Subcluster};
 use crate::server::app::App;
@@ -24,6 +27,9 @@ const MAX_ATTEMPTS: usize = 50;
 pub(in crate::server) struct SaveQueue {
     /// There is an entry while somebody commits the files in it.
     waiting: Mutex<HashMap<Together, Vec<Waiting>>>,
+    paces: Mutex<HashMap<Together, Pace>>,
+    /// Told when so much waits that nobody should pause.
+    full: Notify,
 }
 
 /// Files that can be in one commit: those of one subcluster that one account saves.
@@ -70,8 +76,22 @@ impl SaveQueue {
     fn add(&self, together: Together, waiting: Waiting) -> bool {
         let mut all = self.lock();
         let is_first = !all.contains_key(&together);
-        all.entry(together).or_default().push(waiting);
+        let files = all.entry(together).or_default();
+        files.push(waiting);
+        if is_enough(files) {
+            self.full.notify_waiters();
+        }
         is_first
+    }
+
+    /// How long the files that wait are to wait for more.
+    fn delay(&self, together: &Together) -> Duration {
+        if self.lock().get(together).is_none_or(|files| files.is_empty() || is_enough(files)) {
+            return Duration::ZERO;
+        }
+        let (mut paces, now) =
+            (self.paces.lock().unwrap_or_else(PoisonError::into_inner), Instant::now());
+        paces.entry(together.clone()).or_insert(Pace(now)).delay(now)
     }
 
     /// The files for the next commit. If there are none, somebody else has to begin again.
@@ -97,6 +117,13 @@ impl SaveQueue {
     }
 }
 
+/// Whether these are worth a commit at any time. Files that wait take the memory for bodies from others.
+fn is_enough(files: &[Waiting]) -> bool {
+    const MANY: usize = 100;
+    files.len() >= MANY
+        || files.iter().map(|it| it.file.content.len()).sum::<usize>() >= MAX_SAVED_TOGETHER / 4
+}
+
 /// Commits what waits for one subcluster.
 struct Saving {
     app: Arc<App>,
@@ -107,7 +134,12 @@ struct Saving {
 
 impl Saving {
     async fn save_all(&self, together: &Together) {
-        while let Some(waiting) = self.app.saves.next(together) {
+        loop {
+            let (full, delay) = (self.app.saves.full.notified(), self.app.saves.delay(together));
+            if !delay.is_zero() {
+                let _ = tokio::time::timeout(delay, full).await;
+            }
+            let Some(waiting) = self.app.saves.next(together) else { return };
             let files: Vec<_> = waiting.iter().map(|it| it.file.clone()).collect();
             let results = self.commit_each(&files).await;
             for (waiting, result) in waiting.into_iter().zip(results) {
