@@ -123,3 +123,18 @@ fn a_server_killed_while_packs_become_one_loses_nothing() {
     }
     println!("kills left {left} unfinished files");
 }
+
+#[test]
+fn packs_that_were_removed_do_not_stay_open() {
+    let server = Server::start();
+    let clone = server.git().clone_of("default");
+    for number in 0..60 {
+        clone.push_file("number", number.to_string());
+    }
+    // Only root may look into a process that cannot be dumped.
+    let maps =
+        || std::fs::read_to_string(format!("/proc/{}/maps", server.pid())).unwrap_or_default();
+    server.wait_for_log("have been consolidated");
+    // Those of the last consolidation may have been opened again just before they were removed.
+    eventually("few are open", || maps().matches(".pack (deleted)").count() < 30);
+}

@@ -49,7 +49,9 @@ impl Subcluster {
             return Ok(Consolidated::Later);
         }
         let new = self.read(|repository| write_joined_pack(repository, &self.objects(), &old))?;
-        if !self.handles().renew().finish_within(READER_TIMEOUT) || !new.exists() {
+        if !self.renew_handles().iter().all(|old| old.finish_within(READER_TIMEOUT))
+            || !new.exists()
+        {
             return Ok(Consolidated::Later);
         }
         old.iter().filter(|pack| **pack != new).try_for_each(PackFile::remove)?;

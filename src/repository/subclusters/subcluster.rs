@@ -8,7 +8,7 @@ use git2::{Oid, Repository};
 use tokio::sync::Notify;
 use tokio::sync::futures::OwnedNotified;
 
-use super::handles::Handles;
+use super::handles::{Handles, OldReaders};
 use super::upkeep::Upkeep;
 use crate::events;
 use crate::libgit2;
@@ -106,8 +106,7 @@ impl Subcluster {
 
     fn read_all(&self) -> Result<(), Error> {
         let _one_at_a_time = self.writer();
-        self.handles.renew();
-        self.ref_handles.renew();
+        self.renew_handles();
         self.segments.reread();
         self.read(|repository| self.publish_refs_on_disk(repository))
     }
@@ -283,6 +282,11 @@ impl Subcluster {
 
     pub(in crate::repository) fn unsynced_files(&self) -> &UnsyncedFiles {
         &self.unsynced_files
+    }
+
+    /// Closes all handles. Each keeps every pack open that it has read, also one that has been removed.
+    pub(in crate::repository) fn renew_handles(&self) -> [OldReaders; 2] {
+        [self.handles.renew(), self.ref_handles.renew()]
     }
 
     pub(in crate::repository) fn handles(&self) -> &Handles {
