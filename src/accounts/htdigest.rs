@@ -112,7 +112,10 @@ mod tests {
 
     #[test]
     fn the_digest_matches_its_password_alone() {
-        let users = parse(&format!("eve:{REALM}:{}", digest("eve", "secret").to_uppercase()));
+        let users = parse(&format!(
+            "eve:{REALM}:{}",
+            digest(&format!("eve:{REALM}"), "secret").to_uppercase()
+        ));
         assert!(users[0].1.matches("eve", "secret"));
         assert!(!users[0].1.matches("eve", "Secret"));
         assert!(!users[0].1.matches("adam", "secret"));

@@ -88,7 +88,7 @@ pub struct GlobalOptions {
 pub enum EccfgCommand {
     /// Check the configuration out of a server for the first time.
     Bootstrap(BootstrapOptions),
-    /// Make the working copy of Subversion one of this server, in place.
+    /// Take over the working copy of Subversion, in place.
     ///
     /// It stays at its revision, with its local changes and unknown files. The original's programs and cron jobs
     /// are replaced. Running it again changes nothing.
