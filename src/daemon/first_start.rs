@@ -71,7 +71,10 @@ pub(super) fn empty_spool(layout: &Layout) -> Result<(), Failure> {
     let failed = |e| Failure::cannot_create(format!("cannot empty {}: {e}", spool.display()));
     for entry in fs::read_dir(&spool).map_err(failed)? {
         let path = entry.map_err(failed)?.path();
-        let remove = if path.is_dir() { fs::remove_dir_all } else { fs::remove_file };
+        let is_temporary =
+            path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b".tmp"));
+        let remove =
+            if is_temporary && path.is_dir() { fs::remove_dir_all } else { fs::remove_file };
         remove(path).map_err(failed)?;
     }
     Ok(())
