@@ -15,12 +15,17 @@ use ecconfigd::protocol::{Band, Id, PushReport, RefCommand, SidebandReader, enco
 use crate::clock::micros;
 use crate::peer::{Connection, Failure, Peer};
 
-const BOOT: &str = "refs/heads/boot";
+pub const BOOT: &str = "refs/heads/boot";
 
 /// Changes one file after the other.
 pub struct Committer {
-    repository: Repository,
+    source: Source,
     connection: Connection,
+}
+
+/// A clone in which commits are made.
+pub struct Source {
+    pub repository: Repository,
     paths: Vec<String>,
 }
 
@@ -28,6 +33,8 @@ pub struct Committer {
 pub struct Acknowledged {
     pub commit: Oid,
     pub parent: Oid,
+    /// The length of the push.
+    pub bytes: usize,
     pub sent: Instant,
     pub acknowledged: Instant,
 }
@@ -41,6 +48,7 @@ pub async fn one_by_one(peer: Peer, clone: &Path, count: usize) -> Result<Value,
         commits.push(json!({
             "commit": done.commit.to_string(),
             "parent": done.parent.to_string(),
+            "bytes": done.bytes,
             "micros": micros(done.sent, done.acknowledged),
         }));
     }
@@ -49,65 +57,85 @@ pub async fn one_by_one(peer: Peer, clone: &Path, count: usize) -> Result<Value,
 
 impl Committer {
     pub async fn new(peer: &Peer, clone: &Path) -> Result<Self, Failure> {
-        let repository = Repository::open_bare(clone)?;
-        let paths = files(&repository)?;
-        let mut connection = peer.connect().await?;
-        // The first request of an account checks its password, which is slow by intent.
-        let refs = connection.path("info/refs?service=git-receive-pack");
-        let request = connection.request(&refs).body(Full::default())?;
-        connection.ask(request).await?;
-        Ok(Self { repository, connection, paths })
+        Ok(Self { source: Source::open(clone)?, connection: log_in(peer).await? })
     }
 
     /// Commits a change of one file.
     pub async fn commit(&mut self) -> Result<Acknowledged, Failure> {
-        let parent = self.repository.refname_to_id(BOOT)?;
-        let commit = self.make(parent)?;
-        let body = self.push(parent, commit)?;
-        let request = self.connection.request(&self.connection.path("git-receive-pack"));
-        let request = request
-            .method("POST")
-            .header(CONTENT_TYPE, "application/x-git-receive-pack-request")
-            .body(Full::new(body))?;
-        let sent = Instant::now();
-        let answer = self.connection.ask(request).await?;
+        let parent = self.source.repository.refname_to_id(BOOT)?;
+        let (commit, push) = self.source.push(BOOT, parent, parent)?;
+        let (bytes, sent) = (push.len(), Instant::now());
+        send(&mut self.connection, push).await?;
         let acknowledged = Instant::now();
-        must_be_accepted(answer.body())?;
-        self.repository.reference(BOOT, commit, true, "")?;
-        Ok(Acknowledged { commit, parent, sent, acknowledged })
+        self.source.repository.reference(BOOT, commit, true, "")?;
+        Ok(Acknowledged { commit, parent, bytes, sent, acknowledged })
+    }
+}
+
+impl Source {
+    pub fn open(clone: &Path) -> Result<Self, Failure> {
+        let repository = Repository::open_bare(clone)?;
+        Ok(Self { paths: files(&repository)?, repository })
     }
 
-    fn make(&self, parent: Oid) -> Result<Oid, Failure> {
+    /// A commit that changes one file, and the push that moves a reference to it from `old`.
+    pub fn push(&self, name: &str, old: Oid, parent: Oid) -> Result<(Oid, Bytes), Failure> {
+        // Far from the last one, as the changes of people are.
+        let turn = parent.as_bytes()[..8].iter().fold(0, |n, &b| n << 8 | usize::from(b));
+        let path = Path::new(&self.paths[turn % self.paths.len()]);
+        let commit = self.make(parent, path, name)?;
+        let [old, new] = [old, commit].map(Id::from);
+        let mut body = encode_push_head(&RefCommand { old, new, name: name.into() }, &[]);
+        body.extend_from_slice(&self.pack(commit, path)?);
+        Ok((commit, body.into()))
+    }
+
+    fn make(&self, parent: Oid, path: &Path, name: &str) -> Result<Oid, Failure> {
         let repository = &self.repository;
         let parent = repository.find_commit(parent)?;
         let tree = parent.tree()?;
-        // Far from the last one, as the changes of people are.
-        let turn = parent.id().as_bytes()[..8].iter().fold(0, |n, &b| n << 8 | usize::from(b));
-        let path = &self.paths[turn % self.paths.len()];
-        let old = tree.get_path(Path::new(path))?.to_object(repository)?.peel_to_blob()?;
-        let content = [old.content(), format!("# {}\n", parent.id()).as_bytes()].concat();
+        let old = tree.get_path(path)?.to_object(repository)?.peel_to_blob()?;
+        let content = [old.content(), format!("# {name} {}\n", parent.id()).as_bytes()].concat();
         let blob = repository.blob(&content)?;
         let tree = TreeUpdateBuilder::new()
-            .upsert(path.as_str(), blob, FileMode::Blob)
+            .upsert(path, blob, FileMode::Blob)
             .create_updated(repository, &tree)?;
         let tree = repository.find_tree(tree)?;
         let who = Signature::now("bench", "bench@localhost")?;
         Ok(repository.commit(None, &who, &who, "Change a file", &tree, &[&parent])?)
     }
 
-    fn push(&self, parent: Oid, commit: Oid) -> Result<Bytes, Failure> {
-        let [old, new] = [parent, commit].map(Id::from);
-        let mut body = encode_push_head(&RefCommand { old, new, name: BOOT.into() }, &[]);
-        let mut walk = self.repository.revwalk()?;
-        walk.push(commit)?;
-        walk.hide(parent)?;
+    fn pack(&self, commit: Oid, path: &Path) -> Result<git2::Buf, Failure> {
+        let tree = self.repository.find_commit(commit)?.tree()?;
         let mut builder = self.repository.packbuilder()?;
-        builder.insert_walk(&mut walk)?;
+        builder.insert_object(commit, None)?;
+        builder.insert_object(tree.id(), None)?;
+        for path in path.ancestors().filter(|path| !path.as_os_str().is_empty()) {
+            builder.insert_object(tree.get_path(path)?.id(), None)?;
+        }
         let mut pack = git2::Buf::new();
         builder.write_buf(&mut pack)?;
-        body.extend_from_slice(&pack);
-        Ok(body.into())
+        Ok(pack)
     }
+}
+
+/// The first request of an account checks its password, which is slow by intent.
+pub async fn log_in(peer: &Peer) -> Result<Connection, Failure> {
+    let mut connection = peer.connect().await?;
+    let refs = connection.path("info/refs?service=git-receive-pack");
+    let request = connection.request(&refs).body(Full::default())?;
+    connection.ask(request).await?;
+    Ok(connection)
+}
+
+/// Sends a push, which must be accepted.
+pub async fn send(connection: &mut Connection, push: Bytes) -> Result<(), Failure> {
+    let request = connection
+        .request(&connection.path("git-receive-pack"))
+        .method("POST")
+        .header(CONTENT_TYPE, "application/x-git-receive-pack-request")
+        .body(Full::new(push))?;
+    must_be_accepted(connection.ask(request).await?.body())
 }
 
 fn must_be_accepted(body: &[u8]) -> Result<(), Failure> {

@@ -77,7 +77,7 @@ pub async fn one_by_one(peer: &Peer, count: usize, bytes: usize) -> Result<Value
     for number in 0..count {
         let value = format!("{number:0bytes$x}");
         let sent = Instant::now();
-        put_value(peer, &connection, value.as_bytes()).await?;
+        put_value(peer, &connection, KEY, value.as_bytes()).await?;
         puts.push(json!({ "micros": micros(sent, Instant::now()) }));
     }
     Ok(json!(puts))
@@ -89,15 +89,16 @@ pub async fn put(
     connection: &SendRequest<Pieces>,
     number: usize,
 ) -> Result<(), Failure> {
-    put_value(peer, connection, format!("{number:040x}").as_bytes()).await
+    put_value(peer, connection, KEY, format!("{number:040x}").as_bytes()).await
 }
 
-async fn put_value(
+pub async fn put_value(
     peer: &Peer,
     connection: &SendRequest<Pieces>,
+    key: &[u8],
     value: &[u8],
 ) -> Result<(), Failure> {
-    let message = [field(1, KEY), field(2, value)].concat();
+    let message = [field(1, key), field(2, value)].concat();
     let (request, asking) = call(peer, "/etcdserverpb.KV/Put", &message).await?;
     drop(asking);
     let answer = connection.clone().send_request(request).await?;

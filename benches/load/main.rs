@@ -6,6 +6,7 @@ mod commit;
 mod etcd;
 mod fetch;
 mod fleet;
+mod parallel;
 mod peer;
 mod told;
 mod wait;
@@ -43,6 +44,10 @@ enum Work {
         /// A bare clone to commit from; its `boot` moves along.
         clone: PathBuf,
     },
+    /// Pushers at once, each of so many commits to a branch of its own: the time until all are acknowledged.
+    Parallel { clone: PathBuf, each: usize },
+    /// The same of clients that put so many bytes in etcd.
+    ParallelToEtcd { each: usize, bytes: usize },
     /// Nodes that fetch the same at once, on connections that are open already.
     Fetch {
         want: String,
@@ -76,6 +81,12 @@ fn main() -> Result<(), Failure> {
         match args.work {
             Work::Commits { clone } => commit::one_by_one(peer, &clone, args.count).await,
             Work::PutsToEtcd { bytes } => etcd::one_by_one(&peer, args.count, bytes).await,
+            Work::Parallel { clone, each } => {
+                parallel::to_branches(&peer, &clone, args.count, each).await
+            }
+            Work::ParallelToEtcd { each, bytes } => {
+                parallel::to_etcd(&peer, args.count, each, bytes).await
+            }
             Work::Fetch { want, have } => {
                 fetch::at_once(&peer, &want, have.as_deref(), args.count).await
             }

@@ -1,5 +1,7 @@
 """etcd, alone or with others, with its log on the same disk."""
 
+import json
+
 from ports import free_port, wait_for
 from process import Process
 
@@ -12,14 +14,14 @@ class Etcd:
         place = place / f"etcd-{name}"
         place.mkdir(mode=0o700)
         self.port = free_port()
-        peer = peer or f"http://127.0.0.1:{free_port()}"
+        peer = peer or f"https://127.0.0.1:{free_port()}"
         cluster = cluster or {name: peer}
         self.certificates = certificates
         self.url = f"https://localhost:{self.port}"
         self.process = Process([
             "etcd", "--name", name, "--data-dir", place / "data", "--log-level", "error",
             "--listen-client-urls", f"https://127.0.0.1:{self.port}", "--advertise-client-urls", self.url,
-            "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
+            "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--peer-auto-tls",
             "--initial-cluster", ",".join(f"{name}={peer}" for name, peer in cluster.items()),
             "--cert-file", certificates / "server.crt", "--key-file", certificates / "server.key",
         ], place / "log")
@@ -31,6 +33,13 @@ class Etcd:
         return clients.run("etcdctl", "--endpoints", self.url, "--cacert", self.certificates / "server.crt",
                            "put", "/config/default", value)
 
+    def is_leader(self, clients):
+        self.put(clients, "elected")
+        clients.run("etcdctl", "--endpoints", self.url, "--cacert", self.certificates / "server.crt",
+                    "endpoint", "status", "--write-out", "json")
+        status = json.loads(clients.said)[0]["Status"]
+        return status["leader"] == status["header"]["member_id"]
+
     def wait(self):
         """One of several is there when most of the others are."""
         wait_for(self.port, self.process)
@@ -38,7 +47,7 @@ class Etcd:
 
 def etcds(place, certificates, count):
     """Several that replicate to each other."""
-    cluster = {f"e{number}": f"http://127.0.0.1:{free_port()}" for number in range(count)}
+    cluster = {f"e{number}": f"https://127.0.0.1:{free_port()}" for number in range(count)}
     members = [Etcd(place, certificates, name, peer, cluster) for name, peer in cluster.items()]
     for member in members:
         member.wait()

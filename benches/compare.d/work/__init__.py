@@ -1,8 +1,8 @@
 """What is measured, by name. Each returns the lines of the table."""
 
 from . import (
-    alone, at_once, branches, checked_push, clones, commits, console, contention, files, fleet, memory, pushes, question,
-    replication, saves, sites, start, told, update, watch)
+    alone, at_once, branches, checked_push, clones, commits, console, contention, files, fleet, memory, parallel, pushes,
+    question, replication, saves, sites, start, told, update, watch)
 
 WORKS = {
     "question": question.measure,
@@ -19,6 +19,7 @@ WORKS = {
     "start": start.measure,
     "pushes": pushes.measure,
     "branches": branches.measure,
+    "parallel": parallel.measure,
     "contention": contention.measure,
     "saves": saves.measure,
     "fleet": fleet.measure,

@@ -2,17 +2,19 @@
 
 import statistics
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import prepared
+import profiles
 from peers.cluster import Cluster
 from peers.ecconfigd import Ecconfigd
-from peers.etcd import etcds
+from peers.etcd import Etcd, etcds
 from table import Line
 from turns import in_turns
 
 MEMBERS = 3
-BYTES = 700
-"""About what the pack of a commit of one file has."""
+BYTES = 2000
+"""About what the push of a commit of one file has."""
 GOAL_MB = 60
 
 
@@ -21,18 +23,20 @@ def measure(bench):
     cluster = Cluster(bench, place, MEMBERS)
     others = etcds(place, bench.ours.certificates, MEMBERS)
     alone = Ecconfigd(place, bench.programs, bench.history)
-    servers = [*cluster.members, *others, alone]
+    etcd_alone = Etcd(place, bench.ours.certificates)
+    servers = [*cluster.members, *others, alone, etcd_alone]
     for server in servers:
         bench.add(server)
-    leader = cluster.leader()
+    leader, etcd = cluster.leader(), next(member for member in others if member.is_leader(bench.clients))
     memory = max(member.process.memory() for member in cluster.members) / 1e6
     works = {
-        "three": lambda: _commits(bench, cluster, leader),
-        "one": lambda: _commits(bench, cluster, alone),
-        "etcd": lambda: _median(bench.load.run(others[0], bench.scale.commits, "puts-to-etcd", BYTES)),
+        "three": lambda: _commits(bench, cluster, leader, cluster.members),
+        "one": lambda: _commits(bench, cluster, alone, [alone]),
+        "etcd": lambda: _puts(bench, etcd),
+        "one etcd": lambda: _puts(bench, etcd_alone),
         "curl to three": lambda: _by_curl(bench, cluster, leader),
         "curl to one": lambda: _by_curl(bench, cluster, alone),
-        "etcdctl": lambda: _by_etcdctl(bench, others[0]),
+        "etcdctl": lambda: _by_etcdctl(bench, etcd),
     }
     results = in_turns(bench.scale.rounds, {name: _at_rest(servers, work) for name, work in works.items()})
     took = {name: statistics.median(turns) for name, turns in results.items()}
@@ -41,8 +45,8 @@ def measure(bench):
     for server in servers:
         bench.stop(server)
     return [
-        _beside("commit, one server", took["one"], "etcd of three", took["etcd"], details),
-        _beside("commit, three servers", took["three"], "etcd of three", took["etcd"], details),
+        _beside("commit, one server", took["one"], "one etcd", took["one etcd"], details, 0.9),
+        _beside("commit, three servers", took["three"], "etcd of three", took["etcd"], details, 0.7),
         _beside("commit by curl, one server", took["curl to one"], "etcdctl put, three", took["etcdctl"], details),
         _beside("commit by curl, three servers", took["curl to three"], "etcdctl put, three", took["etcdctl"], details),
         Line("leader lost -> next commit acknowledged", "s", lost, at_most=3),
@@ -53,18 +57,26 @@ def measure(bench):
 def _at_rest(servers, work):
     """What others do in the background after their turn is no part of it."""
     def begin():
-        for server in servers:
-            server.process.rest()
+        with ThreadPoolExecutor(len(servers)) as pool:
+            list(pool.map(lambda server: server.process.rest(), servers))
         return work()
     return begin
 
 
-def _beside(work, ours, against, theirs, details):
-    return Line(work, "ms", ours, against, theirs, at_least=0.5, details=details)
+def _beside(work, ours, against, theirs, details, goal=0.5):
+    return Line(work, "ms", ours, against, theirs, at_least=goal, details=details)
 
 
-def _commits(bench, cluster, server):
-    return _median(bench.load.run(server, bench.scale.commits, "commits", cluster.bare_clone(server)))
+def _commits(bench, cluster, server, members):
+    clone = cluster.bare_clone(server)
+    with profiles.recorded(f"commit-{len(members)}", members, bench.scale.pushes):
+        times = bench.load.run(server, bench.scale.pushes, "commits", clone)
+        server.process.rest(seconds=1)
+    return _median(times)
+
+
+def _puts(bench, etcd):
+    return _median(bench.load.run(etcd, bench.scale.pushes, "puts-to-etcd", BYTES))
 
 
 def _by_curl(bench, cluster, server):

@@ -1,0 +1,58 @@
+"""Where servers spend their processor time, if PROFILES names a directory. `benches/profile` sets it."""
+
+import collections
+import contextlib
+import os
+import re
+import subprocess
+from pathlib import Path
+
+HERTZ = 1999
+PARTS = {
+    "consolidation of packs": "consolidate",
+    "segments": "run_upkeep",
+    "checkpoint": "checkpoint|StateStore.*save|unsynced.*sync",
+    "quarantine and index": "Quarantine.*receive|drop_in_place.*Quarantine",
+    "judge and checks": "policy::judge",
+    "encoding of entries": "serde|base64",
+    "redb": "redb",
+    "journal": "^journal;|log::journal",
+    "apply": "state_machine::|repository::changes",
+    "network": "tcp_|sock_",
+    "TLS": "rustls|aws_lc",
+    "switching threads": "futex|epoll|eventfd",
+    "openraft": "openraft",
+    "HTTP": "hyper|h2::",
+    "other": "",
+}
+"""A stack counts for the first part whose pattern it has."""
+
+
+@contextlib.contextmanager
+def recorded(name, servers, commits):
+    """Writes NAME.md, a table of the time for each commit, and NAME.folded, from which flame graphs are drawn."""
+    if "PROFILES" not in os.environ:
+        yield
+        return
+    data = Path(os.environ["PROFILES"]) / f"{name}.data"
+    pids = ",".join(str(server.process.child.pid) for server in servers)
+    command = ["perf", "record", "--quiet", "-N", "-g", "-e", "cpu-clock", "-F", str(HERTZ), "-p", pids, "-o", data]
+    # perf starts its command when it records.
+    with subprocess.Popen([*command, "sh", "-c", "echo; exec cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as perf:
+        perf.stdout.readline()
+        yield
+    stacks, parts = _stacks(data), collections.Counter()
+    data.with_suffix(".folded").write_text("".join(f"{stack} {count}\n" for stack, count in stacks.items()))
+    for stack, count in stacks.items():
+        parts[next(part for part, pattern in PARTS.items() if re.search(pattern, stack))] += count
+    rows = [*((part, parts[part]) for part in PARTS), ("all", parts.total())]
+    text = "".join(f"| {part} | {count / HERTZ / commits * 1e6:,.0f} |\n" for part, count in rows)
+    data.with_suffix(".md").write_text(f"| {name} | µs |\n|---|---|\n{text}")
+
+
+def _stacks(data):
+    text = subprocess.check_output(["perf", "script", "--no-inline", "-F", "comm,ip,sym", "-i", data], text=True)
+    samples = (sample.splitlines() for sample in text.split("\n\n") if sample.strip())
+    return collections.Counter(
+        ";".join([thread.strip(), *(frame.split(maxsplit=1)[-1].replace(";", ",") for frame in reversed(frames))])
+        for thread, *frames in samples)

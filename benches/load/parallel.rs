@@ -1,0 +1,78 @@
+//! Many who commit at once, each as soon as its last commit has been acknowledged.
+
+use std::path::Path;
+use std::time::Instant;
+
+use bytes::Bytes;
+use git2::Oid;
+use serde_json::{Value, json};
+use tokio::task::JoinSet;
+
+use crate::clock::micros;
+use crate::commit::{self, BOOT, Source};
+use crate::etcd;
+use crate::peer::{Failure, Peer};
+
+/// Each of `count` pushers makes a branch of its own, and `each` commits on it. All pushes are prepared before.
+pub async fn to_branches(
+    peer: &Peer,
+    clone: &Path,
+    count: usize,
+    each: usize,
+) -> Result<Value, Failure> {
+    let source = Source::open(clone)?;
+    let (mut pushers, mut bytes) = (Vec::new(), 0);
+    for number in 0..count {
+        let name = format!("refs/heads/{}-{number}", std::process::id());
+        let pushes = prepare(&source, &name, each)?;
+        bytes += pushes.iter().map(Bytes::len).sum::<usize>();
+        let mut connection = commit::log_in(peer).await?;
+        pushers.push(async move {
+            for push in pushes {
+                commit::send(&mut connection, push).await?;
+            }
+            Ok(())
+        });
+    }
+    Ok(json!({ "micros": together(pushers).await?, "bytes": bytes / (count * each) }))
+}
+
+/// The same with puts to etcd, each client with a key of its own.
+pub async fn to_etcd(
+    peer: &Peer,
+    count: usize,
+    each: usize,
+    bytes: usize,
+) -> Result<Value, Failure> {
+    let mut clients = Vec::new();
+    for client in 0..count {
+        let (peer, connection) = (peer.clone(), peer.connect_http2().await?);
+        clients.push(async move {
+            for number in 0..each {
+                let (key, value) = (format!("/config/{client}"), format!("{number:0bytes$x}"));
+                etcd::put_value(&peer, &connection, key.as_bytes(), value.as_bytes()).await?;
+            }
+            Ok(())
+        });
+    }
+    Ok(json!({ "micros": together(clients).await? }))
+}
+
+fn prepare(source: &Source, name: &str, count: usize) -> Result<Vec<Bytes>, Failure> {
+    let (mut old, mut parent) = (Oid::ZERO_SHA1, source.repository.refname_to_id(BOOT)?);
+    let next = |_| {
+        let (commit, push) = source.push(name, old, parent)?;
+        (old, parent) = (commit, commit);
+        Ok(push)
+    };
+    (0..count).map(next).collect()
+}
+
+/// Microseconds until the last one has finished.
+async fn together(
+    clients: Vec<impl Future<Output = Result<(), Failure>> + Send + 'static>,
+) -> Result<i64, Failure> {
+    let begun = Instant::now();
+    JoinSet::from_iter(clients).join_all().await.into_iter().collect::<Result<(), _>>()?;
+    Ok(micros(begun, Instant::now()))
+}
