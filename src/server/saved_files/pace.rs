@@ -1,21 +1,50 @@
 //! How often saved files are committed. Each commit writes the directory of all nodes anew, so a fleet whose files come
 //! one after the other has them gathered. A few files never wait.
 
+use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 /// Time between two commits in the long run.
 const INTERVAL: Duration = Duration::from_secs(3);
 /// Number of commits that are made without a pause after a quiet time.
 const BURST: u32 = 20;
+/// So many files within one interval are a herd, as when cron starts all nodes in the same second.
+const HERD: usize = 60;
+/// Maximum time between two commits for a herd, whose last files have nobody to wait for.
+const HERD_INTERVAL: Duration = Duration::from_millis(250);
 
-/// A token bucket, as the time at which it is full again.
-pub(super) struct Pace(pub(super) Instant);
+/// The recent commits and files of one queue.
+pub(super) struct Pace {
+    /// A token bucket of commits, as the time at which it is full again.
+    full_at: Instant,
+    /// When the newest files came, up to [`HERD`] of them.
+    arrivals: VecDeque<Instant>,
+}
 
 impl Pace {
+    pub(super) fn new(now: Instant) -> Self {
+        Self { full_at: now, arrivals: VecDeque::new() }
+    }
+
+    /// Counts a file. Returns whether a herd begins with it.
+    pub(super) fn arrive(&mut self, now: Instant) -> bool {
+        let was_herd = self.arrivals.back().is_some_and(|last| self.is_herd(*last));
+        if self.arrivals.len() == HERD {
+            self.arrivals.pop_front();
+        }
+        self.arrivals.push_back(now);
+        !was_herd && self.is_herd(now)
+    }
+
     /// Counts a commit, and returns how long it has to wait.
     pub(super) fn delay(&mut self, now: Instant) -> Duration {
-        self.0 = self.0.clamp(now, now + INTERVAL * BURST) + INTERVAL;
-        (self.0 - now).saturating_sub(INTERVAL * BURST)
+        self.full_at = self.full_at.clamp(now, now + INTERVAL * BURST) + INTERVAL;
+        let delay = (self.full_at - now).saturating_sub(INTERVAL * BURST);
+        if self.is_herd(now) { delay.min(HERD_INTERVAL) } else { delay }
+    }
+
+    fn is_herd(&self, now: Instant) -> bool {
+        self.arrivals.len() == HERD && now - self.arrivals[0] < INTERVAL
     }
 }
 
@@ -23,12 +52,28 @@ impl Pace {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_burst_goes_at_once_and_what_follows_at_intervals() {
-        let now = Instant::now();
-        let mut pace = Pace(now);
+    /// One whose commits without a pause are used up.
+    fn busy(now: Instant) -> Pace {
+        let mut pace = Pace::new(now);
         assert!((0..BURST).all(|_| pace.delay(now).is_zero()));
-        assert!((0..5).all(|turn| pace.delay(now + INTERVAL * turn) == INTERVAL));
-        assert!(pace.delay(now + INTERVAL * 6).is_zero());
+        pace
+    }
+
+    #[test]
+    fn files_that_keep_coming_are_gathered_until_it_has_been_quiet() {
+        let now = Instant::now();
+        let mut pace = busy(now);
+        assert_eq!([pace.delay(now), pace.delay(now)], [INTERVAL; 2]);
+        assert!((0..300).all(|tenth| !pace.arrive(now + Duration::from_millis(100) * tenth)));
+        assert!(pace.delay(now + INTERVAL * BURST).is_zero());
+    }
+
+    #[test]
+    fn the_last_files_of_a_herd_do_not_wait_long() {
+        let now = Instant::now();
+        let mut pace = busy(now);
+        assert_eq!((0..300).filter(|_| pace.arrive(now)).count(), 1);
+        assert_eq!(pace.delay(now), HERD_INTERVAL);
+        assert_eq!(pace.delay(now + INTERVAL), INTERVAL);
     }
 }

@@ -74,11 +74,12 @@ impl SaveQueue {
 
     /// Returns whether nobody is committing yet.
     fn add(&self, together: Together, waiting: Waiting) -> bool {
+        let begins_herd = self.with_pace(&together, Pace::arrive);
         let mut all = self.lock();
         let is_first = !all.contains_key(&together);
         let files = all.entry(together).or_default();
         files.push(waiting);
-        if is_enough(files) {
+        if begins_herd || is_enough(files) {
             self.full.notify_waiters();
         }
         is_first
@@ -89,9 +90,13 @@ impl SaveQueue {
         if self.lock().get(together).is_none_or(|files| files.is_empty() || is_enough(files)) {
             return Duration::ZERO;
         }
+        self.with_pace(together, Pace::delay)
+    }
+
+    fn with_pace<T>(&self, together: &Together, work: fn(&mut Pace, Instant) -> T) -> T {
         let (mut paces, now) =
             (self.paces.lock().unwrap_or_else(PoisonError::into_inner), Instant::now());
-        paces.entry(together.clone()).or_insert(Pace(now)).delay(now)
+        work(paces.entry(together.clone()).or_insert(Pace::new(now)), now)
     }
 
     /// The files for the next commit. If there are none, somebody else has to begin again.
