@@ -11,6 +11,9 @@ use nix::sys::memfd::{MFdFlags, memfd_create};
 
 /// Objects that libgit2 may keep parsed, in bytes, for all repositories together.
 const OBJECT_CACHE: isize = 16 << 20;
+/// The largest directory among them, in bytes. With libgit2's own 4 kB, a push would unpack and hash a directory of more
+/// than a hundred files again at each of its checks.
+const MAX_CACHED_TREE: usize = 4 << 20;
 /// The largest object that a pushed pack may hold, in bytes. Whoever reads it needs that much
 /// memory, and whoever unpacks a delta twice as much.
 pub(crate) const MAX_OBJECT: usize = 128 << 20;
@@ -98,6 +101,8 @@ fn set(option: libc_int, value: usize) -> Result<(), Error> {
 #[expect(unsafe_code, reason = "the wrapper is unsafe because the setting is not guarded")]
 fn set_object_cache() -> Result<(), Error> {
     // SAFETY: no other thread uses libgit2 yet.
+    unsafe { git2::opts::set_cache_object_limit(git2::ObjectType::Tree, MAX_CACHED_TREE) }?;
+    // SAFETY: as above.
     unsafe { git2::opts::set_cache_max_size(OBJECT_CACHE) }
 }
 
