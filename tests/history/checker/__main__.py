@@ -20,6 +20,7 @@ from connection import Unanswered
 from fleet import Fleet
 from history import OK, PUSH, READ, REFUSED, UNKNOWN, History
 from nemesis import Nemesis
+from parallel import Pusher
 from rollouts import Rollouts
 
 REGISTERS = ["default", "west"]
@@ -39,6 +40,7 @@ def main():
     parser.add_argument("--round-trip", type=int, default=0)
     parser.add_argument("--loss", type=float, default=0)
     parser.add_argument("--nodes", type=int, default=0)
+    parser.add_argument("--pushers", type=int, default=0)
     parser.add_argument("--scenario", action="store_true")
     parser.add_argument("--far-sites", action="store_true")
     parser.add_argument("--binaries", type=Path, required=True)
@@ -46,7 +48,7 @@ def main():
     args = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     links = f" --round-trip {args.round_trip} --loss {args.loss}" if args.round_trip or args.loss else ""
-    form = f"--members {args.members} --seconds {args.seconds} --seed {args.seed}{links}"
+    form = f"--members {args.members} --seconds {args.seconds} --seed {args.seed}{links}" + f" --pushers {args.pushers}" * bool(args.pushers)
     form = ("--scenario" if args.scenario else form) + f" --nodes {args.nodes}" * bool(args.nodes)
     form = "--far-sites" if args.far_sites else form
     print(f"tests/history/run {form}", flush=True)
@@ -81,6 +83,8 @@ def _run(args, history):
     rollouts = Rollouts(cluster, args.nodes, args.seed) if args.nodes else None
     clients = [
         Client(number, args.seed, args.members, REGISTERS, cluster.password, history) for number in range(CLIENTS)]
+    pushers = [Pusher(CLIENTS + number, args.seed, cluster, REGISTERS[0]) for number in range(args.pushers)]
+    clients += pushers
     began = time.monotonic()
 
     def tell(text):
@@ -116,6 +120,9 @@ def _run(args, history):
     for member in cluster.members:
         member.stop()
     tell(_summary(history, began))
+    if pushers:
+        tell(f"{sum(len(pusher.acknowledged) for pusher in pushers)} commits to {len(pushers)} other branches acknowledged")
+    wrong += [sentence for pusher in pushers for sentence in pusher.wrong()]
     histories, broken = check.final_histories(cluster.members, [*REGISTERS, "global"])
     wrong += broken + check.logs(cluster.members) + check.monotonic(history) + check.reads(history, histories)
     wrong += check.contents(history, cluster.members[0], REGISTERS)

@@ -23,20 +23,20 @@ def commit(parent, content, seconds, ballast=b""):
     return _id(COMMIT, text), _pack([(COMMIT, text), (TREE, tree), *((BLOB, file) for _, file in files)])
 
 
-def push(parent, new, pack):
+def push(parent, new, pack, branch=BRANCH):
     """The body of git-receive-pack's request."""
-    line = f"{parent} {new} {BRANCH}\0 report-status".encode()
+    line = f"{parent} {new} {branch}\0 report-status".encode()
     return b"%04x%s0000" % (len(line) + 4, line) + pack
 
 
-def reason(answer):
+def reason(answer, branch=BRANCH):
     """What the answer says of the branch: None if it was moved, else why not."""
     lines = list(_lines(answer))
     for line in lines:
-        if line == f"ok {BRANCH}":
+        if line == f"ok {branch}":
             return None
-        if line.startswith(f"ng {BRANCH} "):
-            return line.removeprefix(f"ng {BRANCH} ")
+        if line.startswith(f"ng {branch} "):
+            return line.removeprefix(f"ng {branch} ")
     return f"no report: {lines}"
 
 

@@ -1,0 +1,56 @@
+"""Pushers with a branch each, who all push at the same moments: their entries share writes and packs."""
+
+import random
+import threading
+import time
+
+import hosts
+import pack
+from client import CONNECT, PATIENT
+from connection import Connection, Unanswered
+from member import PORT
+
+INTERVAL = 1
+
+
+class Pusher(threading.Thread):
+    """Pushes the same commit until it is acknowledged, and then the next one."""
+
+    def __init__(self, number, seed, cluster, register):
+        super().__init__(daemon=True)
+        self.number, self.cluster, self.register = number, cluster, register
+        self.branch = f"refs/heads/parallel-{number}"
+        self.base = cluster.members[0].git(register, "rev-parse", "boot").strip()
+        self.chance = random.Random(f"{seed} pusher {number}")
+        self.over = threading.Event()
+        self.connection = None
+        self.acknowledged = []
+
+    def run(self):
+        old, parent = "0" * 40, self.base
+        while not self.over.wait(-time.monotonic() % INTERVAL):
+            count = len(self.acknowledged)
+            commit, packed = pack.commit(parent, f"{self.number} {count}", 1_700_000_000 + count)
+            if self._push(pack.push(old, commit, packed, self.branch)):
+                self.acknowledged.append(commit)
+                old = parent = commit
+            else:
+                self.connection = None
+
+    def _push(self, body):
+        address = hosts.client_address(self.chance.randrange(len(self.cluster.members)))
+        self.connection = self.connection or Connection(address, PORT, self.cluster.password, CONNECT)
+        try:
+            status, _, answer = self.connection.ask(
+                "POST", f"/config/{self.register}/git-receive-pack", body,
+                {"Content-Type": "application/x-git-receive-pack-request"}, PATIENT)
+        except Unanswered:
+            return False
+        return status == 200 and pack.reason(answer, self.branch) is None
+
+    def wrong(self):
+        """The branch begins with what was acknowledged, in that order."""
+        if not self.acknowledged:
+            return [f"no commit to {self.branch} was acknowledged"]
+        final = self.cluster.members[0].git(self.register, "rev-list", "--reverse", f"{self.base}..{self.branch}").split()
+        return [f"LOST: commits of {self.branch}"] * (final[:len(self.acknowledged)] != self.acknowledged)
