@@ -1,9 +1,11 @@
 """Many commit other files of one subcluster at once, each with the real eccfg, through three members."""
 
+import os
 import statistics
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+import profiles
 from peers.cluster import Cluster
 from table import Line
 
@@ -15,17 +17,20 @@ def measure(bench):
     first = cluster.members[0]
     _curl(cluster, first, "--request", "PUT", "/subclusters/small")
     nodes = [_Node(bench, cluster, number) for number in range(count)]
+    clients_before = sum(os.times()[2:4])
     began, before = time.monotonic(), sum(member.process.cpu() for member in cluster.members)
-    with ThreadPoolExecutor(count) as pool:
+    with profiles.recorded("contention", cluster.members, count * bench.scale.rounds), ThreadPoolExecutor(count) as pool:
         times = [one for own in pool.map(lambda node: node.commits(bench.scale.rounds), nodes) for one in own]
-    took, done = time.monotonic() - began, [one for one in times if one]
+        took, done = time.monotonic() - began, [one for one in times if one]
+    of_clients = sum(os.times()[2:4]) - clients_before
     cpu = sum(member.process.cpu() for member in cluster.members) - before
     for member in cluster.members:
         bench.stop(member)
     return [Line(f"{count} eccfg commit to one branch", "/s", len(done) / took, "goal", 200, at_least=1, more_is_better=True),
             Line("the slowest of them, to the median", "x", max(done) / statistics.median(done), at_most=3),
             Line("those that gave up", "", len(times) - len(done), at_most=0),
-            Line("processor of three servers for each", "ms", cpu / len(done) * 1e3)]
+            Line("processor of three servers for each", "ms", cpu / len(done) * 1e3),
+            Line("processor of eccfg for each", "ms", of_clients / len(done) * 1e3)]
 
 
 def _curl(cluster, server, *words):

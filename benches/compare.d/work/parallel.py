@@ -11,7 +11,7 @@ MEMBERS = 3
 
 
 def measure(bench):
-    place, count, each = bench.place / "parallel", bench.scale.committers, 4 * bench.scale.commits
+    place, count, each = bench.place / "parallel", bench.scale.committers, 2 * bench.scale.commits
     cluster = Cluster(bench, place, MEMBERS)
     others = etcds(place, bench.ours.certificates, MEMBERS)
     servers = [bench.add(server) for server in [*cluster.members, *others]]

@@ -8,6 +8,7 @@ import ssl
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+import profiles
 from peers.cluster import Cluster
 from table import Line
 
@@ -27,7 +28,7 @@ def measure(bench):
         """Seconds, and the percent of a processor that the server needs if all nodes do so in five minutes."""
         server.process.rest()
         began, before = time.monotonic(), server.process.cpu()
-        with ThreadPoolExecutor(at_once) as pool:
+        with profiles.recorded(f"saves-{version}", [server], nodes), ThreadPoolExecutor(at_once) as pool:
             arrivals = (time.sleep(pause) or node for node in range(nodes))
             list(pool.map(lambda node: _save(server.port, tls, login, node, version), arrivals))
         return time.monotonic() - began, (server.process.cpu() - before) / nodes * count / PERIOD_S * 100
