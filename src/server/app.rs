@@ -21,10 +21,10 @@ use super::limits::{
     LOGINS_SAVE_INTERVAL, MAX_ANSWERS, MAX_ANSWERS_PER_ADDRESS, MAX_BODIES_IN_MEMORY,
     MAX_BODIES_IN_MEMORY_PER_ADDRESS, MAX_CONCURRENT_HASHES, MAX_CONCURRENT_LARGE_READS,
     MAX_CONCURRENT_PACKS, MAX_CONCURRENT_PUSHES, MAX_CONCURRENT_READS, MAX_CONCURRENT_VIEWS,
-    MAX_CONCURRENT_WRITES, MAX_LONG_POLLS, MAX_LONG_POLLS_PER_ADDRESS, MAX_REQUESTS_IN_MEMORY,
-    MAX_REQUESTS_IN_MEMORY_PER_ADDRESS, MAX_SMALL_ANSWERS, MAX_SMALL_ANSWERS_PER_ADDRESS,
-    RESERVED_ANSWERS, RESERVED_BODIES, RESERVED_LARGE_READS, RESERVED_PACKS, RESERVED_PUSHES,
-    RESERVED_READS, RESERVED_SMALL_ANSWERS, RESERVED_VIEWS,
+    MAX_CONCURRENT_WRITES, MAX_LONG_POLLS, MAX_LONG_POLLS_PER_ADDRESS, MAX_PROPOSED_PUSHES,
+    MAX_REQUESTS_IN_MEMORY, MAX_REQUESTS_IN_MEMORY_PER_ADDRESS, MAX_SMALL_ANSWERS,
+    MAX_SMALL_ANSWERS_PER_ADDRESS, RESERVED_ANSWERS, RESERVED_BODIES, RESERVED_LARGE_READS,
+    RESERVED_PACKS, RESERVED_PUSHES, RESERVED_READS, RESERVED_SMALL_ANSWERS, RESERVED_VIEWS,
 };
 use super::login_attempts::LoginAttempts;
 use super::login_throttle::LoginThrottle;
@@ -68,6 +68,8 @@ pub struct App {
     pub(super) packs: WorkPool,
     /// Pushes, and the changes that administrators order.
     pub(super) pushes: WorkPool,
+    /// Small pushes that have been judged and wait for the log.
+    pub(super) proposed_pushes: WorkPool,
     /// Reading files and directories.
     pub(super) reads: WorkPool,
     /// Writing request bodies to the spool.
@@ -139,6 +141,7 @@ impl App {
             spool_dir: layout.spool(),
             packs: WorkPool::new(MAX_CONCURRENT_PACKS, RESERVED_PACKS),
             pushes: WorkPool::new(MAX_CONCURRENT_PUSHES, RESERVED_PUSHES),
+            proposed_pushes: WorkPool::new(MAX_PROPOSED_PUSHES, 0),
             reads: WorkPool::new(MAX_CONCURRENT_READS, RESERVED_READS),
             hashes: WorkPool::new(MAX_CONCURRENT_HASHES, 0),
             writes: WorkPool::new(MAX_CONCURRENT_WRITES, 0),

@@ -151,6 +151,8 @@ pub const RESERVED_PACKS: usize = 1;
 pub const MAX_CONCURRENT_PUSHES: usize = 8;
 /// The part of them that is reserved for administrators.
 pub const RESERVED_PUSHES: usize = 6;
+/// Maximum number of small pushes of administrators that wait for the log beside those. They share its writes.
+pub const MAX_PROPOSED_PUSHES: usize = 48;
 /// Maximum number of files and directories that are read at once.
 pub const MAX_CONCURRENT_READS: usize = 32;
 /// The part of them that is reserved for administrators.
@@ -239,6 +241,9 @@ mod tests {
 
     /// The base and the result of a delta, as large as nodes may push them.
     const DELTA_BYTES: usize = 2 * PackLimits::NODE.object as usize;
+    const PROPOSED_BYTES: usize = (PackLimits::IN_MEMORY.packed
+        + PackLimits::IN_MEMORY.unpacked
+        + PackLimits::IN_MEMORY.held) as usize;
     const UNIT: &str = include_str!("../../systemd/ecconfigd.service");
 
     /// What the limits allow to be in memory at once.
@@ -261,6 +266,7 @@ mod tests {
         ("answers", MAX_ANSWERS),
         ("small answers", MAX_SMALL_ANSWERS),
         ("large files that are copied", MAX_CONCURRENT_LARGE_READS * MAX_OBJECT),
+        ("pushes that wait for the log", MAX_PROPOSED_PUSHES * PROPOSED_BYTES),
         ("deltas in pushes of nodes", (MAX_CONCURRENT_PUSHES - RESERVED_PUSHES) * DELTA_BYTES),
     ];
 

@@ -61,7 +61,8 @@ impl Push<'_> {
     /// Does the push, and returns the report for the client. `used_quarantine` is set to the
     /// quarantine whose pack has been taken in, for the caller to remove: only directories are left
     /// of it. The quarantine of a refused push is removed here. Ends early when the client does not
-    /// wait any more (`is_wanted`), unless the change has been proposed. Blocks.
+    /// wait any more (`is_wanted`), unless the change has been proposed. Calls `only_waits` when a small
+    /// push has nothing left to do but to wait for the log. Blocks.
     ///
     /// # Errors
     /// If the request is malformed, or the client has gone away. Whatever is wrong with the push
@@ -71,6 +72,7 @@ impl Push<'_> {
         upload: &Upload,
         may_rebase: bool,
         is_wanted: &dyn Fn() -> bool,
+        only_waits: impl FnOnce(),
         used_quarantine: &mut Option<Quarantine>,
     ) -> Result<Vec<u8>, Error> {
         let (request, pack) = PushRequest::parse(upload.reader())?;
@@ -116,6 +118,12 @@ impl Push<'_> {
             || self.rebase(&request, quarantine.as_ref().filter(|_| may_rebase)?, pusher, &options);
         if let Some(report) = rebase() {
             return Ok(report);
+        }
+        if !may_rebase
+            && request.commands.len() == 1
+            && quarantine.iter().all(|q| self.app.log.keeps(q))
+        {
+            only_waits();
         }
         let outcomes = self.decide(&request, &judgement, quarantine.as_ref(), &options);
         // Another member's commit has come first.

@@ -17,6 +17,7 @@ use super::push::Push;
 use super::request_body::RequestBody;
 use super::response::{Body, full};
 use super::upload::Upload;
+use super::work_pool::Place;
 use crate::metrics::METRICS;
 use crate::protocol::{REBASE_HEADER, Service};
 use crate::repository::{MAX_FINDINGS, Subcluster};
@@ -44,11 +45,22 @@ pub(super) async fn post(
     let may_rebase = head.headers.contains_key(REBASE_HEADER) && caller.is_administrator();
     let _turn = if may_rebase { app.commit_queues.turn(subcluster.name()).await } else { None };
     let (worker, pusher) = (app.clone(), caller.clone());
-    let work = move |answer: Sender<_>| {
+    let work = move |answer: Sender<_>, place: &mut Place| {
         let push = Push { app: &worker, subcluster: &subcluster, caller: &pusher };
         let mut used_quarantine = None;
+        let only_waits = || {
+            if pusher.is_administrator() {
+                worker.proposed_pushes.take_over(place);
+            }
+        };
         let report = match failure {
-            None => push.run(&upload, may_rebase, &|| !answer.is_closed(), &mut used_quarantine),
+            None => push.run(
+                &upload,
+                may_rebase,
+                &|| !answer.is_closed(),
+                only_waits,
+                &mut used_quarantine,
+            ),
             Some(failure) => push.fail(&upload, failure),
         };
         // A client that has gone away meanwhile needs no report.
@@ -57,7 +69,7 @@ pub(super) async fn post(
         // itself.
         drop(used_quarantine);
     };
-    let report = app.pushes.run_with_sender(caller, work).await??;
+    let report = app.pushes.place_for(caller).await?.run_with_place(work).await??;
     let mut response = git::service_answer(Service::ReceivePack, "result", full(report));
     response.extensions_mut().insert(Reserved(Arc::new(report_share)));
     Ok(response)

@@ -80,12 +80,26 @@ impl WorkPool {
         caller: &Caller,
         work: impl FnOnce(Sender<T>) + Send + 'static,
     ) -> Result<T, Error> {
+        self.place_for(caller).await?.run(work).await
+    }
+
+    /// Waits for a place that the caller may have.
+    ///
+    /// # Errors
+    /// [`Error::Busy`] if there is none in time.
+    pub(super) async fn place_for(&self, caller: &Caller) -> Result<Place, Error> {
         let unreserved = match caller.is_administrator() {
             true => None,
             false => Some(self.unreserved.take(caller.client).await?),
         };
-        let place = Place { _any: self.all.take(caller.client).await?, _unreserved: unreserved };
-        place.run(work).await
+        Ok(Place { _any: self.all.take(caller.client).await?, _unreserved: unreserved })
+    }
+
+    /// Has work that goes on take a place of this pool and free its own, if one is free here.
+    pub(super) fn take_over(&self, place: &mut Place) {
+        if let Ok(free) = self.all.free.clone().try_acquire_owned() {
+            *place = Place { _any: free, _unreserved: None };
+        }
     }
 
     /// Waits for work that somebody else does, without a place. It counts as waiting for one.
@@ -105,7 +119,7 @@ impl WorkPool {
 }
 
 /// A place that somebody has.
-struct Place {
+pub(super) struct Place {
     _any: OwnedSemaphorePermit,
     _unreserved: Option<OwnedSemaphorePermit>,
 }
@@ -115,11 +129,19 @@ impl Place {
         self,
         work: impl FnOnce(Sender<T>) + Send + 'static,
     ) -> Result<T, Error> {
+        self.run_with_place(|sender, _| work(sender)).await
+    }
+
+    /// Does work that may exchange its place ([`WorkPool::take_over`]).
+    ///
+    /// # Errors
+    /// [`Error::Panicked`] if the work panics.
+    pub(super) async fn run_with_place<T: Send + 'static>(
+        mut self,
+        work: impl FnOnce(Sender<T>, &mut Self) + Send + 'static,
+    ) -> Result<T, Error> {
         let (sender, result) = oneshot::channel();
-        task::spawn_blocking(move || {
-            let _place = self;
-            work(sender);
-        });
+        task::spawn_blocking(move || work(sender, &mut self));
         result.await.map_err(|_| Error::Panicked)
     }
 }
