@@ -41,6 +41,10 @@ pub(crate) fn remove_abandoned(
             remove_half_published(&entry.path().join("pack"), &packs)?;
             fs::remove_dir_all(entry.path())?;
         } else {
+            let name = entry.file_name().to_string_lossy().into_owned();
+            if let Some(start) = name.rfind("pack-").filter(|_| name.ends_with(".idx")) {
+                remove_pack_without(&packs.join(&name[start..]))?;
+            }
             fs::remove_file(entry.path())?;
         }
     }
@@ -64,20 +68,40 @@ fn remove_half_published(incoming: &Path, packs: &Path) -> io::Result<()> {
         let is_index = index.extension().is_some_and(|extension| extension == "idx");
         if let (true, Some(name)) = (is_index, index.file_name())
             && !index.with_extension("pack").exists()
-            && !packs.join(name).exists()
         {
-            match fs::remove_file(packs.join(name).with_extension("pack")) {
-                Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
-                _ => {}
-            }
+            remove_pack_without(&packs.join(name))?;
         }
     }
     Ok(())
 }
 
+/// Removes the pack of this index if the index is not there.
+fn remove_pack_without(index: &Path) -> io::Result<()> {
+    if index.exists() {
+        return Ok(());
+    }
+    match fs::remove_file(index.with_extension("pack")) {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
+        _ => Ok(()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_pack_from_memory_whose_index_was_not_published_is_removed() {
+        let dir = tempfile::tempdir().unwrap();
+        let objects = dir.path();
+        fs::create_dir(objects.join("pack")).unwrap();
+        let gone = ["incoming-xpack-1.idx", "pack/pack-1.pack", "incoming-xpack-2.idx"];
+        let kept = ["pack/pack-2.pack", "pack/pack-2.idx"];
+        gone.iter().chain(&kept).for_each(|name| fs::write(objects.join(name), "").unwrap());
+        remove_abandoned(objects, INCOMING_PREFIX, objects, Duration::ZERO).unwrap();
+        assert!(gone.iter().all(|name| !objects.join(name).exists()));
+        assert!(kept.iter().all(|name| objects.join(name).exists()));
+    }
 
     #[test]
     fn the_published_half_of_a_pack_goes_with_its_index_and_no_other_pack() {

@@ -11,4 +11,4 @@ mod pack_files;
 
 pub(crate) use content_sync::ContentSync;
 pub(crate) use incoming_dir::{INCOMING_PREFIX, create_incoming_dir, remove_abandoned};
-pub(crate) use pack_files::PackFiles;
+pub(crate) use pack_files::{PackFiles, publish_from_memory};

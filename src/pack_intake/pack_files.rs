@@ -1,11 +1,11 @@
 //! A pack and its index on their way into a repository.
 
-use std::fs::{self, File};
-use std::io::{self, ErrorKind};
-use std::os::unix::fs::MetadataExt;
+use std::fs::{self, File, Permissions};
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use super::{ContentSync, create_incoming_dir};
+use super::{ContentSync, INCOMING_PREFIX, create_incoming_dir};
 use crate::files::{Owner, sync_dir};
 
 /// The files of a pack, in the order in which they are published. git and libgit2 look for the
@@ -66,6 +66,35 @@ impl<'a> PackFiles<'a> {
     pub(crate) fn sync_names(objects: &Path) -> io::Result<()> {
         sync_dir(&objects.join("pack"))
     }
+}
+
+/// Writes a pack and its index, and publishes them. `sync` is called for each file before.
+pub(crate) fn publish_from_memory(
+    objects: &Path,
+    name: &str,
+    contents: [&[u8]; 2],
+    sync: fn(&File) -> io::Result<()>,
+) -> io::Result<()> {
+    let mut written = Vec::new();
+    for (extension, content) in PUBLISH_ORDER.into_iter().zip(contents) {
+        let published = format!("pack-{name}.{extension}");
+        let file = tempfile::Builder::new()
+            .prefix(INCOMING_PREFIX)
+            .suffix(&published)
+            .permissions(Permissions::from_mode(0o440))
+            .tempfile_in(objects)?;
+        file.as_file().write_all(content)?;
+        sync(file.as_file())?;
+        written.push((file, objects.join("pack").join(published)));
+    }
+    for (file, published) in written {
+        // A durable file must not give way to one that is not.
+        if published.exists() {
+            file.as_file().sync_all()?;
+        }
+        file.persist(published)?;
+    }
+    Ok(())
 }
 
 /// Links `name` to a file. Another file of that name is replaced: a loss of power may have emptied

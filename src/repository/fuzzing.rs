@@ -6,8 +6,10 @@ use flate2::Compression;
 use flate2::write::ZlibEncoder;
 use sha1::{Digest, Sha1};
 
+use super::incoming::memory_index;
 use super::incoming::pack_check::CheckedPack;
-use super::{PackLimits, Quarantine, ReceiveOptions};
+use super::objects::pack_merge::merge;
+use super::{InlinePack, PackLimits, Quarantine, ReceiveOptions};
 
 /// Small limits, so that no input takes long.
 const INTAKE: ReceiveOptions<'static> = ReceiveOptions {
@@ -46,7 +48,14 @@ pub fn pack_objects(mut data: &[u8]) {
         CheckedPack::new(&pack[..], &INTAKE).and_then(|copy| copy.copy_to(&mut std::io::sink()));
     if copy.is_ok() {
         let dir = tempfile::tempdir().expect("a temporary directory can be made");
-        let _ = Quarantine::receive_standalone(dir.path(), &pack[..]);
+        let received = Quarantine::receive_standalone(dir.path(), &pack[..]);
+        let odb = git2::Odb::new().expect("an empty database can be made");
+        if let Some((in_memory, _)) = memory_index::index(&pack, &odb) {
+            assert!(merge(&[in_memory.indexed(), in_memory.indexed()]).is_some());
+            if let Ok(Some(of_libgit2)) = received.and_then(|it| InlinePack::of(&it)) {
+                assert!(in_memory == of_libgit2);
+            }
+        }
     }
 }
 

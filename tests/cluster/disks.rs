@@ -57,6 +57,35 @@ fn a_member_that_lost_its_power_makes_the_last_commit_again() {
     machines.assert_same("default");
 }
 
+#[test]
+fn commits_that_wait_to_be_applied_become_one_pack_and_outlast_its_loss() {
+    let mut machines = Machines::cluster(3);
+    let (member, leader) = (machines.follower(), machines.leader());
+    let clone = machines.git(leader).clone_of("default");
+    let lock = repository(&machines, member).join("refs/heads/boot.lock");
+    fs::write(&lock, "").unwrap();
+    clone.push_file("first", "holds the others up");
+    machines.all[member].running().wait_for_log("cannot apply a committed entry");
+    let before = packs(&machines, member);
+    for number in 0..8 {
+        clone.push_file("number", (number % 3).to_string());
+    }
+    fs::remove_file(lock).unwrap();
+    assert_eq!(machines.read(member, "default/boot/number"), "1");
+    machines.assert_same("default");
+    machines.kill(member);
+
+    let new: Vec<PathBuf> = packs(&machines, member).difference(&before).cloned().collect();
+    // The member may have heard of the last commits only after the lock was gone.
+    assert!((2..=8).contains(&new.len()), "{new:?}");
+    new.iter().for_each(|file| tear(file));
+    machines.start(member);
+    eventually("it has them again", || {
+        machines.curl(member, "/config/default/boot/number?consistent").send().text() == "1"
+    });
+    machines.assert_same("default");
+}
+
 fn repository(machines: &Machines, member: usize) -> PathBuf {
     machines.all[member].root().join("var/ecconfigd/repo/default")
 }

@@ -9,28 +9,32 @@ use openraft::Entry;
 use crate::replication::raft::Types;
 
 /// Maximum number of cached entries.
-const MAX_CACHED_ENTRIES: usize = 64;
+const MAX_CACHED_ENTRIES: usize = 256;
 
 /// Entries that follow each other without a gap, up to the last one of the log.
 #[derive(Default)]
-pub(super) struct EntryCache(VecDeque<Entry<Types>>);
+pub(super) struct EntryCache {
+    entries: VecDeque<Entry<Types>>,
+    /// The index of the last entry that is known to be committed.
+    pub(super) committed: u64,
+}
 
 impl EntryCache {
     /// Adds entries that have been appended to the log.
     pub(super) fn append(&mut self, entries: Vec<Entry<Types>>) {
-        self.0.extend(entries);
-        let excess = self.0.len().saturating_sub(MAX_CACHED_ENTRIES);
-        self.0.drain(..excess);
+        self.entries.extend(entries);
+        let excess = self.entries.len().saturating_sub(MAX_CACHED_ENTRIES);
+        self.entries.drain(..excess);
     }
 
     /// Removes the entries from this index on, as the log has.
     pub(super) fn truncate(&mut self, from: u64) {
-        self.0.retain(|entry| entry.log_id.index < from);
+        self.entries.retain(|entry| entry.log_id.index < from);
     }
 
     /// Removes the entries up to this index, as the log has.
     pub(super) fn purge(&mut self, to: u64) {
-        self.0.retain(|entry| entry.log_id.index > to);
+        self.entries.retain(|entry| entry.log_id.index > to);
     }
 
     /// The entries of a range; none if the cache lacks some of them.
@@ -40,9 +44,9 @@ impl EntryCache {
             Bound::Excluded(&start) => start + 1,
             Bound::Unbounded => return None,
         };
-        let first = self.0.front().filter(|first| first.log_id.index <= start)?;
+        let first = self.entries.front().filter(|first| first.log_id.index <= start)?;
         let skipped = usize::try_from(start - first.log_id.index).ok()?;
-        let wanted = self.0.iter().skip(skipped);
+        let wanted = self.entries.iter().skip(skipped);
         Some(wanted.take_while(|entry| range.contains(&entry.log_id.index)).cloned().collect())
     }
 }
@@ -87,7 +91,7 @@ mod tests {
     fn no_more_than_so_many_are_kept() {
         let mut recent = EntryCache::default();
         recent.append(entries(1..=1000));
-        assert_eq!(recent.0.len(), MAX_CACHED_ENTRIES);
+        assert_eq!(recent.entries.len(), MAX_CACHED_ENTRIES);
         assert_eq!(get(&recent, 999..), Some(vec![999, 1000]));
     }
 }

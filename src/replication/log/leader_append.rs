@@ -64,6 +64,11 @@ impl LeaderAppend {
             .await;
     }
 
+    /// Whether that is so now.
+    pub(in crate::replication) fn is_written(&self, index: u64) -> bool {
+        self.range.borrow().is_none_or(|(from, _)| from > index)
+    }
+
     /// Returns when all entries are on the disk that are queued now. Later ones do not count, for there
     /// may always be more.
     pub(super) async fn wait_all(&self) {

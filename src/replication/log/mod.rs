@@ -7,6 +7,7 @@
 //! the other members while its own disk writes them.
 
 pub(super) mod checksum;
+mod committed;
 pub(super) mod database;
 pub(super) mod entry_cache;
 pub(super) mod file_identity;
@@ -20,6 +21,7 @@ mod space_reserve;
 pub(super) mod store;
 pub(super) mod tables;
 
+pub(super) use committed::CommittedEntries;
 pub(super) use database::{Database, IDENTITY, fact};
 pub(super) use file_identity::FileIdentity;
 pub(super) use last_entry::{APPLIED, LOST, STATE_BEFORE_TABLES};

@@ -13,6 +13,7 @@ use openraft::{
 };
 use tokio::task;
 
+use super::committed::CommittedEntries;
 use super::database::{Database, VOTE, fact};
 use super::entry_cache::EntryCache;
 use super::leader_append::{EncodedEntry, LeaderAppend, MAX_QUEUED_ENTRIES};
@@ -51,6 +52,11 @@ impl LogStore {
     /// What a leader has not written yet.
     pub(in crate::replication) fn leader_append(&self) -> Arc<LeaderAppend> {
         self.leader_append.clone()
+    }
+
+    /// The entries that wait to be applied.
+    pub(in crate::replication) fn committed(&self) -> CommittedEntries {
+        CommittedEntries(self.cache.clone())
     }
 
     /// Whether this member leads and these are its own: it alone makes entries of its term.
@@ -158,6 +164,12 @@ impl RaftLogStorage<Types> for LogStore {
         }))
     }
 
+    /// In memory only: after a restart, the leader tells it again.
+    async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), StorageError> {
+        self.cache().committed = committed.map_or(0, |id| id.index);
+        Ok(())
+    }
+
     async fn append<I>(
         &mut self,
         entries: I,
@@ -193,8 +205,15 @@ impl RaftLogStorage<Types> for LogStore {
     async fn purge(&mut self, log_id: LogId) -> Result<(), StorageError> {
         self.blocking(ErrorSubject::Log(log_id), ErrorVerb::Delete, move |this| {
             this.cache().purge(log_id.index);
-            let purged: Vec<Entry<Types>> = this.database.entries(..=log_id.index)?;
+            let purged: Vec<Entry<Types>> = match this.inbox.is_empty() {
+                // All commits would wait while thousands of entries are read for nothing.
+                true => Vec::new(),
+                false => this.database.entries(..=log_id.index)?,
+            };
             this.database.remove(..=log_id.index, &[fact(PURGED, &Some(log_id))?]);
+            if packs(&purged).is_empty() {
+                return Ok(());
+            }
             // The same may have been pushed again.
             let state: Vec<Entry<Types>> = this.database.entries(..)?;
             let named = packs(&state);

@@ -45,8 +45,6 @@ impl Member {
         let small = quarantine.map(InlinePack::of).transpose()?.flatten();
         let large = quarantine.filter(|_| small.is_none());
         large.map_or(Ok(()), |quarantine| self.machine.inbox.store(quarantine))?;
-        let _registered =
-            quarantine.filter(|_| small.is_some()).map(|q| self.machine.inbox.register_local(q));
         let committed = async {
             if let Some(pack) = large.and_then(Quarantine::pack) {
                 self.send_pack(pack).await?;

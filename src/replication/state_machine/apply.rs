@@ -135,7 +135,12 @@ impl StateMachine {
             self.store.set_overrides(name, &self.state.now().overrides_of(name))?;
         }
         let quarantine = match (named_pack(entry), small) {
-            (Some(pack), Some(small)) => Some(self.inbox.unpack(small, pack)?),
+            (Some(pack), Some(small)) => {
+                if !is_old {
+                    self.publish_batch(&entry.subcluster, pack);
+                }
+                Some(Quarantine::from_inline(small, pack)?)
+            }
             (Some(pack), None) => self.inbox.find(pack),
             (None, _) => None,
         };
@@ -315,7 +320,11 @@ pub(in crate::replication) fn chain(error: &Error) -> String {
 }
 
 /// Why the overrides of a subcluster refuse a commit through this member, if they do.
-fn refusal_by_overrides(overrides: &Overrides, subcluster: &str, through: &str) -> Option<Refusal> {
+pub(super) fn refusal_by_overrides(
+    overrides: &Overrides,
+    subcluster: &str,
+    through: &str,
+) -> Option<Refusal> {
     if overrides.conflict.is_some() {
         return Some(Refusal::InConflict(subcluster.to_owned()));
     }

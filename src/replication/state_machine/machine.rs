@@ -17,7 +17,7 @@ use super::state::AppliedState;
 use super::state_store::StateStore;
 use crate::accounts;
 use crate::metrics::METRICS;
-use crate::replication::log::LeaderAppend;
+use crate::replication::log::{CommittedEntries, LeaderAppend};
 use crate::replication::proposal::entry::{Outcome, Refusal};
 use crate::replication::proposal::pending::PendingProposals;
 use crate::replication::raft::{LogId, MemberInfo, Membership, StorageError, Types};
@@ -34,6 +34,7 @@ pub(in crate::replication) struct StateMachine {
     pub(in crate::replication) peers: Arc<Peers>,
     pub(in crate::replication) pending: Arc<PendingProposals>,
     pub(in crate::replication) leader_append: Arc<LeaderAppend>,
+    pub(in crate::replication) committed: CommittedEntries,
     /// Held while an entry is made and written down, and while a repository is compared with what was
     /// written down.
     pub(in crate::replication) apply_lock: Arc<Mutex<()>>,

@@ -12,6 +12,7 @@ pub(super) mod machine;
 mod member_directory;
 pub(super) mod node_keys;
 pub(super) mod outbox;
+mod pack_batch;
 pub(super) mod pack_fetch;
 pub(super) mod pushers;
 pub(in crate::replication) mod snapshot;

@@ -5,8 +5,10 @@ use serde::{Deserialize, Serialize};
 
 use super::disk_reserve::DiskReserve;
 use super::journal::{self, JournalEntry};
+use super::loose_ref::LooseRefLock;
 use super::write_refs::{self, check_name_conflicts, commit_refs};
 use crate::protocol::Id;
+use crate::repository::refs::ref_log;
 use crate::repository::refs::snapshot::ref_on_disk;
 use crate::repository::{Author, Error, Head, Quarantine, RefTransaction, RefUpdate, Subcluster};
 
@@ -46,14 +48,7 @@ impl Subcluster {
         let _one_at_a_time = self.writer();
         self.check_not_in_conflict()?;
         check_name_conflicts(&change.updates, &self.snapshot())?;
-        self.write_refs(|repository| {
-            let transaction = self.lock_and_compare(repository, &change.updates)?;
-            self.note_unsynced(&change.updates, quarantine);
-            if let Some(quarantine) = quarantine {
-                quarantine.publish_early(&self.objects())?;
-            }
-            self.write(repository, transaction, change, author)
-        })?;
+        self.write_refs(|repository| self.move_refs(repository, change, author, quarantine))?;
         self.needs_upkeep();
         if let Some(applied) = self.take_early_result(&change.updates) {
             return Ok(applied);
@@ -70,6 +65,31 @@ impl Subcluster {
         }))
     }
 
+    fn move_refs(
+        &self,
+        repository: &Repository,
+        change: &RefTransaction,
+        author: &Author,
+        quarantine: Option<&Quarantine>,
+    ) -> Result<(), Error> {
+        let updates = &change.updates[..];
+        let written = if let [update] = updates
+            && let Some(lock) = LooseRefLock::take(self.path(), update)
+        {
+            self.publish_pack(quarantine)?;
+            // No reference may point to an object that is not there.
+            self.read(|repository| Ok(repository.odb()?.read_header(update.new.into())?))?;
+            let who = author.signature()?;
+            lock.commit().map(|()| ref_log::append_update(repository, update, &who))
+        } else {
+            let transaction = self.lock_and_compare(repository, updates)?;
+            self.publish_pack(quarantine)?;
+            self.write(repository, transaction, change, author)
+        };
+        self.note_unsynced(updates);
+        written
+    }
+
     /// Publishes a change to readers and notes it for fetches. The caller must hold the writer's
     /// lock.
     pub(in crate::repository) fn publish_change(
@@ -78,7 +98,7 @@ impl Subcluster {
         quarantine: Option<&Quarantine>,
     ) -> Result<Applied, Error> {
         let kept: Vec<Oid> = self.snapshot().commits().collect();
-        self.segments().note_change(updates, &kept, quarantine.and_then(Quarantine::pushed));
+        self.segments().note_change(updates, &kept, quarantine);
         self.publish_updates(updates)
     }
 

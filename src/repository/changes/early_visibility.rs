@@ -35,9 +35,7 @@ impl Subcluster {
         if let Some(other) = updates.iter().find(|update| shown(&update.name) != update.old) {
             return Err(Error::Stale { name: other.name.clone() });
         }
-        if let Some(quarantine) = quarantine {
-            quarantine.publish_early(&self.objects())?;
-        }
+        self.publish_pack(quarantine)?;
         let applied = self.publish_change(updates, quarantine)?;
         *self.early_change() = Some(EarlyChange { updates: updates.clone(), applied });
         Ok(applied)

@@ -7,7 +7,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::repository::{Error, Quarantine, RefUpdate, Store, Subcluster};
+use crate::repository::{Error, RefUpdate, Store, Subcluster};
 
 /// Files and directories that changes have written since the last sync.
 #[derive(Default)]
@@ -21,8 +21,9 @@ impl UnsyncedFiles {
 }
 
 impl Subcluster {
-    /// Notes what a change is about to write.
-    pub(super) fn note_unsynced(&self, updates: &[RefUpdate], quarantine: Option<&Quarantine>) {
+    /// Notes the references that a change has written, or tried to. Before that, a checkpoint would sync the old files
+    /// and forget them.
+    pub(super) fn note_unsynced(&self, updates: &[RefUpdate]) {
         let mut paths = self.unsynced_files().paths();
         for update in updates {
             let file = self.path().join(&update.name);
@@ -32,13 +33,13 @@ impl Subcluster {
                 paths.insert(self.path().join("packed-refs"));
             }
         }
-        if let Some(pack) = quarantine.and_then(Quarantine::pack) {
-            let directory = self.objects().join("pack");
-            let files =
-                ["pack", "idx"].map(|ending| directory.join(format!("pack-{pack}.{ending}")));
-            paths.extend(files);
-            paths.insert(directory);
-        }
+    }
+
+    /// Notes a pack that has been published.
+    pub(in crate::repository) fn note_unsynced_pack(&self, pack: &str) {
+        let directory = self.objects().join("pack");
+        let files = ["pack", "idx"].map(|ending| directory.join(format!("pack-{pack}.{ending}")));
+        self.unsynced_files().paths().extend(files.into_iter().chain([directory]));
     }
 
     fn sync(&self) -> io::Result<()> {
@@ -46,7 +47,11 @@ impl Subcluster {
         paths.iter().try_for_each(|path| match File::open(path) {
             Ok(file) => file.sync_all(),
             // The reference was deleted since, or the pack was replaced by another one.
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            Err(error)
+                if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) =>
+            {
+                Ok(())
+            }
             Err(error) => Err(error),
         })
     }

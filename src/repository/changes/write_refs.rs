@@ -1,4 +1,4 @@
-//! Writes references: this is the only place where they move.
+//! Writes references through libgit2. `loose_ref` has a shorter way for the usual commit.
 
 use std::collections::BTreeSet;
 use std::path::Path;

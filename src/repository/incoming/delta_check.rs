@@ -25,6 +25,8 @@ const READ_BUFFER: usize = 16 << 10;
 /// An object of a pack.
 #[derive(Debug)]
 pub(in crate::repository) struct PackEntry {
+    /// The offset in the pack at which the entry begins.
+    pub(in crate::repository) start: u64,
     /// The offset in the pack at which the compressed content begins.
     pub(in crate::repository) content: u64,
     /// The size of the uncompressed content, in bytes. For a delta, this is the size of the delta.
@@ -243,7 +245,7 @@ fn duplicate_object() -> Error {
 }
 
 /// Applies a delta to its base (gitformat-pack(5)). Returns `None` if the delta is invalid.
-fn apply_delta(base: &[u8], mut delta: &[u8]) -> Option<Vec<u8>> {
+pub(super) fn apply_delta(base: &[u8], mut delta: &[u8]) -> Option<Vec<u8>> {
     let delta = &mut delta;
     if read_varint(delta)? != base.len() {
         return None;

@@ -5,20 +5,18 @@ use std::collections::HashMap;
 use std::fs::{self, File};
 use std::io::{self, BufRead};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use crate::files::sync_dir;
-use crate::repository::{Error, InlinePack, PushedPack, Quarantine};
+use crate::repository::{Error, PushedPack, Quarantine};
 
 /// The directory of the inbox. It lies beside the repositories, so that packs can be linked into
 /// them instead of copied.
 const DIR: &str = ".inbox";
 /// How long a pack is kept that no entry refers to: the entry may not have arrived yet.
 const MAX_UNREFERENCED_AGE: Duration = Duration::from_secs(60 * 60);
-/// Packs that come in an entry of the log are written to files whose names begin with this, until
-/// the entry is applied.
+/// Earlier versions may have left files whose names begin with this.
 const INLINE_PREFIX: &str = "small-";
 
 /// The packs. Each is a file `NAME-OBJECTS-LENGTH.pack`, whose name tells which part of it was
@@ -28,11 +26,6 @@ pub struct Inbox {
     /// The packs in the directory that are known, by name. Reading the directory is slow if it has
     /// thousands of files.
     known: Mutex<HashMap<String, PushedPack>>,
-    /// The quarantines of pushes to this server that are being proposed, by the names of their
-    /// packs.
-    local_packs: Mutex<HashMap<String, Quarantine>>,
-    /// Numbers the files of packs that come in entries of the log.
-    inline_count: AtomicU64,
 }
 
 impl Inbox {
@@ -47,8 +40,7 @@ impl Inbox {
             _ => {}
         }
         remove_abandoned(&dir)?;
-        let (known, local_packs, inline_count) = Default::default();
-        Ok(Self { dir, known, local_packs, inline_count })
+        Ok(Self { dir, known: Mutex::default() })
     }
 
     /// Stores the pack of a quarantine. The pack is durable when [`Inbox::sync`] has returned.
@@ -78,26 +70,6 @@ impl Inbox {
     /// If the directory cannot be synced.
     pub fn sync(&self) -> io::Result<()> {
         sync_dir(&self.dir)
-    }
-
-    /// Lets [`Inbox::unpack`] use the pack of this quarantine, as long as the guard is held.
-    pub fn register_local(&self, quarantine: &Quarantine) -> LocalPackGuard<'_> {
-        let pack = quarantine.pack().unwrap_or_default().to_owned();
-        self.local_packs().insert(pack.clone(), quarantine.share());
-        LocalPackGuard { inbox: self, pack }
-    }
-
-    /// The pack that came in an entry of the log. If the pack was pushed to this server, its files
-    /// are used and not written again.
-    ///
-    /// # Errors
-    /// If the pack is damaged, does not have this name, or cannot be written.
-    pub fn unpack(&self, pack: &InlinePack, name: &str) -> Result<Quarantine, Error> {
-        if let Some(local) = self.local_packs().remove(name) {
-            return Ok(local);
-        }
-        let number = self.inline_count.fetch_add(1, Ordering::Relaxed);
-        Quarantine::from_inline(pack, name, self.dir.join(format!("{INLINE_PREFIX}{number}")))
     }
 
     /// Receives a pack from another member and stores it durably. Returns the quarantine in which
@@ -141,6 +113,11 @@ impl Inbox {
         Some((quarantine.pushed()?.clone(), file))
     }
 
+    /// Whether there is certainly no pack.
+    pub fn is_empty(&self) -> bool {
+        self.list().is_ok_and(|packs| packs.is_empty())
+    }
+
     /// Removes the packs that no entry of the log refers to any more.
     ///
     /// # Errors
@@ -173,10 +150,6 @@ impl Inbox {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn local_packs(&self) -> MutexGuard<'_, HashMap<String, Quarantine>> {
-        self.local_packs.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn remove_pack(&self, pushed: &PushedPack) -> io::Result<()> {
         self.known().remove(&pushed.pack);
         for ending in ["pack", "idx"] {
@@ -195,18 +168,6 @@ impl Inbox {
             .iter()
             .filter_map(|name| parse_stem(name.to_str()?.strip_suffix(".pack")?))
             .collect())
-    }
-}
-
-/// Guard of [`Inbox::register_local`].
-pub struct LocalPackGuard<'a> {
-    inbox: &'a Inbox,
-    pack: String,
-}
-
-impl Drop for LocalPackGuard<'_> {
-    fn drop(&mut self) {
-        self.inbox.local_packs().remove(&self.pack);
     }
 }
 
@@ -240,6 +201,7 @@ mod tests {
     use std::thread;
 
     use super::*;
+    use crate::repository::InlinePack;
 
     /// A pack with one blob.
     fn pack(dir: &Path) -> (PushedPack, Vec<u8>) {
@@ -291,13 +253,13 @@ mod tests {
         fs::create_dir_all(objects.join("pack")).unwrap();
         let files = ["pack", "idx"]
             .map(|ending| objects.join(format!("pack/pack-{}.{ending}", pushed.pack)));
-        for is_lent in [true, false] {
+        inbox.store(&received).unwrap();
+        let inline = Quarantine::from_inline(&small, &pushed.pack).unwrap();
+        for quarantine in [inbox.find(&pushed.pack).unwrap(), inline] {
             files.iter().for_each(|file| drop(fs::remove_file(file)));
             files.iter().for_each(|file| fs::write(file, "").unwrap());
-            let lent = is_lent.then(|| inbox.register_local(&received));
-            inbox.unpack(&small, &pushed.pack).unwrap().publish(&objects).unwrap();
-            drop(lent);
-            assert!(files.iter().all(|file| fs::metadata(file).unwrap().len() > 0), "{is_lent}");
+            quarantine.publish(&objects).unwrap();
+            assert!(files.iter().all(|file| fs::metadata(file).unwrap().len() > 0));
         }
         let left = fs::read_dir(&objects).unwrap().count();
         assert_eq!(left, 1);

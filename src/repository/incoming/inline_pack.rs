@@ -1,20 +1,18 @@
 //! Packs that are small enough to be part of a log entry.
 
 use std::fmt;
-use std::fs::{self, File, Metadata};
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::PathBuf;
+use std::fs::{self, Metadata};
+use std::io;
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use sha1::{Digest, Sha1};
 
-use crate::repository::{Error, PushedPack, Quarantine};
+use crate::repository::objects::pack_writer::IndexedPack;
+use crate::repository::{Error, PackLimits, PushedPack, Quarantine};
 
 /// Maximum size of a pack with its index in a log entry, in bytes. A change of a few files needs
 /// less.
-const MAX_BYTES: u64 = 24 << 10;
-const HASH: usize = 20;
+const MAX_BYTES: u64 = PackLimits::IN_MEMORY.packed;
 
 /// A pack and its index in a log entry.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -22,17 +20,29 @@ pub struct InlinePack {
     objects: u32,
     length: u64,
     #[serde(with = "text")]
-    pack: Vec<u8>,
+    pack: Bytes,
     #[serde(with = "text")]
-    index: Vec<u8>,
+    index: Bytes,
 }
 
 impl InlinePack {
+    /// A pack whose first `objects`, in `length` bytes, were pushed. `None` if it is too large.
+    pub(super) fn new(
+        IndexedPack { pack, index }: IndexedPack,
+        objects: u32,
+        length: u64,
+    ) -> Option<Self> {
+        Some(Self { objects, length, pack, index }).filter(|it| it.bytes() as u64 <= MAX_BYTES)
+    }
+
     /// The pack of a quarantine, if it is small enough.
     ///
     /// # Errors
     /// If the pack cannot be read or is damaged.
     pub fn of(quarantine: &Quarantine) -> Result<Option<Self>, Error> {
+        if let Some(inline) = quarantine.inline() {
+            return Ok(Some(inline.clone()));
+        }
         let Some(PushedPack { pack: name, objects, length }) = quarantine.pushed() else {
             return Ok(None);
         };
@@ -40,7 +50,8 @@ impl InlinePack {
             return Ok(None);
         }
         let [pack, index] = ["pack", "idx"].map(|ending| fs::read(quarantine.file(ending)));
-        let small = Self { objects: *objects, length: *length, pack: pack?, index: index? };
+        let small =
+            Self { objects: *objects, length: *length, pack: pack?.into(), index: index?.into() };
         // A damaged pack must not get into the log, where every member would read it.
         small.check(name)?;
         Ok(Some(small))
@@ -48,6 +59,9 @@ impl InlinePack {
 
     /// Whether the pack of a quarantine is small enough for a log entry.
     pub fn fits(quarantine: &Quarantine) -> bool {
+        if quarantine.inline().is_some() {
+            return true;
+        }
         let files = ["pack", "idx"].map(|ending| fs::metadata(quarantine.file(ending)));
         files.iter().flatten().map(Metadata::len).sum::<u64>() <= MAX_BYTES
     }
@@ -60,7 +74,7 @@ impl InlinePack {
     /// A pack of this size, in bytes.
     #[cfg(test)]
     pub(crate) fn of_bytes(bytes: usize) -> Self {
-        Self { objects: 0, length: 0, pack: vec![0; bytes], index: Vec::new() }
+        Self { objects: 0, length: 0, pack: vec![0; bytes].into(), index: Bytes::new() }
     }
 
     /// Checks that the pack has this name and that neither it nor its index is damaged.
@@ -68,34 +82,22 @@ impl InlinePack {
     /// # Errors
     /// [`io::ErrorKind::InvalidData`] if it does not, or one of them is.
     pub fn check(&self, name: &str) -> io::Result<()> {
-        let is_sound = || {
-            let (pack, hash) = self.pack.split_last_chunk::<HASH>()?;
-            let (index, index_hash) = self.index.split_last_chunk::<HASH>()?;
-            let is_named = hex(hash) == name && index.ends_with(hash);
-            let is_whole =
-                Sha1::digest(pack)[..] == *hash && Sha1::digest(index)[..] == *index_hash;
-            Some(is_named && is_whole)
-        };
-        match is_sound() {
-            Some(true) => Ok(()),
-            _ => Err(io::Error::new(
+        let indexed = self.indexed();
+        match indexed.is_intact() && indexed.name() == name {
+            true => Ok(()),
+            false => Err(io::Error::new(
                 io::ErrorKind::InvalidData,
                 format!("the pack {name} in the log is damaged"),
             )),
         }
     }
 
-    pub(in crate::repository) fn pushed(&self, name: &str) -> PushedPack {
-        PushedPack { pack: name.to_owned(), objects: self.objects, length: self.length }
+    pub(in crate::repository) fn pushed(&self) -> PushedPack {
+        PushedPack { pack: self.indexed().name(), objects: self.objects, length: self.length }
     }
 
-    /// Writes the pack and its index without syncing them.
-    pub(in crate::repository) fn write(&self, [pack, index]: &[PathBuf; 2]) -> io::Result<()> {
-        for (file, content) in [(pack, &self.pack), (index, &self.index)] {
-            let mut new = File::options().write(true).create_new(true).mode(0o440).open(file)?;
-            new.write_all(content)?;
-        }
-        Ok(())
+    pub(in crate::repository) fn indexed(&self) -> IndexedPack {
+        IndexedPack { pack: self.pack.clone(), index: self.index.clone() }
     }
 }
 
@@ -104,10 +106,6 @@ impl fmt::Debug for InlinePack {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "InlinePack of {} objects", self.objects)
     }
-}
-
-fn hex(hash: &[u8]) -> String {
-    hash.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Base64 for bytes in JSON.
@@ -123,9 +121,9 @@ mod text {
         to.serialize_str(&STANDARD.encode(bytes))
     }
 
-    pub(super) fn deserialize<'a, D: Deserializer<'a>>(from: D) -> Result<Vec<u8>, D::Error> {
+    pub(super) fn deserialize<'a, D: Deserializer<'a>>(from: D) -> Result<bytes::Bytes, D::Error> {
         let text = Cow::<'_, str>::deserialize(from)?;
-        STANDARD.decode(text.as_bytes()).map_err(D::Error::custom)
+        STANDARD.decode(text.as_bytes()).map(Into::into).map_err(D::Error::custom)
     }
 }
 
@@ -142,6 +140,12 @@ mod tests {
         let mut pack = git2::Buf::new();
         builder.write_buf(&mut pack).unwrap();
         Quarantine::receive_standalone(dir, &pack[..]).unwrap()
+    }
+
+    fn flipped(bytes: &[u8], at: usize) -> Bytes {
+        let mut bytes = bytes.to_vec();
+        bytes[at] ^= 1;
+        bytes.into()
     }
 
     #[test]
@@ -164,15 +168,15 @@ mod tests {
         assert!(small.check(&"0".repeat(40)).is_err());
         for at in [0, 20, small.pack.len() - 1] {
             let mut damaged = small.clone();
-            damaged.pack[at] ^= 1;
+            damaged.pack = flipped(&small.pack, at);
             assert!(damaged.check(name).is_err(), "byte {at} of the pack");
         }
         for at in [0, 1000, small.index.len() - 30, small.index.len() - 1] {
             let mut damaged = small.clone();
-            damaged.index[at] ^= 1;
+            damaged.index = flipped(&small.index, at);
             assert!(damaged.check(name).is_err(), "byte {at} of the index");
         }
-        assert!(InlinePack { pack: vec![1], ..small }.check(name).is_err());
+        assert!(InlinePack { pack: vec![1].into(), ..small }.check(name).is_err());
     }
 
     #[test]

@@ -44,6 +44,16 @@ impl PackLimits {
         held: 16 << 20,
         named_bases: 4_096,
     };
+    /// The limits for a pack that is indexed in memory. They are below those of every account.
+    pub const IN_MEMORY: Self = Self {
+        packed: 24 << 10,
+        objects: 256,
+        object: 128 << 10,
+        unpacked: 128 << 10,
+        work: 1 << 20,
+        held: 96 << 10,
+        named_bases: 256,
+    };
 }
 
 /// How a pack is received.
@@ -55,9 +65,15 @@ pub struct ReceiveOptions<'a> {
 }
 
 impl ReceiveOptions<'static> {
-    /// For packs that this server or another member has built. They may have all versions of all files.
-    pub(super) const TRUSTED: Self = Self {
-        limits: PackLimits { unpacked: u64::MAX, ..PackLimits::ADMINISTRATOR },
+    /// For the pack of a change that this server has built.
+    pub(super) const TRUSTED: Self =
+        Self { limits: PackLimits::ADMINISTRATOR, should_continue: &|| true };
+    /// For a pack of this server or another member that may have all versions of all files.
+    pub(in crate::repository) const HISTORY: Self = Self {
+        limits: PackLimits {
+            unpacked: PackLimits::ADMINISTRATOR.work,
+            ..PackLimits::ADMINISTRATOR
+        },
         should_continue: &|| true,
     };
 }

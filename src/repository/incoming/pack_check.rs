@@ -28,8 +28,8 @@ const COMMIT: u8 = 1;
 const TREE: u8 = 2;
 const BLOB: u8 = 3;
 const TAG: u8 = 4;
-const OFS_DELTA: u8 = 6;
-const REF_DELTA: u8 = 7;
+pub(in crate::repository) const OFS_DELTA: u8 = 6;
+pub(in crate::repository) const REF_DELTA: u8 = 7;
 
 /// A pack that is checked while it is copied.
 pub(in crate::repository) struct CheckedPack<'a, R> {
@@ -37,8 +37,6 @@ pub(in crate::repository) struct CheckedPack<'a, R> {
     intake: &'a ReceiveOptions<'a>,
     /// The number of bytes of the pack that have been read.
     offset: u64,
-    /// The offset at which each entry begins.
-    starts: Vec<u64>,
     objects: Vec<PackEntry>,
     /// The number of bytes that must be produced to resolve each entry.
     work_per_entry: Vec<u64>,
@@ -76,7 +74,6 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
             input,
             intake,
             offset: header.len() as u64,
-            starts: Vec::new(),
             objects: Vec::new(),
             work_per_entry: Vec::new(),
             unpacked: 0,
@@ -102,9 +99,7 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
     ) -> Result<(Vec<PackEntry>, u64), Error> {
         output.write_all(&self.header).map_err(write_error)?;
         for _ in 0..self.entries {
-            let start = self.offset;
             self.copy_entry(output)?;
-            self.starts.push(start);
         }
         let end = self.offset;
         self.copy_bytes::<HASH_LEN>(output)?;
@@ -131,12 +126,12 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
                 None
             }
             _ => {
-                self.add_entry(length, Encoding::Full(object_type(kind)));
+                self.add_entry(start, length, Encoding::Full(object_type(kind)));
                 self.copy_content(length, output)?;
                 return self.add_work(length);
             }
         };
-        self.add_entry(length, base.map_or(Encoding::RefDelta(name), Encoding::OffsetDelta));
+        self.add_entry(start, length, base.map_or(Encoding::RefDelta(name), Encoding::OffsetDelta));
         let head = self.copy_content(length, output)?;
         let (base_length, result) = delta_lengths(&head)?;
         check_limit(base_length.max(result), most)?;
@@ -159,8 +154,8 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
     }
 
     /// Records the object whose content comes next.
-    fn add_entry(&mut self, length: u64, encoding: Encoding) {
-        self.objects.push(PackEntry { content: self.offset, length, encoding });
+    fn add_entry(&mut self, start: u64, length: u64, encoding: Encoding) {
+        self.objects.push(PackEntry { start, content: self.offset, length, encoding });
     }
 
     /// Adds the work for resolving the next object.
@@ -202,7 +197,8 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
             distance = (distance.saturating_add(1)).saturating_mul(128) | u64::from(byte & 0x7f);
         }
         let base = start.checked_sub(distance);
-        let found = base.and_then(|base| self.starts.binary_search(&base).ok());
+        let found =
+            base.and_then(|base| self.objects.binary_search_by_key(&base, |it| it.start).ok());
         found.ok_or_else(|| damaged("a delta's base is not in it"))
     }
 
@@ -317,7 +313,7 @@ fn damaged(how: &str) -> Error {
 
 /// Converts an error of the input. An error without a number of the system comes from the encoding
 /// of the input.
-fn read_error(error: std::io::Error) -> Error {
+pub(super) fn read_error(error: std::io::Error) -> Error {
     match error.kind() {
         ErrorKind::UnexpectedEof => damaged("it ends too early"),
         _ if error.raw_os_error().is_none() => damaged("its gzip encoding is broken"),

@@ -1,21 +1,25 @@
 //! Quarantines: a pushed pack waits here until its change is applied. Readers do not see it, and it
 //! is deleted if the change is refused.
 
-use std::fs;
-use std::io::{self, BufRead, BufWriter};
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufWriter, Read};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use git2::{ErrorClass, Indexer, Odb, Repository};
+use nix::sys::statvfs::statvfs;
+use nix::unistd::{AccessFlags, access};
 use tempfile::TempDir;
 
 use super::delta_check;
-use super::pack_check::{CheckedPack, write_error};
+use super::memory_index::{self, UnpackedObject};
+use super::pack_check::{CheckedPack, read_error, write_error};
 use crate::pack_intake::{ContentSync, PackFiles, create_incoming_dir};
+use crate::repository::changes::new_objects::MEMORY_PRIORITY;
 use crate::repository::segments::PushedPack;
 use crate::repository::subclusters::handles::ReadLease;
 use crate::repository::subclusters::store::UNFINISHED_PREFIX;
-use crate::repository::{Error, InlinePack, ReceiveOptions, Subcluster};
+use crate::repository::{Error, InlinePack, PackLimits, ReceiveOptions, Subcluster};
 
 /// The number of bytes that are passed to the indexer at a time.
 const WRITE_BUFFER: usize = 64 << 10;
@@ -41,8 +45,8 @@ enum Location {
     Incoming(TempDir),
     /// At this path with the extensions `pack` and `idx`. Others need the files too.
     Shared(PathBuf),
-    /// Two files that are deleted with the quarantine.
-    Pair(FilePair),
+    /// In memory. The objects are there too if the pack has to be judged here.
+    Memory(InlinePack, Vec<UnpackedObject>),
 }
 
 impl Quarantine {
@@ -59,18 +63,26 @@ impl Quarantine {
         Self::new(Location::Shared(stem), Some(pack), None)
     }
 
-    /// Writes a pack from a log entry to the files `stem` with the extensions `pack` and `idx`.
-    pub(super) fn from_inline(pack: &InlinePack, name: &str, stem: PathBuf) -> Result<Self, Error> {
+    /// The pack that came in an entry of the log.
+    ///
+    /// # Errors
+    /// If the pack is damaged or does not have this name.
+    pub fn from_inline(pack: &InlinePack, name: &str) -> Result<Self, Error> {
         pack.check(name)?;
-        let pair = FilePair(stem);
-        pack.write(&["pack", "idx"].map(|extension| pair.file(extension)))?;
-        let content = PackFiles::new(pair.0.clone(), name).content_sync()?;
-        Ok(Self::new(Location::Pair(pair), Some(pack.pushed(name)), Some(content.into())))
+        Ok(Self::in_memory(pack.clone(), Vec::new()))
     }
 
-    /// The same pack for another user. It must not be used after this quarantine has been dropped.
-    pub(super) fn share(&self) -> Self {
-        Self::new(Location::Shared(self.stem()), self.pack.clone(), self.content.clone())
+    fn in_memory(pack: InlinePack, objects: Vec<UnpackedObject>) -> Self {
+        let pushed = pack.pushed();
+        Self::new(Location::Memory(pack, objects), Some(pushed), None)
+    }
+
+    /// The pack, if it is in memory.
+    pub(in crate::repository) fn inline(&self) -> Option<&InlinePack> {
+        match &self.location {
+            Location::Memory(pack, _) => Some(pack),
+            _ => None,
+        }
     }
 
     /// Replaces the description of the pushed part, which another member knows.
@@ -79,13 +91,14 @@ impl Quarantine {
         self
     }
 
-    /// The path of the pack and its index without their extensions.
+    /// The path of the pack and its index without their extensions. Empty if they are in memory.
     fn stem(&self) -> PathBuf {
         match &self.location {
             Location::Incoming(dir) => {
                 dir.path().join(format!("pack/pack-{}", self.pack().unwrap_or_default()))
             }
-            Location::Shared(stem) | Location::Pair(FilePair(stem)) => stem.clone(),
+            Location::Shared(stem) => stem.clone(),
+            Location::Memory(..) => PathBuf::new(),
         }
     }
 
@@ -112,13 +125,22 @@ impl Quarantine {
     /// client does not wait any more, others if the pack cannot be written.
     pub fn receive(
         subcluster: &Subcluster,
-        input: impl BufRead,
+        mut input: impl BufRead,
         intake: &ReceiveOptions<'_>,
     ) -> Result<Self, Error> {
         let packs = subcluster.handles().lease();
+        let (mut head, most) = (Vec::new(), PackLimits::IN_MEMORY.packed);
+        let length = input.by_ref().take(most).read_to_end(&mut head).map_err(read_error)?;
+        if (length as u64) < most
+            && has_room(&subcluster.objects())
+            && let Some((pack, objects)) =
+                subcluster.read(|it| Ok(memory_index::index(&head, &it.odb()?)))?
+        {
+            return Ok(Self { _packs: Some(packs), ..Self::in_memory(pack, objects) });
+        }
         let dir = create_incoming_dir(&subcluster.objects())?;
         subcluster.read(|repository| {
-            Self::receive_in(dir, &repository.odb()?, input, Some(packs), intake)
+            Self::receive_in(dir, &repository.odb()?, head.chain(input), Some(packs), intake)
         })
     }
 
@@ -128,7 +150,7 @@ impl Quarantine {
         input: impl BufRead,
     ) -> Result<Self, Error> {
         let dir = tempfile::Builder::new().prefix(UNFINISHED_PREFIX).tempdir_in(repositories)?;
-        Self::receive_in(dir, &Odb::new()?, input, None, &ReceiveOptions::TRUSTED)
+        Self::receive_in(dir, &Odb::new()?, input, None, &ReceiveOptions::HISTORY)
     }
 
     fn receive_in(
@@ -174,6 +196,11 @@ impl Quarantine {
         subcluster: &Subcluster,
     ) -> Result<Repository, Error> {
         let odb = Odb::new()?;
+        // These come first: libgit2 would look for each of them on the disk before it takes it.
+        if let Location::Memory(_, objects) = &self.location {
+            odb.add_new_mempack_backend(MEMORY_PRIORITY)?;
+            objects.iter().try_for_each(|it| odb.write(it.kind, &it.content).map(drop))?;
+        }
         add_objects(&odb, &subcluster.objects())?;
         if let Location::Incoming(dir) = &self.location {
             add_objects(&odb, dir.path())?;
@@ -208,45 +235,46 @@ impl Quarantine {
             return Ok(());
         }
         self.sync()?;
-        self.publish_early(objects)?;
+        match self.inline() {
+            Some(pack) => pack.indexed().publish(objects, File::sync_all)?,
+            None => _ = self.publish_early(objects)?,
+        }
         Ok(PackFiles::sync_names(objects)?)
     }
 
+    /// Notes that the repository has got the objects with another pack.
+    pub(in crate::repository) fn set_published(&self, objects: PathBuf) {
+        *self.published_in.lock().unwrap_or_else(PoisonError::into_inner) = Some(objects);
+    }
+
     /// Publishes the pack without waiting for the disk. The published files stay when the
-    /// quarantine is dropped.
-    pub(in crate::repository) fn publish_early(&self, objects: &Path) -> Result<(), Error> {
-        let Some(pack) = self.pack() else { return Ok(()) };
+    /// quarantine is dropped. Returns false if there was nothing to do.
+    pub(in crate::repository) fn publish_early(&self, objects: &Path) -> Result<bool, Error> {
+        let Some(pack) = self.pack() else { return Ok(false) };
         let mut published_in = self.published_in.lock().unwrap_or_else(PoisonError::into_inner);
         if published_in.as_deref() == Some(objects) {
-            return Ok(());
+            return Ok(false);
         }
         let files = PackFiles::new(self.stem(), pack);
         match &self.location {
             Location::Shared(_) => files.publish_by_link(objects)?,
-            _ => files.publish_by_move(objects)?,
+            Location::Incoming(_) => files.publish_by_move(objects)?,
+            Location::Memory(pack, _) => pack.indexed().publish(objects, |_| Ok(()))?,
         }
         *published_in = Some(objects.to_owned());
-        Ok(())
+        Ok(true)
     }
 }
 
-/// The two files with this path and the extensions `pack` and `idx`.
-struct FilePair(PathBuf);
-
-impl FilePair {
-    fn file(&self, ending: &str) -> PathBuf {
-        self.0.with_added_extension(ending)
-    }
-}
-
-impl Drop for FilePair {
-    fn drop(&mut self) {
-        // Published files have been moved. The next start removes files that cannot be removed
-        // here.
-        for ending in ["pack", "idx"] {
-            let _ = fs::remove_file(self.file(ending));
-        }
-    }
+/// Whether a small pack could be written to this directory. If not, a push must meet that error before it is committed.
+fn has_room(objects: &Path) -> bool {
+    /// Blocks and inodes for a pack, its index, a reference and its logs.
+    const NEEDED: u64 = 64;
+    access(objects, AccessFlags::W_OK).is_ok()
+        && statvfs(objects).is_ok_and(|disk| {
+            disk.blocks_available() >= NEEDED
+                && (disk.files() == 0 || disk.files_available() >= NEEDED)
+        })
 }
 
 /// Adds the objects in a directory to an object database.
@@ -268,7 +296,7 @@ fn index_pack(
     let indexer = writer.into_inner().map_err(|error| write_error(error.into_error()))?;
     // Until the indexer has finished, the directory contains only the pack, under a temporary name.
     if let Some(file) = fs::read_dir(dir)?.next() {
-        delta_check::check(&fs::File::open(file?.path())?, &objects, odb, intake)?;
+        delta_check::check(&File::open(file?.path())?, &objects, odb, intake)?;
     }
     Ok(PushedPack { pack: indexer.commit()?, objects: objects.len() as u32, length })
 }

@@ -1,26 +1,29 @@
 //! Consolidation: many packs become one, because libgit2 looks for each object in one pack after
 //! the other.
 //!
-//! No object can be lost: the new pack has every object of the old ones, is on the disk and has
-//! been compared with them before the first old pack is removed. `git gc` may run at the same time.
+//! No object can be lost: the new pack has every object of the old ones, and is on the disk
+//! before the first old pack is removed. `git gc` may run at the same time.
 //! Objects that no reference reaches stay, as somebody may be about to push a reference to them;
 //! only git removes such objects.
 
 use std::collections::HashMap;
+use std::fs::File;
 use std::path::Path;
 use std::time::Duration;
 
 use git2::{ObjectType, Oid, Repository, Tree, TreeEntry};
 
 use super::pack_list::{self, PackFile};
+use super::pack_merge::merge;
 use super::tree_walk::{self, Seen, Visit};
 use crate::pack_intake::PackFiles;
 use crate::repository::{Error, Subcluster, segments};
 
-/// A pack with more objects than this is written only while the repository is quiet.
-const MAX_OBJECTS_WHEN_BUSY: u64 = 20_000;
-/// With more packs than this, a new pack is written even if the repository is not quiet.
-const MAX_PACKS_WHEN_BUSY: usize = 100;
+/// Packs of up to so many bytes together are merged in memory. Among larger ones deltas are searched, which makes
+/// them smaller and takes far longer.
+const MAX_MERGED_BYTES: u64 = 2 << 20;
+/// With more packs than this, deltas are searched even if the repository is not quiet.
+const MAX_PACKS_WHEN_BUSY: usize = 40;
 /// How long to wait for readers of the old packs. If they have not finished by then, the old packs
 /// stay until the next consolidation.
 const READER_TIMEOUT: Duration = Duration::from_secs(60);
@@ -39,28 +42,58 @@ impl Subcluster {
     /// while.
     pub(in crate::repository) fn consolidate(&self, is_quiet: bool) -> Result<Consolidated, Error> {
         let packs = pack_list::list(&self.objects())?;
-        let many = packs.len();
-        let old = pack_list::choose(packs);
-        if old.is_empty() {
+        let all = pack_list::choose(packs.clone());
+        if all.is_empty() {
             return Ok(Consolidated::Done);
         }
-        let objects: u64 = old.iter().map(|pack| u64::from(pack.objects)).sum();
-        if objects > MAX_OBJECTS_WHEN_BUSY && many < MAX_PACKS_WHEN_BUSY && !is_quiet {
-            return Ok(Consolidated::Later);
+        let small = mergeable(&all);
+        let is_urgent = is_quiet || packs.len() - small.len() > MAX_PACKS_WHEN_BUSY;
+        // Damage that is met in `read` is reported for repair.
+        let merged = |old: &[PackFile]| self.read(|_| write_merged_pack(&self.objects(), old));
+        if small.len() == all.len() {
+            self.replace_packs(&all, &merged(&all)?)
+        } else if is_urgent {
+            let new =
+                self.read(|repository| write_joined_pack(repository, &self.objects(), &all))?;
+            self.replace_packs(&all, &new)
+        } else {
+            let old = pack_list::choose(small);
+            if !old.is_empty() {
+                self.replace_packs(&old, &merged(&old)?)?;
+            }
+            Ok(Consolidated::Later)
         }
-        let new = self.read(|repository| write_joined_pack(repository, &self.objects(), &old))?;
+    }
+
+    fn replace_packs(&self, old: &[PackFile], new: &PackFile) -> Result<Consolidated, Error> {
         if !self.renew_handles().iter().all(|old| old.finish_within(READER_TIMEOUT))
             || !new.exists()
         {
             return Ok(Consolidated::Later);
         }
-        old.iter().filter(|pack| **pack != new).try_for_each(PackFile::remove)?;
+        old.iter().filter(|pack| *pack != new).try_for_each(PackFile::remove)?;
         tracing::debug!(subcluster = %self.name(), "{} packs have been consolidated into one", old.len());
         Ok(Consolidated::Done)
     }
 }
 
-/// Writes one pack with the objects of all these packs, durably.
+/// As many of these packs as can be merged in memory.
+fn mergeable(packs: &[PackFile]) -> Vec<PackFile> {
+    let mut room = MAX_MERGED_BYTES;
+    let fits = |pack: &&PackFile| room.checked_sub(pack.bytes()).map(|left| room = left).is_some();
+    packs.iter().filter(fits).cloned().collect()
+}
+
+/// Writes one pack with the entries of all these packs, durably.
+fn write_merged_pack(objects: &Path, old: &[PackFile]) -> Result<PackFile, Error> {
+    let packs = old.iter().map(PackFile::read).collect::<Result<Vec<_>, _>>()?;
+    let new = merge(&packs).ok_or_else(|| Error::Corrupt("a pack is damaged".into()))?;
+    new.publish(objects, File::sync_all)?;
+    PackFiles::sync_names(objects)?;
+    Ok(PackFile::at(objects.join(format!("pack/pack-{}", new.name())))?)
+}
+
+/// Writes one pack with the objects of all these packs and new deltas, durably.
 fn write_joined_pack(
     repository: &Repository,
     objects: &Path,

@@ -42,6 +42,12 @@ impl PackIndex {
         objects.collect::<Option<_>>().map(Self)
     }
 
+    /// The CRC-32 of the entry of an object. `bytes` are those from which this index was parsed.
+    pub(super) fn checksum(&self, bytes: &[u8], id: Oid) -> Option<u32> {
+        let position = self.0.binary_search_by_key(&id, |(id, _)| *id).ok()?;
+        number(bytes, HEAD + FANOUT + self.0.len() * HASH + position * 4)
+    }
+
     /// The number of objects in the index at `path`. Reads only the header.
     pub(in crate::repository) fn count(path: &Path) -> io::Result<u32> {
         use std::os::unix::fs::FileExt;

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use super::pack_index::PackIndex;
+use super::pack_writer::IndexedPack;
 
 /// Maximum number of packs. With more of them, looking up an object is slow.
 const MAX_PACKS: usize = 12;
@@ -49,6 +50,22 @@ impl PackFile {
 
     pub(in crate::repository) fn index(&self) -> io::Result<PackIndex> {
         PackIndex::read(&self.stem.with_added_extension("idx"))
+    }
+
+    /// The length of the pack in bytes, or the greatest one if it is not known.
+    pub(super) fn bytes(&self) -> u64 {
+        fs::metadata(self.stem.with_added_extension("pack")).map_or(u64::MAX, |file| file.len())
+    }
+
+    /// The open pack, and the content of its index.
+    pub(super) fn open(&self) -> io::Result<(fs::File, Vec<u8>)> {
+        let [pack, index] = ["pack", "idx"].map(|it| self.stem.with_added_extension(it));
+        Ok((fs::File::open(pack)?, fs::read(index)?))
+    }
+
+    pub(super) fn read(&self) -> io::Result<IndexedPack> {
+        let [pack, index] = ["pack", "idx"].map(|it| fs::read(self.stem.with_added_extension(it)));
+        Ok(IndexedPack { pack: pack?.into(), index: index?.into() })
     }
 
     pub(in crate::repository) fn exists(&self) -> bool {

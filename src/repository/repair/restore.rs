@@ -9,8 +9,8 @@ use crate::protocol::Id;
 use crate::repository::changes::write_refs;
 use crate::repository::refs::snapshot::ref_on_disk;
 use crate::repository::{
-    Author, Error, Operation, Overrides, Quarantine, RefTransaction, RefUpdate, Store, Subcluster,
-    SubclusterChange,
+    Author, Error, Operation, Overrides, Quarantine, ReceiveOptions, RefTransaction, RefUpdate,
+    Store, Subcluster, SubclusterChange,
 };
 
 /// The full name of a reference, and its value.
@@ -57,7 +57,7 @@ impl Store {
     /// If the pack is invalid or cannot be written.
     pub fn import_pack(&self, name: &str, pack: impl BufRead) -> Result<(), Error> {
         let subcluster = self.get(name)?;
-        let quarantine = Quarantine::receive_trusted(&subcluster, pack)?;
+        let quarantine = Quarantine::receive(&subcluster, pack, &ReceiveOptions::HISTORY)?;
         quarantine.publish(&subcluster.objects())
     }
 

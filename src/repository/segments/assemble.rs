@@ -3,14 +3,14 @@
 use std::collections::HashSet;
 use std::io;
 
-use git2::Oid;
+use git2::{ObjectType, Oid, Repository};
 
 use super::join::{Failed, Part, join};
 use super::objects::Objects;
 use super::plan::Plan;
 use super::segment_file::Segment;
-use super::tag::tag_entry;
 use super::{SegmentQuery, Segments};
+use crate::repository::objects::pack_writer::whole_entry;
 use crate::repository::{Error, Spool, SpoolWriter};
 
 impl Segments {
@@ -20,21 +20,21 @@ impl Segments {
         plan: &Plan,
     ) -> Result<Spool, Error> {
         let (mut parts, mut sent) = (Vec::new(), HashSet::new());
-        let mut built = Vec::new();
+        let mut rest = Vec::new();
         for segment in &plan.segments {
             let ids = segment.ids().map_err(|_| self.damaged(segment))?;
-            let new: Vec<Oid> = ids.iter().filter(|id| !sent.contains(*id)).copied().collect();
+            let new: Vec<Oid> = ids.iter().filter(|id| sent.insert(**id)).copied().collect();
             // A pack must not contain an object twice.
-            let again = new.len() < ids.len();
-            sent.extend(&new);
-            built.push(match again {
-                true => Some(Objects::of(new).build(query.repository, query.spool_dir)?),
-                false => None,
-            });
+            match new.len() == ids.len() {
+                true => parts.push(Part::Segment(segment)),
+                false => rest.extend(new),
+            }
         }
-        for (segment, built) in plan.segments.iter().zip(&built) {
-            parts.push(built.as_ref().map_or(Part::Segment(segment), Part::Built));
-        }
+        let built =
+            (!rest.is_empty()).then(|| Objects::of(rest).build(query.repository, query.spool_dir));
+        let built = built.transpose()?;
+        // It needs no other part, and those may have deltas to its objects.
+        parts.splice(..0, built.as_ref().map(Part::Built));
         let tags = query.tags_sent(&sent);
         let entries = tags
             .iter()
@@ -45,9 +45,9 @@ impl Segments {
         match join(&parts, sent.len() + tags.len(), &mut out) {
             Ok(()) => Ok(out.finish()?),
             Err(Failed::Io(error)) => Err(error.into()),
-            Err(Failed::Damaged(index)) => match plan.segments.get(index) {
-                Some(segment) => Err(self.damaged(segment)),
-                None => Err(io::Error::other("a built pack is damaged").into()),
+            Err(Failed::Damaged(index)) => match parts[index] {
+                Part::Segment(segment) => Err(self.damaged(segment)),
+                _ => Err(io::Error::other("a built pack is damaged").into()),
             },
         }
     }
@@ -56,4 +56,8 @@ impl Segments {
         self.store.remove(segment);
         Error::Io(io::ErrorKind::InvalidData.into())
     }
+}
+
+fn tag_entry(repository: &Repository, tag: Oid) -> Result<Vec<u8>, Error> {
+    Ok(whole_entry(ObjectType::Tag, repository.odb()?.read(tag)?.data())?)
 }

@@ -25,7 +25,7 @@ impl Segments {
     ) -> Result<Spool, Error> {
         let key = key(&[tips, query.tags, &query.tag_ids()], "base");
         self.answers.get(key, || {
-            let base = self.build_base(query.repository, tips, query.spool_dir)?;
+            let base = self.build_base(query.repository, tips, Objects::copy, query.spool_dir)?;
             self.assemble(query, &Plan { segments: vec![base] })
         })
     }
@@ -34,10 +34,11 @@ impl Segments {
         &self,
         repository: &Repository,
         tips: &[Oid],
+        pack_of: fn(&Objects, &Repository, &Path) -> Result<Spool, Error>,
         spool_dir: &Path,
     ) -> Result<Arc<Segment>, Error> {
         let objects = Objects::between(repository, &[], tips)?;
-        let pack = objects.build(repository, spool_dir)?;
+        let pack = pack_of(&objects, repository, spool_dir)?;
         let table = objects.table(Vec::new(), tips.to_vec());
         Ok(self.store.add(Segment::write(&self.store.dir, pack.reader(), &table)?))
     }
@@ -68,7 +69,7 @@ impl Segments {
             return Ok(false);
         }
         if joined > MAX_JOINED_SEGMENTS {
-            self.build_base(repository, &wants, spool_dir)?;
+            self.build_base(repository, &wants, Objects::build, spool_dir)?;
         } else {
             let query = SegmentQuery {
                 repository,

@@ -10,6 +10,7 @@ use sha1::{Digest, Sha1};
 
 use super::segment_file::Segment;
 use crate::repository::Spool;
+use crate::repository::objects::pack_reuse::StoredEntries;
 
 const HEAD: usize = 12;
 const HASH: usize = 20;
@@ -22,6 +23,8 @@ pub(super) enum Part<'a> {
     Segment(&'a Segment),
     /// A pack that was built for this answer.
     Built(&'a Spool),
+    /// Entries of the packs of the repository.
+    Stored(&'a StoredEntries),
     /// A single entry.
     Entry(&'a [u8]),
 }
@@ -47,6 +50,7 @@ pub(super) fn join(parts: &[Part<'_>], objects: usize, out: &mut impl Write) -> 
     for (index, part) in parts.iter().enumerate() {
         match part {
             Part::Entry(bytes) => out.write(bytes)?,
+            Part::Stored(entries) => entries.copy(|bytes| out.write(bytes))?,
             Part::Built(spool) => copy(spool.reader(), spool.len(), index, &mut out)?,
             Part::Segment(segment) => {
                 let file = File::open(&segment.path).map_err(|_| Failed::Damaged(index))?;

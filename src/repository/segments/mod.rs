@@ -28,7 +28,6 @@ mod query;
 mod segment_file;
 mod segment_store;
 mod table;
-mod tag;
 
 use std::path::Path;
 use std::{io, mem};

@@ -5,11 +5,13 @@ use std::path::Path;
 
 use git2::{Oid, Repository};
 
+use super::join::{Part, join};
 use super::table::Table;
 use crate::protocol::Filter;
 use crate::repository::fetch::answer;
 use crate::repository::fetch::selection::{Selection, Wants};
-use crate::repository::{Error, Snapshot, Spool};
+use crate::repository::objects::pack_reuse::StoredEntries;
+use crate::repository::{Error, Snapshot, Spool, SpoolWriter};
 
 /// The objects that some commits reach and others do not, with the names by which libgit2 searches
 /// for deltas.
@@ -85,6 +87,20 @@ impl Objects {
             builder.insert_object(*id, name.as_deref())?;
         }
         answer::spool(&mut builder, spool_dir, &|| true)
+    }
+
+    /// Builds a pack with the deltas that the repository has, which is quicker and may be larger.
+    pub(super) fn copy(&self, repository: &Repository, spool_dir: &Path) -> Result<Spool, Error> {
+        let copied = || {
+            let stored = StoredEntries::find(&repository.path().join("objects"), &self.ids).ok()?;
+            let list = self.list.iter().filter(|(id, _)| !stored.contains(id)).cloned().collect();
+            let others = Self { list, ..Self::default() }.build(repository, spool_dir).ok()?;
+            let mut out = SpoolWriter::new(spool_dir);
+            join(&[Part::Built(&others), Part::Stored(&stored)], self.len(), &mut out).ok()?;
+            out.finish().ok()
+        };
+        // `git gc` may have replaced a pack. Any other error is met again, and reported as usual.
+        copied().map_or_else(|| self.build(repository, spool_dir), Ok)
     }
 
     /// The table of a segment with all these objects.

@@ -4,18 +4,27 @@ use std::path::Path;
 
 use git2::{Oid, Repository};
 
+use super::Segments;
 use super::answer_cache::key;
 use super::objects::Objects;
 use super::segment_file::Segment;
 use super::segment_store::Pending;
-use super::{PushedPack, Segments};
-use crate::repository::{Error, RefUpdate, Spool};
+use crate::repository::{Error, Quarantine, RefUpdate, Spool};
 
 /// A change of more references gets no segments: each would take a walk that hides all other references, and
 /// one walk answers a fetch of all of them.
 const MAX_SEGMENTS_PER_CHANGE: usize = 8;
+/// Maximum number of changes that wait for their segments. Nobody has fetched them, and whoever does gets one pack built.
+const MAX_PENDING: usize = 128;
+/// If more changes wait than these, they come faster than anybody fetches them.
+const FEW_PENDING: usize = 8;
 
 impl Segments {
+    /// Whether segments should be built only for those who ask, until the repository is quiet.
+    pub(in crate::repository) fn has_backlog(&self) -> bool {
+        self.store.pending().len() > FEW_PENDING
+    }
+
     /// Notes accepted changes. Their segments are built by the first request that needs them, or by
     /// [`Segments::build_pending`]. `kept` are the commits that references pointed to before the
     /// change.
@@ -23,12 +32,15 @@ impl Segments {
         &self,
         updates: &[RefUpdate],
         kept: &[Oid],
-        pushed: Option<&PushedPack>,
+        quarantine: Option<&Quarantine>,
     ) {
         if updates.len() > MAX_SEGMENTS_PER_CHANGE {
             return;
         }
         let mut pending = self.store.pending();
+        if pending.len() >= MAX_PENDING {
+            pending.clear();
+        }
         for update in updates.iter().filter(|update| !update.new.is_zero()) {
             let tip = Oid::from(update.new);
             let bases = match update.old.is_zero() {
@@ -36,7 +48,9 @@ impl Segments {
                 false => vec![update.old.into()],
             };
             if !kept.contains(&tip) {
-                pending.insert(tip, Pending { bases, pushed: pushed.cloned() });
+                let pushed = quarantine.and_then(Quarantine::pushed).cloned();
+                let inline = quarantine.and_then(Quarantine::inline).cloned();
+                pending.insert(tip, Pending { bases, pushed, inline });
             }
         }
     }
@@ -126,7 +140,9 @@ impl Segments {
         }
         let table = objects.table(bases, vec![tip]);
         let pushed = match &pending.pushed {
-            Some(pushed) => pushed.segment(repository, &table.bases, &objects).unwrap_or(None),
+            Some(pushed) => pushed
+                .segment(repository, &table.bases, &objects, pending.inline.as_ref())
+                .unwrap_or(None),
             None => None,
         };
         let segment = match pushed {

@@ -3,15 +3,14 @@
 use std::collections::HashSet;
 use std::fs::File;
 use std::io::{self, BufReader, Read};
-use std::path::Path;
 
 use git2::{ObjectType, Oid, Repository, TreeWalkMode, TreeWalkResult};
 use serde::{Deserialize, Serialize};
 use sha1::{Digest, Sha1};
 
 use super::objects::Objects;
-use crate::repository::Error;
 use crate::repository::objects::pack_index::PackIndex;
+use crate::repository::{Error, InlinePack};
 
 const HEAD: u64 = 12;
 
@@ -35,12 +34,22 @@ impl PushedPack {
         repository: &Repository,
         bases: &[Oid],
         objects: &Objects,
+        inline: Option<&InlinePack>,
     ) -> Result<Option<impl Read + use<>>, Error> {
         if self.objects as usize != objects.len() {
             return Ok(None);
         }
         let file = repository.path().join(format!("objects/pack/pack-{}", self.pack));
-        let index = PackIndex::read(&file.with_added_extension("idx"))?;
+        let (index, pack): (_, Box<dyn Read>) = match inline.map(InlinePack::indexed) {
+            Some(inline) => {
+                (PackIndex::parse(&inline.index), Box::new(io::Cursor::new(inline.pack)))
+            }
+            None => (
+                Some(PackIndex::read(&file.with_added_extension("idx"))?),
+                Box::new(BufReader::new(File::open(file.with_added_extension("pack"))?)),
+            ),
+        };
+        let Some(index) = index else { return Ok(None) };
         let (pushed, added): (Vec<_>, Vec<_>) =
             index.0.into_iter().partition(|&(_, offset)| offset < self.length);
         let is_exact =
@@ -49,14 +58,13 @@ impl PushedPack {
         if !is_exact || !do_commits_hold(repository, bases, added)? {
             return Ok(None);
         }
-        Ok(Some(self.entries(&file.with_added_extension("pack"))?))
+        Ok(Some(self.entries(pack)?))
     }
 
     /// Reads the pushed part as a pack with a header and a hash of its own.
-    fn entries(&self, path: &Path) -> io::Result<impl Read + use<>> {
+    fn entries(&self, mut file: Box<dyn Read>) -> io::Result<impl Read + use<>> {
         let mut head = *b"PACK\0\0\0\x02\0\0\0\0";
         head[8..].copy_from_slice(&self.objects.to_be_bytes());
-        let mut file = BufReader::new(File::open(path)?);
         io::copy(&mut file.by_ref().take(HEAD), &mut io::sink())?;
         let entries = file.take(self.length - HEAD);
         Ok(HashAppender {

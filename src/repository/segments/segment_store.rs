@@ -10,6 +10,7 @@ use git2::Oid;
 
 use super::pushed::PushedPack;
 use super::segment_file::{EXTENSION, Segment};
+use crate::repository::InlinePack;
 
 /// Maximum number of segments of changes, and their total size in bytes. For a node that is further
 /// behind, a pack is built.
@@ -50,6 +51,8 @@ pub(super) struct Pending {
     /// The commits that existed before the change.
     pub(super) bases: Vec<Oid>,
     pub(super) pushed: Option<PushedPack>,
+    /// The content of that pack if it is small: it may never have been a file.
+    pub(super) inline: Option<InlinePack>,
 }
 
 impl SegmentStore {

@@ -15,6 +15,7 @@ use crate::libgit2;
 use crate::momentum::is_subversion_repository;
 use crate::protocol::Id;
 use crate::repository::changes::early_visibility::{EarlyChange, apply_updates};
+use crate::repository::changes::pack_batch::BatchedPacks;
 use crate::repository::changes::unsynced::UnsyncedFiles;
 use crate::repository::changes::write_refs;
 use crate::repository::refs::revisions::Revisions;
@@ -42,6 +43,7 @@ pub struct Subcluster {
     suspected_damage: Arc<SuspectedDamage>,
     writer: Mutex<()>,
     unsynced_files: UnsyncedFiles,
+    batched_packs: BatchedPacks,
     early_change: Mutex<Option<EarlyChange>>,
     /// References that the start has set back because their objects were missing. Other members may
     /// have the objects.
@@ -69,6 +71,7 @@ impl Subcluster {
             revisions: RwLock::default(),
             writer: Mutex::default(),
             unsynced_files: UnsyncedFiles::default(),
+            batched_packs: BatchedPacks::default(),
             early_change: Mutex::default(),
             restored_refs: Mutex::default(),
         };
@@ -108,6 +111,7 @@ impl Subcluster {
         let _one_at_a_time = self.writer();
         self.renew_handles();
         self.segments.reread();
+        self.batched_packs.clear();
         self.read(|repository| self.publish_refs_on_disk(repository))
     }
 
@@ -254,7 +258,17 @@ impl Subcluster {
 
     /// Schedules the upkeep of this repository.
     pub(in crate::repository) fn needs_upkeep(&self) {
-        self.upkeep.schedule(&self.name);
+        self.upkeep.schedule(&self.name, 0);
+    }
+
+    /// Notes a pack that has been published without waiting for the disk.
+    pub(in crate::repository) fn note_pack(&self, name: &str) {
+        self.note_unsynced_pack(name);
+        self.upkeep.schedule(&self.name, 1);
+    }
+
+    pub(in crate::repository) fn batched_packs(&self) -> &BatchedPacks {
+        &self.batched_packs
     }
 
     /// The segments from which fetches are answered.

@@ -13,6 +13,8 @@ use crate::repository::{Error, Store, Subcluster, SubclusterName};
 /// The delay after a change, so that its client and those who fetch it are answered first. Changes
 /// within this time are handled together.
 const CHANGE_DELAY: Duration = Duration::from_millis(100);
+/// After so many new packs there is no delay: each of them makes every push slower.
+const MAX_NEW_PACKS: usize = 16;
 /// A repository is quiet if it has not changed for this time.
 const QUIET_PERIOD: Duration = Duration::from_secs(5);
 
@@ -30,23 +32,30 @@ pub(in crate::repository) struct Upkeep {
 struct Due {
     at: Instant,
     is_quiet: bool,
+    /// The number of packs that have come since the last work.
+    new_packs: usize,
 }
 
 impl Upkeep {
-    /// Schedules work for a subcluster.
-    pub(super) fn schedule(&self, name: &SubclusterName) {
-        let at = Instant::now() + CHANGE_DELAY;
+    /// Schedules work for a subcluster that has got so many packs.
+    pub(super) fn schedule(&self, name: &SubclusterName, packs: usize) {
         let mut all = self.due();
-        let due = all.entry(name.clone()).or_insert(Due { at, is_quiet: false });
+        let before = all.get(name).copied();
+        let new_packs = before.map_or(0, |due| due.new_packs) + packs;
+        let delay = if new_packs < MAX_NEW_PACKS { CHANGE_DELAY } else { Duration::ZERO };
+        let at = Instant::now() + delay;
         // Repeated pushes must not postpone the work for ever.
-        *due = Due { at: due.at.min(at), is_quiet: false };
-        self.woken.notify_one();
+        let sooner = before.map(|due| due.at).filter(|before| *before <= at);
+        all.insert(name.clone(), Due { at: sooner.unwrap_or(at), is_quiet: false, new_packs });
+        if sooner.is_none() {
+            self.woken.notify_one();
+        }
     }
 
     /// Schedules work for the time when the repository is quiet, unless other work is scheduled
     /// before.
     fn schedule_when_quiet(&self, name: SubclusterName) {
-        let due = Due { at: Instant::now() + QUIET_PERIOD, is_quiet: true };
+        let due = Due { at: Instant::now() + QUIET_PERIOD, is_quiet: true, new_packs: 0 };
         self.due().entry(name).or_insert(due);
     }
 
@@ -91,7 +100,7 @@ impl Store {
     /// # Errors
     /// If the thread cannot be started.
     pub fn start_upkeep(self: &Arc<Self>, spool_dir: PathBuf) -> io::Result<()> {
-        self.names().iter().for_each(|name| self.upkeep().schedule(name));
+        self.names().iter().for_each(|name| self.upkeep().schedule(name, 0));
         let store = self.clone();
         thread::Builder::new().name("upkeep".into()).spawn(move || {
             loop {
@@ -122,6 +131,9 @@ fn run_upkeep(store: &Store, subcluster: &Subcluster, is_quiet: bool, spool_dir:
 impl Subcluster {
     fn run_upkeep(&self, is_quiet: bool, spool_dir: &Path) -> Result<Consolidated, Error> {
         let bases = self.read(|repository| {
+            if !is_quiet && self.segments().has_backlog() {
+                return Ok(false);
+            }
             self.segments().build_pending(repository, spool_dir);
             let number = |commit| self.revision_number(commit);
             self.segments().renew_base(repository, number, is_quiet, spool_dir)

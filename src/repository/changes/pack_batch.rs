@@ -1,0 +1,58 @@
+//! Publishes the packs of changes. Those of several changes that are about to be applied become one file.
+
+use std::collections::HashSet;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use crate::repository::objects::pack_merge::merge;
+use crate::repository::{Error, InlinePack, Quarantine, Subcluster};
+
+/// The names of the packs in the last batch whose changes have not been applied yet.
+#[derive(Default)]
+pub(in crate::repository) struct BatchedPacks(Mutex<HashSet<String>>);
+
+impl BatchedPacks {
+    /// Has each of them published again by itself: a repair may have removed the batch.
+    pub(in crate::repository) fn clear(&self) {
+        self.names().clear();
+    }
+
+    fn names(&self) -> MutexGuard<'_, HashSet<String>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Subcluster {
+    /// Whether [`Subcluster::publish_batch`] has published the pack of this name.
+    pub fn is_batched(&self, pack: &str) -> bool {
+        self.batched_packs().names().contains(pack)
+    }
+
+    /// Publishes the objects of committed changes as one pack, without waiting for the disk. Blocks.
+    ///
+    /// # Errors
+    /// If a pack is damaged, or the new one cannot be written.
+    pub fn publish_batch(&self, packs: &[InlinePack]) -> Result<(), Error> {
+        let packs: Vec<_> = packs.iter().map(InlinePack::indexed).collect();
+        let damaged = || Error::BadPack("a pack in the log is damaged".into());
+        let merged = merge(&packs).ok_or_else(damaged)?;
+        let _one_at_a_time = self.writer();
+        merged.publish(&self.objects(), |_| Ok(()))?;
+        self.note_pack(&merged.name());
+        *self.batched_packs().names() = packs.iter().map(|pack| pack.name()).collect();
+        Ok(())
+    }
+
+    /// Publishes the pack of a change unless that has been done. The caller must hold the writer's lock.
+    pub(super) fn publish_pack(&self, quarantine: Option<&Quarantine>) -> Result<(), Error> {
+        let Some((quarantine, name)) = quarantine.and_then(|it| Some((it, it.pack()?))) else {
+            return Ok(());
+        };
+        if self.batched_packs().names().remove(name) {
+            quarantine.set_published(self.objects());
+        }
+        if quarantine.publish_early(&self.objects())? {
+            self.note_pack(name);
+        }
+        Ok(())
+    }
+}

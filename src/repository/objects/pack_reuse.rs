@@ -1,0 +1,118 @@
+//! Copies objects out of the packs of a repository as they are stored, as git does. libgit2 would unpack each of them,
+//! search its delta again, and compress it.
+
+use std::cmp::Reverse;
+use std::collections::{HashMap, HashSet};
+use std::fs::File;
+use std::io;
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+
+use flate2::Crc;
+use git2::Oid;
+
+use super::pack_entry::{EntryHeader, MAX_HEADER};
+use super::pack_index::PackIndex;
+use super::pack_list::{self, PackFile};
+use super::pack_writer::{HASH, verified};
+
+/// Maximum number of packs that are open at once.
+const MAX_PACKS: usize = 16;
+/// The number of bytes that are copied at a time.
+const CHUNK: usize = 64 << 10;
+
+/// Entries that can be copied.
+#[derive(Default)]
+pub(in crate::repository) struct StoredEntries {
+    packs: Vec<File>,
+    entries: HashMap<Oid, StoredEntry>,
+    /// Their ids in the order of the packs.
+    order: Vec<Oid>,
+}
+
+struct StoredEntry {
+    pack: usize,
+    bytes: Range<u64>,
+    checksum: u32,
+    header: EntryHeader,
+}
+
+impl StoredEntries {
+    /// Finds those of the wanted objects that are stored whole, or as a delta to another of them.
+    pub(in crate::repository) fn find(objects: &Path, wanted: &HashSet<Oid>) -> io::Result<Self> {
+        let mut packs = pack_list::list(objects)?;
+        // The largest packs have the best deltas.
+        packs.sort_by_key(|pack| Reverse(pack.objects));
+        let (mut found, mut left) = (Self::default(), wanted.clone());
+        packs.iter().take(MAX_PACKS).try_for_each(|pack| found.add(pack, &mut left))?;
+        found.entries.retain(|_, it| it.header.base.is_none_or(|base| wanted.contains(&base)));
+        Ok(found)
+    }
+
+    /// The first pack that has an object counts. So a base is never from a later pack, and deltas form no circle.
+    fn add(&mut self, pack: &PackFile, left: &mut HashSet<Oid>) -> io::Result<()> {
+        let (file, index_bytes) = pack.open()?;
+        let index = verified(&index_bytes).and_then(PackIndex::parse).ok_or_else(damaged)?;
+        let mut objects = index.0.clone();
+        objects.sort_unstable_by_key(|(_, offset)| *offset);
+        let last_end = file.metadata()?.len().saturating_sub(HASH as u64);
+        let ends = objects.iter().skip(1).map(|(_, offset)| *offset).chain([last_end]);
+        for (&(id, start), end) in objects.iter().zip(ends).filter(|((id, _), _)| left.remove(id)) {
+            let head = &mut [0; MAX_HEADER][..MAX_HEADER.min(end.saturating_sub(start) as usize)];
+            file.read_exact_at(head, start)?;
+            let header = EntryHeader::parse(head, start, &objects).ok_or_else(damaged)?;
+            let checksum = index.checksum(&index_bytes, id).ok_or_else(damaged)?;
+            self.entries.insert(
+                id,
+                StoredEntry { pack: self.packs.len(), bytes: start..end, checksum, header },
+            );
+            self.order.push(id);
+        }
+        self.packs.push(file);
+        Ok(())
+    }
+
+    pub(in crate::repository) fn contains(&self, id: &Oid) -> bool {
+        self.entries.contains_key(id)
+    }
+
+    /// Writes all entries, each after its base: some clients need that. If it fails, the output is unusable.
+    pub(in crate::repository) fn copy(
+        &self,
+        mut write: impl FnMut(&[u8]) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let (mut written, mut buffer) = (HashSet::new(), vec![0; CHUNK]);
+        for &id in &self.order {
+            let mut unwritten = |id: Oid| self.entries.get(&id).filter(|_| written.insert(id));
+            let chain = std::iter::successors(unwritten(id), |entry| unwritten(entry.header.base?));
+            for entry in Vec::from_iter(chain).into_iter().rev() {
+                entry.copy(&self.packs[entry.pack], &mut buffer, &mut write)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl StoredEntry {
+    fn copy(
+        &self,
+        pack: &File,
+        buffer: &mut [u8],
+        mut write: impl FnMut(&[u8]) -> io::Result<()>,
+    ) -> io::Result<()> {
+        write(&self.header.movable)?;
+        let (mut checksum, mut skipped) = (Crc::new(), self.header.length);
+        for start in self.bytes.clone().step_by(CHUNK) {
+            let chunk = &mut buffer[..CHUNK.min((self.bytes.end - start) as usize)];
+            pack.read_exact_at(chunk, start)?;
+            checksum.update(chunk);
+            write(&chunk[std::mem::take(&mut skipped)..])?;
+        }
+        if checksum.sum() == self.checksum { Ok(()) } else { Err(damaged()) }
+    }
+}
+
+fn damaged() -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, "a pack is damaged")
+}

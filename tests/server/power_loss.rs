@@ -1,0 +1,58 @@
+//! A commit is acknowledged when the log has it. A loss of power may leave its files in the repository empty.
+
+use std::fs;
+
+use crate::fixture::{Options, Server, eventually, succeeds};
+
+/// Returns false if a checkpoint came before the kill: nothing can be lost after that.
+fn loses_power(branch: &str, loses_pack: bool) -> bool {
+    let mut server = Server::start();
+    let push = |server: &Server, content: &str| {
+        let clone = server.git().clone_of("default");
+        clone.write("some.conf", content);
+        let commit = clone.commit("Change");
+        succeeds(clone.git(&["push", "--quiet", "origin", &format!("+HEAD:refs/heads/{branch}")]));
+        commit
+    };
+    push(&server, "before");
+    server = server.restart();
+    let (repository, journal) = (server.repository("default"), server.state("cluster/journal-1"));
+    let packs =
+        || fs::read_dir(repository.join("objects/pack")).unwrap().map(|it| it.unwrap().path());
+    let row = format!("default/refs/heads/{branch}");
+    let checkpoints =
+        || String::from_utf8_lossy(&fs::read(&journal).unwrap()).matches(&row).count();
+    let (packs_before, checkpoints_before) = (Vec::from_iter(packs()), checkpoints());
+    assert!(checkpoints_before > 0);
+    let commit = push(&server, "after");
+    server.kill();
+    if checkpoints() > checkpoints_before {
+        return false;
+    }
+    let lost = Vec::from_iter(packs().filter(|file| loses_pack && !packs_before.contains(file)));
+    for file in lost.into_iter().chain([repository.join("refs/heads").join(branch)]) {
+        fs::remove_file(&file).unwrap();
+        fs::write(file, "").unwrap();
+    }
+    let server = server.start_again(Options::default());
+    let file = format!("/config/default/{branch}/some.conf");
+    eventually("it is served again", || server.curl(&file).send().text() == "after");
+    assert_eq!(server.bare("default", &["rev-parse", branch]).trim(), commit);
+    push(&server, "later");
+    server.fsck("default");
+    true
+}
+
+#[test]
+fn a_commit_whose_reference_is_empty_is_applied_again() {
+    for branch in ["boot", "topic"] {
+        assert!((0..20).any(|_| loses_power(branch, false)));
+    }
+}
+
+#[test]
+fn a_commit_whose_reference_and_pack_are_empty_is_applied_again() {
+    for branch in ["boot", "topic"] {
+        assert!((0..20).any(|_| loses_power(branch, true)));
+    }
+}
