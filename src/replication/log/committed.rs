@@ -1,21 +1,60 @@
 //! The entries that are committed and wait to be applied. openraft hands them to the state machine in the portions in
 //! which they were committed, however many of these wait.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use openraft::Entry;
+use tokio::sync::Notify;
+use tokio::time::timeout;
 
 use super::entry_cache::EntryCache;
 use crate::replication::raft::Types;
 
+/// With more entries than these waiting to be applied, a new one would have to wait in any case.
+const BACKLOG: u64 = 3;
+/// Time limit for holding a new entry back.
+const MAX_HOLD: Duration = Duration::from_millis(50);
+
 /// A view of the newest entries of the log.
 #[derive(Clone, Default)]
-pub(in crate::replication) struct CommittedEntries(pub(super) Arc<Mutex<EntryCache>>);
+pub(in crate::replication) struct CommittedEntries {
+    cache: Arc<Mutex<EntryCache>>,
+    drained: Arc<Notify>,
+}
 
 impl CommittedEntries {
+    pub(super) fn new(cache: Arc<Mutex<EntryCache>>) -> Self {
+        Self { cache, drained: Arc::default() }
+    }
+
     /// Up to `count` committed entries from this index on; none if they are not in memory.
-    pub(in crate::replication) fn from(&self, index: u64, count: u64) -> Vec<Entry<Types>> {
-        let cache = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+    pub(in crate::replication) fn starting_at(&self, index: u64, count: u64) -> Vec<Entry<Types>> {
+        let cache = self.cache();
         cache.get(&(index..(index + count).min(cache.committed + 1))).unwrap_or_default()
+    }
+
+    /// Holds a new entry back while others wait behind the index `applied`. All that are held then go on together, and
+    /// share their writes and messages.
+    pub(in crate::replication) async fn wait_for_backlog(&self, applied: u64) {
+        let drained = self.drained.notified();
+        if self.has_backlog(applied) {
+            let _ = timeout(MAX_HOLD, drained).await;
+        }
+    }
+
+    /// Notes that the entry of this index has been applied.
+    pub(in crate::replication) fn note_applied(&self, index: u64) {
+        if !self.has_backlog(index) {
+            self.drained.notify_waiters();
+        }
+    }
+
+    fn has_backlog(&self, applied: u64) -> bool {
+        self.cache().committed > applied + BACKLOG
+    }
+
+    fn cache(&self) -> MutexGuard<'_, EntryCache> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -56,7 +56,7 @@ impl LogStore {
 
     /// The entries that wait to be applied.
     pub(in crate::replication) fn committed(&self) -> CommittedEntries {
-        CommittedEntries(self.cache.clone())
+        CommittedEntries::new(self.cache.clone())
     }
 
     /// Whether this member leads and these are its own: it alone makes entries of its term.

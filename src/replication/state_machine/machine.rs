@@ -143,6 +143,7 @@ impl RaftStateMachine<Types> for StateMachine {
             // What this host could not do, and nobody else will, must not be done after a restart.
             let is_refused = matches!(outcome, Outcome::Refused(Refusal::Other(_)));
             let changes_accounts = self.state.advance(state).map_err(write_error)?;
+            self.committed.note_applied(log_id.index);
             let is_due = changes_accounts || is_refused || removes;
             if is_due || self.state.unsaved_entries() >= MAX_UNSAVED {
                 self.checkpoint().await.map_err(write_error)?;

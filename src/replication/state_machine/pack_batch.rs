@@ -28,7 +28,8 @@ impl StateMachine {
     /// kind of entry: a later pack may need the objects of a large one, or be for a new repository of the same name.
     fn next_packs(&self, name: &str) -> Vec<InlinePack> {
         let (mut state, mut packs) = ((*self.state.now()).clone(), Vec::new());
-        let next = self.committed.from(state.applied.map_or(0, |id| id.index + 1), MAX_ENTRIES);
+        let next =
+            self.committed.starting_at(state.applied.map_or(0, |id| id.index + 1), MAX_ENTRIES);
         let overrides = state.overrides_of(name);
         for entry in next.iter().take_while(|it| self.leader_append.is_written(it.log_id.index)) {
             let EntryPayload::Normal(proposal) = &entry.payload else { break };
