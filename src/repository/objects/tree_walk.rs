@@ -49,6 +49,23 @@ pub(in crate::repository) fn walk_new(
     Walk { repository, seen, visit }.tree(tree, bases, &mut Vec::new(), 0)
 }
 
+/// The entries of a directory without those at its beginning and its end that another one has too. With one change
+/// among thousands of files, that spares the search for each name.
+pub(in crate::repository) fn entries_apart<'t>(
+    tree: &'t Tree<'_>,
+    other: Option<&Tree<'_>>,
+) -> impl Iterator<Item = TreeEntry<'t>> + use<'t> {
+    let is_same = |(one, other): &(TreeEntry<'_>, TreeEntry<'_>)| {
+        one.id() == other.id()
+            && one.filemode_raw() == other.filemode_raw()
+            && one.name_bytes() == other.name_bytes()
+    };
+    let others = || other.into_iter().flat_map(Tree::iter);
+    let first = tree.iter().zip(others()).take_while(is_same).count();
+    let last = tree.iter().rev().zip(others().rev()).take_while(is_same).count();
+    tree.iter().take(tree.len() - last).skip(first)
+}
+
 struct Walk<'a, V> {
     repository: &'a Repository,
     seen: &'a mut Seen,
@@ -74,7 +91,7 @@ impl<V: Visit> Walk<'_, V> {
         self.visit.tree(&tree, path)?;
         let bases: Vec<Tree<'_>> =
             bases.iter().map(|&base| self.repository.find_tree(base)).collect::<Result<_, _>>()?;
-        for entry in tree.iter() {
+        for entry in entries_apart(&tree, bases.first()) {
             self.entry(&entry, &bases, path, depth.saturating_add(1))?;
         }
         Ok(())
