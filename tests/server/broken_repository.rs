@@ -231,3 +231,14 @@ fn assert_works(server: &Server, subcluster: &str) {
     let commit = clone.push_file("served", clone.rev("HEAD"));
     assert_eq!(server.git().clone_of(subcluster).rev("HEAD"), commit);
 }
+
+#[test]
+fn settings_that_cannot_be_read_at_the_start_do_not_allow_the_shared_password() {
+    let mut server = Server::start();
+    server.git().clone_of("global").push_file("ecconfigd.conf", "shared_node_password = off\n");
+    server.stop();
+    fs::remove_dir_all(server.repository("global").join("objects")).unwrap();
+    let server = server.start_again(Options::default());
+    assert_eq!(server.curl_as("ecuser", "/subclusters?name=default").send().status, 403);
+    assert_eq!(server.curl("/subclusters?name=default").send().status, 200);
+}
