@@ -16,6 +16,7 @@ mod interrupted;
 pub(super) mod journal;
 mod loose_ref;
 pub(super) mod new_objects;
+mod operations;
 mod overlay;
 pub(super) mod overrides;
 pub(super) mod pack_batch;

@@ -11,10 +11,7 @@ use tokio::sync::futures::OwnedNotified;
 use super::upkeep::Upkeep;
 use crate::events;
 use crate::repository::checks::{BrokenSettings, ExaminedFiles, LastSite};
-use crate::repository::{
-    Applied, Error, Operation, Overrides, Quarantine, RefTransaction, Snapshot, Subcluster,
-    SubclusterChange, SubclusterName, SuspectedDamage,
-};
+use crate::repository::{Error, Snapshot, Subcluster, SubclusterName, SuspectedDamage};
 
 /// The names of unfinished directories begin with this. The next start removes them.
 pub(in crate::repository) const UNFINISHED_PREFIX: &str = ".new-";
@@ -179,64 +176,6 @@ impl Store {
     /// The number of repositories that cannot be read.
     pub fn count_unreadable(&self) -> usize {
         self.slots().values().filter(|slot| slot.open().is_none()).count()
-    }
-
-    /// Applies a change. When this returns, the change is on the disk and readers see it.
-    ///
-    /// # Errors
-    /// [`Error::Stale`] if a reference does not have its expected old value, others if the change
-    /// cannot be applied.
-    pub fn apply(
-        &self,
-        entry: &SubclusterChange,
-        quarantine: Option<&Quarantine>,
-    ) -> Result<Applied, Error> {
-        let (name, author) = (entry.subcluster.as_str(), &entry.author);
-        match &entry.change {
-            Operation::Move(RefTransaction { rollouts: Some(next), .. }) => {
-                self.get(name)?.change_overrides(|overrides| overrides.take_rollouts(next))
-            }
-            Operation::Move(change) => self.get(name)?.apply(change, author, quarantine),
-            Operation::Create(change) => self.create(name, change, author, quarantine),
-            Operation::BeginConflict => self.get(name)?.change_overrides(|overrides| {
-                overrides.conflict.get_or_insert_with(|| author.clone());
-            }),
-            Operation::EndConflict => {
-                self.get(name)?.change_overrides(|overrides| overrides.conflict = None)
-            }
-            Operation::Pin { node } => {
-                self.get(name)?.change_overrides(|overrides| overrides.master = Some(node.clone()))
-            }
-            Operation::Resume { .. } => {
-                self.get(name)?.change_overrides(|overrides| overrides.master = None)
-            }
-        }
-    }
-
-    /// Publishes a change to readers before [`Store::apply`] writes it to the disk. The replicated
-    /// log must have the change. Returns `None` if the operation cannot be published early.
-    ///
-    /// # Errors
-    /// Like [`Store::apply`].
-    pub fn publish_early(
-        &self,
-        entry: &SubclusterChange,
-        quarantine: Option<&Quarantine>,
-    ) -> Result<Option<Applied>, Error> {
-        match &entry.change {
-            Operation::Move(change) if change.rollouts.is_none() => {
-                self.get(&entry.subcluster)?.publish_early(change, quarantine).map(Some)
-            }
-            _ => Ok(None),
-        }
-    }
-
-    /// Replaces the overrides of a subcluster.
-    ///
-    /// # Errors
-    /// If they cannot be written.
-    pub fn set_overrides(&self, name: &str, overrides: &Overrides) -> Result<(), Error> {
-        self.get(name)?.change_overrides(|kept| *kept = overrides.clone()).map(drop)
     }
 
     /// Opens a repository again as it is, which could not be repaired. Blocks.
