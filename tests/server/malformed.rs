@@ -43,6 +43,10 @@ fn damaged_packs() -> Vec<(&'static str, Vec<u8>, &'static str)> {
     let to_world = delta(5, 6, b"\x06world!");
     let from_world = delta(6, 5, b"\x05hello");
     let beyond = delta(5, 5, &[0xff; 8]);
+    // One match of three bytes at the distance 1, and the checksum of three zeros (RFC 1951, 3.2.6).
+    let before_start = [0x78, 0x01, 0x03, 0x02, 0x00, 0, 3, 0, 1];
+    let padded = |length: u8| [&[0x80 | length][..], &[0x80; 7], &[0]].concat();
+    let long_header = [padded(5), padded(1), vec![1, b'x']].concat();
     vec![
         ("no pack", Vec::new(), "the pack is missing"),
         ("half a header", bytes[..8].to_vec(), "the pack is missing"),
@@ -57,6 +61,13 @@ fn damaged_packs() -> Vec<(&'static str, Vec<u8>, &'static str)> {
         ("millions of objects", good().claiming(2_000_000), "the pack is damaged"),
         ("absurdly many objects", good().claiming(u32::MAX), "too many objects"),
         ("a broken stream", changed(16, 0xff), "cannot be unpacked"),
+        (
+            "a match before the start",
+            good().raw(BLOB, 3, &before_start).bytes(),
+            "cannot be unpacked",
+        ),
+        ("a delta that git refuses", good().ref_delta(hello, &[5, 0]).bytes(), "too short"),
+        ("padded lengths", good().ref_delta(hello, &long_header).bytes(), "the pack is damaged"),
         ("kind 0", good().raw(0, 5, &zlib(HELLO)).bytes(), "a kind that does not exist"),
         ("kind 5", good().raw(5, 5, &zlib(HELLO)).bytes(), "a kind that does not exist"),
         ("less than said", good().raw(BLOB, 20, &zlib(b"hallo")).bytes(), "not as long as"),

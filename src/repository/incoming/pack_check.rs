@@ -20,8 +20,11 @@ const MAX_NON_BLOB: u64 = 32 << 20;
 const MAX_CACHED_OBJECT: u64 = 64 << 10;
 /// Maximum number of bytes that zlib adds to incompressible content. Real packs stay far below.
 const ZLIB_OVERHEAD: u64 = 4 << 10;
-/// Maximum size of the two lengths at the beginning of a delta, in bytes.
-const MAX_DELTA_HEADER: usize = 20;
+/// Maximum size of the two lengths at the beginning of a delta, in bytes: libgit2 reads no more for the size of an
+/// object (`DELTA_HEADER_BUFFER_LEN` in its delta.c).
+const MAX_DELTA_HEADER: usize = 16;
+/// git refuses a delta of fewer bytes (`DELTA_SIZE_MIN` in its delta.h), and clones get deltas as they were pushed.
+const MIN_DELTA: usize = 4;
 const HASH_LEN: usize = 20;
 
 const COMMIT: u8 = 1;
@@ -268,6 +271,9 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
 
 /// The two lengths at the beginning of a delta: of its base and of its result.
 fn delta_lengths(head: &[u8]) -> Result<(u64, u64), Error> {
+    if head.len() < MIN_DELTA {
+        return Err(damaged("a delta is too short"));
+    }
     let mut bytes = head.iter();
     Ok((delta_length(&mut bytes)?, delta_length(&mut bytes)?))
 }
