@@ -4,8 +4,15 @@ use std::fs;
 
 use crate::fixture::{Options, Server, eventually, succeeds};
 
+enum Lost {
+    Reference,
+    Pack,
+    /// The pack of several commits, whose name no entry has.
+    Batch,
+}
+
 /// Returns false if a checkpoint came before the kill: nothing can be lost after that.
-fn loses_power(branch: &str, loses_pack: bool) -> bool {
+fn loses_power(branch: &str, lost: &[Lost]) -> bool {
     let mut server = Server::start();
     let push = |server: &Server, content: &str| {
         let clone = server.git().clone_of("default");
@@ -29,9 +36,15 @@ fn loses_power(branch: &str, loses_pack: bool) -> bool {
     if checkpoints() > checkpoints_before {
         return false;
     }
-    let lost = Vec::from_iter(packs().filter(|file| loses_pack && !packs_before.contains(file)));
-    for file in lost.into_iter().chain([repository.join("refs/heads").join(branch)]) {
-        fs::remove_file(&file).unwrap();
+    let batch =
+        ["pack", "idx"].map(|it| repository.join(format!("objects/pack/pack-{commit}.{it}")));
+    let files = lost.iter().flat_map(|lost| match lost {
+        Lost::Reference => vec![repository.join("refs/heads").join(branch)],
+        Lost::Pack => packs().filter(|file| !packs_before.contains(file)).collect(),
+        Lost::Batch => batch.to_vec(),
+    });
+    for file in files {
+        let _ = fs::remove_file(&file);
         fs::write(file, "").unwrap();
     }
     let server = server.start_again(Options::default());
@@ -39,6 +52,7 @@ fn loses_power(branch: &str, loses_pack: bool) -> bool {
     eventually("it is served again", || server.curl(&file).send().text() == "after");
     assert_eq!(server.bare("default", &["rev-parse", branch]).trim(), commit);
     push(&server, "later");
+    assert!(batch.iter().all(|file| !file.exists()));
     server.fsck("default");
     true
 }
@@ -46,13 +60,18 @@ fn loses_power(branch: &str, loses_pack: bool) -> bool {
 #[test]
 fn a_commit_whose_reference_is_empty_is_applied_again() {
     for branch in ["boot", "topic"] {
-        assert!((0..20).any(|_| loses_power(branch, false)));
+        assert!((0..20).any(|_| loses_power(branch, &[Lost::Reference])));
     }
 }
 
 #[test]
 fn a_commit_whose_reference_and_pack_are_empty_is_applied_again() {
     for branch in ["boot", "topic"] {
-        assert!((0..20).any(|_| loses_power(branch, true)));
+        assert!((0..20).any(|_| loses_power(branch, &[Lost::Reference, Lost::Pack])));
     }
+}
+
+#[test]
+fn an_empty_pack_that_no_commit_replaces_is_moved_away() {
+    assert!((0..20).any(|_| loses_power("boot", &[Lost::Batch])));
 }

@@ -129,10 +129,14 @@ impl StateMachine {
         if let Some(outcome) = self.foregone(entry, through)? {
             return Ok(outcome);
         }
-        if is_old && let repository::Operation::Move(_) = &entry.change {
+        if is_old && let repository::Operation::Move(change) = &entry.change {
             // Later entries may have been applied here already.
             let name = &entry.subcluster;
             self.store.set_overrides(name, &self.state.now().overrides_of(name))?;
+            // Members of a cluster check all their packs at each start. Here the error leads to the repair.
+            if self.store.get(name)?.prepare_replay(&change.updates)? && self.is_alone() {
+                return Err(Error::Corrupt("a pack was not written to its end".into()));
+            }
         }
         let quarantine = match (named_pack(entry), small) {
             (Some(pack), Some(small)) => {

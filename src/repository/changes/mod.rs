@@ -22,6 +22,7 @@ pub(super) mod overrides;
 pub(super) mod pack_batch;
 mod prepared_change;
 mod rebase;
+mod replay;
 mod saved_files;
 mod subcluster_change;
 pub(super) mod unsynced;

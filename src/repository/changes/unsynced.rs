@@ -5,18 +5,27 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::repository::{Error, RefUpdate, Store, Subcluster};
 
 /// Files and directories that changes have written since the last sync.
 #[derive(Default)]
-pub(in crate::repository) struct UnsyncedFiles(Mutex<BTreeSet<PathBuf>>);
+pub(in crate::repository) struct UnsyncedFiles {
+    paths: Mutex<BTreeSet<PathBuf>>,
+    is_replaying: AtomicBool,
+}
 
 impl UnsyncedFiles {
+    /// Returns whether this is the first call.
+    pub(super) fn begin_replay(&self) -> bool {
+        !self.is_replaying.swap(true, Ordering::Relaxed)
+    }
+
     fn paths(&self) -> MutexGuard<'_, BTreeSet<PathBuf>> {
         // Paths are added and taken as a whole, so a panic leaves a valid set.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.paths.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -46,9 +55,12 @@ impl Subcluster {
         let paths = std::mem::take(&mut *self.unsynced_files().paths());
         paths.iter().try_for_each(|path| match File::open(path) {
             Ok(file) => file.sync_all(),
-            // The reference was deleted since, or the pack was replaced by another one.
+            // The reference was deleted since or never written, or the pack was replaced by another one.
             Err(error)
-                if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) =>
+                if matches!(
+                    error.kind(),
+                    ErrorKind::NotFound | ErrorKind::NotADirectory | ErrorKind::InvalidFilename
+                ) =>
             {
                 Ok(())
             }
