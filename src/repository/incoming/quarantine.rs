@@ -270,7 +270,7 @@ impl Quarantine {
 fn has_room(objects: &Path) -> bool {
     /// Blocks and inodes for a pack, its index, a reference and its logs.
     const NEEDED: u64 = 64;
-    access(objects, AccessFlags::W_OK).is_ok()
+    [objects, &objects.join("pack")].iter().all(|dir| access(*dir, AccessFlags::W_OK).is_ok())
         && statvfs(objects).is_ok_and(|disk| {
             disk.blocks_available() >= NEEDED
                 && (disk.files() == 0 || disk.files_available() >= NEEDED)

@@ -11,7 +11,7 @@ use std::fs::File;
 use std::path::Path;
 use std::time::Duration;
 
-use git2::{ObjectType, Oid, Repository, Tree, TreeEntry};
+use git2::{ErrorClass, ErrorCode, ObjectType, Oid, Repository, Tree, TreeEntry};
 
 use super::pack_list::{self, PackFile};
 use super::pack_merge::merge;
@@ -87,7 +87,9 @@ fn mergeable(packs: &[PackFile]) -> Vec<PackFile> {
 /// Writes one pack with the entries of all these packs, durably.
 fn write_merged_pack(objects: &Path, old: &[PackFile]) -> Result<PackFile, Error> {
     let packs = old.iter().map(PackFile::read).collect::<Result<Vec<_>, _>>()?;
-    let new = merge(&packs).ok_or_else(|| Error::Corrupt("a pack is damaged".into()))?;
+    let new = merge(&packs).ok_or_else(|| {
+        git2::Error::new(ErrorCode::Invalid, ErrorClass::Odb, "a pack is damaged")
+    })?;
     new.publish(objects, File::sync_all)?;
     PackFiles::sync_names(objects)?;
     Ok(PackFile::at(objects.join(format!("pack/pack-{}", new.name())))?)
