@@ -1,9 +1,8 @@
-use std::path::Path;
-use std::{fs, thread};
+use std::thread;
 
 use nix::sys::signal::Signal;
 
-use crate::fixture::{eventually, fails, succeeds};
+use crate::fixture::{fails, succeeds};
 use crate::machines::Machines;
 
 #[test]
@@ -43,20 +42,11 @@ fn a_server_that_stops_does_not_wait_long_for_others_that_are_silent() {
     clone.commit("nobody answers");
     let silent: Vec<usize> = (0..3).filter(|number| *number != leader).collect();
     silent.iter().for_each(|number| machines.all[*number].running().signal(Signal::SIGSTOP));
-    let objects = machines.all[leader].root().join("var/ecconfigd/repo/default/objects");
+    let commit = clone.rev("HEAD");
     let pushing = thread::spawn(move || clone.git(&["push"]));
-    eventually("the push is here and goes no further", || {
-        fs::read_dir(&objects).unwrap().flatten().any(|entry| is_received(&entry.path()))
-    });
+    machines.all[leader].running().wait_for_entry(&commit);
     machines.stop(leader);
     let said = fails(pushing.join().unwrap());
     silent.iter().for_each(|number| machines.all[*number].running().signal(Signal::SIGCONT));
     assert!(said.contains("this server stops"), "{said}");
-}
-
-/// Whether this is a quarantine with a pack that has its index.
-fn is_received(dir: &Path) -> bool {
-    let files = fs::read_dir(dir.join("pack")).into_iter().flatten().flatten();
-    let name = dir.file_name().is_some_and(|name| name.to_string_lossy().starts_with("incoming-"));
-    name && files.count() >= 2
 }

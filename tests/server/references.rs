@@ -6,7 +6,7 @@ use std::process::Output;
 use std::thread;
 use std::time::Duration;
 
-use crate::fixture::{Clone, Server, eventually, fails, succeeds};
+use crate::fixture::{Clone, Server, fails, succeeds};
 
 #[test]
 fn two_thousand_tags_come_with_one_push_and_one_that_is_refused_stops_no_other() {
@@ -65,16 +65,12 @@ fn a_topic_branch_may_be_rewound() {
 #[test]
 fn a_reference_that_another_program_holds_for_a_moment_is_waited_for() {
     let (server, clone) = server_and_clone();
-    let objects = server.repository("default").join("objects");
     let lock = server.repository("default").join("refs/heads/boot.lock");
     fs::write(&lock, "").unwrap();
-    clone.commit("Meanwhile");
+    let commit = clone.commit("Meanwhile");
     thread::scope(|scope| {
         let pushed = scope.spawn(|| push(&clone, &["boot"]));
-        eventually("the push has come", || {
-            let names = fs::read_dir(&objects).unwrap().map(|entry| entry.unwrap().file_name());
-            names.into_iter().any(|name| name.to_str().unwrap().starts_with("incoming-"))
-        });
+        server.wait_for_entry(&commit);
         // The server tries to take the lock a few milliseconds later, and for a second.
         thread::sleep(Duration::from_millis(100));
         fs::remove_file(&lock).unwrap();
