@@ -1,8 +1,8 @@
 """What is measured, by name. Each returns the lines of the table."""
 
 from . import (
-    alone, at_once, branches, checked_push, clones, commits, console, contention, files, fleet, memory, parallel, pushes,
-    question, replication, saves, sites, start, told, update, watch)
+    alone, at_once, big, branches, checked_push, clones, commits, console, contention, files, fleet, memory, parallel,
+    pulls, pushes, question, replication, saves, sites, start, told, update, watch)
 
 WORKS = {
     "question": question.measure,
@@ -14,12 +14,17 @@ WORKS = {
     "checked-push": checked_push.measure,
     "told": told.measure,
     "watch": watch.measure,
+    "pulls": pulls.measure,
     "memory": memory.measure,
     "alone": alone.measure,
     "start": start.measure,
     "pushes": pushes.measure,
     "branches": branches.measure,
     "parallel": parallel.measure,
+    "big-tree": big.files,
+    "big-history": big.revisions,
+    "big-push": big.push,
+    "big-cluster": big.subclusters,
     "contention": contention.measure,
     "saves": saves.measure,
     "fleet": fleet.measure,

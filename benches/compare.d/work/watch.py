@@ -5,6 +5,7 @@ import subprocess
 import time
 
 from load import NOT_THERE
+from node import Node
 from process import Process
 from table import Line
 from turns import percentile
@@ -33,24 +34,12 @@ def measure(bench):
     return [line]
 
 
-class _Node:
-    """A working copy of its own, and the program that watches."""
+class _Node(Node):
+    """A node and the program that watches."""
 
     def __init__(self, bench):
-        self.root = bench.new_place()
-        self.conf = self.root / "opt/msys/ecelerity/etc/conf"
-        program = [bench.programs / "eccfg", "--root", self.root]
-        passwords = bench.ours.passwords
-        environment = {**os.environ, "ECCFG_PASSWORD": passwords["admin"]}
-        bench.clients.run("openssl", "x509", "-noout", "-fingerprint", "-sha256", "-in",
-                          bench.ours.certificates / "server.crt")
-        fingerprint = "SHA256:" + bench.clients.said.partition("=")[2]
-        bootstrap = [*program, "--username", "admin", "--quiet", "bootstrap", "--fingerprint", fingerprint,
-                     f"127.0.0.1:{bench.ours.port}"]
-        subprocess.run(bootstrap, env=environment, check=True, capture_output=True)
-        # It watches as the account of the nodes, which has no terminal to ask for a password.
-        subprocess.run([*program, "store-password"], input=passwords["ecuser"], text=True, check=True)
-        self.process = Process([*program, "watch"], self.root / "log")
+        super().__init__(bench, bench.ours)
+        self.process = Process([*self.program, "watch"], self.root / "log")
 
 
 def _swap(bench, nodes, clone):

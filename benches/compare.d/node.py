@@ -1,0 +1,38 @@
+"""A node with a working copy of its own, and the real eccfg."""
+
+import os
+import resource
+import subprocess
+
+
+class Node:
+    def __init__(self, bench, server):
+        self.root = bench.new_place()
+        self.conf = self.root / "opt/msys/ecelerity/etc/conf"
+        self.program = [bench.programs / "eccfg", "--root", self.root]
+        bench.clients.run("openssl", "x509", "-noout", "-fingerprint", "-sha256", "-in", server.certificates / "server.crt")
+        fingerprint = "SHA256:" + bench.clients.said.partition("=")[2]
+        self.run("--username", "admin", "bootstrap", "--fingerprint", fingerprint, f"127.0.0.1:{server.port}",
+                 env={**os.environ, "ECCFG_PASSWORD": server.passwords["admin"]})
+        # It pulls as the account of the nodes, which has no terminal to ask for a password.
+        self.run("store-password", input=server.passwords["ecuser"])
+
+    def run(self, *words, **options):
+        """Returns how many milliseconds of processor time it took."""
+        before = _children_cpu()
+        done = subprocess.run([*self.program, "--quiet", *words], capture_output=True, text=True, **options)
+        if done.returncode:
+            raise RuntimeError(f"eccfg {' '.join(words)}: {done.stdout[-1000:]}{done.stderr[-1000:]}")
+        return (_children_cpu() - before) * 1e3
+
+    def pull(self, expected):
+        """As the timer does it. The files must have this content afterwards."""
+        took = self.run("pull", "--auto")
+        if any((self.conf / path).read_bytes() != data for path, data in expected.items()):
+            raise RuntimeError("a pull has not brought the new files")
+        return took
+
+
+def _children_cpu():
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime

@@ -1,0 +1,70 @@
+"""A server for one measurement, and somebody who commits to it."""
+
+import shutil
+import subprocess
+import tempfile
+from pathlib import Path
+
+import content
+import histories
+from clients import Clients
+from peers.ecconfigd import Ecconfigd
+
+
+class OwnServer:
+    """Begins with the content of a scale, in so many subclusters. Its files go when the block ends."""
+
+    def __init__(self, bench, scale, subclusters=1):
+        self.bench = bench
+        self.files = next(content.revisions(scale))
+        self.source = bench.new_place()
+        histories.git(self.source, scale)
+        self.server = bench.add(Ecconfigd(Path(tempfile.mkdtemp(dir=bench.place)), bench.programs, self.source))
+        if subclusters > 1:
+            self.server.process.stop()
+            for number in range(1, subclusters):
+                copy = self.server.repository.with_name(f"subcluster{number}")
+                shutil.copytree(self.source, copy, ignore=shutil.ignore_patterns("hooks"))
+            self.server.start()
+        self.clients = Clients(bench.new_place(), self.server.certificates / "server.crt")
+        # The password is hashed at its first use, which is no part of any measurement.
+        self.get("/config/")
+        self.rest()
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.bench.stop(self.server)
+        shutil.rmtree(self.server.place)
+        shutil.rmtree(self.source)
+
+    def rest(self):
+        self.server.process.rest(seconds=0.2, patience=20)
+
+    def get(self, path):
+        """Milliseconds from the request to the end of the answer."""
+        server = self.server
+        self.clients.run("curl", "--silent", "--show-error", "--fail", "--cacert", server.certificates / "server.crt",
+                         "--user", server.account, "--output", "/dev/null", "--write-out",
+                         "%{time_pretransfer} %{time_total}", f"https://localhost:{server.port}{path}")
+        asked, answered = map(float, self.clients.said.split())
+        return (answered - asked) * 1e3
+
+    def edited(self, paths):
+        """These files with one more line, as {path: content}."""
+        for path in paths:
+            self.files[path] += b"# changed\n"
+        return {path: self.files[path] for path in paths}
+
+    def push(self, files):
+        """Commits {path: content}. Returns the milliseconds of `git push`."""
+        stream = [b"commit refs/heads/boot\ncommitter bench <bench@localhost> now\ndata 6\nChange\nfrom refs/heads/boot^0\n"]
+        stream += [b"M 100644 inline %s\ndata %d\n%s\n" % (path.encode(), len(data), data) for path, data in files.items()]
+        subprocess.run(["git", "-C", self.source, "fast-import", "--quiet", "--date-format=now"],
+                       input=b"".join(stream), check=True)
+        return self.clients.git("push", "--quiet", self.server.clone_url(), "boot", within=self.source) * 1e3
+
+    def clone(self, place):
+        """Milliseconds of `git clone --bare`."""
+        return self.clients.git("clone", "--quiet", "--bare", self.server.clone_url(), place) * 1e3

@@ -1,0 +1,84 @@
+"""Much of one thing, beside a fifth as much: a ratio of 1 is flat, 0.2 is linear, and less is worse than linear."""
+
+import random
+import shutil
+import statistics
+from dataclasses import replace
+
+from node import Node
+from own_server import OwnServer
+from table import Line
+
+FACTOR = 5
+
+
+def files(bench):
+    """All in one directory, whose tree is written anew with each change."""
+    return _at_two_sizes(bench.scale.wide, "files", lambda count: _daily_work(
+        bench, _content(bench, files=count), "/config/default/boot/node00/part0/"))
+
+
+def revisions(bench):
+    return _at_two_sizes(bench.scale.long_history, "revisions", lambda count: _daily_work(
+        bench, _content(bench, revisions=count), "/config/default/boot/node00/part0/"))
+
+
+def subclusters(bench):
+    return _at_two_sizes(bench.scale.many_subclusters, "subclusters", lambda count: _daily_work(
+        bench, _content(bench), "/subclusters", count))
+
+
+def push(bench):
+    return _at_two_sizes(bench.scale.push_mb, "MB", lambda megabytes: _big_push(bench, megabytes))
+
+
+def _content(bench, files=50, revisions=2):
+    return replace(bench.scale, directories=1, subdirectories=1, files=files, revisions=revisions)
+
+
+def _at_two_sizes(size, what, measure):
+    small, big = list(measure(size // FACTOR)), list(measure(size))
+    return [Line(f"{size:,} {what}: {work}", unit, figure, f"at {size // FACTOR:,}", smaller)
+            for (work, unit, figure), (_, _, smaller) in zip(big, small)]
+
+
+def _daily_work(bench, scale, listing, subclusters=1):
+    with OwnServer(bench, scale, subclusters) as own:
+        clone, paths, process = bench.new_place(), sorted(own.files), own.server.process
+        yield "server's memory at rest", "MB", process.memory() / 1e6
+        yield "listing", "ms", statistics.median(own.get(listing) for _ in range(scale.rounds))
+        yield "first clone", "ms", own.clone(clone)
+        node = Node(bench, own.server)
+        yield "eccfg check, CPU", "ms", node.run("check")
+        rounds = [_one_file(own, node, clone, paths[-1]) for _ in range(scale.rounds)]
+        for work, times in zip(["push of one file", "fetch of it", "pull of it, CPU"], zip(*rounds)):
+            yield work, "ms", statistics.median(times)
+        edited = own.edited(paths)
+        yield "push of all files", "ms", own.push(edited)
+        yield "pull of all files, CPU", "ms", node.pull(edited)
+        yield "server's most memory", "MB", process.memory("VmHWM") / 1e6
+    shutil.rmtree(clone)
+    shutil.rmtree(node.root)
+
+
+def _one_file(own, node, clone, path):
+    edited = own.edited([path])
+    return own.push(edited), own.clients.git("fetch", "--quiet", "origin", "boot:boot", within=clone) * 1e3, node.pull(edited)
+
+
+def _big_push(bench, megabytes):
+    """Files of a megabyte that cannot be compressed."""
+    chance, clone = random.Random(1), bench.new_place()
+    with OwnServer(bench, _content(bench)) as own:
+        process = own.server.process
+        # Or most of the time would be that of the client, which looks for deltas and compresses.
+        own.clients.git("config", "core.bigFileThreshold", "100k", within=own.source)
+        own.clients.git("config", "core.compression", "0", within=own.source)
+        process.forget_peak()
+        yield "push", "ms", own.push({f"data/{number}.bin": chance.randbytes(10**6) for number in range(megabytes)})
+        yield "server's most memory at the push", "MB", process.memory("VmHWM") / 1e6
+        process.forget_peak()
+        yield "clone right after it", "ms", own.clone(clone)
+        yield "server's most memory at the clone", "MB", process.memory("VmHWM") / 1e6
+        yield "server's memory afterwards, without mapped files", "MB", process.memory("RssAnon") / 1e6
+    shutil.rmtree(clone)
