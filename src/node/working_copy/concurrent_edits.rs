@@ -11,10 +11,14 @@ use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use nix::fcntl::AtFlags;
+use nix::sys::stat::fstatat;
+
 use super::checkout::Checkout;
 use super::disk::{self, PathState};
 use super::exchange::exchange_files;
 use super::file_stat::FileStat;
+use super::last_directory::LastDirectory;
 use super::merge::merge_file;
 use super::new_file::{copy_metadata, create_file, with_execute_bits};
 use super::paths::WorkingCopyPaths;
@@ -41,8 +45,11 @@ pub fn carry_over(
     let carry =
         &mut CarryOver { paths, checkout, tracked, untracked, old, new, overlapping, set_aside };
     let found = walk(old, checkout.excluded_directory())?;
+    let mut in_new = LastDirectory::below(new);
     for (path, metadata) in &found.files {
-        carry.file(path, metadata)?;
+        if !is_linked(&mut in_new, path, metadata) {
+            carry.file(path, metadata)?;
+        }
     }
     let present: BTreeSet<&[u8]> = found.files.iter().map(|(path, _)| &path[..]).collect();
     for path in tracked.keys().chain(untracked.keys()) {
@@ -86,12 +93,6 @@ struct CarryOver<'a> {
 impl CarryOver<'_> {
     /// Looks at a file of the old tree, and carries it over if it was edited.
     fn file(&mut self, path: &[u8], metadata: &Metadata) -> Result<(), Error> {
-        // Most files are hard links to the same inode in both trees. That is known without a look
-        // at each directory above.
-        let in_new = fs::symlink_metadata(disk::join(self.new, path)).ok();
-        if in_new.is_some_and(|in_new| is_same_inode(&in_new, metadata)) {
-            return Ok(());
-        }
         if self.untracked.get(path) == Some(&FileStat::of(metadata)) {
             return Ok(());
         }
@@ -238,6 +239,14 @@ impl CarryOver<'_> {
         self.paths.clear_staged_file()?;
         Ok(&self.paths.staged_file)
     }
+}
+
+/// Whether the new tree has a hard link to this file of the old one, as it has to most. That is known without a look at
+/// each directory above.
+fn is_linked(new: &mut LastDirectory<'_>, path: &[u8], old: &Metadata) -> bool {
+    let Some((directory, name)) = new.of(path) else { return false };
+    let found = fstatat(directory, name, AtFlags::AT_SYMLINK_NOFOLLOW);
+    found.is_ok_and(|found| (found.st_dev, found.st_ino) == (old.dev(), old.ino()))
 }
 
 fn is_same_inode(one: &Metadata, other: &Metadata) -> bool {

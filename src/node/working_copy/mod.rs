@@ -27,6 +27,7 @@ mod index_patch;
 mod journal;
 mod judged_copy;
 mod keywords;
+mod last_directory;
 mod local_files;
 mod lock;
 mod lookup;

@@ -7,6 +7,7 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use nix::fcntl::OFlag;
+use nix::unistd::{UnlinkatFlags, unlinkat};
 
 use super::disk;
 use super::paths::WorkingCopyPaths;
@@ -67,8 +68,8 @@ pub fn discard_other_tree(paths: &WorkingCopyPaths) -> Result<(), Error> {
 fn remove(file: &Path, path: &Path, mount: Option<u64>) -> Result<(), Error> {
     let removed = match fs::symlink_metadata(file) {
         Ok(metadata) if metadata.is_dir() => {
-            let directory = open_directory(file, mount).map_err(Error::file(path))?;
-            empty(&directory, path)?;
+            let (directory, mount) = open_directory(file, mount).map_err(Error::file(path))?;
+            empty(&directory, path, mount)?;
             fs::remove_dir(file)
         }
         Ok(_) => fs::remove_file(file),
@@ -80,12 +81,15 @@ fn remove(file: &Path, path: &Path, mount: Option<u64>) -> Result<(), Error> {
     }
 }
 
-fn empty(directory: &File, path: &Path) -> Result<(), Error> {
-    let mount = mount_id(directory).map_err(Error::file(path))?;
+fn empty(directory: &File, path: &Path, mount: u64) -> Result<(), Error> {
     let entries = fs::read_dir(opened_path(directory)).map_err(Error::file(path))?;
     let mut first_failure = Ok(());
     for entry in entries {
         let entry = entry.map_err(Error::file(path))?;
+        // Most entries are files, which go without a look at them.
+        if unlinkat(directory, &*entry.file_name(), UnlinkatFlags::NoRemoveDir).is_ok() {
+            continue;
+        }
         let removed = remove(&entry.path(), &path.join(entry.file_name()), Some(mount));
         first_failure = first_failure.and(removed);
     }
@@ -93,12 +97,13 @@ fn empty(directory: &File, path: &Path) -> Result<(), Error> {
 }
 
 /// Opens a directory and makes it writable: each new tree takes over the modes of the directories
-/// before, read-only ones too.
-fn open_directory(path: &Path, mount: Option<u64>) -> io::Result<File> {
+/// before, read-only ones too. Also returns the mount that it is on, which must be that `above`.
+fn open_directory(path: &Path, above: Option<u64>) -> io::Result<(File, u64)> {
     const OWNER: u32 = 0o700;
     let flags = (OFlag::O_PATH | OFlag::O_NOFOLLOW | OFlag::O_DIRECTORY).bits();
     let directory = OpenOptions::new().read(true).custom_flags(flags).open(path)?;
-    if mount.is_some_and(|mount| mount_id(&directory).is_ok_and(|id| id != mount)) {
+    let mount = mount_id(&directory)?;
+    if above.is_some_and(|above| above != mount) {
         return Err(io::Error::new(ErrorKind::ResourceBusy, "something is mounted there"));
     }
     let mode = directory.metadata()?.mode();
@@ -106,7 +111,7 @@ fn open_directory(path: &Path, mount: Option<u64>) -> io::Result<File> {
         let mode = Permissions::from_mode(mode & 0o7777 | OWNER);
         fs::set_permissions(opened_path(&directory), mode)?;
     }
-    Ok(directory)
+    Ok((directory, mount))
 }
 
 fn opened_path(directory: &File) -> PathBuf {

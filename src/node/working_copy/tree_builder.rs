@@ -7,17 +7,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::unix::fs::{MetadataExt, symlink};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::thread;
 
 use git2::Repository;
+use nix::fcntl::AtFlags;
+use nix::unistd::linkat;
 
 use super::disk;
 use super::extended_attributes;
+use super::last_directory::LastDirectory;
 use super::new_file::{NewFile, copy_metadata};
 use super::parallel_writer::ParallelWriter;
 use super::scan::{ScannedFile, ScannedTree};
-use super::tree_files::{FileVersion, TreeFiles, parent_directories};
+use super::tree_files::{FileVersion, TreeFiles, parent_directories, split_name};
 use crate::node::Error;
 
 /// Builds the files of one checkout.
@@ -29,8 +32,10 @@ pub struct TreeBuilder<'a> {
     new: &'a Path,
     /// The files in the old tree.
     scanned: &'a ScannedTree,
-    /// The directories that were created in the new tree.
-    directories: BTreeSet<PathBuf>,
+    /// The directories that were created in the new tree, as paths below its root.
+    directories: BTreeSet<Vec<u8>>,
+    /// Where the last file was linked from and to.
+    linked: [LastDirectory<'a>; 2],
 }
 
 impl<'a> TreeBuilder<'a> {
@@ -41,13 +46,14 @@ impl<'a> TreeBuilder<'a> {
         new: &'a Path,
         scanned: &'a ScannedTree,
     ) -> Self {
-        Self { repository, old, new, scanned, directories: BTreeSet::new() }
+        let linked = [old, new].map(LastDirectory::below);
+        Self { repository, old, new, scanned, directories: BTreeSet::new(), linked }
     }
 
     /// Puts `files` and all untracked files into the new tree. Returns what is there now of
     /// `files`.
     pub fn build(mut self, files: &TreeFiles) -> Result<BTreeMap<Vec<u8>, ScannedFile>, Error> {
-        self.create_directory(self.new)?;
+        self.create_directory(b"")?;
         let mut placed = self.link_unchanged(files)?;
         placed.extend(self.write_changed(files)?);
         for path in self.scanned.untracked.keys() {
@@ -56,7 +62,7 @@ impl<'a> TreeBuilder<'a> {
             }
         }
         for path in self.empty_directories(files) {
-            self.create_directory(&disk::join(self.new, path))?;
+            self.create_directory(path)?;
         }
         self.copy_directory_metadata()?;
         Ok(placed)
@@ -67,14 +73,14 @@ impl<'a> TreeBuilder<'a> {
         &mut self,
         files: &TreeFiles,
     ) -> Result<BTreeMap<Vec<u8>, ScannedFile>, Error> {
-        let mut placed = BTreeMap::new();
+        let mut placed = Vec::new();
         for (path, &version) in files {
             if let Some(&file) = self.in_old_tree(path, version) {
                 self.link(path)?;
-                placed.insert(path.clone(), file);
+                placed.push((path.clone(), file));
             }
         }
-        Ok(placed)
+        Ok(placed.into_iter().collect())
     }
 
     /// Writes all other files.
@@ -97,8 +103,14 @@ impl<'a> TreeBuilder<'a> {
     }
 
     fn link(&mut self, path: &[u8]) -> Result<(), Error> {
+        self.create_parents(path)?;
+        let [from, to] = &mut self.linked;
+        if let (Some((from, name)), Some((to, _))) = (from.of(path), to.of(path))
+            && linkat(from, name, to, name, AtFlags::empty()).is_ok()
+        {
+            return Ok(());
+        }
         let (old, new) = (disk::join(self.old, path), disk::join(self.new, path));
-        self.create_parents(&new)?;
         match duplicate(&old, &new) {
             // The file was deleted since it was scanned.
             Err(error) if disk::is_absent(&error) => Ok(()),
@@ -108,7 +120,7 @@ impl<'a> TreeBuilder<'a> {
 
     fn new_file(&mut self, path: &[u8], version: FileVersion) -> Result<NewFile, Error> {
         let file = disk::join(self.new, path);
-        self.create_parents(&file)?;
+        self.create_parents(path)?;
         let content = self.repository.find_blob(version.id)?.content().to_vec();
         let scanned = self.scanned;
         let was_there = scanned.tracked.contains_key(path) || scanned.untracked.contains_key(path);
@@ -137,25 +149,24 @@ impl<'a> TreeBuilder<'a> {
         })
     }
 
-    fn create_parents(&mut self, file: &Path) -> Result<(), Error> {
-        let parent = file.parent().expect("a file of a tree lies in a directory");
-        self.create_directory(parent)
+    fn create_parents(&mut self, path: &[u8]) -> Result<(), Error> {
+        self.create_directory(split_name(path).0)
     }
 
-    fn create_directory(&mut self, path: &Path) -> Result<(), Error> {
+    fn create_directory(&mut self, path: &[u8]) -> Result<(), Error> {
         if self.directories.contains(path) {
             return Ok(());
         }
-        if path != self.new {
+        if !path.is_empty() {
             self.create_parents(path)?;
         }
-        match DirBuilder::new().create(path) {
+        let new = disk::join(self.new, path);
+        match DirBuilder::new().create(&new) {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
-                Err(Error::file(path)(error))
+                Err(Error::file(&new)(error))
             }
             _ => {
-                let below = path.strip_prefix(self.new).expect("the directory is in the new tree");
-                extended_attributes::copy_inherited(&self.old.join(below), path);
+                extended_attributes::copy_inherited(&disk::join(self.old, path), &new);
                 self.directories.insert(path.to_owned());
                 Ok(())
             }
@@ -166,9 +177,8 @@ impl<'a> TreeBuilder<'a> {
     /// and for the innermost directories first, because nothing can be put into a read-only
     /// directory.
     fn copy_directory_metadata(&self) -> Result<(), Error> {
-        for new in self.directories.iter().rev() {
-            let below = new.strip_prefix(self.new).expect("the directory is in the new tree");
-            let old = self.old.join(below);
+        for path in self.directories.iter().rev() {
+            let (old, new) = (disk::join(self.old, path), &disk::join(self.new, path));
             if let Some(before) = disk::metadata(&old)?.filter(fs::Metadata::is_dir) {
                 copy_metadata(new, &old, &before, before.mode()).map_err(Error::file(new))?;
             }

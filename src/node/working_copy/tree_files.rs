@@ -53,6 +53,14 @@ pub fn parent_directories(path: &[u8]) -> impl Iterator<Item = &[u8]> {
     path.iter().enumerate().filter(|&(_, &byte)| byte == b'/').map(|(end, _)| &path[..end])
 }
 
+/// The directory of a path, which is empty at the root, and the name in it.
+pub fn split_name(path: &[u8]) -> (&[u8], &[u8]) {
+    match path.iter().rposition(|&byte| byte == b'/') {
+        Some(slash) => (&path[..slash], &path[slash + 1..]),
+        None => (&[], path),
+    }
+}
+
 /// Reads the files of a tree; there are none without a tree.
 pub fn read_tree(repository: &Repository, tree: Option<Oid>) -> Result<TreeFiles, git2::Error> {
     let mut files = TreeFiles::new();
