@@ -1,10 +1,10 @@
 //! Finds out whether a change can need a restart of the mail server. Most changes do not, and then the other files
 //! need not be read.
 
-use git2::{DiffFile, FileMode, Oid, Repository};
+use git2::{Oid, Repository};
 
 use crate::node::Error;
-use crate::node::working_copy::WorkingCopy;
+use crate::node::working_copy::{FileVersion, WorkingCopy, difference};
 use crate::validation::{self, Examined, Format, examine, examine_size};
 
 /// Whether the files that differ between two commits of each checkout have other options that need a restart, or
@@ -31,14 +31,11 @@ fn has_changed_options(
     before: Oid,
     after: Oid,
 ) -> Result<bool, git2::Error> {
-    let tree = |commit| repository.find_commit(commit)?.tree();
-    let diff = repository.diff_tree_to_tree(Some(&tree(before)?), Some(&tree(after)?), None)?;
-    for delta in diff.deltas() {
-        let path = delta.new_file().path_bytes().unwrap_or_default();
-        let format = Format::of(&String::from_utf8_lossy(path));
+    let tree = |commit| repository.find_commit(commit).map(|commit| commit.tree_id());
+    for (path, [old, new]) in difference(repository, [tree(before)?, tree(after)?])? {
+        let format = Format::of(&String::from_utf8_lossy(&path));
         let Some(format @ (Format::Configuration | Format::MsgcServer)) = format else { continue };
-        let examined = |file: DiffFile<'_>| examined(repository, &file, format);
-        let (old, new) = (examined(delta.old_file())?, examined(delta.new_file())?);
+        let (old, new) = (examined(repository, old, format)?, examined(repository, new, format)?);
         if validation::may_need_restart(&old, &new) {
             return Ok(true);
         }
@@ -50,15 +47,13 @@ fn has_changed_options(
 /// own.
 fn examined(
     repository: &Repository,
-    file: &DiffFile<'_>,
+    file: Option<FileVersion>,
     format: Format,
 ) -> Result<Examined, git2::Error> {
-    if file.id().is_zero() || !matches!(file.mode(), FileMode::Blob | FileMode::BlobExecutable) {
-        return Ok(Examined::default());
-    }
-    let (size, _) = repository.odb()?.read_header(file.id())?;
+    let Some(file) = file.filter(|file| !file.is_link()) else { return Ok(Examined::default()) };
+    let (size, _) = repository.odb()?.read_header(file.id)?;
     match examine_size(format, size) {
         Some(examined) => Ok(examined),
-        None => Ok(examine(format, repository.find_blob(file.id())?.content())),
+        None => Ok(examine(format, repository.find_blob(file.id)?.content())),
     }
 }

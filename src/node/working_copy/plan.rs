@@ -7,7 +7,7 @@ use git2::{Blob, Oid};
 use super::local_files::local_files;
 use super::merge::{MergeConflict, MergeResult, MergeStrategy, merge};
 use super::scan::ScannedTree;
-use super::tree_files::{TreeFiles, parent_directories, write_tree};
+use super::tree_files::{TreeFiles, parent_directories, split_name, write_tree};
 use super::{Checkout, FileStatus, WorkingCopy};
 use crate::momentum::checkout_obstacle;
 use crate::node::Error;
@@ -81,9 +81,11 @@ impl WorkingCopy {
             head.map_or_else(|| Ok(tree(&TreeFiles::new())?), |id| checkout.tree(id))?;
         let local_tree = if local_files == base { base_tree } else { tree(&local_files)? };
         let trees = [base_tree, local_tree, checkout.tree(target)?];
-        let merged = timed(format_args!("merge into {target}"), || {
-            merge(&checkout.repository, trees, strategy)
-        })?;
+        let merged =
+            timed(format_args!("merge into {target}"), || match local_tree == base_tree {
+                true => Ok(MergeResult { files: upstream.clone(), conflicts: Vec::new() }),
+                false => merge(&checkout.repository, trees, strategy),
+            })?;
         if strategy != MergeStrategy::Refuse || merged.conflicts.is_empty() {
             refuse_file_in_place_of_directory(checkout, &merged, &scanned)?;
         }
@@ -127,7 +129,10 @@ fn refuse_file_in_place_of_directory(
     merged: &MergeResult,
     scanned: &ScannedTree,
 ) -> Result<(), Error> {
-    for path in merged.files.keys().chain(scanned.untracked.keys()) {
+    let mut paths: Vec<_> = merged.files.keys().chain(scanned.untracked.keys()).collect();
+    // One file of a directory tells as much as all of them.
+    paths.dedup_by_key(|path| split_name(path).0);
+    for path in paths {
         if let Some(file) = parent_directories(path).find(|path| merged.files.contains_key(*path)) {
             return Err(Error::Refused(format!(
                 "{} is a directory on one side and a file on the other: move it away, pull, and put \

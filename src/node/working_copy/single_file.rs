@@ -10,17 +10,18 @@ use std::fs::{DirBuilder, File, Metadata, OpenOptions};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-use git2::{Delta, DiffFile, Oid};
+use git2::Oid;
 use nix::errno::Errno;
 use nix::fcntl::{AT_FDCWD, OFlag, RenameFlags, openat, renameat2};
 use nix::sys::stat::Mode;
 
+use super::difference::difference;
 use super::file_stat::FileStat;
 use super::generation::Generation;
 use super::journal::{SingleFileChange, UpdateJournal};
 use super::new_file::NewFile;
 use super::remove_tree::discard_other_tree;
-use super::tree_files::{EXECUTABLE, FILE, FileVersion, TreeFiles};
+use super::tree_files::TreeFiles;
 use super::tree_files::{is_git_internal, parent_directories};
 use super::{Checkout, FileStatus, Judges, UpdatedFiles, WorkingCopy, concurrent_edits, disk};
 use crate::node::Error;
@@ -79,18 +80,14 @@ impl WorkingCopy {
         let (Some(number), None) = (moved.next(), moved.next()) else { return Ok(None) };
         let (Some(head), target) = (heads[number], targets[number]) else { return Ok(None) };
         let checkout = &self.checkouts[number];
-        let repository = &checkout.repository;
-        let tree = |commit| repository.find_tree(checkout.tree(commit)?).map_err(Error::Git);
-        let diff = repository.diff_tree_to_tree(Some(&tree(head)?), Some(&tree(target)?), None)?;
-        let mut deltas = diff.deltas();
-        let (Some(delta), None) = (deltas.next(), deltas.next()) else { return Ok(None) };
-        let versions = (regular(&delta.old_file()), regular(&delta.new_file()));
-        let (Delta::Modified, (Some(before), Some(after)), Some(path)) =
-            (delta.status(), versions, delta.new_file().path_bytes())
+        let trees = [checkout.tree(head)?, checkout.tree(target)?];
+        let mut changed = difference(&checkout.repository, trees)?.into_iter();
+        let (Some((path, [Some(before), Some(after)])), None) = (changed.next(), changed.next())
         else {
             return Ok(None);
         };
-        Ok(Some(SingleFileChange { checkout: number, path: path.to_vec(), before, after, target }))
+        let is_regular = !before.is_link() && !after.is_link();
+        Ok(is_regular.then_some(SingleFileChange { checkout: number, path, before, after, target }))
     }
 
     /// Exchanges the old file with the new one and returns their directory. Any other result means
@@ -235,11 +232,6 @@ impl WorkingCopy {
         generation.set_head(repository, change.target)?;
         self.carry_over_edit(change)
     }
-}
-
-fn regular(file: &DiffFile<'_>) -> Option<FileVersion> {
-    let version = FileVersion { id: file.id(), mode: file.mode().into() };
-    [FILE, EXECUTABLE].contains(&version.mode).then_some(version)
 }
 
 fn sync(path: &Path) -> Result<(), Error> {

@@ -63,15 +63,23 @@ pub fn split_name(path: &[u8]) -> (&[u8], &[u8]) {
 
 /// Reads the files of a tree; there are none without a tree.
 pub fn read_tree(repository: &Repository, tree: Option<Oid>) -> Result<TreeFiles, git2::Error> {
-    let mut files = TreeFiles::new();
-    if let Some(tree) = tree {
-        add_files(&mut files, repository, tree, b"")?;
-    }
-    Ok(files)
+    tree.map_or(Ok(TreeFiles::new()), |tree| read_directory(repository, tree, b""))
+}
+
+/// Reads the files of a tree, and puts `prefix` before their paths.
+pub fn read_directory(
+    repository: &Repository,
+    tree: Oid,
+    prefix: &[u8],
+) -> Result<TreeFiles, git2::Error> {
+    // They come sorted, so the map is made of the list without a search for each.
+    let mut files = Vec::new();
+    add_files(&mut files, repository, tree, prefix)?;
+    Ok(files.into_iter().collect())
 }
 
 fn add_files(
-    files: &mut TreeFiles,
+    files: &mut Vec<(Vec<u8>, FileVersion)>,
     repository: &Repository,
     tree: Oid,
     prefix: &[u8],
@@ -83,7 +91,7 @@ fn add_files(
                 add_files(files, repository, entry.id(), &[&path[..], b"/"].concat())?;
             }
             Some(ObjectType::Blob) => {
-                files.insert(path, FileVersion { id: entry.id(), mode: entry.filemode() as u32 });
+                files.push((path, FileVersion { id: entry.id(), mode: entry.filemode() as u32 }));
             }
             _ => {}
         }

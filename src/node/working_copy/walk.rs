@@ -59,6 +59,6 @@ impl DirectoryWalk {
 fn entries(directory: &Path) -> Result<Vec<DirEntry>, Error> {
     let read = || fs::read_dir(directory)?.collect::<Result<Vec<_>, _>>();
     let mut entries = read().map_err(Error::file(directory))?;
-    entries.sort_by_key(DirEntry::file_name);
+    entries.sort_by_cached_key(DirEntry::file_name);
     Ok(entries)
 }
