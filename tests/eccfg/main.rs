@@ -35,6 +35,7 @@ mod restart;
 mod rollouts;
 mod sick_server;
 mod signatures;
+mod single_directory;
 mod single_file;
 mod subclusters;
 mod tree_check;

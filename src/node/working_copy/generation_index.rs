@@ -8,10 +8,12 @@ use std::path::Path;
 
 use git2::Index;
 
+use super::difference::Difference;
+use super::disk;
 use super::generation::{Generation, write_durably};
 use super::index_patch;
 use super::paths::remove_file;
-use super::tree_files::{FileVersion, index_entry};
+use super::tree_files::{TreeFiles, index_entry};
 use crate::node::Error;
 
 impl Generation {
@@ -53,20 +55,23 @@ impl Generation {
         File::open(&new).and_then(|file| file.sync_all()).map_err(Error::file(&new))
     }
 
-    /// Does the same as [`Generation::prepare_index`] for a new version of one file.
-    pub fn prepare_entry(
-        self,
-        repository: &Path,
-        path: &[u8],
-        version: FileVersion,
-    ) -> Result<(), Error> {
+    /// Does the same as [`Generation::prepare_index`] for files that a revision changes.
+    pub fn prepare_entries(self, repository: &Path, changed: &Difference) -> Result<(), Error> {
         let directory = self.directory(repository);
         let index = fs::read(directory.join("index")).unwrap_or_default();
         let new = directory.join("index.new");
-        match index_patch::with_entry(&index, path, version) {
+        let versions: Option<TreeFiles> =
+            changed.iter().map(|(path, &[_, after])| Some((path.clone(), after?))).collect();
+        match versions.and_then(|versions| index_patch::with_entries(&index, &versions)) {
             Some(changed) => write_durably(&new, &changed).map_err(Error::file(&new)),
             None => self.prepare_index(repository, |index| {
-                Ok(index.add(&index_entry(path.to_vec(), version, 0))?)
+                for (path, [_, after]) in changed {
+                    match after {
+                        Some(version) => index.add(&index_entry(path.clone(), *version, 0))?,
+                        None => index.remove_path(&disk::join("".as_ref(), path))?,
+                    }
+                }
+                Ok(())
             }),
         }
     }

@@ -1,4 +1,4 @@
-//! Replaces one entry of git's index directly in the bytes of its file (gitformat-index(5)).
+//! Replaces entries of git's index directly in the bytes of its file (gitformat-index(5)).
 //!
 //! libgit2 makes an object of each entry, and hashes the whole file with a guard against collisions
 //! both when it reads and when it writes it. For one file among two thousand, that took longer than
@@ -6,7 +6,7 @@
 
 use sha1::{Digest, Sha1};
 
-use super::tree_files::FileVersion;
+use super::tree_files::TreeFiles;
 
 /// Bytes of the file's header.
 const HEADER: usize = 12;
@@ -21,45 +21,48 @@ const PATH: usize = 62;
 /// conflict.
 const SPECIAL_FLAGS: u8 = 0xf0;
 
-/// The index with a new version of the file at `path`. Its entry records nothing about the file on
-/// disk. `None` if there is no plain entry for the path, or if the index is damaged, has another
+/// The index with new versions of these files. Their entries record nothing about the files on
+/// disk. `None` if there is no plain entry for a path, or if the index is damaged, has another
 /// format version or holds an extension that must be understood: libgit2 has to change it then.
-pub fn with_entry(index: &[u8], path: &[u8], version: FileVersion) -> Option<Vec<u8>> {
+pub fn with_entries(index: &[u8], files: &TreeFiles) -> Option<Vec<u8>> {
     let (content, hash) = index.split_at_checked(index.len().checked_sub(HASH)?)?;
     if Sha1::digest(content)[..] != *hash {
         return None;
     }
-    let (end, entry) = find_entry(content, path)?;
-    // The extensions behind the entries are optional, and may describe the old entry: they are
+    let (end, entries) = find_entries(content, files)?;
+    // The extensions behind the entries are optional, and may describe an old entry: they are
     // dropped.
     let mut changed = content[..end].to_vec();
-    changed[entry..entry + FLAGS].fill(0);
-    changed[entry + MODE..][..4].copy_from_slice(&version.mode.to_be_bytes());
-    changed[entry + ID..][..HASH].copy_from_slice(version.id.as_bytes());
+    for (entry, version) in entries.into_iter().zip(files.values()) {
+        changed[entry..entry + FLAGS].fill(0);
+        changed[entry + MODE..][..4].copy_from_slice(&version.mode.to_be_bytes());
+        changed[entry + ID..][..HASH].copy_from_slice(version.id.as_bytes());
+    }
     let hash = Sha1::digest(&changed);
     changed.extend_from_slice(&hash);
     Some(changed)
 }
 
-/// The offset behind the last entry, and that of the entry for `path`.
-fn find_entry(content: &[u8], path: &[u8]) -> Option<(usize, usize)> {
+/// The offset behind the last entry, and those of the entries for `files`, which are sorted as they are.
+fn find_entries(content: &[u8], files: &TreeFiles) -> Option<(usize, Vec<usize>)> {
     if content.get(..8)? != b"DIRC\0\0\0\x02" {
         return None;
     }
     let count = read_number(content, 8)?;
-    let (mut offset, mut found) = (HEADER, None);
+    let (mut offset, mut found) = (HEADER, Vec::new());
+    let mut wanted = files.keys().peekable();
     for _ in 0..count {
         let name = content.get(offset + PATH..)?;
         let length = name.iter().position(|&byte| byte == 0)?;
-        if name[..length] == *path {
+        if wanted.next_if(|path| name[..length] == path[..]).is_some() {
             let is_plain = content[offset + FLAGS] & SPECIAL_FLAGS == 0;
-            found = Some(is_plain.then_some(offset)?);
+            found.push(is_plain.then_some(offset)?);
         }
         // Each entry ends with one to eight zeros, so that its length is a multiple of eight.
         offset += (PATH + length + 8) & !7;
     }
     require_optional_extensions(content, offset)?;
-    Some((offset, found?))
+    (found.len() == files.len()).then_some((offset, found))
 }
 
 /// `None` unless all extensions are optional, which the first letter of their names tells: it is a
@@ -82,10 +85,14 @@ mod tests {
     use git2::{Index, IndexTime, Oid};
     use tempfile::TempDir;
 
-    use super::super::tree_files::{EXECUTABLE, FILE, index_entry};
+    use super::super::tree_files::{EXECUTABLE, FILE, FileVersion, index_entry};
     use super::*;
 
     const PATHS: [&str; 6] = ["a", "dir/bcdefgh", "dir/i", "dir.conf", "ü and a space", "z"];
+
+    fn with_entry(index: &[u8], path: &[u8], version: FileVersion) -> Option<Vec<u8>> {
+        with_entries(index, &TreeFiles::from([(path.to_vec(), version)]))
+    }
 
     fn version(number: usize) -> FileVersion {
         FileVersion { id: Oid::from_str(&format!("{number:040x}")).unwrap(), mode: FILE }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::file_stat::FileStat;
 use super::generation::Generation;
 use super::paths::{WorkingCopyPaths, remove_file};
-use super::tree_files::FileVersion;
+use super::tree_files::{DIRECTORY, FileVersion};
 use crate::files;
 use crate::node::Error;
 
@@ -42,7 +42,7 @@ pub enum UpdateJournal {
         /// What the new tree held, one for each checkout.
         seen: Vec<SeenFiles>,
     },
-    /// One file of the tree that this generation describes.
+    /// One file of the tree that this generation describes. Or one directory, which has been exchanged then.
     SingleFile(Generation, SingleFileChange),
     /// One file that is judged at its place, and changes places with the old one again if it is not accepted.
     SingleTrial {
@@ -67,7 +67,7 @@ pub struct SeenFiles {
     pub untracked: BTreeMap<Vec<u8>, FileStat>,
 }
 
-/// An update that changes one file.
+/// An update that exchanges one file, or one directory, whose versions are trees.
 #[derive(Clone, Debug)]
 pub struct SingleFileChange {
     /// The index of its checkout.
@@ -82,6 +82,13 @@ pub struct SingleFileChange {
     pub target: Oid,
 }
 
+impl SingleFileChange {
+    /// Whether a directory is exchanged.
+    pub fn is_directory(&self) -> bool {
+        self.after.mode == DIRECTORY
+    }
+}
+
 /// The journal as it is on disk, in JSON. Versions of eccfg read each other's: names must not
 /// change.
 #[derive(Serialize, Deserialize)]
@@ -90,6 +97,9 @@ struct JournalRecord {
     seen: Vec<SeenRecord>,
     #[serde(default)]
     file: Option<SingleFileRecord>,
+    /// Not in `file`, where earlier versions would take it for one.
+    #[serde(default)]
+    directory: Option<SingleFileRecord>,
     /// What the new tree holds while it is judged at its place.
     #[serde(default)]
     trial: Option<Vec<SeenRecord>>,
@@ -153,9 +163,17 @@ impl JournalRecord {
             generation: if *generation == Generation::A { 'a' } else { 'b' },
             seen: records(seen),
             file: None,
+            directory: None,
             trial: None,
             is_return: false,
             waiting: None,
+        };
+        let single = |generation, change: &SingleFileChange| {
+            let exchanged = Some(SingleFileRecord::of(change));
+            match change.is_directory() {
+                true => Self { directory: exchanged, ..record(generation, &[]) },
+                false => Self { file: exchanged, ..record(generation, &[]) },
+            }
         };
         match journal {
             UpdateJournal::Trees { generation, seen } => record(generation, seen),
@@ -165,21 +183,18 @@ impl JournalRecord {
             UpdateJournal::Return { generation, seen } => {
                 Self { is_return: true, ..record(generation, seen) }
             }
-            UpdateJournal::SingleFile(generation, change) => {
-                Self { file: Some(SingleFileRecord::of(change)), ..record(generation, &[]) }
-            }
+            UpdateJournal::SingleFile(generation, change) => single(generation, change),
             UpdateJournal::SingleTrial { generation, change, waiting, is_return } => Self {
-                file: Some(SingleFileRecord::of(change)),
                 waiting: Some(*waiting),
                 is_return: *is_return,
-                ..record(generation, &[])
+                ..single(generation, change)
             },
         }
     }
 
     fn into_journal(self) -> Result<UpdateJournal, git2::Error> {
         let generation = if self.generation == 'a' { Generation::A } else { Generation::B };
-        if let Some(file) = self.file {
+        if let Some(file) = self.file.or(self.directory) {
             let (change, is_return) = (file.into_change()?, self.is_return);
             return Ok(match self.waiting {
                 Some(waiting) => {

@@ -1,5 +1,7 @@
 //! The result of an update, for the person who asked for it.
 
+use std::path::PathBuf;
+
 use super::{FileStatus, MergeConflict};
 use crate::node::Error;
 
@@ -30,6 +32,6 @@ pub struct UpdatedFiles {
     pub set_aside: Vec<Vec<u8>>,
     /// Whether the update has come across local changes. It need not have looked at all files.
     pub has_met_changes: bool,
-    /// Whether the whole tree was exchanged, and not one file in it.
-    pub is_new_tree: bool,
+    /// What was exchanged: the whole tree, or one directory or file in it.
+    pub exchanged: Option<PathBuf>,
 }

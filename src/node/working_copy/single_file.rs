@@ -4,6 +4,8 @@
 //! or the other, as if the whole tree had been exchanged. The replaced file gets the place that a
 //! replaced tree gets, and is searched for concurrent edits in the same way. If the file is not as
 //! it was checked out, or anything stands in the way, the whole tree is exchanged instead.
+//!
+//! One directory takes the same steps: see [`super::single_directory`].
 
 use std::collections::BTreeMap;
 use std::fs::{DirBuilder, File, Metadata, OpenOptions};
@@ -15,20 +17,19 @@ use nix::errno::Errno;
 use nix::fcntl::{AT_FDCWD, OFlag, RenameFlags, openat, renameat2};
 use nix::sys::stat::Mode;
 
-use super::difference::difference;
+use super::difference::Difference;
 use super::file_stat::FileStat;
 use super::generation::Generation;
 use super::journal::{SingleFileChange, UpdateJournal};
 use super::new_file::NewFile;
 use super::remove_tree::discard_other_tree;
-use super::tree_files::TreeFiles;
 use super::tree_files::{is_git_internal, parent_directories};
 use super::{Checkout, FileStatus, Judges, UpdatedFiles, WorkingCopy, concurrent_edits, disk};
 use crate::node::Error;
 use crate::node::logging::timed;
 
 impl WorkingCopy {
-    /// Checks `targets` out if that changes a single file, which is on disk as it was checked out.
+    /// Checks `targets` out if that changes a single file or directory, which is on disk as it was checked out.
     /// Returns `None`, with nothing changed, if the whole tree must be exchanged. Judges see
     /// all files, with the new one among them.
     ///
@@ -40,13 +41,19 @@ impl WorkingCopy {
         judges: Judges<'_>,
     ) -> Result<Option<UpdatedFiles>, Error> {
         let Some(change) = self.single_change(targets)? else { return Ok(None) };
+        // Such a judge needs a whole tree, which may as well be the new one.
+        if judges.hidden.is_some() && change.is_directory() {
+            return Ok(None);
+        }
         if let Some(judge) = judges.hidden
             && !self.judge_copy(&change, judge)?
         {
             return Ok(None);
         }
-        let is_trial = !judges.live.is_empty();
-        let exchanged = timed("exchange one file", || self.exchange_file(&change, is_trial));
+        let is_trial = !judges.live.is_empty() || change.is_directory();
+        let changed = self.difference_of(&change)?;
+        let exchanged =
+            timed("exchange one file", || self.exchange_file(&change, &changed, is_trial));
         let Ok(Some(directory)) = exchanged else {
             // If the obstacle also prevents the exchange of the tree, that reports it.
             exchanged
@@ -57,37 +64,21 @@ impl WorkingCopy {
             return Ok(None);
         };
         let (generation, repository) = self.git_state(&change);
+        // Before anything on the disk says that the exchange is done.
+        directory.sync_all().map_err(Error::file(&self.paths.tree))?;
         if is_trial {
             judges.judge_live(&self.paths.tree)?;
             UpdateJournal::SingleFile(generation, change.clone()).write(&self.paths)?;
         }
         generation.install_index(repository)?;
         generation.install_head(repository)?;
-        directory.sync_all().map_err(Error::file(&self.paths.tree))?;
         let set_aside = timed("look for a concurrent edit", || self.carry_over_edit(&change))?;
         UpdateJournal::clear(&self.paths)?;
         discard_other_tree(&self.paths)?;
-        let path = self.checkouts[change.checkout].tree_path(&change.path);
-        let files = vec![(FileStatus::Updated, path)];
-        Ok(Some(UpdatedFiles { files, set_aside, ..UpdatedFiles::default() }))
-    }
-
-    /// The only file that differs between the checked-out commits and `targets`, if there is just
-    /// one and it is a regular file in both.
-    fn single_change(&self, targets: &[Oid]) -> Result<Option<SingleFileChange>, Error> {
-        let heads = self.heads()?;
-        let mut moved = (0..self.checkouts.len()).filter(|&n| heads[n] != Some(targets[n]));
-        let (Some(number), None) = (moved.next(), moved.next()) else { return Ok(None) };
-        let (Some(head), target) = (heads[number], targets[number]) else { return Ok(None) };
-        let checkout = &self.checkouts[number];
-        let trees = [checkout.tree(head)?, checkout.tree(target)?];
-        let mut changed = difference(&checkout.repository, trees)?.into_iter();
-        let (Some((path, [Some(before), Some(after)])), None) = (changed.next(), changed.next())
-        else {
-            return Ok(None);
-        };
-        let is_regular = !before.is_link() && !after.is_link();
-        Ok(is_regular.then_some(SingleFileChange { checkout: number, path, before, after, target }))
+        let checkout = &self.checkouts[change.checkout];
+        let files = file_statuses(checkout, &changed);
+        let exchanged = Some(self.file_on_disk(checkout, &change));
+        Ok(Some(UpdatedFiles { files, set_aside, exchanged, ..UpdatedFiles::default() }))
     }
 
     /// Exchanges the old file with the new one and returns their directory. Any other result means
@@ -95,16 +86,23 @@ impl WorkingCopy {
     fn exchange_file(
         &self,
         change: &SingleFileChange,
+        changed: &Difference,
         is_trial: bool,
     ) -> Result<Option<File>, Error> {
         let checkout = &self.checkouts[change.checkout];
-        let Some(metadata) = self.unchanged_file(checkout, change)? else { return Ok(None) };
         let Some(directory) = self.open_directory(checkout, change)? else { return Ok(None) };
-        let new = self.write_new_file(checkout, change, metadata)?;
+        let new = match change.is_directory() {
+            true if self.build_directory(change)? => self.waiting_file(change),
+            true => return Ok(None),
+            false => match self.unchanged_file(checkout, change)? {
+                Some(metadata) => self.write_new_file(checkout, change, metadata)?,
+                None => return Ok(None),
+            },
+        };
         let (generation, repository) = self.git_state(change);
         // The index gets no times for the file: it is so new that git could not tell by them
         // whether it was changed again.
-        generation.prepare_entry(repository, &change.path, change.after)?;
+        generation.prepare_entries(repository, changed)?;
         generation.prepare_head(repository, change.target)?;
         match is_trial {
             true => self.write_trial(change.clone(), false)?,
@@ -180,12 +178,10 @@ impl WorkingCopy {
         change: &SingleFileChange,
         metadata: Metadata,
     ) -> Result<PathBuf, Error> {
-        const OWNER_ONLY: u32 = 0o700;
         discard_other_tree(&self.paths)?;
         let file = self.waiting_file(change);
         let directory = file.parent().expect("a file of a tree lies in a directory");
-        let created = DirBuilder::new().recursive(true).mode(OWNER_ONLY).create(directory);
-        created.map_err(Error::file(directory))?;
+        create_waiting_directory(directory)?;
         let content = checkout.repository.find_blob(change.after.id)?.content().to_vec();
         let replaces = Some((self.file_on_disk(checkout, change), metadata));
         NewFile { file: file.clone(), version: change.after, content, replaces }.write()?;
@@ -206,7 +202,7 @@ impl WorkingCopy {
     }
 
     pub(super) fn carry_over_edit(&self, change: &SingleFileChange) -> Result<Vec<Vec<u8>>, Error> {
-        let tracked = TreeFiles::from([(change.path.clone(), change.before)]);
+        let tracked = self.files_of(change, change.before)?;
         let checkout = &self.checkouts[change.checkout];
         concurrent_edits::carry_over(&self.paths, checkout, &tracked, &BTreeMap::new())
     }
@@ -218,6 +214,7 @@ impl WorkingCopy {
     ) -> Result<Vec<Vec<u8>>, Error> {
         let replaced = self.waiting_file(change);
         let is_exchanged = match disk::metadata(&replaced)? {
+            _ if change.is_directory() => true,
             None => false,
             // If a person has edited the old file into the new version, the next update notices
             // that.
@@ -227,11 +224,27 @@ impl WorkingCopy {
             return Ok(Vec::new());
         }
         let (generation, repository) = self.git_state(change);
-        generation.prepare_entry(repository, &change.path, change.after)?;
+        generation.prepare_entries(repository, &self.difference_of(change)?)?;
         generation.install_index(repository)?;
         generation.set_head(repository, change.target)?;
         self.carry_over_edit(change)
     }
+}
+
+/// Creates a directory outside of the tree, and those above it. Nobody else may look into them.
+pub(super) fn create_waiting_directory(directory: &Path) -> Result<(), Error> {
+    const OWNER_ONLY: u32 = 0o700;
+    let created = DirBuilder::new().recursive(true).mode(OWNER_ONLY).create(directory);
+    created.map_err(Error::file(directory))
+}
+
+fn file_statuses(checkout: &Checkout, changed: &Difference) -> Vec<(FileStatus, Vec<u8>)> {
+    let status = |sides: [Option<_>; 2]| match sides {
+        [None, _] => FileStatus::Added,
+        [_, None] => FileStatus::Deleted,
+        _ => FileStatus::Updated,
+    };
+    changed.iter().map(|(path, &sides)| (status(sides), checkout.tree_path(path))).collect()
 }
 
 fn sync(path: &Path) -> Result<(), Error> {

@@ -26,6 +26,8 @@ pub const FILE: u32 = 0o100644;
 pub const EXECUTABLE: u32 = 0o100755;
 /// The git mode of a symbolic link.
 pub const LINK: u32 = 0o120000;
+/// The git mode of a directory.
+pub const DIRECTORY: u32 = 0o040000;
 
 /// Files by their paths below the root of a repository: bytes, with slashes between the names.
 pub type TreeFiles = BTreeMap<Vec<u8>, FileVersion>;

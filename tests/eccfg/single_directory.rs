@@ -1,0 +1,140 @@
+//! Updates of a large tree whose changes all lie in one directory, which alone is exchanged.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+
+use crate::fixture::{Clone, Server, succeeds, text};
+use crate::machine::Machine;
+use crate::tree_check::check_with;
+use crate::update_stages::WatchedProcess;
+
+const LIVE: &str = "ECCFG_CHECK_LIVE=yes";
+const CHANGED: [&str; 2] = ["site/mta/a.conf", "site/mta/inner/b.conf"];
+const SAME: &str = "site/mta/same";
+
+fn site(subcluster: &str) -> (Server, Clone, Machine) {
+    let server = Server::start();
+    let clone = server.git().clone_of(subcluster);
+    (0..100).for_each(|number| clone.write(&format!("others/{number}"), "other\n"));
+    clone.write(SAME, "same\n");
+    publish(&clone, "first");
+    let machine = Machine::of(&server);
+    (server, clone, machine)
+}
+
+fn publish(clone: &Clone, content: &str) {
+    clone.write(CHANGED[0], content);
+    clone.push_file(CHANGED[1], content);
+}
+
+#[track_caller]
+fn content(machine: &Machine) -> String {
+    let [one, other] = CHANGED.map(|path| machine.read(path));
+    assert_eq!(one, other, "a tree of several revisions");
+    one
+}
+
+fn inode(machine: &Machine, path: &str) -> u64 {
+    fs::metadata(machine.conf.join(path)).unwrap().ino()
+}
+
+#[test]
+fn files_are_changed_added_and_deleted_and_all_else_stays_what_it_is() {
+    for (subcluster, root) in [("default", ""), ("global", "global/")] {
+        let (_server, clone, machine) = site(subcluster);
+        let path = |below: &str| format!("{root}{below}");
+        machine.chmod(&path("site/mta"), 0o750);
+        machine.chmod(&path(CHANGED[0]), 0o640);
+        let kept = || ["site", SAME].map(|below| inode(&machine, &path(below)));
+        let before = kept();
+        publish(&clone, "second");
+        machine.ok("pull");
+        assert_eq!(kept(), before);
+        machine.assert_clean();
+        succeeds(clone.git(&["rm", "-rq", "site/mta/inner"]));
+        clone.push_file("site/mta/inner", "a file now\n");
+        let told = machine.ok("pull");
+        let expected = format!("A    {root}site/mta/inner\nD    {root}site/mta/inner/b.conf\n");
+        assert!(told.contains(&expected), "{told}");
+        assert_eq!(kept(), before);
+        assert_eq!(
+            ["site/mta", CHANGED[0]].map(|below| machine.mode(&path(below))),
+            [0o750, 0o640]
+        );
+        machine.assert_clean();
+    }
+}
+
+#[test]
+fn local_changes_in_it_and_beside_it_are_kept() {
+    let (_server, clone, machine) = site("default");
+    for path in ["site/mta/.git", "others/1", SAME] {
+        machine.write(path, "mine\n");
+        publish(&clone, path);
+        machine.ok("pull");
+        assert_eq!([content(&machine), machine.read(path)], [path, "mine\n"]);
+        machine.remove(path);
+    }
+    machine.write(CHANGED[0], "mine");
+    publish(&clone, "theirs");
+    machine.fails(1, "pull");
+    assert_eq!(machine.read(CHANGED[0]), "mine");
+}
+
+#[test]
+fn edits_in_the_directory_that_goes_are_carried_over() {
+    for (new, going, code, kept) in
+        [("fine", ".conf.new", 0, "fine"), ("broken", "conf", 9, "first")]
+    {
+        let (_server, clone, machine) = site("default");
+        let edit = format!(
+            "(cd \"$ECCFG_TREE/../{going}/site/mta\" && echo late | tee new >saved && mv saved same);"
+        );
+        check_with(&machine, &edit, LIVE);
+        publish(&clone, new);
+        let output = machine.run("pull");
+        assert_eq!(output.status.code(), Some(code), "{}", text(&output));
+        assert_eq!(content(&machine), kept);
+        assert_eq!([SAME, "site/mta/new"].map(|path| machine.read(path)), ["late\n"; 2]);
+        machine.assert_tidy();
+    }
+}
+
+#[test]
+fn a_pull_killed_at_any_step_leaves_one_revision_and_loses_no_edit() {
+    let (_server, clone, machine) = site("default");
+    for (verdict, code) in [("unjudged", 0), ("broken", 9)] {
+        for step in 1.. {
+            let (old, new) = (content(&machine), format!("{verdict} {step}"));
+            publish(&clone, &new);
+            let above = inode(&machine, "site");
+            let mut pull = WatchedProcess::begin(&machine, &["pull"]);
+            let is_over = !pull.wait_for_changes(step);
+            pull.child.kill().unwrap();
+            pull.child.wait().unwrap();
+            assert_eq!(inode(&machine, "site"), above, "{new}");
+            assert!([&old, &new].contains(&&content(&machine)), "{new}");
+            machine.write("site/mta/late", &new);
+            let output = machine.run("pull");
+            assert_eq!(output.status.code(), Some(code), "{new}: {}", text(&output));
+            assert_eq!(machine.read("site/mta/late"), new);
+            assert_eq!(content(&machine), if code == 0 { new } else { old });
+            machine.remove("site/mta/late");
+            machine.assert_clean();
+            if is_over {
+                break;
+            }
+        }
+        check_with(&machine, "", LIVE);
+    }
+}
+
+#[test]
+fn only_a_shell_that_stands_in_it_is_told_to_move() {
+    let (_server, clone, machine) = site("default");
+    for (here, is_told) in [("site", false), ("site/mta", true)] {
+        publish(&clone, here);
+        let output = machine.eccfg(&["pull"]).current_dir(machine.conf.join(here)).output();
+        assert_eq!(text(&output.unwrap()).contains("has been invalidated"), is_told, "{here}");
+    }
+}
