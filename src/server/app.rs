@@ -223,7 +223,8 @@ impl App {
             return Ok(opened?);
         }
         let app = self.clone();
-        Ok(self.reads.run_for(caller, move || app.store.get(&name)).await??)
+        // Boxed, as every request would have room for this future otherwise.
+        Ok(Box::pin(self.reads.run_for(caller, move || app.store.get(&name))).await??)
     }
 
     /// Saves what nodes report, for as long as the process runs.

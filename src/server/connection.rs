@@ -32,11 +32,13 @@ use super::limits::{
     MAX_STREAMS, WRITE_TIMEOUT,
 };
 use super::poll_once::poll_once;
+use super::request_body::RequestBody;
 use super::service::serve;
 use super::socket::Socket;
 use crate::tls::{KeyId, MEMBER_PROTOCOL, NODE_PROTOCOL, ServerTls};
 
-type Stream = TokioIo<TlsStream<Socket>>;
+/// Boxed, as each future that hands it on would keep room for it otherwise.
+type Stream = TokioIo<Box<TlsStream<Socket>>>;
 
 /// A connection that has been accepted.
 pub(super) struct Connection {
@@ -66,7 +68,7 @@ impl Connection {
             Err(_) => return tracing::debug!(%client, "TLS handshake with {client} took too long"),
         };
         if stream.get_ref().1.alpn_protocol() == Some(MEMBER_PROTOCOL) {
-            return self.serve_member(stream);
+            return self.serve_member(*stream);
         }
         if let Some(key) = proved_key(&stream) {
             self.slot.client().has_key(&key);
@@ -75,7 +77,8 @@ impl Connection {
         let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
         let stream = TokioIo::new(stream);
         let result = match is_http2 {
-            true => self.http2(stream, &has_unsent).await,
+            // Boxed, as nodes speak HTTP/1, which needs less room.
+            true => Box::pin(self.http2(stream, &has_unsent)).await,
             false => {
                 let delivery = Arc::new(Delivery::default());
                 delivery.clone().watch(self.http1(stream, &has_unsent, &delivery)).await
@@ -88,7 +91,7 @@ impl Connection {
 
     /// Members of the cluster and nodes with a key connect to the same port, and show certificates of their
     /// own.
-    async fn handshake(&self, socket: Socket) -> io::Result<TlsStream<Socket>> {
+    async fn handshake(&self, socket: Socket) -> io::Result<Box<TlsStream<Socket>>> {
         let start = LazyConfigAcceptor::new(Acceptor::default(), socket).await?;
         let hello = start.client_hello();
         let offers = |wanted| {
@@ -99,7 +102,7 @@ impl Connection {
             () if offers(NODE_PROTOCOL) => self.tls.config_for_nodes(),
             () => self.tls.config(),
         };
-        start.into_stream(config).await
+        start.into_stream(config).await.map(Box::new)
     }
 
     /// Serves a member in a task of its own, which goes on while the connections of clients are
@@ -204,6 +207,10 @@ impl Connection {
             let (app, drain, slot) = (app.clone(), drain.clone(), slot.clone());
             let in_flight = requests.start();
             let counted = slot.client().count_head(request);
+            // Boxed, as each future that hands it on would keep room for it while a node waits.
+            let counted = counted.map(|(request, head)| {
+                (Box::new(RequestBody::of(request, in_flight.clone())), head)
+            });
             async move {
                 let mut response = match counted {
                     Ok(request) => serve(&app, client, &slot, request, &in_flight).await,

@@ -22,8 +22,9 @@ pub(super) struct Delivery {
 impl Delivery {
     /// Runs work whose answers this watches: it is what [`Delivery::current`] returns within. The
     /// work has one answer at a time.
-    pub(super) async fn watch<F: Future>(self: Arc<Self>, work: F) -> F::Output {
-        CURRENT.scope(self, work).await
+    pub(super) fn watch<F: Future>(self: Arc<Self>, work: F) -> impl Future<Output = F::Output> {
+        // An async function would have room for the work twice.
+        CURRENT.scope(self, work)
     }
 
     /// What watches the answers of the work that calls this.

@@ -56,6 +56,18 @@ pub(super) async fn get(
     {
         return file.respond(request.headers);
     }
+    // Boxed, as every request would have room for this future otherwise.
+    Box::pin(read(app, subcluster, &request, branch, path)).await
+}
+
+/// Answers with what is not in the cache of files.
+async fn read(
+    app: &Arc<App>,
+    subcluster: Arc<Subcluster>,
+    request: &FileRequest<'_>,
+    branch: &str,
+    path: &str,
+) -> Result<Response<Body>, Error> {
     let (place, found, author) = {
         let (branch, path) = (branch.to_owned(), path.to_owned());
         let (revision, subcluster) = (request.revision.clone(), subcluster.clone());
@@ -93,7 +105,7 @@ pub(super) async fn get(
             return file.respond(request.headers);
         }
         PathContent::Large(id, length) => {
-            return large(app, subcluster, &request, &place, (id, length), path).await;
+            return large(app, subcluster, request, &place, (id, length), path).await;
         }
     };
     add_commit(response.headers_mut(), place.commit, place.revision);

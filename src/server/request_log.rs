@@ -5,7 +5,6 @@ use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use hyper::body::Incoming;
 use hyper::{Method, Request, Response};
 
 use super::error::Error;
@@ -28,7 +27,7 @@ pub(super) struct RequestLog {
 
 impl RequestLog {
     /// Notes the request and the time.
-    pub(super) fn new(client: IpAddr, request: &Request<Incoming>) -> Self {
+    pub(super) fn new<B>(client: IpAddr, request: &Request<B>) -> Self {
         let (method, path) = (request.method().clone(), request.uri().path().into());
         let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
         let route = RouteKind::of(request.uri().path(), request.uri().query());

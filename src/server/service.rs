@@ -3,14 +3,13 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use hyper::body::Incoming;
 use hyper::{Method, Request, Response};
 
 use super::answer_quota::Recipient;
 use super::app::App;
 use super::auth::authenticate;
 use super::caller::Caller;
-use super::connected_client::{CountedRequest, WaitingHead};
+use super::connected_client::WaitingHead;
 use super::connection_slots::ConnectionSlot;
 use super::directory::{DirectoryIndex, IndexEntry};
 use super::error::Error;
@@ -37,14 +36,13 @@ pub(super) async fn serve(
     app: &Arc<App>,
     client: IpAddr,
     slot: &ConnectionSlot,
-    (request, head): CountedRequest<Incoming>,
+    (request, head): (Box<Request<RequestBody>>, Option<WaitingHead>),
     in_flight: &Arc<InFlight>,
 ) -> Response<Body> {
     slot.client().is_active();
     let log = RequestLog::new(client, &request);
     let is_head = *request.method() == Method::HEAD;
     let mut progress = Progress::default();
-    let request = RequestBody::of(request, in_flight.clone());
     let result = respond(app, client, (slot, head), request, &mut progress).await;
     let recipient = Recipient { app, caller: progress.caller.as_ref(), client, in_flight };
     let result = result.and_then(|response| recipient.count(response));
@@ -74,7 +72,7 @@ async fn respond(
     app: &Arc<App>,
     client: IpAddr,
     (slot, head): (&ConnectionSlot, Option<WaitingHead>),
-    request: Request<RequestBody>,
+    request: Box<Request<RequestBody>>,
     progress: &mut Progress,
 ) -> Result<Response<Body>, Error> {
     require_known(&request)?;
@@ -86,7 +84,7 @@ async fn respond(
     }
     cross_site::check(&request)?;
     if request.uri().path() == metrics::PATH && app.access.load().may_scrape(client) {
-        return Box::pin(metrics::get(app, client, request)).await;
+        return Box::pin(metrics::get(app, client, *request)).await;
     }
     // A server that joins a cluster does not have the accounts yet either.
     if app.log.is_joining() {
@@ -108,7 +106,7 @@ async fn respond(
             drop(head);
             slot.authenticated();
         };
-        return Box::pin(console::answer(app, client, request, admitted)).await;
+        return Box::pin(console::answer(app, client, *request, admitted)).await;
     }
     let key = slot.client().key();
     let caller = &*progress.caller.insert(authenticate(app, &request, client, key).await?);
@@ -146,10 +144,10 @@ async fn respond(
             let callers = (caller, &**slot.client());
             Box::pin(node_key::answer(app, wanted, callers, &request)).await
         }
-        Route::Metrics => Box::pin(metrics::get(app, client, request)).await,
-        Route::Password => Box::pin(own_password::put(app, caller, request)).await,
-        Route::Members => Box::pin(members::answer(app, caller, request)).await,
-        Route::Member(name) => Box::pin(members::answer_for_one(app, name, caller, request)).await,
+        Route::Metrics => Box::pin(metrics::get(app, client, *request)).await,
+        Route::Password => Box::pin(own_password::put(app, caller, *request)).await,
+        Route::Members => Box::pin(members::answer(app, caller, *request)).await,
+        Route::Member(name) => Box::pin(members::answer_for_one(app, name, caller, *request)).await,
         Route::Subclusters(route) => subclusters::answer(app, route, caller, request).await,
         Route::Subcluster { name, resource } => {
             let subcluster = app.subcluster(caller, name).await?;
@@ -165,17 +163,17 @@ async fn answer_for_subcluster(
     subcluster: Arc<Subcluster>,
     resource: Resource,
     caller: &Caller,
-    request: Request<RequestBody>,
+    request: Box<Request<RequestBody>>,
 ) -> Result<Response<Body>, Error> {
     match resource {
         Resource::Rpc(service) => {
             require_post(&request)?;
             match service {
                 Service::UploadPack => {
-                    Box::pin(upload_pack::post(app, subcluster, caller, request)).await
+                    Box::pin(upload_pack::post(app, subcluster, caller, *request)).await
                 }
                 Service::ReceivePack => {
-                    Box::pin(receive_pack::post(app, subcluster, caller, request)).await
+                    Box::pin(receive_pack::post(app, subcluster, caller, *request)).await
                 }
             }
         }
@@ -186,7 +184,7 @@ async fn answer_for_subcluster(
         Resource::File { path, slash: false, revision: None }
             if *request.method() == Method::PUT =>
         {
-            Box::pin(saved_files::put(app, subcluster, &path, caller, request)).await
+            Box::pin(saved_files::put(app, subcluster, &path, caller, *request)).await
         }
         Resource::File { path, slash, revision } => {
             require_get(&request)?;

@@ -43,7 +43,7 @@ pub(super) async fn answer(
     app: &Arc<App>,
     route: SubclustersRoute,
     caller: &Caller,
-    request: Request<RequestBody>,
+    request: Box<Request<RequestBody>>,
 ) -> Result<Response<Body>, Error> {
     match route {
         SubclustersRoute::Status(query) => {
@@ -52,7 +52,7 @@ pub(super) async fn answer(
         }
         // Boxed, as every request for the status would have room for this future otherwise.
         SubclustersRoute::One(name, resource) => {
-            Box::pin(answer_for_one(app, name, resource, caller, request)).await
+            Box::pin(answer_for_one(app, name, resource, caller, *request)).await
         }
     }
 }

@@ -30,8 +30,8 @@ pub(in crate::server) struct StatusQuery {
     pub(super) names: Vec<String>,
     /// How long the answer may take if there is nothing new.
     wait: Duration,
-    /// What the node that asks reports of itself.
-    report: Option<NodeReport>,
+    /// What the node that asks reports of itself. Boxed, so that its memory is free while the node waits.
+    report: Option<Box<NodeReport>>,
     /// The node whose turn counts where revisions go out in waves. Without it, the newest revision is told.
     node: Option<String>,
 }
@@ -45,7 +45,7 @@ impl StatusQuery {
     pub(super) fn parse(query: Option<&str>) -> Result<Self, Error> {
         let names: Vec<String> = parameters(query, "name").collect::<Result<_, _>>()?;
         let wait = parameter(query, "wait")?.map_or(Ok(Duration::ZERO), |text| seconds(&text))?;
-        let report = NodeReport::parse(query, &names)?;
+        let report = NodeReport::parse(query, &names)?.map(Box::new);
         let node = parameter(query, "rollouts")?;
         Ok(Self { names: distinct(names)?, wait, report, node })
     }
@@ -75,7 +75,7 @@ impl StatusQuery {
         self,
         app: &Arc<App>,
         caller: &Caller,
-        request: Request<RequestBody>,
+        request: Box<Request<RequestBody>>,
     ) -> Result<Response<Body>, Error> {
         let (names, headers) = (self.names, request.headers());
         let node = self.node;
@@ -85,7 +85,7 @@ impl StatusQuery {
         if let Some(report) = self.report.filter(|_| !is_head && caller.role().is_of_nodes())
             && node_identity::may_report(app, caller, &report.node, headers)?
         {
-            app.nodes.receive(report, caller.client);
+            app.nodes.receive(*report, caller.client);
         }
         if *request.method() == Method::GET && event_stream::is_wanted(headers) {
             let share = app.long_polls.take(caller.client, 1)?;
