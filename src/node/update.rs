@@ -14,7 +14,7 @@ use super::fetch::fetch_upstream;
 use super::mail_server::Moment;
 use super::noted_commits::{is_noted, note};
 use super::refusal::{Refusal, refuse};
-use super::remote::{Remote, SubclusterHead};
+use super::remote::{Remote, SubclusterHead, combine_small_packs};
 use super::server_heads::{ServerRevisions, newest_heads};
 use super::session::Session;
 use super::working_copy::{
@@ -223,7 +223,14 @@ impl<'a> Update<'a> {
         } else {
             warnings.iter().for_each(|warning| self.session.output.warn(warning));
         }
-        self.check_out(lock, working_copy, targets, directory)
+        let result = self.check_out(lock, working_copy, targets, directory)?;
+        // Only now: the mail server need not wait for this.
+        for checkout in &working_copy.checkouts {
+            if let Err(error) = combine_small_packs(lock, &checkout.repository) {
+                tracing::debug!("the packs of {} stay as they are: {error}", checkout.subcluster);
+            }
+        }
+        Ok(result)
     }
 
     /// Changes the files and makes the mail server read them.

@@ -37,6 +37,7 @@ mod sick_server;
 mod signatures;
 mod single_directory;
 mod single_file;
+mod small_packs;
 mod subclusters;
 mod tree_check;
 mod trial;

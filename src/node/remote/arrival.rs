@@ -93,7 +93,7 @@ fn misfit(error: &git2::Error) -> Misfit {
 }
 
 /// Publishes a pack durably. Root gives it to the owner of the repository.
-fn publish(from: &Path, objects: &Path, name: &str) -> io::Result<()> {
+pub(super) fn publish(from: &Path, objects: &Path, name: &str) -> io::Result<()> {
     let files = PackFiles::new(from.join(format!("pack-{name}")), name);
     if geteuid().is_root() {
         files.give_to(Owner::of(&fs::metadata(objects.join("pack"))?))?;

@@ -30,6 +30,7 @@ mod request_body;
 mod response;
 mod sanitize;
 mod saved_file;
+mod small_packs;
 mod status_error;
 mod tls_error;
 mod transfer_progress;
@@ -49,6 +50,7 @@ pub use push_report::PushResult;
 pub(in crate::node) use request::percent_encode;
 pub(in crate::node) use sanitize::sanitize;
 pub use saved_file::SaveResult;
+pub(super) use small_packs::combine_small_packs;
 pub use transfer_progress::TransferProgress;
 
 use self::client::HttpClient;

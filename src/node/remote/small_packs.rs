@@ -1,0 +1,84 @@
+//! Combines the small packs that fetches leave, one each. For every object that is fetched, libgit2 lists all packs
+//! again and compares each name with all others, so that pulls would get slower with every revision.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use git2::{Oid, Repository};
+
+use super::arrival::publish;
+use crate::node::working_copy::WorkingCopyLock;
+use crate::pack_intake::create_incoming_dir;
+
+/// A pack of so many bytes is left as it is: all that is combined has to be compressed anew.
+const LARGE: u64 = 256 << 10;
+/// So many small packs are worth combining.
+const MIN_PACKS: usize = 16;
+/// No more are combined at once. Earlier versions may have left thousands.
+const MAX_PACKS: usize = 128;
+
+/// Replaces the small packs of a repository by one with all their objects, if there are many. That one is durable
+/// before any other goes. Without the lock, two processes could each remove the pack that the other has made.
+///
+/// # Errors
+/// If a pack cannot be read, written or removed. No object is lost then.
+pub fn combine_small_packs(_lock: &WorkingCopyLock, repository: &Repository) -> io::Result<()> {
+    let objects = repository.commondir().join("objects");
+    let mut indexes = small_packs(&objects.join("pack"))?;
+    // With that file, somebody has git look after the packs, and it names them.
+    if indexes.len() < MIN_PACKS || objects.join("pack/multi-pack-index").exists() {
+        return Ok(());
+    }
+    let mut ids = BTreeSet::new();
+    for index in &indexes {
+        ids.extend(object_ids(&fs::read(index)?).ok_or(io::ErrorKind::InvalidData)?);
+    }
+    let incoming = create_incoming_dir(&objects)?;
+    let name = write_pack(repository, &ids, incoming.path()).map_err(io::Error::other)?;
+    publish(incoming.path(), &objects, &name)?;
+    let combined = objects.join(format!("pack/pack-{name}.idx"));
+    if !object_ids(&fs::read(&combined)?).is_some_and(|found| found.iter().eq(&ids)) {
+        return Err(io::Error::other("the new pack does not have all objects"));
+    }
+    // A process that was killed here has made the same pack before.
+    indexes.retain(|index| *index != combined);
+    for index in indexes {
+        fs::remove_file(&index)?;
+        fs::remove_file(index.with_extension("pack"))?;
+    }
+    Ok(())
+}
+
+/// The indexes of the small packs.
+fn small_packs(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let files = fs::read_dir(directory)?.map(|entry| Ok(entry?.path()));
+    let files: Vec<PathBuf> = files.collect::<io::Result<_>>()?;
+    let is_small = |index: &PathBuf| {
+        index.extension().is_some_and(|extension| extension == "idx")
+            && fs::metadata(index.with_extension("pack")).is_ok_and(|pack| pack.len() < LARGE)
+    };
+    Ok(files.into_iter().filter(is_small).take(MAX_PACKS).collect())
+}
+
+/// The objects that an index of version 2 lists (gitformat-pack(5)).
+fn object_ids(index: &[u8]) -> Option<Vec<Oid>> {
+    const ID_BYTES: usize = 20;
+    let (counts, ids) = index.strip_prefix(b"\xfftOc\0\0\0\x02")?.split_at_checked(256 * 4)?;
+    let count = u32::from_be_bytes(*counts.last_chunk()?) as usize;
+    let ids = ids.get(..count.checked_mul(ID_BYTES)?)?;
+    ids.chunks(ID_BYTES).map(|id| Oid::from_bytes(id).ok()).collect()
+}
+
+/// Writes a pack and its index, and returns the hash in their names.
+fn write_pack(
+    repository: &Repository,
+    ids: &BTreeSet<Oid>,
+    directory: &Path,
+) -> Result<String, git2::Error> {
+    let mut builder = repository.packbuilder()?;
+    ids.iter().try_for_each(|&id| builder.insert_object(id, None))?;
+    builder.write(directory, 0o444)?;
+    Ok(String::from_utf8_lossy(builder.name_bytes().unwrap_or_default()).into_owned())
+}
