@@ -9,6 +9,7 @@ use headers::{
     IfRange, LastModified, Range,
 };
 use http_body_util::BodyExt;
+use hyper::header::{CACHE_CONTROL, ETAG};
 use hyper::{Response, StatusCode};
 use sha2::{Digest, Sha256};
 
@@ -42,8 +43,10 @@ pub(super) struct Representation {
     content: FileContent,
     etag: ETag,
     modified: SystemTime,
-    /// The headers that every answer has.
+    /// The headers that every answer with content has.
     headers: HeaderMap,
+    /// Those of the answer 304, which describes no content (RFC 9110, section 15.4.5).
+    unchanged_headers: HeaderMap,
 }
 
 impl Representation {
@@ -60,12 +63,14 @@ impl Representation {
         headers.typed_insert(etag.clone());
         headers.typed_insert(LastModified::from(modified));
         headers.typed_insert(AcceptRanges::bytes());
-        Self { content, etag, modified, headers }
+        let kept = [CACHE_CONTROL, ETAG].map(|name| (name.clone(), headers[name].clone()));
+        Self { content, etag, modified, headers, unchanged_headers: kept.into_iter().collect() }
     }
 
     /// The same for a file of this commit, which the answers name.
     pub(super) fn at(mut self, commit: Id, revision: Option<u64>) -> Self {
         add_commit(&mut self.headers, commit, revision);
+        add_commit(&mut self.unchanged_headers, commit, revision);
         self
     }
 
@@ -80,7 +85,12 @@ impl Representation {
     /// The answer 304, if the client has this content already.
     pub(super) fn not_modified(&self, request: &HeaderMap) -> Option<Response<Body>> {
         let is_unchanged = is_unchanged(request, &self.etag, self.modified);
-        is_unchanged.then(|| self.answer(StatusCode::NOT_MODIFIED, empty()))
+        is_unchanged.then(|| {
+            let mut response = Response::new(empty());
+            *response.status_mut() = StatusCode::NOT_MODIFIED;
+            *response.headers_mut() = self.unchanged_headers.clone();
+            response
+        })
     }
 
     /// Answers with all of the content, with a part of it, or that it has not changed.

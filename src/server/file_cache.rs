@@ -14,7 +14,7 @@ use crate::protocol::Id;
 type Key = (Id, Option<u64>, String);
 
 /// What an entry takes beside its content and its path.
-const OVERHEAD: usize = 2048;
+const OVERHEAD: usize = 3072;
 /// A file that is not asked for stays at least this long, and at most twice as long.
 const UNUSED_TIME: Duration = Duration::from_secs(15);
 

@@ -115,6 +115,8 @@ fn a_copy_that_is_current_is_not_sent_again() {
         assert_eq!(reply.status, status, "{known}: {reply:?}");
         assert_eq!(reply.header("etag"), Some(etag));
         assert_eq!(reply.body.is_empty(), status == 304);
+        assert_eq!(reply.header("content-type").is_none(), status == 304);
+        assert_eq!(reply.header("cache-control"), Some("no-store"));
     }
     site.publish("a.conf", "b\n");
     assert_eq!(site.ask("a.conf", &[&format!("If-None-Match: {etag}")]).text(), "b\n");

@@ -19,4 +19,4 @@ def measure(bench):
         unchanged[server] = Request(request.url, headers=known, account=request.account)
         unchanged[server].check(304)
     return (compare(bench, "GET of 2 kB", requests, {nginx: 0.8})
-            + compare(bench, "GET of 2 kB, 304", unchanged, {nginx: 0.8}))
+            + compare(bench, "GET of 2 kB, 304", unchanged, {nginx: 0.95}))
