@@ -10,7 +10,7 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use http_body_util::Full;
-use hyper::header::{ETAG, IF_NONE_MATCH};
+use hyper::header::{ETAG, IF_NONE_MATCH, USER_AGENT};
 use serde_json::{Value, json};
 use tokio::sync::mpsc::channel;
 use tokio::task::{JoinSet, spawn_blocking};
@@ -19,12 +19,14 @@ use tokio::time::{sleep, timeout};
 use crate::clock::{micros, sorted};
 use crate::peer::{Connection, Failure, Peer};
 
+const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// No order takes longer.
 const PATIENCE: Duration = Duration::from_secs(120);
 /// How often a node tries to connect: the server lets only so many in at once.
 const MAX_ATTEMPTS: usize = 50;
 
-struct Node {
+/// One node and what it knows.
+pub struct Node {
     name: String,
     peer: Peer,
     connection: Option<Connection>,
@@ -34,17 +36,26 @@ struct Node {
 }
 
 impl Node {
+    /// A node that has not asked yet.
+    pub async fn new(peer: &Peer, number: usize, has_key: bool) -> Result<Self, Failure> {
+        let name = format!("mta{number}");
+        let peer = if has_key { peer.with_key(&name).await? } else { peer.clone() };
+        let (commits, etag) = (Default::default(), "\"\"".to_owned());
+        Ok(Self { name, peer, connection: None, commits, etag })
+    }
+
     /// Reports, and takes what is due. Returns whether that is another revision of `default`.
-    async fn ask(&mut self, more: &str) -> Result<bool, Failure> {
+    pub async fn ask(&mut self, more: &str) -> Result<bool, Failure> {
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
             None => self.peer.connect().await?,
         };
         let Self { name, commits: [own, global], .. } = self;
         let path = format!(
-            "/subclusters?name=default&name=global&node={name}&rollouts={name}&commit={own}&commit={global}&confirmed=yes&{more}"
+            "/subclusters?name=default&name=global&node={name}&rollouts={name}&commit={own}&commit={global}&instance=1234567&version={VERSION}&confirmed=yes&{more}"
         );
         let request = connection.request(&path).method("POST").header(IF_NONE_MATCH, &self.etag);
+        let request = request.header(USER_AGENT, format!("eccfg/{VERSION}"));
         let answer = connection.ask(request.body(Full::default())?).await?;
         self.connection = Some(connection);
         if answer.status() == 304 {
@@ -76,15 +87,8 @@ impl Node {
 /// Makes so many nodes, and carries out orders until the standard input ends or one is `follow`.
 pub async fn obey(peer: Peer, count: usize, has_keys: bool) -> Result<Value, Failure> {
     let mut nodes = Vec::new();
-    for name in (0..count).map(|number| format!("mta{number}")) {
-        let peer = if has_keys { peer.with_key(&name).await? } else { peer.clone() };
-        nodes.push(Node {
-            name,
-            peer,
-            connection: None,
-            commits: Default::default(),
-            etag: "\"\"".to_owned(),
-        });
+    for number in 0..count {
+        nodes.push(Node::new(&peer, number, has_keys).await?);
     }
     while let Some(order) = spawn_blocking(|| io::stdin().lines().next()).await? {
         match &*order? {

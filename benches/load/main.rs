@@ -10,6 +10,7 @@ mod parallel;
 mod peer;
 mod told;
 mod wait;
+mod watchers;
 
 use std::path::PathBuf;
 
@@ -63,6 +64,9 @@ enum Work {
     ToldByEtcd { changes: usize },
     /// Nodes that wait until the standard input ends. Says when all of them do.
     Wait,
+    /// Nodes with keys that wait as `eccfg watch` does. Says when all of them do. Each line of the standard input has
+    /// a commit made: how long after its acknowledgment each is told.
+    Watchers { clone: PathBuf },
     /// Nodes that report what they have and take what is due, as `eccfg watch` does. Each line of the standard input
     /// is an order: see `fleet.rs`.
     Fleet {
@@ -95,6 +99,7 @@ fn main() -> Result<(), Failure> {
             }
             Work::ToldByEtcd { changes } => told::by_etcd(peer, args.count, changes).await,
             Work::Fleet { keys } => fleet::obey(peer, args.count, keys).await,
+            Work::Watchers { clone } => watchers::obey(peer, &clone, args.count).await,
             Work::Wait => wait::until_told_to_stop(peer, args.count).await,
         }
     })?;

@@ -4,13 +4,22 @@ import time
 
 from load import NOT_THERE
 from table import Line
+from watchers import watchers
 
-GOALS_MB = (60, 400)
+GOALS_MB = (60, 250)
 LOOK_S = 2
 
 
 def measure(bench):
-    return [_line(bench, count, goal) for count, goal in zip(bench.scale.waiting, GOALS_MB)]
+    lines = [_line(bench, count, goal) for count, goal in zip(bench.scale.waiting, GOALS_MB)]
+    return [*lines, _of_watchers(bench, bench.scale.waiting[-1], GOALS_MB[-1])]
+
+
+def _of_watchers(bench, count, goal):
+    """When they wait again after a commit, so that all buffers have been used."""
+    with watchers(bench, count) as (server, commit):
+        commit()
+        return Line(f"memory for {count:,} watchers with keys and reports", "MB", server.process.memory() / 1e6, at_most=goal)
 
 
 def _line(bench, count, goal):

@@ -4,6 +4,7 @@ from load import NOT_THERE
 from peers.etcd import Etcd
 from table import Line
 from turns import in_turns, percentile
+from watchers import watchers
 
 
 def measure(bench):
@@ -23,7 +24,17 @@ def measure(bench):
     else:
         line.details["ours"] = _percentiles(results["ours"])
         line.ours = line.details["ours"]["p99"]
-    return [line]
+    return [line, *_of_watchers(bench, bench.scale.fleet)]
+
+
+def _of_watchers(bench, count):
+    with watchers(bench, count) as (_, commit):
+        commits = [commit() for _ in range(bench.scale.rounds * bench.scale.changes)]
+    told = _percentiles(one["told"] for one in commits)
+    # An acknowledgment that waits behind the watchers would make them look quick.
+    since_sent = _percentiles([one["commit"] + micros for micros in one["told"]] for one in commits)
+    return [Line(f"commit -> {count:,} watchers with keys and reports told, p99", "ms", told["p99"], at_most=20, details=told),
+            Line("the same from when the commit was sent", "ms", since_sent["p99"], details=since_sent)]
 
 
 def _percentiles(turns):

@@ -1,0 +1,23 @@
+"""Nodes that wait as `eccfg watch` does. They have a server of their own, for their keys and reports stay in it."""
+
+import json
+import subprocess
+from contextlib import contextmanager
+
+from own_server import OwnServer
+
+
+@contextmanager
+def watchers(bench, count):
+    """Yields the server, and a function that commits and returns the times when all wait again."""
+    with OwnServer(bench, bench.scale) as own:
+        command = bench.load.command(own.server, count, "watchers", own.source)
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as nodes:
+            def commit():
+                print(file=nodes.stdin, flush=True)
+                return json.loads(nodes.stdout.readline())
+
+            if not nodes.stdout.readline():
+                raise RuntimeError("the watchers met with an error")
+            yield own.server, commit
+            nodes.communicate()
