@@ -9,7 +9,7 @@ use git2::Oid;
 use super::acceptance::Acceptance;
 use super::cluster_name::{follow_cluster_boot, working_copy_to_update};
 use super::confirmation::confirm_present;
-use super::drift::{keep_last_look, restore_files, save_edits};
+use super::drift::{restore_files, save_edits};
 use super::fetch::fetch_upstream;
 use super::mail_server::Moment;
 use super::noted_commits::{is_noted, note};
@@ -289,9 +289,6 @@ impl<'a> Update<'a> {
             UpdateOutcome::Updated(updated) => {
                 for (checkout, commit) in working_copy.checkouts.iter().zip(&targets.commits) {
                     checkout.set_upstream(*commit)?;
-                }
-                if !updated.has_met_changes {
-                    keep_last_look(working_copy, &before, &targets.commits);
                 }
                 Refusal::clear(&working_copy.paths)?;
                 let is_as_before = was_confirmed && updated.files.is_empty();

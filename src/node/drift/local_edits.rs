@@ -1,9 +1,7 @@
 //! Local changes that are not committed, for the reports to the server: others see then that this node is not as its
 //! revision says.
 
-use std::fs::{self, File};
-use std::io;
-use std::path::Path;
+use std::fs;
 use std::time::Duration;
 
 use git2::Oid;
@@ -56,26 +54,6 @@ pub fn local_edits(working_copy: &WorkingCopy) -> Result<Option<String>, Error> 
         tracing::debug!("{}: {error}", file.display());
     }
     Ok(look.edits)
-}
-
-/// Has the last look count for the commits `after` an update that has met no local changes, if it has found none
-/// either. Otherwise each update would cost a look at all files. The next look is due as early as it was.
-pub fn keep_last_look(working_copy: &WorkingCopy, before: &[Oid], after: &[Oid]) {
-    let file = working_copy.paths.last_look();
-    if let Err(error) = replace_commits(&file, before, after) {
-        tracing::debug!("{}: {error}", file.display());
-    }
-}
-
-fn replace_commits(file: &Path, before: &[Oid], after: &[Oid]) -> io::Result<()> {
-    let unchanged =
-        |ids: &[Oid]| LastLook { commits: ids.iter().map(Oid::to_string).collect(), edits: None };
-    let looked = fs::metadata(file)?.modified()?;
-    if serde_json::from_slice::<LastLook>(&fs::read(file)?)? != unchanged(before) {
-        return Ok(());
-    }
-    fs::write(file, serde_json::to_vec(&unchanged(after))?)?;
-    File::open(file)?.set_modified(looked)
 }
 
 fn find(working_copy: &WorkingCopy) -> Result<Option<String>, Error> {

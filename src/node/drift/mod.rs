@@ -11,7 +11,7 @@ mod restore;
 mod running_options;
 mod saved_edits;
 
-pub use local_edits::{keep_last_look, local_edits};
+pub use local_edits::local_edits;
 pub use restore::restore_files;
 pub use running_options::{compare_running, running_differences};
 pub use saved_edits::save_edits;

@@ -30,8 +30,6 @@ pub struct UpdatedFiles {
     pub conflicts: Vec<MergeConflict>,
     /// The files in which concurrent edits were set aside, because they could not be merged.
     pub set_aside: Vec<Vec<u8>>,
-    /// Whether the update has come across local changes. It need not have looked at all files.
-    pub has_met_changes: bool,
     /// What was exchanged: the whole tree, or one directory or file in it.
     pub exchanged: Option<PathBuf>,
 }

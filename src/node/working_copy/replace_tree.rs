@@ -39,9 +39,8 @@ impl WorkingCopy {
         let statuses = self.checkouts.iter().zip(&plans);
         let files = statuses.flat_map(|(checkout, plan)| plan.file_statuses(checkout)).collect();
         let set_aside = self.replace_tree(&plans, judges)?;
-        let has_met_changes = plans.iter().any(|plan| plan.local_files != plan.base);
         let exchanged = Some(self.paths.tree.clone());
-        Ok(UpdatedFiles { files, conflicts, set_aside, has_met_changes, exchanged })
+        Ok(UpdatedFiles { files, conflicts, set_aside, exchanged })
     }
 
     /// Builds the new tree and exchanges it with the old one. Returns the files in which concurrent

@@ -27,21 +27,3 @@ fn what_was_edited_on_a_node_is_shown_until_it_is_committed_or_undone() {
     machine.ok("pull");
     assert!(!machine.ok("nodes default").contains("edited"));
 }
-
-#[test]
-fn updates_neither_cost_a_look_at_all_files_nor_put_the_next_one_off() {
-    let server = Server::start();
-    let machine = Machine::named(&server, "mta1");
-    let clone = server.git().clone_of("default");
-    machine.ok("pull");
-    let looked = || machine.etc(".eccfg/conf/edited").metadata().unwrap().modified().unwrap();
-    let before = looked();
-    clone.push_file("a.conf", "# a\n");
-    machine.ok("pull");
-    assert_eq!(looked(), before);
-    machine.write("a.conf", "# edited\n");
-    clone.push_file("b.conf", "# b\n");
-    machine.ok("pull");
-    let told = machine.ok("nodes default");
-    assert!(told.contains("edited there: a.conf"), "the update has met it: {told}");
-}
