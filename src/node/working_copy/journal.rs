@@ -171,7 +171,12 @@ impl JournalRecord {
         let single = |generation, change: &SingleFileChange| {
             let exchanged = Some(SingleFileRecord::of(change));
             match change.is_directory() {
-                true => Self { directory: exchanged, ..record(generation, &[]) },
+                // Earlier versions stop at a tree that has no id. Otherwise they would delete what was replaced.
+                true => Self {
+                    directory: exchanged,
+                    seen: vec![SeenRecord { local: "newer eccfg".into(), untracked: Vec::new() }],
+                    ..record(generation, &[])
+                },
                 false => Self { file: exchanged, ..record(generation, &[]) },
             }
         };

@@ -90,7 +90,9 @@ impl WorkingCopy {
         is_trial: bool,
     ) -> Result<Option<File>, Error> {
         let checkout = &self.checkouts[change.checkout];
-        let Some(directory) = self.open_directory(checkout, change)? else { return Ok(None) };
+        if self.open_directory(checkout, change)?.is_none() {
+            return Ok(None);
+        }
         let new = match change.is_directory() {
             true if self.build_directory(change)? => self.waiting_file(change),
             true => return Ok(None),
@@ -108,6 +110,8 @@ impl WorkingCopy {
             true => self.write_trial(change.clone(), false)?,
             false => UpdateJournal::SingleFile(generation, change.clone()).write(&self.paths)?,
         }
+        // Somebody may have moved the directory while the disk was waited for.
+        let Some(directory) = self.open_directory(checkout, change)? else { return Ok(None) };
         let name = disk::join("".as_ref(), &change.path);
         let name = name.file_name().expect("a path of a file ends with a name");
         renameat2(AT_FDCWD, &new, &directory, name, RenameFlags::RENAME_EXCHANGE)
