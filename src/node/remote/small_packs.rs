@@ -18,6 +18,8 @@ const LARGE: u64 = 256 << 10;
 const MIN_PACKS: usize = 16;
 /// No more are combined at once. Earlier versions may have left thousands.
 const MAX_PACKS: usize = 128;
+/// A pack with such a file beside it is git's to look after.
+const OF_GIT: [&str; 5] = ["keep", "rev", "bitmap", "mtimes", "promisor"];
 
 /// Replaces the small packs of a repository by one with all their objects, if there are many. That one is durable
 /// before any other goes. Without the lock, two processes could each remove the pack that the other has made.
@@ -57,6 +59,7 @@ fn small_packs(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let files: Vec<PathBuf> = files.collect::<io::Result<_>>()?;
     let is_small = |index: &PathBuf| {
         index.extension().is_some_and(|extension| extension == "idx")
+            && OF_GIT.iter().all(|extension| !index.with_extension(extension).exists())
             && fs::metadata(index.with_extension("pack")).is_ok_and(|pack| pack.len() < LARGE)
     };
     Ok(files.into_iter().filter(is_small).take(MAX_PACKS).collect())
@@ -77,6 +80,8 @@ fn write_pack(
     ids: &BTreeSet<Oid>,
     directory: &Path,
 ) -> Result<String, git2::Error> {
+    // With its settings, the search for deltas takes bounded memory.
+    let repository = crate::libgit2::open_without_sync(repository.commondir())?;
     let mut builder = repository.packbuilder()?;
     ids.iter().try_for_each(|&id| builder.insert_object(id, None))?;
     builder.write(directory, 0o444)?;
