@@ -22,7 +22,8 @@ pub(crate) enum CommitSignature {
 impl CommitSignature {
     /// Verifies the signature of a commit.
     pub(crate) fn of(repository: &Repository, commit: Oid) -> Self {
-        let Ok((text, signed)) = repository.extract_signature(&commit, None) else {
+        let read = || split_signature(repository.odb().ok()?.read(commit).ok()?.data());
+        let Some((text, signed)) = read() else {
             return Self::Missing;
         };
         let Ok(signature) = SshSig::from_pem(text.trim_ascii()) else { return Self::Missing };
@@ -32,6 +33,22 @@ impl CommitSignature {
             Err(_) => Self::Invalid,
         }
     }
+}
+
+/// The first signature in the header of a commit, and the commit without it. libgit2's `git_commit_extract_signature`
+/// reads up to a zero byte, and so beyond the end of a commit that is in memory (`impl__read` in its odb_mempack.c).
+fn split_signature(commit: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
+    const FIELD: &[u8] = b"gpgsig ";
+    let lines = |from: usize| commit[from..].split_inclusive(|&byte| byte == b'\n');
+    let before = lines(0).take_while(|line| *line != b"\n" && !line.starts_with(FIELD));
+    let start: usize = before.map(<[u8]>::len).sum();
+    let mut signature = lines(start).next()?.strip_prefix(FIELD)?.to_vec();
+    let mut end = start + FIELD.len() + signature.len();
+    for continued in lines(end).map_while(|line| line.strip_prefix(b" ")) {
+        signature.extend_from_slice(continued);
+        end += 1 + continued.len();
+    }
+    Some((signature, [&commit[..start], &commit[end..]].concat()))
 }
 
 /// The key in the line of a `.pub` file. None if it is none, or one whose signatures cannot be verified here: that
@@ -51,4 +68,19 @@ pub(crate) fn public_key(line: &str) -> Option<KeyData> {
 /// The fingerprint of a key, as `ssh-keygen -l` prints it.
 pub(crate) fn fingerprint(key: &KeyData) -> String {
     key.fingerprint(HashAlg::Sha256).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_but_the_first_signature_in_the_header_is_signed() {
+        let (signature, signed) =
+            split_signature(b"tree 1\ngpgsig a\n b\ngpgsig c\n\n x\0y").unwrap();
+        assert_eq!(signature, b"a\nb\n");
+        assert_eq!(signed, b"tree 1\ngpgsig c\n\n x\0y");
+        assert_eq!(split_signature(b"tree 1\n\ngpgsig a\n"), None);
+        assert_eq!(split_signature(b"tree 1"), None);
+    }
 }
