@@ -44,5 +44,5 @@ def measure(bench):
     return [
         line("git clone, server CPU", "cpu_ms", backend, "measured", 5),
         line("git clone, server CPU", "cpu_ms", svn, svn.name, 50),
-        line("git clone, wall", "wall_ms", backend, backend.name, 1),
+        line("git clone, wall", "wall_ms", backend, backend.name, 1.2),
     ]

@@ -17,7 +17,7 @@ def measure(bench):
 
     return [
         Line("commit of one file by git push", "ms", middle(ours.name), against.name, middle(against.name),
-             at_least=2, details={"ours": results[ours.name], "theirs": results[against.name]})
+             at_least=2.5 if against is bench.backend else 2, details={"ours": results[ours.name], "theirs": results[against.name]})
         for against in (backend, svn)
     ]
 
