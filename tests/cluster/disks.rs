@@ -86,6 +86,28 @@ fn commits_that_wait_to_be_applied_become_one_pack_and_outlast_its_loss() {
     machines.assert_same("default");
 }
 
+#[test]
+fn a_large_pack_that_is_damaged_before_it_is_applied_is_fetched_again() {
+    let mut machines = Machines::cluster(3);
+    let (member, leader) = (machines.follower(), machines.leader());
+    let clone = machines.git(leader).clone_of("default");
+    fs::write(repository(&machines, member).join("refs/heads/boot.lock"), "").unwrap();
+    let mut noise = vec![0; 40_000];
+    getrandom::fill(&mut noise).unwrap();
+    clone.push_file("large", noise);
+    machines.all[member].running().wait_for_log("cannot apply a committed entry");
+    machines.kill(member);
+    let inbox = fs::read_dir(repository(&machines, member).with_file_name(".inbox")).unwrap();
+    let torn: Vec<PathBuf> = inbox.map(|file| file.unwrap().path()).collect();
+    assert!(!torn.is_empty());
+    torn.iter().for_each(|file| tear(file));
+    machines.start(member);
+    eventually("it has the file", || {
+        machines.curl(member, "/config/default/boot/large?consistent").send().status == 200
+    });
+    machines.assert_same("default");
+}
+
 fn repository(machines: &Machines, member: usize) -> PathBuf {
     machines.all[member].root().join("var/ecconfigd/repo/default")
 }

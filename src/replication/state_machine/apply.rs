@@ -58,6 +58,9 @@ impl StateMachine {
             if let Some(name) =
                 (!is_disk_full && retries.is_due()).then(|| subcluster_name(change)).flatten()
             {
+                if !self.is_alone() {
+                    self.discard_damaged_pack(&proposal).await;
+                }
                 match self.repair(name).await {
                     Ok(()) if retries.is_first() => continue,
                     Ok(()) => {}

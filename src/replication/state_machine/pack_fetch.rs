@@ -36,6 +36,14 @@ impl StateMachine {
         }
     }
 
+    /// Has the pack of an entry fetched again if it is damaged: it would be published again after each repair.
+    pub(super) async fn discard_damaged_pack(&self, proposal: &Proposal) {
+        let Some(pack) = proposal.pack().map(str::to_owned) else { return };
+        let inbox = self.inbox.clone();
+        // If this fails, so does the entry, which is logged and leads here again.
+        let _ = task::spawn_blocking(move || inbox.remove_if_damaged(&pack)).await;
+    }
+
     async fn has_pack(&self, entry: &repository::SubclusterChange, pack: &str) -> bool {
         let (this, entry, pack) = (self.clone(), entry.clone(), pack.to_owned());
         let has = move || {

@@ -9,6 +9,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use crate::files::sync_dir;
+use crate::repository::repair::damage::is_damaged;
 use crate::repository::{Error, PushedPack, Quarantine};
 
 /// The directory of the inbox. It lies beside the repositories, so that packs can be linked into
@@ -111,6 +112,17 @@ impl Inbox {
         let quarantine = self.find(pack)?;
         let file = File::open(quarantine.file("pack")).ok()?;
         Some((quarantine.pushed()?.clone(), file))
+    }
+
+    /// Removes the pack with this name if it or its index is damaged. Reads both.
+    ///
+    /// # Errors
+    /// If a file cannot be read or removed.
+    pub fn remove_if_damaged(&self, pack: &str) -> io::Result<()> {
+        let Some(found) = self.find(pack) else { return Ok(()) };
+        let index = found.file("idx");
+        let is_lost = !index.exists() || is_damaged(&index)? || is_damaged(&found.file("pack"))?;
+        found.pushed().filter(|_| is_lost).map_or(Ok(()), |pushed| self.remove_pack(pushed))
     }
 
     /// Whether there is certainly no pack.

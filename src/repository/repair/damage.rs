@@ -145,7 +145,7 @@ fn is_id(text: &str) -> bool {
 
 /// Whether the file should end with a hash of its content, but does not. A file that has been
 /// removed in the meantime, as by a consolidation, is not damaged.
-fn is_damaged(path: &Path) -> io::Result<bool> {
+pub(in crate::repository) fn is_damaged(path: &Path) -> io::Result<bool> {
     let name = path.file_name().unwrap_or_default();
     let ending = path.extension().and_then(|ending| ending.to_str()).unwrap_or_default();
     if !EXTENSIONS_WITH_HASH.contains(&ending)

@@ -4,7 +4,7 @@
 //! Backups read the files of a repository through [`RepositoryFiles`].
 
 mod check;
-mod damage;
+pub(super) mod damage;
 pub(super) mod newest_intact;
 mod offline;
 mod repository_files;
