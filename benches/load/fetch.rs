@@ -83,13 +83,15 @@ async fn node(
 async fn take_in(answer: Response<Incoming>) -> Result<Fetched, Failure> {
     let status = answer.status();
     let mut body = answer.into_body();
-    let (mut beginning, mut end, mut bytes) = (Vec::new(), Bytes::new(), 0);
+    let (mut beginning, mut end, mut bytes) = (Vec::new(), Vec::new(), 0);
     while let Some(frame) = body.frame().await {
         let Ok(data) = frame?.into_data() else { continue };
         let room = BEGINNING.saturating_sub(beginning.len()).min(data.len());
         beginning.extend_from_slice(&data[..room]);
         bytes += data.len();
-        end = data;
+        // The last packet may come in two frames.
+        end.extend_from_slice(&data[data.len().saturating_sub(4)..]);
+        end.drain(..end.len().saturating_sub(4));
     }
     let done = Instant::now();
     let objects = objects(&beginning).filter(|_| end.ends_with(b"0000"));

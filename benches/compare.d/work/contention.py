@@ -30,7 +30,7 @@ def measure(bench):
             Line("the slowest of them, to the median", "x", max(done) / statistics.median(done), at_most=3),
             Line("those that gave up", "", len(times) - len(done), at_most=0),
             Line("processor of three servers for each", "ms", cpu / len(done) * 1e3),
-            Line("processor of eccfg for each", "ms", of_clients / len(done) * 1e3)]
+            Line("processor of the client for each", "ms", of_clients / len(done) * 1e3)]
 
 
 def _curl(cluster, server, *words):
