@@ -1,8 +1,8 @@
 //! Consolidation: many packs become one, because libgit2 looks for each object in one pack after
 //! the other.
 //!
-//! No object can be lost: the new pack has every object of the old ones, and is on the disk
-//! before the first old pack is removed. `git gc` may run at the same time.
+//! No object can be lost: the new pack has every object of the old ones, is on the disk and has
+//! been compared with them before the first old pack is removed. `git gc` may run at the same time.
 //! Objects that no reference reaches stay, as somebody may be about to push a reference to them;
 //! only git removes such objects.
 
@@ -92,7 +92,14 @@ fn write_merged_pack(objects: &Path, old: &[PackFile]) -> Result<PackFile, Error
     })?;
     new.publish(objects, File::sync_all)?;
     PackFiles::sync_names(objects)?;
-    Ok(PackFile::at(objects.join(format!("pack/pack-{}", new.name())))?)
+    let new = PackFile::at(objects.join(format!("pack/pack-{}", new.name())))?;
+    let found: HashMap<Oid, u64> = new.index()?.0.into_iter().collect();
+    for pack in old {
+        if !pack.index()?.0.iter().all(|(id, _)| found.contains_key(id)) {
+            return Err(git2::Error::from_str("a new pack lacks objects").into());
+        }
+    }
+    Ok(new)
 }
 
 /// Writes one pack with the objects of all these packs and new deltas, durably.
