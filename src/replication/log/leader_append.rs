@@ -64,7 +64,7 @@ impl LeaderAppend {
             .await;
     }
 
-    /// Whether that is so now.
+    /// Whether the entry of this index is on the disk, if it is in the log.
     pub(in crate::replication) fn is_written(&self, index: u64) -> bool {
         self.range.borrow().is_none_or(|(from, _)| from > index)
     }
