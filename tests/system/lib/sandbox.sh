@@ -23,6 +23,8 @@ for case in "${cases[@]}"; do
     echo "== $(basename "$case" .sh)"
     # A case that ends before its end is a failure whatever its checks said.
     bash "$case" || { echo "FAILED $case has ended with $?" && echo "fail $case" >>"$WORK/results"; }
+    # Cases wait for files to appear, and must not find one that an earlier case has left.
+    find "$WORK" -maxdepth 1 -type f ! -name results ! -name figures ! -name '*.deb' -delete
     echo "   $((SECONDS - began)) s"
 done
 
