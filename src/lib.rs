@@ -12,6 +12,7 @@
 //! | [`files`] | files written atomically and durably, to which account they belong, what is mounted among them |
 //! | [`libgit2`] | the settings of that library |
 //! | `pack_intake` | how a pack enters a repository: incoming directory, publication, left-overs |
+//! | `pack_format` | packs and their indexes as bytes: read, written and merged without unpacking |
 //! | `package_switch` | the script that exchanges the original's programs and the package's |
 //! | [`audit`] | who changed what: the record, and the notes that commands on the host leave |
 //! | [`momentum`] | the vendor's files: configuration syntax, cluster.boot, environment, peers; and what a node can check out |
@@ -76,6 +77,7 @@ pub mod metrics;
 pub mod momentum;
 pub mod node;
 pub mod notify;
+mod pack_format;
 mod pack_intake;
 mod package_switch;
 mod print;

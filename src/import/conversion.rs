@@ -11,7 +11,7 @@ use super::destination::Destination;
 use super::dump::DumpReader;
 use super::file_system::FileSystem;
 use super::import_tag::ImportTag;
-use super::pack_writer::PackWriter;
+use super::pack_writer::DeltaPackWriter;
 use super::survey::Survey;
 use super::trees::Trees;
 use super::verify::Verification;
@@ -64,7 +64,7 @@ impl Conversion {
         let destination = Destination::read(settings)?;
         let known = destination.known();
         let (mut dump, mut files) = (DumpReader::new(dump)?, FileSystem::new(settings.temporary)?);
-        let mut trees = Trees::new(PackWriter::new(settings.temporary)?, settings.subcluster);
+        let mut trees = Trees::new(DeltaPackWriter::new(settings.temporary)?, settings.subcluster);
         let (mut branches, mut last) = (SvnBranches::default(), None);
         while let Some(revision) =
             files.read_revision(&mut dump).map_err(|error| dump.locate(error))?

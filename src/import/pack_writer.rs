@@ -14,14 +14,14 @@ use tempfile::NamedTempFile;
 
 use super::Error;
 use super::text_store::{TextId, TextStore, common_ends};
+use crate::pack_format::OFS_DELTA;
 
 /// Maximum length of a chain of deltas.
 const MAX_DEPTH: u8 = 20;
 /// Larger objects, in bytes, are stored whole. One instruction of a delta can copy twice as much.
 const MAX_WITH_DELTA: usize = 8 << 20;
-const OFFSET_DELTA: u8 = 6;
 
-pub struct PackWriter {
+pub struct DeltaPackWriter {
     file: BufWriter<NamedTempFile>,
     offset: u64,
     count: u32,
@@ -42,7 +42,7 @@ struct Base {
     depth: u8,
 }
 
-impl PackWriter {
+impl DeltaPackWriter {
     pub fn new(directory: &Path) -> io::Result<Self> {
         const HEADER: &[u8] = b"PACK\0\0\0\x02\0\0\0\0";
         let mut file = BufWriter::new(NamedTempFile::new_in(directory)?);
@@ -82,7 +82,7 @@ impl PackWriter {
         let before = base.map_or(TextId::EMPTY, |base| base.text);
         let depth = match base.zip(delta(&self.texts.get(before)?, content)) {
             Some((base, delta)) => self
-                .write(OFFSET_DELTA, &distance(offset - base.offset), &delta)
+                .write(OFS_DELTA, &distance(offset - base.offset), &delta)
                 .map(|()| base.depth + 1)?,
             None => self.write(kind, &[], content).map(|()| 0)?,
         };

@@ -6,7 +6,7 @@ use git2::{FileMode, ObjectType, Oid};
 
 use super::Error;
 use super::directory::{SvnNode, join};
-use super::pack_writer::PackWriter;
+use super::pack_writer::DeltaPackWriter;
 use super::text_store::{TextId, TextStore};
 use crate::repository::refuse_entry;
 
@@ -15,7 +15,7 @@ pub const LINK_PREFIX: &[u8] = b"link ";
 
 /// Converts each version of a file or directory once.
 pub struct Trees {
-    pub pack: PackWriter,
+    pub pack: DeltaPackWriter,
     subcluster: String,
     /// `None` for a directory without files.
     converted: HashMap<SvnNode, Option<(FileMode, Oid)>>,
@@ -24,7 +24,7 @@ pub struct Trees {
 }
 
 impl Trees {
-    pub fn new(pack: PackWriter, subcluster: &str) -> Self {
+    pub fn new(pack: DeltaPackWriter, subcluster: &str) -> Self {
         Self {
             pack,
             subcluster: subcluster.to_owned(),

@@ -8,8 +8,8 @@ use sha1::{Digest, Sha1};
 
 use super::incoming::memory_index;
 use super::incoming::pack_check::CheckedPack;
-use super::objects::pack_merge::merge;
 use super::{InlinePack, PackLimits, Quarantine, ReceiveOptions};
+use crate::pack_format::merge;
 
 /// Small limits, so that no input takes long.
 const INTAKE: ReceiveOptions<'static> = ReceiveOptions {

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::repository::objects::pack_merge::merge;
+use crate::pack_format::merge;
 use crate::repository::{Error, InlinePack, Quarantine, Subcluster};
 
 /// The names of the packs in the last batch whose changes have not been applied yet.

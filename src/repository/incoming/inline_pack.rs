@@ -7,7 +7,7 @@ use std::io;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::repository::objects::pack_writer::IndexedPack;
+use crate::pack_format::IndexedPack;
 use crate::repository::{Error, PackLimits, PushedPack, Quarantine};
 
 /// Maximum size of a pack with its index in a log entry, in bytes. A change of a few files needs

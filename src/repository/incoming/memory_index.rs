@@ -9,7 +9,7 @@ use git2::{ObjectType, Odb, Oid};
 
 use super::delta_check::{Encoding, PackEntry, apply_delta};
 use super::pack_check::CheckedPack;
-use crate::repository::objects::pack_writer::{PackWriter, verified, whole_entry};
+use crate::pack_format::{PackWriter, verified, whole_entry};
 use crate::repository::{InlinePack, PackLimits, ReceiveOptions};
 
 /// An object of a pack, unpacked.
@@ -99,8 +99,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::pack_format::merge;
     use crate::repository::Quarantine;
-    use crate::repository::objects::pack_merge::merge;
 
     /// A pack of files that are so similar that most become deltas.
     fn pack_of(ends: &[u8]) -> Vec<u8> {

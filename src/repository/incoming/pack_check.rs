@@ -9,6 +9,7 @@ use flate2::{Decompress, FlushDecompress, Status};
 use git2::{ObjectType, Oid};
 
 use super::delta_check::{Encoding, PackEntry};
+use crate::pack_format::{OFS_DELTA, REF_DELTA};
 use crate::repository::{Error, ReceiveOptions};
 
 /// Maximum size of a commit, directory or tag, in bytes. Each of them is held in memory to be
@@ -31,8 +32,6 @@ const COMMIT: u8 = 1;
 const TREE: u8 = 2;
 const BLOB: u8 = 3;
 const TAG: u8 = 4;
-pub(in crate::repository) const OFS_DELTA: u8 = 6;
-pub(in crate::repository) const REF_DELTA: u8 = 7;
 
 /// A pack that is checked while it is copied.
 pub(in crate::repository) struct CheckedPack<'a, R> {

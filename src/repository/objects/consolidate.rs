@@ -14,8 +14,8 @@ use std::time::Duration;
 use git2::{ErrorClass, ErrorCode, ObjectType, Oid, Repository, Tree, TreeEntry};
 
 use super::pack_list::{self, PackFile};
-use super::pack_merge::merge;
 use super::tree_walk::{self, Seen, Visit};
+use crate::pack_format::merge;
 use crate::pack_intake::PackFiles;
 use crate::repository::{Error, Subcluster, segments};
 

@@ -5,12 +5,8 @@
 
 pub(super) mod authors;
 pub(super) mod consolidate;
-mod pack_entry;
-pub(super) mod pack_index;
 pub(super) mod pack_list;
-pub(super) mod pack_merge;
 pub(super) mod pack_reuse;
-pub(super) mod pack_writer;
 pub(super) mod reachable;
 mod revision_files;
 pub(super) mod tree_walk;

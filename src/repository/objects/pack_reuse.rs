@@ -12,10 +12,8 @@ use std::path::Path;
 use flate2::Crc;
 use git2::Oid;
 
-use super::pack_entry::{EntryHeader, MAX_HEADER};
-use super::pack_index::PackIndex;
 use super::pack_list::{self, PackFile};
-use super::pack_writer::{HASH, verified};
+use crate::pack_format::{EntryHeader, HASH, MAX_HEADER, PackIndex, verified};
 
 /// Maximum number of packs that are open at once.
 const MAX_PACKS: usize = 16;

@@ -10,9 +10,9 @@ use git2::{Oid, Repository};
 
 use super::restore::Ref;
 use crate::momentum::is_subversion_repository;
+use crate::pack_format::PackIndex;
 use crate::protocol::Id;
 use crate::repository::changes::{journal, overrides};
-use crate::repository::objects::pack_index::PackIndex;
 use crate::repository::objects::reachable::{self, BlobCheck};
 use crate::repository::refs::revisions::Revisions;
 use crate::repository::refs::snapshot::ref_on_disk;

@@ -10,7 +10,7 @@ use super::objects::Objects;
 use super::plan::Plan;
 use super::segment_file::Segment;
 use super::{SegmentQuery, Segments};
-use crate::repository::objects::pack_writer::whole_entry;
+use crate::pack_format::whole_entry;
 use crate::repository::{Error, Spool, SpoolWriter};
 
 impl Segments {

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use sha1::{Digest, Sha1};
 
 use super::objects::Objects;
-use crate::repository::objects::pack_index::PackIndex;
+use crate::pack_format::PackIndex;
 use crate::repository::{Error, InlinePack};
 
 const HEAD: u64 = 12;

@@ -4,12 +4,12 @@ use std::collections::HashSet;
 
 use git2::Oid;
 
-use super::pack_entry::EntryHeader;
-use super::pack_index::PackIndex;
-use super::pack_writer::{HASH, IndexedPack, PackWriter};
+use super::entry::EntryHeader;
+use super::index::PackIndex;
+use super::writer::{HASH, IndexedPack, PackWriter};
 
 /// One pack that has each object of these packs once. `None` if one of them is damaged.
-pub(in crate::repository) fn merge(packs: &[IndexedPack]) -> Option<IndexedPack> {
+pub(crate) fn merge(packs: &[IndexedPack]) -> Option<IndexedPack> {
     let mut all = Vec::new();
     for pack in packs {
         all.extend(entries(pack)?);
