@@ -18,7 +18,7 @@ use super::remote::{Remote, SubclusterHead, combine_small_packs};
 use super::server_heads::{ServerRevisions, newest_heads};
 use super::session::Session;
 use super::working_copy::{
-    FileStatus, MergeStrategy, UpdateOutcome, UpdatedFiles, WorkingCopy, WorkingCopyLock,
+    MergeStrategy, UpdateOutcome, UpdatedFiles, WorkingCopy, WorkingCopyLock,
 };
 use super::{Error, hook, node_status, reload, restart, update_messages};
 use crate::momentum::{AutoUpdate, ClusterBoot};
@@ -205,7 +205,7 @@ impl<'a> Update<'a> {
         }
         if self.mode.is_automatic
             && self.autoupdate() == AutoUpdate::IfUnchanged
-            && has_changes(working_copy)?
+            && !working_copy.tracked_changes()?.is_empty()
         {
             self.session
                 .output
@@ -393,8 +393,4 @@ impl<'a> Update<'a> {
             update_messages::print_revisions(self.session.output, &targets.heads);
         }
     }
-}
-
-fn has_changes(working_copy: &WorkingCopy) -> Result<bool, Error> {
-    Ok(working_copy.changes()?.iter().any(|change| change.status != FileStatus::Unknown))
 }

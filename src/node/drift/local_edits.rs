@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::node::Error;
 use crate::node::logging::timed;
 use crate::node::printable::printable_beginning;
-use crate::node::working_copy::{FileStatus, WorkingCopy};
+use crate::node::working_copy::WorkingCopy;
 
 /// The tree is looked through so often. A node that waits for changes reports less often than that; one that pulls by
 /// timer does every minute.
@@ -57,8 +57,7 @@ pub fn local_edits(working_copy: &WorkingCopy) -> Result<Option<String>, Error> 
 }
 
 fn find(working_copy: &WorkingCopy) -> Result<Option<String>, Error> {
-    let mut changes = working_copy.changes()?;
-    changes.retain(|change| change.status != FileStatus::Unknown);
+    let changes = working_copy.tracked_changes()?;
     let paths: Vec<Vec<u8>> = changes.iter().map(|change| working_copy.path_of(change)).collect();
     Ok((!paths.is_empty()).then(|| printable_beginning(&paths, LISTED)))
 }

@@ -19,15 +19,16 @@ pub fn join(root: &Path, path: &[u8]) -> PathBuf {
 
 /// The mode that git records for this file; `None` if git cannot keep such a file.
 pub fn git_mode(metadata: &Metadata) -> Option<u32> {
-    const OWNER_EXECUTES: u32 = 0o100;
-    let kind = metadata.file_type();
-    if kind.is_symlink() {
-        Some(LINK)
-    } else if kind.is_file() {
-        let executes = metadata.mode() & OWNER_EXECUTES != 0;
-        Some(if executes { EXECUTABLE } else { FILE })
-    } else {
-        None
+    git_mode_of(metadata.mode())
+}
+
+/// The same for the type and permissions that stat(2) gives.
+pub fn git_mode_of(mode: u32) -> Option<u32> {
+    match mode & libc::S_IFMT {
+        libc::S_IFLNK => Some(LINK),
+        libc::S_IFREG if mode & libc::S_IXUSR != 0 => Some(EXECUTABLE),
+        libc::S_IFREG => Some(FILE),
+        _ => None,
     }
 }
 

@@ -2,10 +2,16 @@
 
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use git2::IndexEntry;
+use nix::time::ClockId;
 use serde::{Deserialize, Serialize};
+
+/// File systems round the times of files by so much at the most, unless they keep whole seconds only.
+const RESOLUTION: Duration = Duration::from_millis(10);
+/// The time after which the values of a new file are reliable: the clock for files advances at least each 10 ms.
+pub const RELIABLE_AFTER: Duration = RESOLUTION.saturating_mul(2);
 
 /// Modification time, inode and size of a file. The time of the last status change is left out,
 /// because it moves when another hard link to the file is removed.
@@ -41,15 +47,15 @@ impl FileStat {
     /// Whether a later change of the file is certain to change these values: not if the file was
     /// modified so recently that another change could get the same time.
     pub fn is_reliable(&self, now: Duration) -> bool {
-        const RESOLUTION: Duration = Duration::from_millis(100);
         let (seconds, nanoseconds) = self.modified;
         let modified = Duration::new(seconds.max(0) as u64, nanoseconds.max(0) as u32);
-        modified + RESOLUTION < now
+        modified + if nanoseconds == 0 { Duration::from_secs(2) } else { RESOLUTION } < now
     }
 }
 
-/// The current time since 1970, as files record it.
+/// The time since 1970 by the clock from which files get their times. It lags behind the exact one.
 pub fn now() -> Duration {
     // With a clock before 1970 no recorded value is reliable.
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
+    let now = ClockId::CLOCK_REALTIME_COARSE.now().ok().filter(|now| now.tv_sec() >= 0);
+    now.map_or(Duration::ZERO, Duration::from)
 }

@@ -54,6 +54,7 @@ mod single_trial;
 mod tree_builder;
 mod tree_files;
 mod trial;
+mod unchanged;
 mod update;
 mod walk;
 

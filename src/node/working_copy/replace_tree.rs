@@ -6,7 +6,7 @@ use std::time::Duration;
 use git2::{IndexEntry, IndexTime};
 
 use super::exchange::{exchange_trees, refuse_mount_points, sync_exchange};
-use super::file_stat::now;
+use super::file_stat::{RELIABLE_AFTER, now};
 use super::generation::Generation;
 use super::journal::{SeenFiles, UpdateJournal};
 use super::plan::{CheckoutPlan, UpdatePlan};
@@ -19,6 +19,9 @@ use super::{
 };
 use crate::node::Error;
 use crate::node::logging::timed;
+
+/// So many files may be left without times in the index. Each look for local changes has to read those.
+const MAX_WITHOUT_STAT: usize = 64;
 
 impl WorkingCopy {
     /// Does what was planned, completely or not at all.
@@ -145,7 +148,7 @@ impl WorkingCopy {
         let link = checkout.root_in(&self.paths.other_tree).join(".git");
         let mut index =
             generation.create(repository, plan.target, &tree, &link, &checkout.subcluster)?;
-        let now = now();
+        let now = wait_for_reliable_stats(placed);
         let conflicting: BTreeSet<&[u8]> = plan.merged.conflicting_paths();
         for (path, &version) in &plan.upstream {
             let is_scheduled_for_deletion = plan.base.contains_key(path)
@@ -186,6 +189,16 @@ impl WorkingCopy {
         }
         Ok(set_aside)
     }
+}
+
+/// Waits if many files are too new for the index to record their times, and returns the current time. They are not in the
+/// tree yet, so nobody edits them meanwhile.
+fn wait_for_reliable_stats(placed: &BTreeMap<Vec<u8>, ScannedFile>) -> Duration {
+    let (stats, begun) = (placed.values().filter_map(|file| file.stat), now());
+    if stats.filter(|stat| !stat.is_reliable(begun)).count() > MAX_WITHOUT_STAT {
+        std::thread::sleep(RELIABLE_AFTER);
+    }
+    now()
 }
 
 /// The index entry of a file. If the file in the tree has this version, the entry records how git

@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::time::{Duration, SystemTime};
 
-use crate::fixture::Server;
+use crate::fixture::{Server, text};
 use crate::machine::Machine;
 
 #[test]
@@ -26,4 +26,51 @@ fn what_was_edited_on_a_node_is_shown_until_it_is_committed_or_undone() {
     machine.ok("revert a.conf");
     machine.ok("pull");
     assert!(!machine.ok("nodes default").contains("edited"));
+}
+
+/// Has the node look for local changes now, and tells whether it had to compare all files.
+fn look(machine: &Machine) -> bool {
+    let _ = std::fs::remove_file(machine.etc(".eccfg/conf/edited"));
+    text(&machine.run("--debug pull")).contains("all files are compared")
+}
+
+#[test]
+fn the_quick_look_is_enough_for_an_unchanged_tree_and_misses_no_kind_of_change() {
+    let server = Server::start();
+    let clone = server.git().clone_of("default");
+    // A directory is sorted as if its name ended with a slash.
+    for path in ["d.txt", "d/e/a.txt", "d/e0", "d0"] {
+        clone.write(path, "a\n");
+    }
+    clone.push_file("empty", "");
+    let changes: [fn(&Machine); 7] = [
+        |machine| machine.write("d/e/a.txt", "b\n"),
+        |machine| machine.write("empty", "b\n"),
+        |machine| machine.chmod("d/e0", 0o755),
+        |machine| machine.remove("d0"),
+        |machine| drop(machine.ok("delete d.txt")),
+        |machine| drop(machine.ok("add new.txt")),
+        |machine| {
+            std::fs::rename(machine.etc("conf/d"), machine.etc("conf/moved")).unwrap();
+            std::os::unix::fs::symlink("moved", machine.etc("conf/d")).unwrap();
+        },
+    ];
+    for (number, change) in changes.iter().enumerate() {
+        let machine = Machine::named(&server, &format!("mta{number}"));
+        machine.write("new.txt", "new\n");
+        assert!(!look(&machine));
+        change(&machine);
+        assert!(look(&machine), "change {number}");
+        assert_eq!(machine.ok("nodes default").matches("edited there").count(), number + 1);
+    }
+}
+
+#[test]
+fn the_index_has_the_times_of_a_large_checkout_so_that_its_files_are_not_read_again() {
+    let server = Server::start();
+    let clone = server.git().clone_of("default");
+    (0..200).for_each(|number| clone.write(&format!("{number}.txt"), "a\n"));
+    clone.push_file("a.txt", "a\n");
+    let index = Machine::of(&server).git(".", &["ls-files", "--debug"]);
+    assert!(index.matches("mtime: 0:0").count() <= 64, "{index}");
 }
