@@ -11,9 +11,9 @@ use super::response::{Body, full};
 use crate::protocol::{Band, Sideband};
 use crate::repository::Spool;
 
-/// Bytes of the pack that are read and framed at a time: two whole packets. Few, as each of
+/// Bytes of the pack that are read and framed at a time: one whole packet. Few, as each of
 /// hundreds of nodes that clone at once needs so much memory.
-const CHUNK: usize = 2 * Sideband::Large.capacity();
+const CHUNK: usize = Sideband::Large.capacity();
 /// Chunks that are read ahead of a slow client.
 const CHUNKS_AHEAD: usize = 1;
 

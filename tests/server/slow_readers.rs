@@ -27,6 +27,16 @@ fn a_large_file_is_not_held_for_each_who_asks_for_it() {
 }
 
 #[test]
+fn two_hundred_nodes_behind_one_address_get_large_answers_at_once() {
+    let (server, _) = server_with("large", vec![0; 2 * MEDIUM]);
+    let mut readers = Vec::new();
+    for connections in 1..=10 {
+        readers.push(ask_as(&server, "ecuser", PATH, 20));
+        server.wait_for_log_times(&format!("GET {PATH} of 127.0.0.1: 200"), 20 * connections);
+    }
+}
+
+#[test]
 fn a_large_file_comes_whole_in_parts_and_not_again() {
     let content: Vec<u8> = (0..3_000_000u32).map(|n| (n.wrapping_mul(7919) >> 8) as u8).collect();
     let (server, clone) = server_with("large", content.clone());
