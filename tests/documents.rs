@@ -28,6 +28,21 @@ fn every_event_has_its_explanation_in_the_catalogue() {
     assert!(event_ids().iter().all(|id| id.len() == 32));
 }
 
+/// `Error` is the exception, as in the standard library: each floor has its own.
+#[test]
+fn a_name_that_documents_use_stands_for_one_type() {
+    let mut seen = BTreeSet::new();
+    for file in sources(Path::new("src")) {
+        for line in fs::read_to_string(&file).unwrap().lines().filter(|it| it.starts_with("pub")) {
+            let words = line.split(|c: char| !c.is_alphanumeric() && c != '_');
+            let kinds = ["struct", "enum", "trait", "type"];
+            let name = words.skip_while(|word| !kinds.contains(word)).nth(1);
+            let is_new = name.is_none_or(|name| name == "Error" || seen.insert(name.to_owned()));
+            assert!(is_new, "{}: another type has this name: {line}", file.display());
+        }
+    }
+}
+
 #[test]
 fn the_page_on_logging_lists_every_event() {
     let ids = first_cells("| `").into_iter().filter(|cell| cell.len() == 32);

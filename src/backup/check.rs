@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tar::Archive;
 
-use super::manifest::{Format, SubclusterSummary};
+use super::manifest::{ArchiveFormat, SubclusterSummary};
 use super::reader::Reader;
 use super::{Error, file_rules};
 use crate::accounts;
@@ -23,7 +23,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 #[derive(Debug)]
 pub struct CheckReport {
     /// The header of the archive. `None` for a directory.
-    pub format: Option<Format>,
+    pub format: Option<ArchiveFormat>,
     /// The state of each intact subcluster.
     pub whole: BTreeMap<String, SubclusterSummary>,
     /// What is wrong, one sentence for each fault.

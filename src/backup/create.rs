@@ -8,7 +8,7 @@ use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use super::file_rules::{self, INTRODUCTION, PLAIN, PRIVATE, STATE, in_repository};
-use super::manifest::{self, Format, Member, SubclusterSummary};
+use super::manifest::{self, ArchiveFormat, ArchivedMember, SubclusterSummary};
 use super::writer::Writer;
 use super::{Error, incremental};
 use crate::accounts;
@@ -47,7 +47,7 @@ pub fn create(
 ) -> Result<BackupReport, Error> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let mut writer = Writer::new(to, &layout.state(), now.as_secs() as i64)?;
-    let format = Format {
+    let format = ArchiveFormat {
         format: if since.is_some() { manifest::FORMAT } else { manifest::FULL_FORMAT },
         program: env!("CARGO_PKG_VERSION").into(),
         made: now.as_secs() as i64,
@@ -73,10 +73,10 @@ pub fn create(
     Ok(made)
 }
 
-fn member(layout: &Layout) -> Result<Option<Member>, Error> {
+fn member(layout: &Layout) -> Result<Option<ArchivedMember>, Error> {
     let path = layout.introduction();
     let known = replication::known_members(layout).map_err(Error::file(&path))?;
-    Ok(known.map(|(name, members)| Member { name, members }))
+    Ok(known.map(|(name, members)| ArchivedMember { name, members }))
 }
 
 fn server_files(layout: &Layout, writer: &mut Writer<impl Write>) -> Result<(), Error> {

@@ -14,7 +14,7 @@ pub(super) const FULL_FORMAT: u32 = 1;
 
 /// The header: the first file of an archive. Newer versions of the format keep these fields.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Format {
+pub struct ArchiveFormat {
     /// The version of the format.
     pub format: u32,
     /// The version of the program that created the archive.
@@ -23,12 +23,12 @@ pub struct Format {
     pub made: i64,
     /// The cluster of which the server was a member.
     #[serde(default)]
-    pub member: Option<Member>,
+    pub member: Option<ArchivedMember>,
 }
 
 /// The cluster of a server.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Member {
+pub struct ArchivedMember {
     /// The host name of the server.
     pub name: String,
     /// The host names of all members.

@@ -27,5 +27,5 @@ mod writer;
 pub use check::{CheckReport, check_archive, check_directory};
 pub use create::{BackupReport, create};
 pub use error::Error;
-pub use manifest::{Format, SubclusterSummary};
+pub use manifest::{ArchiveFormat, SubclusterSummary};
 pub use restore::{RestoreMode, complete_restore, restore};

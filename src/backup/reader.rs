@@ -14,7 +14,7 @@ use super::checksum::{Checksum, ChecksumReader};
 use super::create::DIRECTORIES;
 use super::file_rules::{self, in_repository, rule_for};
 use super::limits::MAX_ENTRIES;
-use super::manifest::{self, Format, Manifest};
+use super::manifest::{self, ArchiveFormat, Manifest};
 use super::{Error, incremental};
 use crate::repository::SubclusterName;
 
@@ -23,7 +23,7 @@ const NO_TAR: &str = "it is no tar archive; if it is compressed, unpack it first
 /// An archive whose header file has been read.
 pub(super) struct Reader<'a, R: Read> {
     entries: Entries<'a, R>,
-    pub(super) format: Format,
+    pub(super) format: ArchiveFormat,
     files: BTreeMap<String, Checksum>,
     count: usize,
 }

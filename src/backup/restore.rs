@@ -15,7 +15,7 @@ use tar::Archive;
 use super::Error;
 use super::check::check_extracted;
 use super::file_rules::STATE;
-use super::manifest::{Format, SubclusterSummary};
+use super::manifest::{ArchiveFormat, SubclusterSummary};
 use super::reader::Reader;
 use crate::files::{sync_dir, sync_tree};
 use crate::layout::Layout;
@@ -148,7 +148,7 @@ fn check_empty(state: &Path) -> Result<(), Error> {
 }
 
 /// Checks that the server with this host name can take the requested role.
-fn check_mode(form: RestoreMode, archive: &Format, host: &str) -> Result<(), Error> {
+fn check_mode(form: RestoreMode, archive: &ArchiveFormat, host: &str) -> Result<(), Error> {
     let refused = |what: String| Err(Error::Refused(what));
     match (form, &archive.member) {
         (RestoreMode::Alone | RestoreMode::NewCluster, None) | (RestoreMode::NewCluster, Some(_)) => Ok(()),

@@ -1,7 +1,7 @@
 //! Tells the server that the conflict of this node has ended.
 
 use super::quick_question::report_status;
-use super::refusal::Refusal;
+use super::refusal::RefusedRevision;
 use super::session::Session;
 use super::working_copy::{MergeStrategy, WorkingCopy};
 use super::{Error, node_status};
@@ -29,7 +29,7 @@ fn is_hindered(working_copy: &WorkingCopy) -> Result<bool, Error> {
     for checkout in &working_copy.checkouts {
         newest.push(checkout.upstream().map_or_else(|| working_copy.head(checkout), Ok)?);
     }
-    if Refusal::of(&working_copy.paths, &newest, &[]).is_some() {
+    if RefusedRevision::of(&working_copy.paths, &newest, &[]).is_some() {
         return Ok(true);
     }
     Ok(!working_copy.plan(&newest, MergeStrategy::Refuse)?.conflicts.is_empty())

@@ -4,7 +4,7 @@ use std::fs;
 
 use super::credentials::PasswordSource;
 use super::identity::NodeIdentity;
-use super::password::{self, Caller, is_account_given};
+use super::password::{self, CallingUser, is_account_given};
 use super::session::Session;
 use super::{Credentials, Error, remote};
 use crate::accounts::SERVICE;
@@ -61,8 +61,8 @@ impl Session {
     }
 
     /// The person who has called eccfg, even after root has become another user.
-    pub fn caller(&self) -> &Caller {
-        self.caller.get_or_init(|| Caller::find(&self.layout, &self.options))
+    pub fn caller(&self) -> &CallingUser {
+        self.caller.get_or_init(|| CallingUser::find(&self.layout, &self.options))
     }
 
     /// Remembers the account and the password, which a server has accepted.

@@ -9,7 +9,7 @@ use git2::Oid;
 use super::drift::{local_edits, running_differences};
 use super::identity::NodeIdentity;
 use super::noted_commits::is_noted;
-use super::refusal::Refusal;
+use super::refusal::RefusedRevision;
 use super::remote::{percent_encode, sanitize};
 use super::restart::pending_restart;
 use super::session::Session;
@@ -48,7 +48,7 @@ pub fn status_parameters(session: &Session, working_copy: &WorkingCopy) -> Resul
         parameters.push("unjudged=1".to_owned());
     }
     parameters.push(format!("version={}", env!("CARGO_PKG_VERSION")));
-    if let Some(refusal) = Refusal::last(&working_copy.paths) {
+    if let Some(refusal) = RefusedRevision::last(&working_copy.paths) {
         parameters.extend(refusal.commits().map(|commit| format!("refused={commit}")));
         parameters.extend(refusal.attempts.iter().map(|attempt| format!("attempt={attempt}")));
     }

@@ -15,7 +15,7 @@ use super::working_copy::{WorkingCopyPaths, remove_file};
 
 /// A refused revision, as it is on disk, in JSON. Versions of eccfg read each other's: names must not change.
 #[derive(Serialize, Deserialize)]
-pub struct Refusal {
+pub struct RefusedRevision {
     /// The ids of the commits, one for each checkout.
     commits: Vec<String>,
     /// What the check has said, or the mail server.
@@ -39,7 +39,8 @@ pub fn refuse(
 ) -> Result<Error, Error> {
     let was_live = matches!(why, Error::Unconfirmed(_));
     let commits = targets.commits.iter().map(Oid::to_string).collect();
-    let refusal = Refusal { commits, why: why.to_string(), was_live, attempts: targets.attempts() };
+    let refusal =
+        RefusedRevision { commits, why: why.to_string(), was_live, attempts: targets.attempts() };
     let text = serde_json::to_vec(&refusal).expect("texts can be written as JSON");
     let file = paths.refusal();
     fs::write(&file, text).map_err(Error::file(&file))?;
@@ -49,7 +50,7 @@ pub fn refuse(
     Ok(if was_live { Error::Unconfirmed(message) } else { Error::Check(message) })
 }
 
-impl Refusal {
+impl RefusedRevision {
     /// The last refusal, if there was one since the last update. One that cannot be read is none: then the
     /// revision is tried again.
     pub fn last(paths: &WorkingCopyPaths) -> Option<Self> {

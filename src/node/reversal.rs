@@ -9,7 +9,7 @@ use super::Error;
 use super::commit_text::decode;
 use super::history::{History, Revision, format_time, revisions};
 use super::printable::printable;
-use super::refusal::Refusal;
+use super::refusal::RefusedRevision;
 use super::working_copy::{
     Checkout, FileStatus, MergeConflict, ReversedFiles, TreeFiles, WorkingCopy,
 };
@@ -80,8 +80,8 @@ impl<'r> Reversal<'r> {
         working_copy: &WorkingCopy,
         checkout: &Checkout,
     ) -> Result<Vec<usize>, Error> {
-        let refused = Refusal::last(&working_copy.paths);
-        let refused = refused.iter().flat_map(Refusal::commits);
+        let refused = RefusedRevision::last(&working_copy.paths);
+        let refused = refused.iter().flat_map(RefusedRevision::commits);
         let withdrawn = fs::read_to_string(working_copy.paths.withdrawn()).unwrap_or_default();
         let withdrawn = withdrawn.lines().filter_map(|line| line.parse().ok());
         let mut here = BTreeSet::new();

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use super::args::GlobalOptions;
 use super::output::Output;
 use super::pager::Pager;
-use super::password::Caller;
+use super::password::CallingUser;
 use super::signer::Signer;
 use super::working_copy::{WorkingCopy, WorkingCopyLock, WorkingCopyPaths};
 use super::{Credentials, Error, reload, update_messages};
@@ -32,7 +32,7 @@ pub struct Session {
     /// The key that is shown to servers, if it is not that of the credentials.
     pub(super) shown_key: OnceCell<NodePrivateKey>,
     /// The person who has called eccfg, once that was needed.
-    pub(super) caller: OnceCell<Caller>,
+    pub(super) caller: OnceCell<CallingUser>,
     /// Whether the newest revision is wanted, although it may not be this node's turn yet.
     pub(super) skips_waves: Cell<bool>,
     /// Whether commits become proposals, even if the server would take them as they are.

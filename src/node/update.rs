@@ -13,7 +13,7 @@ use super::drift::{restore_files, save_edits};
 use super::fetch::fetch_upstream;
 use super::mail_server::Moment;
 use super::noted_commits::{is_noted, note};
-use super::refusal::{Refusal, refuse};
+use super::refusal::{RefusedRevision, refuse};
 use super::remote::{Remote, SubclusterHead, combine_small_packs};
 use super::server_heads::{ServerRevisions, newest_heads};
 use super::session::Session;
@@ -197,7 +197,7 @@ impl<'a> Update<'a> {
             return Ok(UpdateResult::Updated);
         }
         if let Some(refusal) =
-            Refusal::of(&working_copy.paths, &targets.commits, &targets.attempts())
+            RefusedRevision::of(&working_copy.paths, &targets.commits, &targets.attempts())
             && !self.mode.retries_refused
         {
             self.tell_mail_server(working_copy, self.is_reload_pending(working_copy))?;
@@ -290,7 +290,7 @@ impl<'a> Update<'a> {
                 for (checkout, commit) in working_copy.checkouts.iter().zip(&targets.commits) {
                     checkout.set_upstream(*commit)?;
                 }
-                Refusal::clear(&working_copy.paths)?;
+                RefusedRevision::clear(&working_copy.paths)?;
                 let is_as_before = was_confirmed && updated.files.is_empty();
                 self.note_acceptance(working_copy, &acceptance, is_as_before)?;
                 hook::add_changes(self.session, &working_copy.paths, &updated)?;

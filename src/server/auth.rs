@@ -11,7 +11,7 @@ use super::app::App;
 use super::caller::Caller;
 use super::error::Error;
 use super::node_identity::ProvenNode;
-use super::password_check::{self, Credentials};
+use super::password_check::{self, OfferedCredentials};
 use super::request_body::{RequestBody, request_bytes};
 use crate::accounts::{Account, MAX_PASSWORD, Role, SERVICE};
 
@@ -111,8 +111,12 @@ async fn check(app: &Arc<App>, basic: &Basic, client: IpAddr) -> Result<Account,
     }
     let (pending, attempt) = app.login_attempts.join(client, tag)?;
     if let Some(attempt) = attempt {
-        let credentials =
-            Credentials { name: name.to_owned(), password: password.to_owned(), client, tag };
+        let credentials = OfferedCredentials {
+            name: name.to_owned(),
+            password: password.to_owned(),
+            client,
+            tag,
+        };
         let app = app.clone();
         tokio::spawn(async move { attempt.finish(credentials.check(&app).await) });
     }

@@ -14,7 +14,7 @@ use crate::events;
 use crate::metrics::METRICS;
 
 /// A name and a password that a request brought.
-pub(super) struct Credentials {
+pub(super) struct OfferedCredentials {
     pub(super) name: String,
     pub(super) password: String,
     pub(super) client: IpAddr,
@@ -22,7 +22,7 @@ pub(super) struct Credentials {
     pub(super) tag: [u8; 32],
 }
 
-impl Credentials {
+impl OfferedCredentials {
     /// The account that they belong to. A failure has been counted and logged when this returns,
     /// and a right password is remembered.
     ///

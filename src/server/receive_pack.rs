@@ -17,7 +17,7 @@ use super::push::Push;
 use super::request_body::RequestBody;
 use super::response::{Body, full};
 use super::upload::Upload;
-use super::work_pool::Place;
+use super::work_pool::WorkPermit;
 use crate::metrics::METRICS;
 use crate::protocol::{REBASE_HEADER, Service};
 use crate::repository::{MAX_FINDINGS, Subcluster};
@@ -45,7 +45,7 @@ pub(super) async fn post(
     let may_rebase = head.headers.contains_key(REBASE_HEADER) && caller.is_administrator();
     let _turn = if may_rebase { app.commit_queues.turn(subcluster.name()).await } else { None };
     let (worker, pusher) = (app.clone(), caller.clone());
-    let work = move |answer: Sender<_>, place: &mut Place| {
+    let work = move |answer: Sender<_>, place: &mut WorkPermit| {
         let push = Push { app: &worker, subcluster: &subcluster, caller: &pusher };
         let mut used_quarantine = None;
         let only_waits = || {

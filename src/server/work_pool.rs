@@ -39,7 +39,7 @@ impl WorkPool {
         client: IpAddr,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Error> {
-        let place = Place { _any: self.all.take(client).await?, _unreserved: None };
+        let place = WorkPermit { _any: self.all.take(client).await?, _unreserved: None };
         place.run(|sender| _ = sender.send(work())).await
     }
 
@@ -53,7 +53,7 @@ impl WorkPool {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Error> {
         let unreserved = Some(self.unreserved.take(client).await?);
-        let place = Place { _any: self.all.take(client).await?, _unreserved: unreserved };
+        let place = WorkPermit { _any: self.all.take(client).await?, _unreserved: unreserved };
         place.run(|sender| _ = sender.send(work())).await
     }
 
@@ -87,18 +87,18 @@ impl WorkPool {
     ///
     /// # Errors
     /// [`Error::Busy`] if there is none in time.
-    pub(super) async fn place_for(&self, caller: &Caller) -> Result<Place, Error> {
+    pub(super) async fn place_for(&self, caller: &Caller) -> Result<WorkPermit, Error> {
         let unreserved = match caller.is_administrator() {
             true => None,
             false => Some(self.unreserved.take(caller.client).await?),
         };
-        Ok(Place { _any: self.all.take(caller.client).await?, _unreserved: unreserved })
+        Ok(WorkPermit { _any: self.all.take(caller.client).await?, _unreserved: unreserved })
     }
 
     /// Has work that goes on take a place of this pool and free its own, if one is free here.
-    pub(super) fn take_over(&self, place: &mut Place) {
+    pub(super) fn take_over(&self, place: &mut WorkPermit) {
         if let Ok(free) = self.all.free.clone().try_acquire_owned() {
-            *place = Place { _any: free, _unreserved: None };
+            *place = WorkPermit { _any: free, _unreserved: None };
         }
     }
 
@@ -119,12 +119,12 @@ impl WorkPool {
 }
 
 /// A place that somebody has.
-pub(super) struct Place {
+pub(super) struct WorkPermit {
     _any: OwnedSemaphorePermit,
     _unreserved: Option<OwnedSemaphorePermit>,
 }
 
-impl Place {
+impl WorkPermit {
     async fn run<T: Send + 'static>(
         self,
         work: impl FnOnce(Sender<T>) + Send + 'static,

@@ -4,7 +4,7 @@ use lettre::message::Mailbox;
 use strum::VariantArray;
 
 use super::access_settings::network;
-use super::settings::{self, Form, NETWORKS, invalid, texts};
+use super::settings::{self, NETWORKS, SettingForm, invalid, texts};
 use crate::momentum::Address;
 use crate::momentum::config::{Diagnostic, Scope, Stanza, Value};
 use crate::notify::{EventChannel, EventKind, EventReceiver, Mail, Webhook};
@@ -12,17 +12,17 @@ use crate::notify::{EventChannel, EventKind, EventReceiver, Mail, Webhook};
 /// Maximum number of receivers: each has a copy of an event in the log.
 const MAX_RECEIVERS: usize = 16;
 
-const FILE: Form =
-    Form::Text(|path| path.starts_with('/'), "the full path of a file on each server");
-const EVENTS: Form = Form::ListOf(
+const FILE: SettingForm =
+    SettingForm::Text(|path| path.starts_with('/'), "the full path of a file on each server");
+const EVENTS: SettingForm = SettingForm::ListOf(
     |word| word.parse::<EventKind>().is_ok(),
     "commit, rollout_stopped, node_failed, certificate and no_leader",
 );
 
-pub(super) const WEBHOOK: &[(&str, Form)] = &[
+pub(super) const WEBHOOK: &[(&str, SettingForm)] = &[
     (
         "url",
-        Form::Text(
+        SettingForm::Text(
             |url| Webhook::parse_url(url).is_some(),
             "\"https://HOST/PATH\", without a password",
         ),
@@ -30,15 +30,18 @@ pub(super) const WEBHOOK: &[(&str, Form)] = &[
     ("url_file", FILE),
     ("secret_file", FILE),
     ("ca_file", FILE),
-    ("format", Form::OneOf(&["json", "text"])),
+    ("format", SettingForm::OneOf(&["json", "text"])),
     ("allow", NETWORKS),
     ("events", EVENTS),
 ];
 
-pub(super) const MAIL: &[(&str, Form)] = &[
-    ("to", Form::ListOf(|to| to.parse::<Mailbox>().is_ok(), "mail addresses")),
-    ("from", Form::Text(|from| from.parse::<Mailbox>().is_ok(), "a mail address")),
-    ("server", Form::Text(|server| server.parse::<Address>().is_ok(), "\"HOST\" or \"HOST:PORT\"")),
+pub(super) const MAIL: &[(&str, SettingForm)] = &[
+    ("to", SettingForm::ListOf(|to| to.parse::<Mailbox>().is_ok(), "mail addresses")),
+    ("from", SettingForm::Text(|from| from.parse::<Mailbox>().is_ok(), "a mail address")),
+    (
+        "server",
+        SettingForm::Text(|server| server.parse::<Address>().is_ok(), "\"HOST\" or \"HOST:PORT\""),
+    ),
     ("events", EVENTS),
 ];
 

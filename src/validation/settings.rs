@@ -18,7 +18,7 @@ use crate::momentum::config::{
 pub const SETTINGS_FILE: &str = "global/ecconfigd.conf";
 
 /// What an option takes.
-pub(super) enum Form {
+pub(super) enum SettingForm {
     /// One of these words.
     OneOf(&'static [&'static str]),
     /// `( "a" "b" )`
@@ -34,15 +34,15 @@ pub(super) enum Form {
 /// A stanza with its options. A stanza with the name of a subcluster holds for that one.
 struct StanzaForm {
     name: &'static str,
-    options: &'static [(&'static str, Form)],
+    options: &'static [(&'static str, SettingForm)],
 }
 
-const ACTION: Form = Form::OneOf(&["refuse", "warn", "off"]);
-pub(super) const NETWORKS: Form = Form::ListOf(
+const ACTION: SettingForm = SettingForm::OneOf(&["refuse", "warn", "off"]);
+pub(super) const NETWORKS: SettingForm = SettingForm::ListOf(
     |text| network(text).is_some(),
     "addresses and networks, such as \"192.0.2.0/24\"",
 );
-const DRIFT: Form = Form::OneOf(&["report", "restore"]);
+const DRIFT: SettingForm = SettingForm::OneOf(&["report", "restore"]);
 
 /// All stanzas.
 const STANZAS: &[StanzaForm] = &[
@@ -51,51 +51,51 @@ const STANZAS: &[StanzaForm] = &[
         options: &[
             ("errors", ACTION),
             ("warnings", ACTION),
-            ("ignore", Form::List),
-            ("allow_unknown", Form::List),
-            ("node_local", Form::List),
+            ("ignore", SettingForm::List),
+            ("allow_unknown", SettingForm::List),
+            ("node_local", SettingForm::List),
         ],
     },
     StanzaForm {
         name: "nodes",
         options: &[
-            ("confirm", Form::Number { from: 1, to: 600, example: 60 }),
+            ("confirm", SettingForm::Number { from: 1, to: 600, example: 60 }),
             ("drift", DRIFT),
-            ("restore_after", Form::Number { from: 0, to: 86_400, example: 300 }),
+            ("restore_after", SettingForm::Number { from: 0, to: 86_400, example: 300 }),
         ],
     },
     StanzaForm {
         name: "rollout",
         options: &[
-            ("waves", Form::List),
-            ("bake", Form::Number { from: 0, to: MAX_BAKE as u64, example: 300 }),
-            ("max_failed", Form::Number { from: 0, to: 20_000, example: 0 }),
-            ("at_once", Form::Number { from: 1, to: 20_000, example: 20 }),
-            ("on_failure", Form::OneOf(&["back", "stop"])),
-            ("freeze", Form::OneOf(&["yes", "no"])),
+            ("waves", SettingForm::List),
+            ("bake", SettingForm::Number { from: 0, to: MAX_BAKE as u64, example: 300 }),
+            ("max_failed", SettingForm::Number { from: 0, to: 20_000, example: 0 }),
+            ("at_once", SettingForm::Number { from: 1, to: 20_000, example: 20 }),
+            ("on_failure", SettingForm::OneOf(&["back", "stop"])),
+            ("freeze", SettingForm::OneOf(&["yes", "no"])),
         ],
     },
-    StanzaForm { name: "group", options: &[("nodes", Form::List)] },
+    StanzaForm { name: "group", options: &[("nodes", SettingForm::List)] },
     StanzaForm {
         name: "approval",
         options: &[
-            ("required", Form::Number { from: 0, to: 10, example: 1 }),
-            ("paths", Form::List),
+            ("required", SettingForm::Number { from: 0, to: 10, example: 1 }),
+            ("paths", SettingForm::List),
         ],
     },
-    StanzaForm { name: "writers", options: &[("accounts", Form::List)] },
+    StanzaForm { name: "writers", options: &[("accounts", SettingForm::List)] },
     StanzaForm { name: "webhook", options: WEBHOOK },
     StanzaForm { name: "mail", options: MAIL },
     StanzaForm { name: "metrics", options: &[("allow", NETWORKS)] },
-    StanzaForm { name: "signer", options: &[("keys", Form::List)] },
+    StanzaForm { name: "signer", options: &[("keys", SettingForm::List)] },
 ];
 
 /// The options that stand outside of stanzas. They hold for the whole cluster.
-const OPTIONS: &[(&str, Form)] = &[
+const OPTIONS: &[(&str, SettingForm)] = &[
     ("drift", DRIFT),
-    ("node_access", Form::OneOf(&["own", "all"])),
-    ("shared_node_password", Form::OneOf(&["on", "off"])),
-    ("signatures", Form::OneOf(&["required", "optional"])),
+    ("node_access", SettingForm::OneOf(&["own", "all"])),
+    ("shared_node_password", SettingForm::OneOf(&["on", "off"])),
+    ("signatures", SettingForm::OneOf(&["required", "optional"])),
 ];
 
 /// The decisions for one subcluster.
@@ -239,7 +239,7 @@ pub(super) fn check(file: &Scope<'_>) -> Vec<Diagnostic> {
 /// What is wrong with a statement that has not the name of a stanza.
 fn check_outside(statement: &Statement<'_>) -> Option<Diagnostic> {
     let name = statement.name();
-    let has_name = |(known, _): &&(&str, Form)| name.is(known);
+    let has_name = |(known, _): &&(&str, SettingForm)| name.is(known);
     if let (Statement::Option(option), Some((_, form))) = (statement, OPTIONS.iter().find(has_name))
     {
         return check_value(option, form);
@@ -277,36 +277,36 @@ fn check_stanza(stanza: &Stanza<'_>, form: &StanzaForm, found: &mut Vec<Diagnost
     }
 }
 
-fn check_value(option: &Assignment<'_>, form: &Form) -> Option<Diagnostic> {
+fn check_value(option: &Assignment<'_>, form: &SettingForm) -> Option<Diagnostic> {
     let (name, span) = (option.name.text, option.value.span());
     match (form, &option.value) {
-        (Form::OneOf(words), Value::Text(word)) if words.contains(&word.text) => None,
-        (Form::OneOf(words), _) => {
+        (SettingForm::OneOf(words), Value::Text(word)) if words.contains(&word.text) => None,
+        (SettingForm::OneOf(words), _) => {
             let message = format!("{name} is one of {}", words.join(", "));
             Some(invalid(span, message).with_help(format!("write {name} = {}", words[0])))
         }
-        (Form::Number { from, to, .. }, Value::Text(word))
+        (SettingForm::Number { from, to, .. }, Value::Text(word))
             if word.text.parse().is_ok_and(|number: u64| (from..=to).contains(&&number)) =>
         {
             None
         }
-        (Form::Number { from, to, example }, _) => {
+        (SettingForm::Number { from, to, example }, _) => {
             let message = format!("{name} is a number from {from} to {to}");
             Some(invalid(span, message).with_help(format!("write {name} = {example}")))
         }
-        (Form::List, Value::List(values, _))
+        (SettingForm::List, Value::List(values, _))
             if values.iter().all(|value| matches!(value, Value::Text(_))) =>
         {
             None
         }
-        (Form::Text(is_valid, _), Value::Text(word)) if is_valid(word.text) => None,
-        (Form::Text(_, what), _) => Some(invalid(span, format!("{name} is {what}"))),
-        (Form::ListOf(is_valid, what), Value::List(values, _)) => {
+        (SettingForm::Text(is_valid, _), Value::Text(word)) if is_valid(word.text) => None,
+        (SettingForm::Text(_, what), _) => Some(invalid(span, format!("{name} is {what}"))),
+        (SettingForm::ListOf(is_valid, what), Value::List(values, _)) => {
             let wrong =
                 values.iter().find(|it| !matches!(it, Value::Text(word) if is_valid(word.text)))?;
             Some(invalid(wrong.span(), format!("{name} is a list of {what}")))
         }
-        (Form::List | Form::ListOf(..), _) => {
+        (SettingForm::List | SettingForm::ListOf(..), _) => {
             let help = format!("write {name} = ( \"ONE\" \"ANOTHER\" )");
             Some(invalid(span, format!("{name} is a list of texts")).with_help(help))
         }

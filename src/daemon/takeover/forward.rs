@@ -7,7 +7,7 @@ use std::process::Command;
 
 use nix::unistd::geteuid;
 
-use super::plan::Plan;
+use super::plan::TakeoverPlan;
 use super::{switch, undo};
 use crate::accounts::SERVICE;
 use crate::daemon::args::{Args, ConversionOptions};
@@ -22,7 +22,7 @@ use crate::{print, tls};
 
 pub(super) fn take_over(
     args: &Args,
-    plan: &Plan<'_>,
+    plan: &TakeoverPlan<'_>,
     options: &ConversionOptions,
 ) -> Result<(), Failure> {
     let layout = plan.layout;
@@ -64,7 +64,7 @@ pub(super) fn take_over(
     Ok(())
 }
 
-fn exchange(plan: &Plan<'_>, prepared: Option<Prepared<'_>>) -> Result<(), Failure> {
+fn exchange(plan: &TakeoverPlan<'_>, prepared: Option<Prepared<'_>>) -> Result<(), Failure> {
     TakeoverRecord::begin(plan.layout)?;
     switch(plan.layout, "stop-original")?;
     if !OriginalSite::find(plan.layout)?.is_same_as(&plan.site) {
@@ -85,7 +85,7 @@ fn with(mut failure: Failure, consequence: &str) -> Failure {
     failure
 }
 
-fn back_up(plan: &Plan<'_>) -> io::Result<()> {
+fn back_up(plan: &TakeoverPlan<'_>) -> io::Result<()> {
     let (new, mut tar) = (plan.backup().with_extension("new"), Command::new("tar"));
     tar.args(["--create", "--directory=/", "--files-from=/dev/null", "--file"]).arg(&new).arg("--");
     tar.args(plan.site.paths.iter().filter_map(|path| path.strip_prefix("/").ok()));
@@ -99,7 +99,7 @@ fn back_up(plan: &Plan<'_>) -> io::Result<()> {
 
 /// All that can be done while the original serves.
 struct Prepared<'a> {
-    plan: &'a Plan<'a>,
+    plan: &'a TakeoverPlan<'a>,
     staging: Staging,
     store: Store,
     authors: AuthorMap,
@@ -111,7 +111,7 @@ struct Prepared<'a> {
 impl<'a> Prepared<'a> {
     fn new(
         args: &Args,
-        plan: &'a Plan<'a>,
+        plan: &'a TakeoverPlan<'a>,
         options: &'a ConversionOptions,
     ) -> Result<Self, Failure> {
         let authors = import_svn::authors(options)?;

@@ -18,13 +18,13 @@ const BYTES_PER_SECOND: u64 = 5 << 20;
 const ROOM_FACTOR: u64 = 5;
 const ROOM_FOR_LOG: u64 = 100 << 20;
 
-pub(super) struct Plan<'a> {
+pub(super) struct TakeoverPlan<'a> {
     pub(super) layout: &'a Layout,
     pub(super) site: OriginalSite,
     bytes: u64,
 }
 
-impl<'a> Plan<'a> {
+impl<'a> TakeoverPlan<'a> {
     pub(super) fn new(layout: &'a Layout) -> Result<Self, Failure> {
         let site = OriginalSite::find(layout)?;
         let state = layout.state();

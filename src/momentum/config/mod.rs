@@ -29,4 +29,4 @@ pub use token::{Kind, Token};
 pub use tree::{Assignment, Include, Scope, Stanza, Statement, Value, Word};
 
 pub(super) use diagnostic::excerpt;
-pub(super) use lexer::{Layout, tokens};
+pub(super) use lexer::{LexerLayout, tokens};

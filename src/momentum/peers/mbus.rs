@@ -1,7 +1,7 @@
 //! The older file of the messaging bus, mbus.conf.
 
 use super::{Peer, Peers, PeersError, invalid, read_file};
-use crate::momentum::config::{Diagnostic, Kind, Layout, Token, excerpt, tokens};
+use crate::momentum::config::{Diagnostic, Kind, LexerLayout, Token, excerpt, tokens};
 
 /// Reads the members of every `Spread_Segment`. All other settings belong to the Spread daemon and
 /// are ignored.
@@ -17,7 +17,7 @@ pub fn from_mbus(bytes: &[u8]) -> Result<Vec<Peer>, PeersError> {
 /// # Errors
 /// The first thing that is wrong with it.
 pub fn read(text: &str) -> Result<Vec<Peer>, Diagnostic> {
-    let (tokens, unreadable) = tokens(text, Layout::Ignored);
+    let (tokens, unreadable) = tokens(text, LexerLayout::Ignored);
     if let Some(error) = unreadable.into_iter().next() {
         return Err(error);
     }

@@ -1,7 +1,7 @@
 //! Judges the files before and after a change.
 
-use super::examinations::{Examinations, ExaminedFiles};
-use super::files::{Files, Part};
+use super::examinations::{Examinations, ExaminedSide};
+use super::files::{FilesByPath, Part};
 use super::without_includes;
 use crate::node::Error;
 use crate::node::working_copy::GLOBAL;
@@ -15,14 +15,14 @@ pub const GLOBAL_PREFIX: &str = "global/";
 /// The files before and after a change.
 pub struct Comparison<'r> {
     subcluster: String,
-    before: Files<'r>,
-    after: Files<'r>,
+    before: FilesByPath<'r>,
+    after: FilesByPath<'r>,
 }
 
 impl<'r> Comparison<'r> {
     /// Compares the files of these repositories, which are in one working copy of the subcluster.
     pub fn new(subcluster: &str, parts: &[Part<'r>]) -> Self {
-        let (mut before, mut after) = (Files::new(), Files::new());
+        let (mut before, mut after) = (FilesByPath::new(), FilesByPath::new());
         parts.iter().for_each(|part| part.add_to(&mut before, &mut after));
         Self { subcluster: subcluster.to_owned(), before, after }
     }
@@ -105,7 +105,7 @@ impl<'r> Comparison<'r> {
     }
 
     /// The rules for the subcluster. If those in the files cannot be used, the defaults hold.
-    fn policy(&self, files: &Files<'_>) -> Policy {
+    fn policy(&self, files: &FilesByPath<'_>) -> Policy {
         let settings = files.get(SETTINGS_FILE).and_then(|file| file.content().ok());
         let policy = settings.and_then(|content| Policy::read(&content, &self.subcluster).ok());
         policy.unwrap_or_default()
@@ -113,10 +113,10 @@ impl<'r> Comparison<'r> {
 }
 
 fn site(
-    files: &Files<'_>,
+    files: &FilesByPath<'_>,
     examinations: &Examinations,
     searched: Option<&[String]>,
 ) -> Result<Site, Error> {
-    let files = ExaminedFiles { files, examinations, searched };
+    let files = ExaminedSide { files, examinations, searched };
     Site::read(&files).map_err(Error::file("the configuration".as_ref()))
 }

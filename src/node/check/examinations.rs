@@ -10,7 +10,7 @@ use std::thread;
 
 use git2::Oid;
 
-use super::files::Files;
+use super::files::FilesByPath;
 use crate::validation::{self, Examined, Format, examine};
 
 /// So many files are examined faster than a thread is started.
@@ -29,7 +29,7 @@ impl Examinations {
     ///
     /// # Errors
     /// If one cannot be read.
-    pub fn of(sides: &[&Files<'_>]) -> Result<Self, git2::Error> {
+    pub fn of(sides: &[&FilesByPath<'_>]) -> Result<Self, git2::Error> {
         let mut contents = Contents::new();
         for (path, file) in sides.iter().flat_map(|files| files.iter()) {
             let Some(format) = Format::of(path).filter(|_| !file.is_link) else { continue };
@@ -60,16 +60,16 @@ fn examine_all(contents: Contents) -> HashMap<(Oid, Format), Arc<Examined>> {
 }
 
 /// One side of a comparison, as the checks see it.
-pub struct ExaminedFiles<'f> {
+pub struct ExaminedSide<'f> {
     /// The files.
-    pub files: &'f Files<'f>,
+    pub files: &'f FilesByPath<'f>,
     /// What is known of their content.
     pub examinations: &'f Examinations,
     /// The directories in which the mail server looks for files, if one node is meant.
     pub searched: Option<&'f [String]>,
 }
 
-impl validation::Files for ExaminedFiles<'_> {
+impl validation::Files for ExaminedSide<'_> {
     fn paths(&self) -> Vec<String> {
         self.files.keys().cloned().collect()
     }

@@ -7,7 +7,7 @@ use git2::{Oid, Repository};
 use crate::node::working_copy::TreeFiles;
 
 /// Files by their path in the working copy.
-pub type Files<'r> = BTreeMap<String, File<'r>>;
+pub type FilesByPath<'r> = BTreeMap<String, File<'r>>;
 
 /// A version of a file.
 #[derive(Clone, Copy)]
@@ -34,7 +34,7 @@ pub struct Part<'r> {
 
 impl<'r> Part<'r> {
     /// Adds the files to those of other repositories.
-    pub fn add_to(&self, before: &mut Files<'r>, after: &mut Files<'r>) {
+    pub fn add_to(&self, before: &mut FilesByPath<'r>, after: &mut FilesByPath<'r>) {
         before.extend(self.files(&self.before));
         after.extend(self.files(&self.after));
     }

@@ -19,7 +19,7 @@ use crate::node::{Credentials, Error, remote};
 const MAX_PASSWORD_FILE: u64 = 64 << 10;
 
 /// The person who calls eccfg, as far as that is known without a question.
-pub(in crate::node) struct Caller {
+pub(in crate::node) struct CallingUser {
     account: Option<String>,
     /// `None` if nobody sits at a terminal, or if nothing is to be remembered.
     memory: Option<LoginMemory>,
@@ -27,7 +27,7 @@ pub(in crate::node) struct Caller {
     is_forgotten: Cell<bool>,
 }
 
-impl Caller {
+impl CallingUser {
     /// Finds out who calls. Must be called while the process still has the rights of that person.
     pub(in crate::node) fn find(layout: &Layout, options: &GlobalOptions) -> Self {
         let may_remember = !options.no_auth_cache && io::stdin().is_terminal();

@@ -6,7 +6,7 @@ mod login_memory;
 mod process_list;
 mod service_account;
 
-pub(in crate::node) use caller::{Caller, is_account_given};
+pub(in crate::node) use caller::{CallingUser, is_account_given};
 pub use process_list::hide_from_process_list;
 pub use service_account::{load_service_credentials, store_service_password};
 

@@ -6,7 +6,7 @@ use super::{Checkout, WorkingCopy, WorkingCopyLock};
 use crate::node::Error;
 
 /// What was found and finished.
-pub struct Recovered {
+pub struct RecoveredUpdate {
     /// The files in which edits were set aside that could not be merged.
     pub set_aside: Vec<Vec<u8>>,
     /// Whether new files were live that nobody had accepted yet. The earlier ones are back.
@@ -18,7 +18,7 @@ impl WorkingCopy {
     ///
     /// # Errors
     /// [`Error::File`] or [`Error::Git`] if the working copy cannot be read or written.
-    pub fn recover(&mut self, _lock: &WorkingCopyLock) -> Result<Recovered, Error> {
+    pub fn recover(&mut self, _lock: &WorkingCopyLock) -> Result<RecoveredUpdate, Error> {
         let has_gone_back = self.undo_trial()?;
         let (current, checkouts) = (self.generation, self.checkouts.len());
         let set_aside = match UpdateJournal::read(&self.paths)? {
@@ -51,6 +51,6 @@ impl WorkingCopy {
         }
         self.paths.clear_staged_file()?;
         discard_other_tree(&self.paths)?;
-        Ok(Recovered { set_aside, has_gone_back })
+        Ok(RecoveredUpdate { set_aside, has_gone_back })
     }
 }

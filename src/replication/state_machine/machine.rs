@@ -99,7 +99,7 @@ impl StateMachine {
 }
 
 impl RaftStateMachine<Types> for StateMachine {
-    type SnapshotBuilder = Builder;
+    type SnapshotBuilder = SnapshotBuilder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, Membership), StorageError> {
         let state = self.state.now();
@@ -154,11 +154,11 @@ impl RaftStateMachine<Types> for StateMachine {
         Ok(outcomes)
     }
 
-    async fn get_snapshot_builder(&mut self) -> Builder {
+    async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
         // Now, and not when it is built: then more entries may have been applied.
         self.has_snapshot = true;
         let this = self.clone();
-        Builder(
+        SnapshotBuilder(
             task::spawn_blocking(move || this.manifest()).await.map_err(io::Error::other).flatten(),
         )
     }
@@ -191,11 +191,11 @@ impl RaftStateMachine<Types> for StateMachine {
 }
 
 /// A snapshot that has been taken.
-pub(in crate::replication) struct Builder(io::Result<SnapshotParts>);
+pub(in crate::replication) struct SnapshotBuilder(io::Result<SnapshotParts>);
 
 type SnapshotParts = (SnapshotManifest, SnapshotMeta<u64, MemberInfo>);
 
-impl RaftSnapshotBuilder<Types> for Builder {
+impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
     async fn build_snapshot(&mut self) -> Result<Snapshot<Types>, StorageError> {
         match &self.0 {
             Ok((manifest, meta)) => {

@@ -10,7 +10,7 @@ use http_body_util::{BodyExt, Empty, Full};
 use hyper::body::Incoming;
 use tokio::task;
 
-use super::wire::Body;
+use super::wire::MemberBody;
 use crate::repository::{Error, Spool, SpoolWriter};
 
 /// Size of a chunk, in bytes.
@@ -21,22 +21,22 @@ const MAX_WAITING_CHUNKS: usize = 2;
 const MAX_SPOOLED: u64 = 4 << 30;
 
 /// An empty body.
-pub fn empty() -> Body {
+pub fn empty() -> MemberBody {
     Empty::new().map_err(|never| match never {}).boxed_unsync()
 }
 
 /// A body that is in memory.
-pub fn bytes(content: Vec<u8>) -> Body {
+pub fn bytes(content: Vec<u8>) -> MemberBody {
     Full::new(Bytes::from(content)).map_err(|never| match never {}).boxed_unsync()
 }
 
 /// The content of a file.
-pub fn file(file: File) -> Body {
+pub fn file(file: File) -> MemberBody {
     in_chunks(move |buffer| (&file).read(buffer))
 }
 
 /// What was spooled.
-pub fn spool(spool: Spool) -> Body {
+pub fn spool(spool: Spool) -> MemberBody {
     let mut offset = 0;
     in_chunks(move |buffer| {
         let chunk = spool.read_at(offset, buffer.len())?;
@@ -46,7 +46,7 @@ pub fn spool(spool: Spool) -> Body {
     })
 }
 
-fn in_chunks(mut read: impl FnMut(&mut [u8]) -> io::Result<usize> + Send + 'static) -> Body {
+fn in_chunks(mut read: impl FnMut(&mut [u8]) -> io::Result<usize> + Send + 'static) -> MemberBody {
     let (sender, channel) = Channel::<Bytes, io::Error>::new(MAX_WAITING_CHUNKS);
     let runtime = tokio::runtime::Handle::current();
     task::spawn_blocking(move || {

@@ -19,7 +19,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use super::wire::{Body, MAX_ANSWER, PORT};
+use super::wire::{MAX_ANSWER, MemberBody, PORT};
 use crate::momentum::Address;
 use crate::replication::membership::Addresses;
 use crate::replication::raft::MemberInfo;
@@ -55,7 +55,7 @@ struct SharedLink {
     /// Other addresses at which the member may be reached.
     addresses: Arc<Addresses>,
     tls: Arc<ServerTls>,
-    connection: Mutex<Option<SendRequest<Body>>>,
+    connection: Mutex<Option<SendRequest<MemberBody>>>,
     /// When the member has answered last.
     last_heard: std::sync::Mutex<Instant>,
 }
@@ -110,7 +110,7 @@ impl PeerLink {
         &self,
         method: Method,
         path: &str,
-        body: Body,
+        body: MemberBody,
     ) -> Result<Response<Incoming>, PeerError> {
         let mut connection = self.connection().await?;
         let link = &self.0;
@@ -135,7 +135,7 @@ impl PeerLink {
 
     /// The open connection, or a new one. A new one is made to the end even if this request is given up
     /// before: over a slow network, that takes longer than some requests may.
-    async fn connection(&self) -> Result<SendRequest<Body>, PeerError> {
+    async fn connection(&self) -> Result<SendRequest<MemberBody>, PeerError> {
         if let Some(open) = self.0.open_connection() {
             return Ok(open);
         }
@@ -146,7 +146,7 @@ impl PeerLink {
 }
 
 impl SharedLink {
-    fn open_connection(&self) -> Option<SendRequest<Body>> {
+    fn open_connection(&self) -> Option<SendRequest<MemberBody>> {
         let connection = self.connection.try_lock().ok()?;
         connection.as_ref().filter(|connection| !connection.is_closed()).cloned()
     }
@@ -159,7 +159,7 @@ impl SharedLink {
     }
 
     /// Whoever comes while a connection is being made waits for that one.
-    async fn connect_once(&self) -> Result<SendRequest<Body>, PeerError> {
+    async fn connect_once(&self) -> Result<SendRequest<MemberBody>, PeerError> {
         let mut kept = self.connection.lock().await;
         if let Some(connection) = kept.as_ref().filter(|connection| !connection.is_closed()) {
             return Ok(connection.clone());
@@ -171,7 +171,7 @@ impl SharedLink {
         Ok(kept.insert(made).clone())
     }
 
-    async fn connect(&self) -> io::Result<SendRequest<Body>> {
+    async fn connect(&self) -> io::Result<SendRequest<MemberBody>> {
         let stream = self.dial_all().await?;
         let (sender, connection) = http2::Builder::new(TokioExecutor::new())
             .timer(TokioTimer::new())

@@ -17,8 +17,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::authorize::AuthorizedRequest;
 use super::wire::{
-    ADMITTED, ANNOUNCE, APPEND, AUDIT, Body, COMPARE, FORGET_NODE, FORWARD, Forward, HAND_OVER,
-    IMPORT, LEAD, LOG_POSITION, MEMBERS, NODE_KEY, NODE_REPORTS, OBJECTS, PACKS, PORT, PROPOSE,
+    ADMITTED, ANNOUNCE, APPEND, AUDIT, COMPARE, FORGET_NODE, FORWARD, Forward, HAND_OVER, IMPORT,
+    LEAD, LOG_POSITION, MEMBERS, MemberBody, NODE_KEY, NODE_REPORTS, OBJECTS, PACKS, PORT, PROPOSE,
     Propose, READ, REVOKE, ReadIndex, SNAPSHOT, STATUS, SnapshotSent, TRY_ADDRESS, VOTE,
 };
 use super::{body, transfer};
@@ -73,7 +73,7 @@ impl Member {
         self: &Arc<Self>,
         request: Request<Incoming>,
         key: KeyId,
-    ) -> Result<Response<Body>, ErrorResponse> {
+    ) -> Result<Response<MemberBody>, ErrorResponse> {
         let access = &self.membership.access;
         let authorized = AuthorizedRequest::new(access, self.id, key, &request)?;
         let path = authorized.path.as_str();
@@ -201,7 +201,7 @@ fn require_complete_log(is_allowed: bool) -> Result<(), ErrorResponse> {
     if is_allowed { Ok(()) } else { Err(unavailable(STALE_LOG)) }
 }
 
-fn json(answer: &impl Serialize) -> Result<Response<Body>, ErrorResponse> {
+fn json(answer: &impl Serialize) -> Result<Response<MemberBody>, ErrorResponse> {
     let content = serde_json::to_vec(answer).map_err(unavailable)?;
     Ok(Response::new(body::bytes(content)))
 }
@@ -211,7 +211,7 @@ pub fn unavailable(error: impl Display) -> ErrorResponse {
     (StatusCode::SERVICE_UNAVAILABLE, error.to_string())
 }
 
-fn plain((status, text): ErrorResponse) -> Response<Body> {
+fn plain((status, text): ErrorResponse) -> Response<MemberBody> {
     let mut response = Response::new(body::bytes(text.into_bytes()));
     *response.status_mut() = status;
     response

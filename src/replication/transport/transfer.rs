@@ -10,7 +10,7 @@ use tokio::task;
 
 use super::body;
 use super::server::{ErrorResponse, unavailable};
-use super::wire::{Body, MissingObjects};
+use super::wire::{MemberBody, MissingObjects};
 use crate::protocol::FetchRequest;
 use crate::repository::{Error, FetchAnswer, Inbox, PushedPack, Spool, Store};
 
@@ -21,7 +21,7 @@ pub async fn receive_pack(
     spool_dir: &Path,
     pack: &str,
     request: Request<Incoming>,
-) -> Result<Response<Body>, ErrorResponse> {
+) -> Result<Response<MemberBody>, ErrorResponse> {
     let bad =
         || (StatusCode::BAD_REQUEST, "the request does not say how much was pushed".to_owned());
     let query = request.uri().query().unwrap_or_default();
@@ -42,7 +42,7 @@ pub async fn receive_pack(
 }
 
 /// Sends a stored pack.
-pub fn send_pack(inbox: &Inbox, pack: &str) -> Result<Response<Body>, ErrorResponse> {
+pub fn send_pack(inbox: &Inbox, pack: &str) -> Result<Response<MemberBody>, ErrorResponse> {
     let missing = || (StatusCode::NOT_FOUND, format!("there is no pack {pack}"));
     let (pushed, file) = inbox.open_pack(pack).ok_or_else(missing)?;
     let mut response = Response::new(body::file(file));
@@ -56,7 +56,7 @@ pub async fn send_objects(
     store: &Store,
     spool_dir: &Path,
     MissingObjects { subcluster, wants, haves }: MissingObjects,
-) -> Result<Response<Body>, ErrorResponse> {
+) -> Result<Response<MemberBody>, ErrorResponse> {
     let subcluster = store.get(&subcluster).map_err(unavailable)?;
     let request = FetchRequest { wants, haves, done: true, ..FetchRequest::default() };
     let request = Arc::new(request);

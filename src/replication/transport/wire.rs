@@ -73,7 +73,7 @@ pub const MAX_ANSWER: usize = 16 << 20;
 pub const MAX_QUESTION: usize = 64 << 20;
 
 /// A body of any kind.
-pub type Body = UnsyncBoxBody<Bytes, io::Error>;
+pub type MemberBody = UnsyncBoxBody<Bytes, io::Error>;
 
 /// A snapshot, and the vote of the leader that sends it.
 #[derive(Serialize, Deserialize)]

@@ -5,7 +5,7 @@ use std::sync::{Mutex, PoisonError};
 
 use git2::{ErrorCode, ObjectType, Oid, Repository};
 
-use super::site_files::Revision;
+use super::site_files::RevisionTree;
 use crate::libgit2;
 use crate::momentum::GLOBAL;
 use crate::momentum::config::ParseError;
@@ -30,21 +30,21 @@ impl Store {
     /// Calls `work` with the newest files of `global`, if there are any.
     pub(super) fn with_global<T>(
         &self,
-        work: impl FnOnce(Option<Revision<'_>>) -> Result<T, Error>,
+        work: impl FnOnce(Option<RevisionTree<'_>>) -> Result<T, Error>,
     ) -> Result<T, Error> {
         let global = self.get_if_open(GLOBAL).and_then(Result::ok);
         let Some((global, head)) = global.and_then(|it| Some((it.clone(), it.snapshot().head?)))
         else {
             return work(None);
         };
-        global.read(|repository| work(Some(Revision::of(repository, head.commit)?)))
+        global.read(|repository| work(Some(RevisionTree::of(repository, head.commit)?)))
     }
 
     /// What the settings in these files of `global` say about a subcluster. If they cannot be used, the
     /// defaults hold.
     pub(super) fn policy(
         &self,
-        global: Option<Revision<'_>>,
+        global: Option<RevisionTree<'_>>,
         subcluster: &str,
     ) -> Result<Policy, Error> {
         Ok(read_policy(global, subcluster)?.unwrap_or_else(|BrokenFile { file, error }| {
@@ -92,7 +92,7 @@ pub fn settings_on_disk(repositories: &Path) -> Result<Vec<u8>, Error> {
 
 fn settings_in(repository: &Repository, commit: Id) -> Result<Vec<u8>, Error> {
     let content =
-        read_settings(Some(Revision::of(repository, commit)?), |content| Ok(content.to_vec()))?;
+        read_settings(Some(RevisionTree::of(repository, commit)?), |content| Ok(content.to_vec()))?;
     Ok(content.and_then(Result::ok).unwrap_or_default())
 }
 
@@ -105,7 +105,7 @@ pub(super) struct BrokenFile {
 /// Reads the rules for a subcluster from these files of `global`. The outer error means that the repository
 /// cannot be read.
 pub(super) fn read_policy(
-    global: Option<Revision<'_>>,
+    global: Option<RevisionTree<'_>>,
     subcluster: &str,
 ) -> Result<Result<Policy, BrokenFile>, Error> {
     let read = |content: &[u8]| Policy::read(content, subcluster);
@@ -115,10 +115,10 @@ pub(super) fn read_policy(
 /// What `read` makes of the settings in these files of `global`; none if there is no such file. The outer error
 /// means that the repository cannot be read.
 fn read_settings<T>(
-    global: Option<Revision<'_>>,
+    global: Option<RevisionTree<'_>>,
     read: impl FnOnce(&[u8]) -> Result<T, ParseError>,
 ) -> Result<Option<Result<T, BrokenFile>>, Error> {
-    let Some(Revision { repository, tree: Some(tree) }) = global else { return Ok(None) };
+    let Some(RevisionTree { repository, tree: Some(tree) }) = global else { return Ok(None) };
     let name = SETTINGS_FILE.trim_start_matches("global/");
     let file = match repository.find_tree(tree)?.get_path(name.as_ref()) {
         Err(error) if error.code() == ErrorCode::NotFound => return Ok(None),

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use git2::Oid;
 
-use super::site_files::{Revision, SiteFiles};
+use super::site_files::{RevisionTree, SiteFiles};
 use crate::repository::Error;
 use crate::validation::Site;
 
@@ -22,7 +22,7 @@ impl LastSite {
     /// The files of these revisions. If they are not those that were judged last, `list` lists them.
     pub(super) fn get<'a>(
         &self,
-        revisions: [Option<Revision<'_>>; 2],
+        revisions: [Option<RevisionTree<'_>>; 2],
         list: impl FnOnce() -> Result<SiteFiles<'a>, Error>,
     ) -> Result<Arc<Site>, Error> {
         let last = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
@@ -35,7 +35,7 @@ impl LastSite {
     /// Reads the files of these revisions, and keeps what is known of them if it is not too much.
     pub(super) fn read(
         &self,
-        revisions: [Option<Revision<'_>>; 2],
+        revisions: [Option<RevisionTree<'_>>; 2],
         files: &SiteFiles<'_>,
     ) -> Result<Arc<Site>, Error> {
         let site = Arc::new(Site::read(files)?);
@@ -45,6 +45,6 @@ impl LastSite {
     }
 }
 
-fn key_of(revisions: [Option<Revision<'_>>; 2]) -> Key {
+fn key_of(revisions: [Option<RevisionTree<'_>>; 2]) -> Key {
     revisions.map(|revision| revision.and_then(|revision| revision.tree))
 }

@@ -3,7 +3,7 @@
 use git2::Repository;
 
 use super::Findings;
-use super::site_files::{Revision, SiteFiles};
+use super::site_files::{RevisionTree, SiteFiles};
 use crate::momentum::GLOBAL;
 use crate::protocol::Id;
 use crate::repository::policy::changed_paths;
@@ -33,8 +33,8 @@ impl LiveChange<'_> {
     /// # Errors
     /// If a file cannot be read.
     pub(in crate::repository) fn check(&self) -> Result<Findings, Error> {
-        let old = Revision::of(self.repository, self.old)?;
-        let new = Revision::of(self.repository, self.new)?;
+        let old = RevisionTree::of(self.repository, self.old)?;
+        let new = RevisionTree::of(self.repository, self.new)?;
         let is_global = self.subcluster.name().as_str() == GLOBAL;
         if !self.concerns_checks(old, new, is_global)? {
             return Ok(Findings::default());
@@ -53,8 +53,8 @@ impl LiveChange<'_> {
     /// Whether a file that is checked changes, or one goes to which others may refer.
     fn concerns_checks(
         &self,
-        old: Revision<'_>,
-        new: Revision<'_>,
+        old: RevisionTree<'_>,
+        new: RevisionTree<'_>,
         is_global: bool,
     ) -> Result<bool, Error> {
         let dir = if is_global { format!("{GLOBAL}/") } else { String::new() };
@@ -69,9 +69,9 @@ impl LiveChange<'_> {
 
     fn judge(
         &self,
-        old: Revision<'_>,
-        new: Revision<'_>,
-        global: Option<Revision<'_>>,
+        old: RevisionTree<'_>,
+        new: RevisionTree<'_>,
+        global: Option<RevisionTree<'_>>,
     ) -> Result<Findings, Error> {
         let policy = self.store.policy(global, self.subcluster.name().as_str())?;
         if policy.is_off() {
@@ -91,8 +91,8 @@ impl LiveChange<'_> {
     /// so small, and the others may be thousands.
     fn judge_alone(
         &self,
-        old: Revision<'_>,
-        new: Revision<'_>,
+        old: RevisionTree<'_>,
+        new: RevisionTree<'_>,
         policy: &Policy,
     ) -> Result<Option<Findings>, Error> {
         let paths = changed_paths(self.repository, old.tree, new.tree)?;
@@ -115,7 +115,11 @@ impl LiveChange<'_> {
 
     /// Judges new files of `global`, by the rules that were there before, and then what they break in other
     /// subclusters: that is told, as its administrators may be others.
-    fn judge_global(&self, old: Revision<'_>, new: Revision<'_>) -> Result<Findings, Error> {
+    fn judge_global(
+        &self,
+        old: RevisionTree<'_>,
+        new: RevisionTree<'_>,
+    ) -> Result<Findings, Error> {
         let examined = self.store.examined_files();
         let site = |global| SiteFiles::list(None, Some(global), examined);
         let (before, after) = (site(old)?, site(new)?);
@@ -129,7 +133,7 @@ impl LiveChange<'_> {
             }
             let policy = self.store.policy(Some(old), name.as_str())?;
             subcluster.read(|repository| {
-                let own = Revision::of(repository, head.commit)?;
+                let own = RevisionTree::of(repository, head.commit)?;
                 let site = |global| SiteFiles::list(Some(own), Some(global), examined);
                 let (before, after) = (site(old)?, site(new)?);
                 let mut report = compare(&before, &after, &policy)?;
@@ -142,7 +146,7 @@ impl LiveChange<'_> {
     }
 
     /// Whether all files are as in an earlier revision. That was live before, and may be needed again at once.
-    fn is_rollback(&self, new: Revision<'_>) -> Result<bool, Error> {
+    fn is_rollback(&self, new: RevisionTree<'_>) -> Result<bool, Error> {
         let newest = self.subcluster.snapshot().head.map_or(0, |head| head.revision);
         let earlier = (1..=newest).rev().take(MAX_EARLIER);
         for commit in earlier.map_while(|number| self.subcluster.revision_commit(number)) {

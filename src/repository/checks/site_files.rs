@@ -21,13 +21,13 @@ const LINK: i32 = 0o120000;
 
 /// The directory with all files of a subcluster at one revision.
 #[derive(Clone, Copy)]
-pub(super) struct Revision<'a> {
+pub(super) struct RevisionTree<'a> {
     pub(super) repository: &'a Repository,
     /// `None` before the first revision.
     pub(super) tree: Option<Oid>,
 }
 
-impl<'a> Revision<'a> {
+impl<'a> RevisionTree<'a> {
     /// The revision with this commit; none is the zero id.
     pub(super) fn of(repository: &'a Repository, commit: Id) -> Result<Self, Error> {
         let tree = match commit.is_zero() {
@@ -58,13 +58,13 @@ impl<'a> SiteFiles<'a> {
     /// # Errors
     /// If a directory cannot be read, or there are too many files.
     pub(super) fn list(
-        own: Option<Revision<'a>>,
-        global: Option<Revision<'a>>,
+        own: Option<RevisionTree<'a>>,
+        global: Option<RevisionTree<'a>>,
         examined: &'a ExaminedFiles,
     ) -> Result<Self, Error> {
         let mut site = Self { files: BTreeMap::new(), examined, size: Cell::default() };
         for (part, dir) in [(own, String::new()), (global, format!("{GLOBAL}/"))] {
-            if let Some(Revision { repository, tree: Some(tree) }) = part {
+            if let Some(RevisionTree { repository, tree: Some(tree) }) = part {
                 site.add(repository, &repository.find_tree(tree)?, &dir, MAX_DEPTH)?;
             }
         }
@@ -73,7 +73,7 @@ impl<'a> SiteFiles<'a> {
 
     /// These files alone; `None` if one of them is not there, or is no regular file.
     pub(super) fn only(
-        Revision { repository, tree }: Revision<'a>,
+        RevisionTree { repository, tree }: RevisionTree<'a>,
         paths: &[String],
         examined: &'a ExaminedFiles,
     ) -> Result<Option<Self>, Error> {

@@ -7,7 +7,7 @@ use std::path::Path;
 use git2::{ErrorCode, Repository};
 
 use super::global::read_policy;
-use super::site_files::{Revision, SiteFiles};
+use super::site_files::{RevisionTree, SiteFiles};
 use super::{ExaminedFiles, Findings, LiveChange};
 use crate::libgit2;
 use crate::momentum::GLOBAL;
@@ -68,8 +68,8 @@ impl WholeReport {
 }
 
 /// The live files on the disk.
-fn live(repository: &Repository) -> Result<Revision<'_>, Error> {
-    Revision::of(repository, ref_on_disk(repository, BOOT)?)
+fn live(repository: &Repository) -> Result<RevisionTree<'_>, Error> {
+    RevisionTree::of(repository, ref_on_disk(repository, BOOT)?)
 }
 
 impl Store {
@@ -87,7 +87,7 @@ impl Store {
             return Ok(Findings::default());
         };
         let repository = prepared.quarantine.standalone_repository()?;
-        let own = Revision::of(&repository, boot.new)?;
+        let own = RevisionTree::of(&repository, boot.new)?;
         self.with_global(|global| {
             let policy: Policy = self.policy(global, name.as_str())?;
             let files = match name.as_str() {

@@ -6,7 +6,7 @@ use git2::{ObjectType, Odb, Oid, Repository, Tree, TreeEntry};
 
 use super::shallow::{self, Cut};
 use crate::protocol::Filter;
-use crate::repository::objects::tree_walk::{self, Visit};
+use crate::repository::objects::tree_walk::{self, TreeVisitor};
 use crate::repository::{Error, Snapshot};
 
 /// The objects that a client wants, sorted by type.
@@ -274,7 +274,7 @@ impl<'a, 'p, 'f> ObjectVisitor<'a, 'p, 'f> {
     }
 }
 
-impl Visit for ObjectVisitor<'_, '_, '_> {
+impl TreeVisitor for ObjectVisitor<'_, '_, '_> {
     fn tree(&mut self, tree: &Tree<'_>, path: &[u8]) -> Result<(), Error> {
         match self.filter.trees || self.is_named && path.is_empty() {
             // libgit2 searches for deltas among objects with the same name.

@@ -14,7 +14,7 @@ use std::time::Duration;
 use git2::{ErrorClass, ErrorCode, ObjectType, Oid, Repository, Tree, TreeEntry};
 
 use super::pack_list::{self, PackFile};
-use super::tree_walk::{self, Seen, Visit};
+use super::tree_walk::{self, Seen, TreeVisitor};
 use crate::pack_format::merge;
 use crate::pack_intake::PackFiles;
 use crate::repository::{Error, Subcluster, segments};
@@ -166,7 +166,7 @@ impl Names<'_> {
     }
 }
 
-impl Visit for Names<'_> {
+impl TreeVisitor for Names<'_> {
     fn tree(&mut self, tree: &Tree<'_>, path: &[u8]) -> Result<(), Error> {
         self.set(tree.id(), path);
         Ok(())

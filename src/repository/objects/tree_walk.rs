@@ -8,7 +8,7 @@ use git2::{ObjectType, Oid, Repository, Sort, Tree, TreeEntry};
 use crate::repository::Error;
 
 /// A visitor of new directories and files.
-pub(in crate::repository) trait Visit {
+pub(in crate::repository) trait TreeVisitor {
     /// Visits a directory before its entries. `path` does not end with a slash, and is empty for
     /// the root.
     fn tree(&mut self, tree: &Tree<'_>, path: &[u8]) -> Result<(), Error>;
@@ -44,7 +44,7 @@ pub(in crate::repository) fn walk_new(
     tree: Oid,
     bases: &[Oid],
     seen: &mut Seen,
-    visit: &mut impl Visit,
+    visit: &mut impl TreeVisitor,
 ) -> Result<(), Error> {
     Walk { repository, seen, visit }.tree(tree, bases, &mut Vec::new(), 0)
 }
@@ -72,7 +72,7 @@ struct Walk<'a, V> {
     visit: &'a mut V,
 }
 
-impl<V: Visit> Walk<'_, V> {
+impl<V: TreeVisitor> Walk<'_, V> {
     fn tree(
         &mut self,
         id: Oid,

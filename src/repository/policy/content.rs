@@ -12,7 +12,7 @@ use super::tree_rules::{LINK, TreeRules, refuse_path};
 use super::{attributes, headers};
 use crate::momentum::{GLOBAL, checkout_obstacle};
 use crate::protocol::RefCommand;
-use crate::repository::objects::tree_walk::{self, Visit};
+use crate::repository::objects::tree_walk::{self, TreeVisitor};
 use crate::repository::{Error, Snapshot};
 
 /// Maximum size of a commit or a tag, in bytes: each request for a revision reads its commit.
@@ -22,7 +22,7 @@ const MAX_HEADER: usize = 1 << 20;
 pub(super) const MAX_CHECKED_FILE: usize = 1 << 20;
 
 /// A push whose content is checked. Its repository sees the objects in quarantine too.
-pub(super) struct Content<'a> {
+pub(super) struct PushedContent<'a> {
     pub(super) repository: &'a Repository,
     pub(super) snapshot: &'a Snapshot,
     /// The name of the subcluster that is pushed to.
@@ -31,7 +31,7 @@ pub(super) struct Content<'a> {
     pub(super) should_continue: &'a dyn Fn() -> bool,
 }
 
-impl Content<'_> {
+impl PushedContent<'_> {
     /// Checks every commit that `tip` reaches and no reference does yet. The parents, directories
     /// and files of each must be there, and every node must be able to check them out.
     ///
@@ -90,7 +90,7 @@ impl Content<'_> {
     /// come with another branch before.
     ///
     /// # Errors
-    /// Like [`Content::check`].
+    /// Like [`PushedContent::check`].
     pub(super) fn check_live(&self, tip: Oid) -> Result<(), Error> {
         for entry in self.repository.find_commit(tip)?.tree()?.iter() {
             let name = entry.name_bytes();
@@ -104,7 +104,7 @@ impl Content<'_> {
     /// Checks a tag and the tags that it points to.
     ///
     /// # Errors
-    /// Like [`Content::check`].
+    /// Like [`PushedContent::check`].
     pub(super) fn check_tags(&self, mut next: Option<Tag<'_>>) -> Result<(), Error> {
         while let Some(tag) = next {
             self.check_header(tag.id(), headers::check_tag)?;
@@ -192,7 +192,7 @@ impl NewObjects<'_> {
     }
 }
 
-impl Visit for NewObjects<'_> {
+impl TreeVisitor for NewObjects<'_> {
     fn tree(&mut self, tree: &Tree<'_>, path: &[u8]) -> Result<(), Error> {
         match (self.should_continue)() {
             true => self.rules.check(tree, path),

@@ -3,7 +3,7 @@
 
 use git2::{FileMode, Repository};
 
-use super::content::{Content, MAX_CHECKED_FILE};
+use super::content::{MAX_CHECKED_FILE, PushedContent};
 use super::{MAX_DEPTH, attributes, file_names};
 use crate::momentum::checkout_obstacle;
 use crate::repository::proposals::{APPROVALS, PROPOSALS};
@@ -45,7 +45,7 @@ pub(in crate::repository) fn check_imported(
     snapshot: &Snapshot,
     history: &ImportedHistory,
 ) -> Result<(), Error> {
-    let content = Content {
+    let content = PushedContent {
         repository,
         snapshot,
         subcluster: &history.subcluster,

@@ -6,7 +6,7 @@ use git2::{ErrorClass, ErrorCode, ObjectType, Oid, Repository};
 
 use super::changed_paths::changed_between;
 use super::commit_rules::{self, ChangeSource};
-use super::content::Content;
+use super::content::PushedContent;
 use super::fast_forward;
 use super::others_revisions::OthersRevisions;
 use crate::protocol::{Id, RefCommand};
@@ -110,7 +110,7 @@ pub fn judge(
     let judge_all = |repository: &Repository| {
         let name = subcluster.name().as_str();
         let content =
-            Content { repository, snapshot: &snapshot, subcluster: name, should_continue };
+            PushedContent { repository, snapshot: &snapshot, subcluster: name, should_continue };
         let checked = match pusher.rights {
             PushRights::All => content.check_together(commands),
             _ => HashSet::new(),
@@ -146,7 +146,7 @@ fn is_unreadable(error: &git2::Error) -> bool {
 struct Judge<'a> {
     repository: &'a Repository,
     subcluster: &'a Subcluster,
-    content: Content<'a>,
+    content: PushedContent<'a>,
     /// The commits whose content has been found in order.
     checked: HashSet<Oid>,
     /// The content of the newest settings, if a command needs them.

@@ -2,7 +2,7 @@
 
 use git2::{Commit, ErrorCode, ObjectType, Odb, Oid, Repository, Tree, TreeEntry};
 
-use crate::repository::objects::tree_walk::{self, Seen, Visit};
+use crate::repository::objects::tree_walk::{self, Seen, TreeVisitor};
 use crate::repository::refs::ref_names;
 use crate::repository::refs::snapshot::ref_on_disk;
 use crate::repository::{BOOT, Error, RUNNING, Subcluster};
@@ -119,7 +119,7 @@ struct Files<'a> {
     tip: &'a str,
 }
 
-impl Visit for Files<'_> {
+impl TreeVisitor for Files<'_> {
     fn tree(&mut self, _: &Tree<'_>, _: &[u8]) -> Result<(), Error> {
         Ok(())
     }

@@ -7,7 +7,7 @@ use git2::{Oid, Repository};
 
 use super::answer_cache::key;
 use super::objects::Objects;
-use super::plan::{CommitRange, Plan};
+use super::plan::{CommitRange, SegmentPlan};
 use super::segment_file::Segment;
 use super::{MAX_SEGMENTS_PER_CLONE, SegmentQuery, Segments};
 use crate::repository::{Error, Spool};
@@ -26,7 +26,7 @@ impl Segments {
         let key = key(&[tips, query.tags, &query.tag_ids()], "base");
         self.answers.get(key, || {
             let base = self.build_base(query.repository, tips, Objects::copy, query.spool_dir)?;
-            self.assemble(query, &Plan { segments: vec![base] })
+            self.assemble(query, &SegmentPlan { segments: vec![base] })
         })
     }
 

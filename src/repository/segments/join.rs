@@ -18,7 +18,7 @@ const HASH: usize = 20;
 const CHUNK: usize = 64 << 10;
 
 /// A part of a joined pack.
-pub(super) enum Part<'a> {
+pub(super) enum PackPart<'a> {
     /// The pack of a segment.
     Segment(&'a Segment),
     /// A pack that was built for this answer.
@@ -44,15 +44,19 @@ impl From<io::Error> for Failed {
 
 /// Writes the parts as one pack. Each part is checked with its own hash; if this fails, the output
 /// is unusable.
-pub(super) fn join(parts: &[Part<'_>], objects: usize, out: &mut impl Write) -> Result<(), Failed> {
+pub(super) fn join(
+    parts: &[PackPart<'_>],
+    objects: usize,
+    out: &mut impl Write,
+) -> Result<(), Failed> {
     let mut out = HashingWriter { out, hash: Sha1::new() };
     out.write(&head(objects))?;
     for (index, part) in parts.iter().enumerate() {
         match part {
-            Part::Entry(bytes) => out.write(bytes)?,
-            Part::Stored(entries) => entries.copy(|bytes| out.write(bytes))?,
-            Part::Built(spool) => copy(spool.reader(), spool.len(), index, &mut out)?,
-            Part::Segment(segment) => {
+            PackPart::Entry(bytes) => out.write(bytes)?,
+            PackPart::Stored(entries) => entries.copy(|bytes| out.write(bytes))?,
+            PackPart::Built(spool) => copy(spool.reader(), spool.len(), index, &mut out)?,
+            PackPart::Segment(segment) => {
                 let file = File::open(&segment.path).map_err(|_| Failed::Damaged(index))?;
                 copy(BufReader::with_capacity(CHUNK, file), segment.pack, index, &mut out)?;
             }

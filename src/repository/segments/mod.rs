@@ -37,7 +37,7 @@ use sha1::{Digest, Sha1};
 
 pub use self::answer_cache::AnswerInProgress;
 use self::answer_cache::{AnswerCache, key};
-use self::plan::{CommitRange, Plan};
+use self::plan::{CommitRange, SegmentPlan};
 pub use self::pushed::PushedPack;
 pub(super) use self::query::SegmentQuery;
 pub(super) use self::segment_file::{UNFINISHED_PREFIX, make_dir};
@@ -111,7 +111,7 @@ impl Segments {
         self.answers.get(key, build)
     }
 
-    fn plan<N: Fn(Oid) -> Option<u64>>(&self, range: &CommitRange<'_, N>) -> Option<Plan> {
+    fn plan<N: Fn(Oid) -> Option<u64>>(&self, range: &CommitRange<'_, N>) -> Option<SegmentPlan> {
         let mut state = self.store.state();
         let plan = range.plan(&state)?;
         if let Some(base) = plan.segments.first().filter(|first| first.is_base()) {
@@ -126,7 +126,7 @@ impl Segments {
     fn answer_with_plan<N>(
         &self,
         query: &SegmentQuery<'_, N>,
-        plan: &Plan,
+        plan: &SegmentPlan,
     ) -> Result<Spool, Error> {
         let mut hash = Sha1::new();
         for segment in &plan.segments {

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use git2::{Oid, Repository};
 
-use super::join::{Part, join};
+use super::join::{PackPart, join};
 use super::table::Table;
 use crate::protocol::Filter;
 use crate::repository::fetch::answer;
@@ -96,7 +96,8 @@ impl Objects {
             let list = self.list.iter().filter(|(id, _)| !stored.contains(id)).cloned().collect();
             let others = Self { list, ..Self::default() }.build(repository, spool_dir).ok()?;
             let mut out = SpoolWriter::new(spool_dir);
-            join(&[Part::Built(&others), Part::Stored(&stored)], self.len(), &mut out).ok()?;
+            join(&[PackPart::Built(&others), PackPart::Stored(&stored)], self.len(), &mut out)
+                .ok()?;
             out.finish().ok()
         };
         // `git gc` may have replaced a pack. Any other error is met again, and reported as usual.

@@ -13,11 +13,11 @@ use super::table::Table;
 
 /// Segments, each after those that it depends on.
 #[derive(Debug, Default)]
-pub(super) struct Plan {
+pub(super) struct SegmentPlan {
     pub(super) segments: Vec<Arc<Segment>>,
 }
 
-impl Plan {
+impl SegmentPlan {
     /// The number of segments that a base made of these would contain.
     pub(super) fn joined(&self) -> u32 {
         let before: u32 = self.segments.iter().map(|segment| segment.joined).sum();
@@ -64,21 +64,23 @@ impl<N: Fn(Oid) -> Option<u64>> CommitRange<'_, N> {
     }
 
     /// The segments for the answer. `None` if no segments fit.
-    pub(super) fn plan(&self, state: &State) -> Option<Plan> {
+    pub(super) fn plan(&self, state: &State) -> Option<SegmentPlan> {
         let tips = self.tips();
         if !self.common.is_empty() {
             // If the client has only a part of a segment, its pack must be built.
             if self.common.iter().any(|id| state.is_inner(id)) {
                 return None;
             }
-            return self.walk(state, &tips, self.common).map(|(segments, _)| Plan { segments });
+            return self
+                .walk(state, &tips, self.common)
+                .map(|(segments, _)| SegmentPlan { segments });
         }
         let plans = state.bases.iter().rev().filter_map(|base| self.on(state, &tips, base));
         plans.min_by_key(|plan| plan.segments.len())
     }
 
     /// The plan that begins with this base. The base must not contain commits that are not wanted.
-    fn on(&self, state: &State, tips: &[Oid], base: &Arc<Segment>) -> Option<Plan> {
+    fn on(&self, state: &State, tips: &[Oid], base: &Arc<Segment>) -> Option<SegmentPlan> {
         let (mut segments, reached) = self.walk(state, tips, &base.tips)?;
         let newest = self.newest(tips);
         let is_wanted = |id: &Oid| {
@@ -88,7 +90,7 @@ impl<N: Fn(Oid) -> Option<u64>> CommitRange<'_, N> {
             return None;
         }
         segments.insert(0, base.clone());
-        Some(Plan { segments })
+        Some(SegmentPlan { segments })
     }
 
     /// The segments from `there` to `tips`, and the commits on the way.

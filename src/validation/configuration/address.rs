@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use crate::momentum::config::{Assignment, Code, Diagnostic, Value, Word};
-use crate::validation::options::{Fact, Scope};
+use crate::validation::options::{Fact, OptionScope};
 
 /// Options whose values are addresses and networks.
 const NETWORKS: [&str; 3] = ["relay_hosts", "prohibited_hosts", "skip_hosts"];
@@ -24,10 +24,10 @@ pub(super) fn option(option: &Assignment<'_>, known: &[Fact]) -> Option<Diagnost
 }
 
 /// What is wrong with the argument of a stanza.
-pub(super) fn argument(scope: Scope, argument: Word<'_>) -> Option<Diagnostic> {
+pub(super) fn argument(scope: OptionScope, argument: Word<'_>) -> Option<Diagnostic> {
     match scope {
-        Scope::Listen => listener(argument),
-        Scope::Peer => network(argument),
+        OptionScope::Listen => listener(argument),
+        OptionScope::Peer => network(argument),
         _ => None,
     }
 }

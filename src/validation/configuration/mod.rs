@@ -17,12 +17,12 @@ mod value;
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use self::settings::Settings;
-use super::options::{Fact, Scope, facts};
+use self::settings::SeenOptions;
+use super::options::{Fact, OptionScope, facts};
 use crate::momentum::config::{self, Assignment, Diagnostic, Stanza, Statement, Value, Word};
 
 pub(super) use name::wrong_scope;
-pub(super) use outline::{Fault, Include, Outline, Place, Reference, Restart, TopLevel};
+pub(super) use outline::{Fault, Outline, OutlineInclude, Place, Reference, Restart, TopLevel};
 
 /// Maximum number of mistakes that are looked for in one file, so that a hostile one costs little.
 const MAX_FAULTS: usize = 100;
@@ -37,7 +37,7 @@ pub(super) fn outline<'t>(text: &'t str, scope: &'t config::Scope<'t>) -> Outlin
         counted: (0, 1),
         unknown_names: 0,
         outline: Outline::default(),
-        settings: Settings::default(),
+        settings: SeenOptions::default(),
     };
     reader.scope(scope, Parent { place: Place::TopLevel, path: 0, needs_restart: false });
     reader.outline
@@ -49,7 +49,7 @@ struct Reader<'t> {
     counted: (usize, u32),
     unknown_names: usize,
     outline: Outline,
-    settings: Settings<'t>,
+    settings: SeenOptions<'t>,
 }
 
 /// What surrounds a statement.
@@ -69,7 +69,7 @@ impl<'t> Reader<'t> {
             match statement {
                 Statement::Option(option) => self.option(option, parent, number),
                 Statement::Stanza(stanza) => self.stanza(stanza, parent),
-                Statement::Include(include) => self.outline.includes.push(Include {
+                Statement::Include(include) => self.outline.includes.push(OutlineInclude {
                     path: include.path.text.into(),
                     span: include.path.span,
                     place: parent.place,
@@ -95,7 +95,7 @@ impl<'t> Reader<'t> {
     fn stanza(&mut self, stanza: &'t Stanza<'t>, parent: Parent) {
         let (name, known) = (stanza.name, facts(stanza.name.text));
         self.name(name, None, known, parent.place);
-        let place = parent.place.of_stanza(Scope::named(name.text), known);
+        let place = parent.place.of_stanza(OptionScope::named(name.text), known);
         if let (Place::Stanza(scope), Some(argument)) = (place, stanza.argument) {
             self.fault(name, address::argument(scope, argument));
             self.outline.define(scope, argument.text);

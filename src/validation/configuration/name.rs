@@ -2,7 +2,7 @@
 
 use super::value;
 use crate::momentum::config::{Code, Diagnostic, Span, Value, Word};
-use crate::validation::options::{Fact, Scope, similar, similar_fact, spelled_like};
+use crate::validation::options::{Fact, OptionScope, similar, similar_fact, spelled_like};
 
 /// What every module understands.
 const COMMON_TO_MODULES: [&str; 2] = ["enabled", "debug_level"];
@@ -14,7 +14,7 @@ pub(super) fn in_stanza(
     name: Word<'_>,
     value: Option<&Value<'_>>,
     known: &'static [Fact],
-    scope: Scope,
+    scope: OptionScope,
 ) -> Option<Diagnostic> {
     if let Some(fact) = known.iter().find(|fact| fact.scopes.contains(&scope)) {
         return if scope.is_core() { value::fault(name, value, fact) } else { None };
@@ -44,7 +44,8 @@ pub(super) fn anywhere(
     known: &'static [Fact],
 ) -> Option<(Diagnostic, bool)> {
     if known.is_empty() {
-        let is_possible = |fact: &Fact| fact.is_core() || fact.scopes.contains(&Scope::Global);
+        let is_possible =
+            |fact: &Fact| fact.is_core() || fact.scopes.contains(&OptionScope::Global);
         return Some((unknown(name, value, similar_fact(name.text, is_possible)?), true));
     }
     let core = known.iter().filter(|fact| fact.is_core());
@@ -66,7 +67,7 @@ pub(in crate::validation) fn wrong_scope(
     name: &str,
     span: Span,
     known: &[Fact],
-    scopes: &[Scope],
+    scopes: &[OptionScope],
     is_included: bool,
 ) -> Option<Diagnostic> {
     let core: Vec<&Fact> = known.iter().filter(|fact| fact.is_core()).collect();
@@ -75,7 +76,7 @@ pub(in crate::validation) fn wrong_scope(
         return None;
     }
     let mut place = places(scopes.iter().copied());
-    if is_included && scopes != [Scope::Global] {
+    if is_included && scopes != [OptionScope::Global] {
         place.push_str(", where this file is included");
     }
     let right = core.iter().flat_map(|fact| fact.scopes).copied().filter(|scope| scope.is_core());
@@ -84,8 +85,9 @@ pub(in crate::validation) fn wrong_scope(
     Some(Diagnostic::warning(span, Code::WrongScope, message).with_help(help))
 }
 
-fn places(right: impl Iterator<Item = Scope>) -> String {
-    let (global, stanzas): (Vec<_>, Vec<_>) = right.partition(|scope| *scope == Scope::Global);
+fn places(right: impl Iterator<Item = OptionScope>) -> String {
+    let (global, stanzas): (Vec<_>, Vec<_>) =
+        right.partition(|scope| *scope == OptionScope::Global);
     match (global.is_empty(), stanzas.is_empty()) {
         (false, true) => "outside of all stanzas".to_owned(),
         (false, false) => format!("outside of all stanzas, or in {}", listed(stanzas.into_iter())),
@@ -94,8 +96,8 @@ fn places(right: impl Iterator<Item = Scope>) -> String {
 }
 
 /// `Binding, Domain or Host`
-fn listed(scopes: impl Iterator<Item = Scope>) -> String {
-    let mut labels: Vec<_> = scopes.map(Scope::label).collect();
+fn listed(scopes: impl Iterator<Item = OptionScope>) -> String {
+    let mut labels: Vec<_> = scopes.map(OptionScope::label).collect();
     labels.sort_unstable();
     labels.dedup();
     match labels.split_last() {

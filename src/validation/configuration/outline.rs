@@ -1,7 +1,7 @@
 //! What the checks of all files together need to know of one.
 
 use crate::momentum::config::{Assignment, Diagnostic, Span, Value};
-use crate::validation::options::{Fact, Scope};
+use crate::validation::options::{Fact, OptionScope};
 
 /// What a file says, as far as other files matter for it.
 #[derive(Clone, Debug, Default)]
@@ -11,9 +11,9 @@ pub(in crate::validation) struct Outline {
     /// The statements outside of all stanzas.
     pub top_level: Vec<TopLevel>,
     pub(super) top_level_faults: usize,
-    pub includes: Vec<Include>,
+    pub includes: Vec<OutlineInclude>,
     /// The stanzas that others refer to by their argument.
-    pub defined: Vec<(Scope, Box<str>)>,
+    pub defined: Vec<(OptionScope, Box<str>)>,
     pub references: Vec<Reference>,
     pub restarts: Vec<Restart>,
 }
@@ -36,7 +36,7 @@ pub(in crate::validation) struct TopLevel {
 }
 
 #[derive(Clone, Debug)]
-pub(in crate::validation) struct Include {
+pub(in crate::validation) struct OutlineInclude {
     pub path: Box<str>,
     pub span: Span,
     pub place: Place,
@@ -46,7 +46,7 @@ pub(in crate::validation) struct Include {
 #[derive(Clone, Debug)]
 pub(in crate::validation) struct Reference {
     /// It is the argument of one of these.
-    pub stanzas: &'static [Scope],
+    pub stanzas: &'static [OptionScope],
     pub name: Box<str>,
     pub span: Span,
 }
@@ -69,20 +69,20 @@ pub(in crate::validation) struct Restart {
 pub(in crate::validation) enum Place {
     /// That of the includes through which the file is read.
     TopLevel,
-    Stanza(Scope),
+    Stanza(OptionScope),
     /// A stanza that no manual describes.
     Unknown,
 }
 
 /// The options that refer to stanzas.
-const REFERENCES: [(&str, &[Scope]); 7] = [
-    ("binding_group", &[Scope::BindingGroup]),
-    ("delivery_pool", &[Scope::Eventloop, Scope::Threadpool]),
-    ("duravip_follow", &[Scope::Binding]),
-    ("event_loop", &[Scope::Eventloop, Scope::Threadpool]),
-    ("maintainer_pool", &[Scope::Eventloop, Scope::Threadpool]),
-    ("pathway", &[Scope::Pathway]),
-    ("pool_name", &[Scope::Eventloop, Scope::Threadpool]),
+const REFERENCES: [(&str, &[OptionScope]); 7] = [
+    ("binding_group", &[OptionScope::BindingGroup]),
+    ("delivery_pool", &[OptionScope::Eventloop, OptionScope::Threadpool]),
+    ("duravip_follow", &[OptionScope::Binding]),
+    ("event_loop", &[OptionScope::Eventloop, OptionScope::Threadpool]),
+    ("maintainer_pool", &[OptionScope::Eventloop, OptionScope::Threadpool]),
+    ("pathway", &[OptionScope::Pathway]),
+    ("pool_name", &[OptionScope::Eventloop, OptionScope::Threadpool]),
 ];
 
 /// Thread pools that the server has without a stanza.
@@ -100,8 +100,8 @@ impl Outline {
         const TEXT: usize = 32;
         self.faults.len() * (size_of::<Fault>() + 4 * TEXT)
             + self.top_level.len() * (size_of::<TopLevel>() + TEXT)
-            + self.includes.len() * (size_of::<Include>() + TEXT)
-            + self.defined.len() * (size_of::<(Scope, Box<str>)>() + TEXT)
+            + self.includes.len() * (size_of::<OutlineInclude>() + TEXT)
+            + self.defined.len() * (size_of::<(OptionScope, Box<str>)>() + TEXT)
             + self.references.len() * (size_of::<Reference>() + TEXT)
             + self.restarts.len() * (size_of::<Restart>() + TEXT)
     }
@@ -132,7 +132,7 @@ impl Outline {
         }
     }
 
-    pub(super) fn define(&mut self, scope: Scope, argument: &str) {
+    pub(super) fn define(&mut self, scope: OptionScope, argument: &str) {
         if REFERENCES.iter().any(|(_, stanzas)| stanzas.contains(&scope)) {
             self.defined.push((scope, argument.into()));
         }
@@ -166,10 +166,10 @@ impl Place {
 
     /// The place inside of a stanza. Modules have stanzas of their own, which may have the name of a
     /// well-known one.
-    pub(super) fn of_stanza(self, scope: Option<Scope>, known: &[Fact]) -> Self {
+    pub(super) fn of_stanza(self, scope: Option<OptionScope>, known: &[Fact]) -> Self {
         let Some(scope) = scope else { return Self::Unknown };
         let parent = match self {
-            Self::TopLevel => Scope::Global,
+            Self::TopLevel => OptionScope::Global,
             Self::Stanza(parent) => parent,
             Self::Unknown => return Self::Unknown,
         };

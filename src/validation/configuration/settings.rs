@@ -9,13 +9,13 @@ use crate::validation::options::{Fact, Form};
 
 /// The options that have been read so far.
 #[derive(Default)]
-pub(super) struct Settings<'t> {
+pub(super) struct SeenOptions<'t> {
     /// By the stanza, which stands perhaps in several parts, and the name.
     first: HashMap<(u64, *const Fact), (usize, &'t Assignment<'t>)>,
     stanzas: usize,
 }
 
-impl<'t> Settings<'t> {
+impl<'t> SeenOptions<'t> {
     /// Returns the number of a stanza that begins.
     pub(super) fn begin_stanza(&mut self) -> usize {
         self.stanzas += 1;

@@ -14,13 +14,13 @@ const BEGIN: &str = "-----BEGIN ";
 /// The first certificate and the first private key of a file.
 #[derive(Clone, Debug, Default)]
 pub(in crate::validation) struct Certificates {
-    pub certificate: Option<Certificate>,
-    /// The private key: where it stands, and its public half as in [`Certificate::key`].
+    pub certificate: Option<ExaminedCertificate>,
+    /// The private key: where it stands, and its public half as in [`ExaminedCertificate::key`].
     pub private_key: Option<(Span, u64)>,
 }
 
 #[derive(Clone, Debug)]
-pub(in crate::validation) struct Certificate {
+pub(in crate::validation) struct ExaminedCertificate {
     pub span: Span,
     /// When it expires, in seconds since 1970.
     pub end: i64,
@@ -56,11 +56,11 @@ fn line(start: usize, block: &str) -> Span {
     Span { start, end: start + block.lines().next().map_or(0, str::len) }
 }
 
-fn read_certificate(span: Span, block: &str) -> Option<Certificate> {
+fn read_certificate(span: Span, block: &str) -> Option<ExaminedCertificate> {
     let der = CertificateDer::from_pem_slice(block.as_bytes()).ok()?;
     let (_, certificate) = X509Certificate::from_der(&der).ok()?;
     let end = certificate.validity().not_after.timestamp();
-    Some(Certificate { span, end, key: number(certificate.public_key().raw) })
+    Some(ExaminedCertificate { span, end, key: number(certificate.public_key().raw) })
 }
 
 fn public_half(block: &str) -> Option<u64> {

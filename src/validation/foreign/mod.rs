@@ -9,7 +9,7 @@ mod lua;
 mod tests;
 mod xml;
 
-pub(super) use certificate::{Certificate, Certificates, certificates};
+pub(super) use certificate::{Certificates, ExaminedCertificate, certificates};
 pub(super) use host::{cluster_boot, environment};
 pub(super) use json::json;
 pub(super) use lua::lua;

@@ -7,7 +7,7 @@ mod similar;
 mod table;
 
 pub use similar::{similar, similar_fact, spelled_like};
-pub use table::Scope;
+pub use table::OptionScope;
 use table::{FACTS, SCOPES};
 
 /// The length of the longest name, or more.
@@ -19,7 +19,7 @@ pub struct Fact {
     /// The name, in lower case.
     pub name: &'static str,
     /// Where it may stand.
-    pub scopes: &'static [Scope],
+    pub scopes: &'static [OptionScope],
     /// What its value looks like.
     pub form: Form,
     /// The value without the option; empty if that is not known.
@@ -56,11 +56,11 @@ pub enum Form {
 struct ScopeFact {
     name: &'static str,
     label: &'static str,
-    scope: Scope,
+    scope: OptionScope,
     is_core: bool,
 }
 
-impl Scope {
+impl OptionScope {
     /// The scope of a stanza with this name, in upper or lower case.
     pub fn named(name: &str) -> Option<Self> {
         in_lower_case(name, |name| {
@@ -112,7 +112,7 @@ fn in_lower_case<T>(name: &str, find: impl Fn(&[u8]) -> Option<T>) -> Option<T> 
 
 const fn fact(
     name: &'static str,
-    scopes: &'static [Scope],
+    scopes: &'static [OptionScope],
     form: Form,
     default: &'static str,
 ) -> Fact {
@@ -142,21 +142,24 @@ mod tests {
     fn every_name_is_found_in_any_case() {
         assert!(FACTS.is_sorted_by_key(|fact| fact.name));
         for (index, fact) in SCOPES.iter().enumerate() {
-            assert_eq!(Scope::named(&fact.name.to_uppercase()), Some(fact.scope));
+            assert_eq!(OptionScope::named(&fact.name.to_uppercase()), Some(fact.scope));
             assert_eq!(fact.scope as usize, index);
         }
         for fact in &FACTS {
             assert!(facts(&fact.name.to_uppercase()).contains(fact));
         }
-        assert_eq!((facts("no_such_option"), Scope::named("~")), (&[][..], None));
+        assert_eq!((facts("no_such_option"), OptionScope::named("~")), (&[][..], None));
     }
 
     #[test]
     fn well_known_options_have_their_facts() {
         let [spool] = facts("SpoolBase") else { panic!("one fact") };
-        assert_eq!((spool.scopes, spool.form), (&[Scope::Global][..], Form::Path));
+        assert_eq!((spool.scopes, spool.form), (&[OptionScope::Global][..], Form::Path));
         assert!(spool.needs_restart && spool.default == "/var/spool/ecelerity");
-        assert_eq!(Scope::named("esmtp_listener").map(Scope::label), Some("ESMTP_Listener"));
-        assert!(Scope::Domain.facts().any(|fact| fact.name == "max_outbound_connections"));
+        assert_eq!(
+            OptionScope::named("esmtp_listener").map(OptionScope::label),
+            Some("ESMTP_Listener")
+        );
+        assert!(OptionScope::Domain.facts().any(|fact| fact.name == "max_outbound_connections"));
     }
 }

@@ -2,13 +2,13 @@
 
 use super::Form::*;
 use super::{Fact, ScopeFact, fact};
-use Scope::*;
+use OptionScope::*;
 
 /// A stanza of the mail server's configuration, or its top level.
 #[rustfmt::skip]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[expect(missing_docs, reason = "the names of the stanzas")]
-pub enum Scope {
+pub enum OptionScope {
     AcAuth,
     Adaptive,
     AdaptiveBackstoreLeveldb,

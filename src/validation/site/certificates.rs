@@ -6,15 +6,15 @@ use std::time::SystemTime;
 use time::OffsetDateTime;
 
 use super::Site;
-use super::findings::Findings;
+use super::findings::SiteFindings;
 use crate::momentum::config::{Code, Diagnostic};
-use crate::validation::foreign::Certificate;
+use crate::validation::foreign::ExaminedCertificate;
 
 /// Reports them. A key belongs to the certificate in the same file, or to that in the file with the same
 /// name and another ending.
-pub(super) fn find(site: &Site, findings: &mut Findings<'_>) {
+pub(super) fn find(site: &Site, findings: &mut SiteFindings<'_>) {
     let now = OffsetDateTime::from(SystemTime::now()).unix_timestamp();
-    let mut certificates: HashMap<&str, (usize, &Certificate)> = HashMap::new();
+    let mut certificates: HashMap<&str, (usize, &ExaminedCertificate)> = HashMap::new();
     let files = || {
         let paths = site.tree.paths().iter().enumerate();
         paths.filter_map(|(file, path)| {

@@ -1,7 +1,7 @@
 //! Files that include each other for ever.
 
 use super::{Inclusion, Site};
-use crate::validation::site::tree::Target;
+use crate::validation::site::tree::IncludedFiles;
 
 /// The includes that lead back to a file through which they are read.
 pub(super) fn cycles(site: &Site) -> Vec<&Inclusion> {
@@ -42,7 +42,7 @@ pub(super) fn cycles(site: &Site) -> Vec<&Inclusion> {
 /// Where the includes of a file lead on every node.
 fn edges(site: &Site, file: usize) -> Box<dyn Iterator<Item = (&Inclusion, usize)> + '_> {
     let certain = site.includes_of(file).iter().filter_map(|inclusion| match &inclusion.target {
-        Target::Files(files) => Some((inclusion, files)),
+        IncludedFiles::Files(files) => Some((inclusion, files)),
         _ => None,
     });
     Box::new(

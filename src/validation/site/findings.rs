@@ -3,23 +3,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::places::places;
-use super::tree::Target;
+use super::tree::IncludedFiles;
 use super::{Site, certificates, cycle, references};
 use crate::momentum::config::{Code, Diagnostic};
 use crate::validation::Policy;
-use crate::validation::configuration::{Include, Place, TopLevel, wrong_scope};
+use crate::validation::configuration::{OutlineInclude, Place, TopLevel, wrong_scope};
 use crate::validation::options::similar;
 
 /// Maximum number of proposals that are looked for, each among all files.
 const MAX_PROPOSALS: usize = 20;
 
 /// What has been found, by the numbers of the files.
-pub(super) struct Findings<'s> {
+pub(super) struct SiteFindings<'s> {
     policy: &'s Policy,
     found: BTreeMap<usize, Vec<Diagnostic>>,
 }
 
-impl Findings<'_> {
+impl SiteFindings<'_> {
     /// Adds a mistake, unless it is one in an option or stanza that administrators allow.
     pub(super) fn add(&mut self, file: usize, name: Option<&str>, diagnostic: Diagnostic) {
         if !name.is_some_and(|name| self.policy.allows_unknown(name)) {
@@ -34,7 +34,7 @@ impl Site {
         &self,
         policy: &Policy,
     ) -> BTreeMap<&str, Vec<Diagnostic>> {
-        let mut findings = Findings { policy, found: BTreeMap::new() };
+        let mut findings = SiteFindings { policy, found: BTreeMap::new() };
         let places = places(self);
         for (file, places) in places.iter().enumerate() {
             let Some(examined) = self.examined(file) else { continue };
@@ -62,9 +62,10 @@ impl Site {
     }
 
     /// Finds includes that lead nowhere.
-    fn find_missing(&self, findings: &mut Findings<'_>) {
+    fn find_missing(&self, findings: &mut SiteFindings<'_>) {
         let mut proposals = MAX_PROPOSALS;
-        let missing = self.includes.iter().filter(|inclusion| inclusion.target == Target::Missing);
+        let missing =
+            self.includes.iter().filter(|inclusion| inclusion.target == IncludedFiles::Missing);
         for inclusion in missing {
             let Some(include) = self.include(inclusion) else { continue };
             if findings.policy.is_node_local(&include.path) {
@@ -84,7 +85,7 @@ impl Site {
         }
     }
 
-    fn similar_file(&self, include: &Include) -> Option<&str> {
+    fn similar_file(&self, include: &OutlineInclude) -> Option<&str> {
         let name = |path: &'_ str| path.rsplit('/').next().unwrap_or_default().len();
         let names = self.tree.paths().iter().map(|path| &path[path.len() - name(path)..]);
         similar(&include.path, names)

@@ -22,8 +22,8 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-use self::tree::{Target, Tree};
-use super::configuration::Include;
+use self::tree::{IncludedFiles, Tree};
+use super::configuration::OutlineInclude;
 use super::{Examined, Format};
 
 pub use restarts::{RestartNeeded, may_need_restart, restarts};
@@ -66,7 +66,7 @@ struct Inclusion {
     /// The number of the file, and that of the include in it.
     file: usize,
     include: usize,
-    target: Target,
+    target: IncludedFiles,
 }
 
 impl Site {
@@ -115,7 +115,7 @@ impl Site {
     }
 
     /// The include as it is written.
-    fn include(&self, inclusion: &Inclusion) -> Option<&Include> {
+    fn include(&self, inclusion: &Inclusion) -> Option<&OutlineInclude> {
         self.examined(inclusion.file)?.outline.includes.get(inclusion.include)
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::Site;
 use crate::validation::configuration::Place;
-use crate::validation::options::Scope;
+use crate::validation::options::OptionScope;
 
 /// The files with which the mail server and the cluster manager begin.
 const ROOTS: [&str; 3] = ["ecelerity.conf", "eccluster.conf", "ecelerity-cluster.conf"];
@@ -23,7 +23,7 @@ pub(super) fn places(site: &Site) -> Vec<BTreeSet<Place>> {
     let first = searched.filter_map(|(file, (path, included))| {
         let name = path.rsplit('/').next().unwrap_or(path);
         match ROOTS.contains(&name) {
-            true => Some((file, Place::Stanza(Scope::Global))),
+            true => Some((file, Place::Stanza(OptionScope::Global))),
             false => (!included).then_some((file, Place::TopLevel)),
         }
     });

@@ -3,19 +3,21 @@
 use std::collections::{BTreeSet, HashSet};
 
 use super::Site;
-use super::findings::Findings;
-use super::tree::Target;
+use super::findings::SiteFindings;
+use super::tree::IncludedFiles;
 use crate::momentum::config::{Code, Diagnostic, Severity};
 use crate::validation::configuration::{Place, Reference};
-use crate::validation::options::{Scope, similar};
+use crate::validation::options::{OptionScope, similar};
 
 /// Maximum number of proposals that are looked for, each among all names.
 const MAX_PROPOSALS: usize = 20;
 
 /// Reports names of stanzas that no file has. If the nodes read files that are not in the working copy, or
 /// one has mistakes, nothing is known.
-pub(super) fn find(site: &Site, places: &[BTreeSet<Place>], findings: &mut Findings<'_>) {
-    let leads_away = |target: &Target| matches!(target, Target::Elsewhere | Target::Missing);
+pub(super) fn find(site: &Site, places: &[BTreeSet<Place>], findings: &mut SiteFindings<'_>) {
+    let leads_away = |target: &IncludedFiles| {
+        matches!(target, IncludedFiles::Elsewhere | IncludedFiles::Missing)
+    };
     let is_error = |found: &Diagnostic| found.severity == Severity::Error;
     if site.includes.iter().any(|inclusion| leads_away(&inclusion.target))
         || site.files.values().any(|examined| examined.diagnostics.iter().any(is_error))
@@ -24,7 +26,7 @@ pub(super) fn find(site: &Site, places: &[BTreeSet<Place>], findings: &mut Findi
     }
     let outlines = || site.files.values().map(|examined| &examined.outline);
     let defined = outlines().flat_map(|outline| &outline.defined);
-    let defined: HashSet<(Scope, String)> =
+    let defined: HashSet<(OptionScope, String)> =
         defined.map(|(scope, name)| (*scope, name.to_ascii_lowercase())).collect();
     let is_defined = |reference: &Reference| {
         let name = reference.name.to_ascii_lowercase();

@@ -17,7 +17,7 @@ pub(super) struct Tree {
 
 /// Where an include leads.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Target {
+pub(super) enum IncludedFiles {
     /// To these files, on every node.
     Files(Vec<usize>),
     /// To one of these files, depending on the node.
@@ -28,7 +28,7 @@ pub(super) enum Target {
     Missing,
 }
 
-impl Target {
+impl IncludedFiles {
     pub(super) fn files(&self) -> &[usize] {
         match self {
             Self::Files(files) | Self::OneOf(files) => files,
@@ -66,15 +66,17 @@ impl Tree {
     /// administrator has changed it. Every top-level directory may be that of a node.
     ///
     /// `steps` is the number of files that may still be looked at.
-    pub(super) fn find(&self, written: &str, file: usize, steps: &mut usize) -> Target {
+    pub(super) fn find(&self, written: &str, file: usize, steps: &mut usize) -> IncludedFiles {
         if *steps == 0 || written.contains("://") || written.contains(['%', '$', '?', '[']) {
-            return Target::Elsewhere;
+            return IncludedFiles::Elsewhere;
         }
         if written.starts_with('/') {
             let path = written.strip_prefix(WORKING_COPY);
             return match path.filter(|path| path.is_empty() || path.starts_with('/')) {
-                Some(path) => self.first_of([Some(("", path))], steps).unwrap_or(Target::Missing),
-                None => Target::Elsewhere,
+                Some(path) => {
+                    self.first_of([Some(("", path))], steps).unwrap_or(IncludedFiles::Missing)
+                }
+                None => IncludedFiles::Elsewhere,
             };
         }
         let directory = self.paths[file].rsplit_once('/').map_or("", |(directory, _)| directory);
@@ -85,7 +87,7 @@ impl Tree {
         }
         match joined(directory, written) {
             Some(_) if !written.contains('*') => self.on_some_node(written, steps),
-            _ => Target::Elsewhere,
+            _ => IncludedFiles::Elsewhere,
         }
     }
 
@@ -94,20 +96,20 @@ impl Tree {
         &self,
         places: [Option<(&str, &str)>; N],
         steps: &mut usize,
-    ) -> Option<Target> {
+    ) -> Option<IncludedFiles> {
         let paths = places.into_iter().flatten();
         let paths = paths.filter_map(|(directory, path)| joined(directory, path));
         let mut found = paths.map(|path| self.select(&self.all, |path| path, &path, steps));
-        found.find(|files| !files.is_empty()).map(Target::Files)
+        found.find(|files| !files.is_empty()).map(IncludedFiles::Files)
     }
 
     /// Where a path leads from the top-level directories, of which each node has one.
-    fn on_some_node(&self, written: &str, steps: &mut usize) -> Target {
+    fn on_some_node(&self, written: &str, steps: &mut usize) -> IncludedFiles {
         let path = joined("", written).filter(|path| !path.is_empty());
         let files = path.map(|path| self.select(&self.below, without_top, &path, steps));
         match files.unwrap_or_default() {
-            files if files.is_empty() => Target::Missing,
-            files => Target::OneOf(files),
+            files if files.is_empty() => IncludedFiles::Missing,
+            files => IncludedFiles::OneOf(files),
         }
     }
 

@@ -17,13 +17,16 @@ const MAX_MISTAKES: usize = 50;
 /// Whether line breaks and indentation tell what is meant. They mean nothing in a valid file, and tell
 /// where a quotation mark or a bracket is missing in another one.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::momentum) enum Layout {
+pub(in crate::momentum) enum LexerLayout {
     Ignored,
     Trusted,
 }
 
 /// Divides a file into tokens. The last one is [`Kind::End`].
-pub(in crate::momentum) fn tokens(text: &str, layout: Layout) -> (Vec<Token>, Vec<Diagnostic>) {
+pub(in crate::momentum) fn tokens(
+    text: &str,
+    layout: LexerLayout,
+) -> (Vec<Token>, Vec<Diagnostic>) {
     let mut lexer = Lexer {
         text,
         at: 0,
@@ -53,7 +56,7 @@ struct Lexer<'t> {
     is_in_conflict: bool,
     /// The last line in which an invisible character has been reported.
     invisible_in: Option<u32>,
-    layout: Layout,
+    layout: LexerLayout,
     tokens: Vec<Token>,
     diagnostics: Vec<Diagnostic>,
 }

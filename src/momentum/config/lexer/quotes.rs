@@ -1,6 +1,6 @@
 //! Quoted text, and quotation marks that are missing or in a wrong place.
 
-use super::{Layout, Lexer, line_length};
+use super::{Lexer, LexerLayout, line_length};
 use crate::momentum::config::diagnostic::Code;
 use crate::momentum::config::token::{Kind, TYPOGRAPHIC};
 
@@ -18,7 +18,7 @@ impl Lexer<'_> {
     /// Whether text that ends at `end` has several lines and looks as if its last quotation mark was the one
     /// that begins the next text.
     fn is_doubtful(&self, inner: &str, end: usize) -> bool {
-        if self.layout == Layout::Ignored {
+        if self.layout == LexerLayout::Ignored {
             return false;
         }
         let Some((_, before)) = inner[..end].rsplit_once('\n') else { return false };
@@ -52,6 +52,6 @@ impl Lexer<'_> {
         let quote = rest.chars().next().filter(|c| matches!(c, '"' | '\''))?;
         let is_closed =
             || rest[1..].find([quote, '\n']).is_some_and(|at| rest[1 + at..].starts_with(quote));
-        (self.layout == Layout::Trusted && !is_closed()).then_some(quote)
+        (self.layout == LexerLayout::Trusted && !is_closed()).then_some(quote)
     }
 }

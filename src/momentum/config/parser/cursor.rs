@@ -1,6 +1,6 @@
 //! How the parser moves through the tokens.
 
-use super::{Layout, MAX_DEPTH, MAX_MISTAKES, Parsed, Parser, Stop};
+use super::{LexerLayout, MAX_DEPTH, MAX_MISTAKES, Parsed, Parser, Stop};
 use crate::momentum::config::diagnostic::{Code, Diagnostic};
 use crate::momentum::config::token::{Kind, Token};
 use crate::momentum::config::tree::Word;
@@ -38,7 +38,7 @@ impl<'t> Parser<'t> {
 
     pub(super) fn report(&mut self, diagnostic: Diagnostic) -> Parsed<()> {
         self.diagnostics.push(diagnostic);
-        match self.layout == Layout::Ignored || self.diagnostics.len() >= MAX_MISTAKES {
+        match self.layout == LexerLayout::Ignored || self.diagnostics.len() >= MAX_MISTAKES {
             true => Err(Stop),
             false => Ok(()),
         }

@@ -13,7 +13,7 @@ mod statement;
 mod value;
 
 use super::diagnostic::Diagnostic;
-use super::lexer::{Layout, tokens};
+use super::lexer::{LexerLayout, tokens};
 use super::token::{Kind, Token};
 use super::tree::Scope;
 
@@ -37,11 +37,11 @@ pub struct Syntax<'t> {
 
 /// Reads a configuration file.
 pub fn parse(text: &str) -> Syntax<'_> {
-    let strict = parse_by(text, Layout::Ignored);
+    let strict = parse_by(text, LexerLayout::Ignored);
     if strict.diagnostics.is_empty() {
         return strict;
     }
-    let mut lenient = parse_by(text, Layout::Trusted);
+    let mut lenient = parse_by(text, LexerLayout::Trusted);
     if lenient.diagnostics.is_empty() {
         lenient.diagnostics = strict.diagnostics;
     }
@@ -49,7 +49,7 @@ pub fn parse(text: &str) -> Syntax<'_> {
     lenient
 }
 
-fn parse_by(text: &str, layout: Layout) -> Syntax<'_> {
+fn parse_by(text: &str, layout: LexerLayout) -> Syntax<'_> {
     let (tokens, diagnostics) = tokens(text, layout);
     let mut parser = Parser::new(text, &tokens, layout, diagnostics);
     let scope = parser.file().unwrap_or_default();
@@ -68,7 +68,7 @@ struct Parser<'t> {
     next: usize,
     /// The brackets around what is being read, the innermost last.
     brackets: Vec<char>,
-    layout: Layout,
+    layout: LexerLayout,
     /// How many braces are opened and not closed in the whole file; below zero, how many are closed and
     /// not opened.
     open_braces: isize,
@@ -78,7 +78,12 @@ struct Parser<'t> {
 }
 
 impl<'t> Parser<'t> {
-    fn new(text: &'t str, tokens: &[Token], layout: Layout, diagnostics: Vec<Diagnostic>) -> Self {
+    fn new(
+        text: &'t str,
+        tokens: &[Token],
+        layout: LexerLayout,
+        diagnostics: Vec<Diagnostic>,
+    ) -> Self {
         let is_blank = |token: &Token| token.kind == Kind::Blank;
         let tokens: Vec<Token> = tokens.iter().filter(|t| !is_blank(t)).copied().collect();
         let count = |mark| tokens.iter().filter(|t| t.kind == Kind::Mark(mark)).count() as isize;
@@ -88,7 +93,7 @@ impl<'t> Parser<'t> {
     }
 
     fn file(&mut self) -> Parsed<Scope<'t>> {
-        match self.layout == Layout::Ignored && !self.diagnostics.is_empty() {
+        match self.layout == LexerLayout::Ignored && !self.diagnostics.is_empty() {
             true => Err(Stop),
             false => self.scope(None),
         }

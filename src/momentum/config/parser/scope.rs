@@ -1,6 +1,6 @@
 //! The content of a file, and of the body of a stanza.
 
-use super::{Layout, Parsed, Parser};
+use super::{LexerLayout, Parsed, Parser};
 use crate::momentum::config::diagnostic::{Code, Diagnostic};
 use crate::momentum::config::span::Span;
 use crate::momentum::config::token::{Kind, Token};
@@ -73,7 +73,7 @@ impl<'t> Parser<'t> {
             Kind::Mark(')' | ']') => false,
             _ => next.indent <= opener.head.indent,
         };
-        self.layout == Layout::Trusted
+        self.layout == LexerLayout::Trusted
             && self.open_braces > 0
             && (opener.is_indented || next.kind == Kind::Mark('}'))
             && next.starts_line
@@ -83,7 +83,7 @@ impl<'t> Parser<'t> {
 
     /// Whether a closing brace is one too many: it is indented more than the stanza that it would close.
     fn is_surplus(&self, opener: Opener, brace: Token) -> bool {
-        self.layout == Layout::Trusted
+        self.layout == LexerLayout::Trusted
             && self.open_braces < 0
             && opener.is_indented
             && brace.starts_line

@@ -2,7 +2,7 @@
 
 use super::cursor::is_include;
 use super::mistakes::is_foreign_comment;
-use super::{Layout, Parsed, Parser};
+use super::{LexerLayout, Parsed, Parser};
 use crate::momentum::config::diagnostic::Code;
 use crate::momentum::config::token::{Kind, Token};
 use crate::momentum::config::tree::{Assignment, Include, Stanza, Statement, Value};
@@ -168,7 +168,7 @@ impl<'t> Parser<'t> {
             Kind::End => false,
             _ => next.starts_line && next.indent > name.indent,
         };
-        let lacks = self.layout == Layout::Trusted && self.open_braces < 0 && is_body;
+        let lacks = self.layout == LexerLayout::Trusted && self.open_braces < 0 && is_body;
         if lacks {
             self.open_braces += 1;
         }
