@@ -17,14 +17,14 @@
 //! | [`audit`] | who changed what: the record, and the notes that commands on the host leave |
 //! | [`momentum`] | the vendor's files: configuration syntax, cluster.boot, environment, peers; and what a node can check out |
 //! | [`notify`] | events, and how a webhook or a mail takes one. `server/notifications` notices them, and `replication` keeps them until they are sent |
+//! | [`protocol`] | git's wire format, without I/O |
+//! | [`rollout`] | decisions alone, while a revision goes out in waves: `rollouts` which node is to run which revision, `plan` the waves and their order, `decide` what happens next |
 //! | [`validation`] | whether the configuration of a subcluster is valid: one answer for eccfg and the server |
 //! | [`accounts`] | names, roles and hashed passwords |
 //! | [`tls`] | certificates: made, served, and, if they were made here, renewed 30 days before their end (`renewal`) |
-//! | [`protocol`] | git's wire format, without I/O |
 //! | [`node`] | eccfg: `working_copy` changes files, `remote` asks servers, `watch` waits for revisions (`watch/jitter` spreads the nodes that connect again), `confirmation` has the mail server take a revision or the node go back. Stands beside the floors below, on those above |
-//! | [`rollout`] | decisions alone, while a revision goes out in waves: `rollouts` which node is to run which revision, `plan` the waves and their order, `decide` what happens next |
 //! | [`repository`] | libgit2: quarantine, compare-and-swap, packs, files. Blocks. `repository/policy` has what may be pushed: `fast_forward`, and `content`, for files that no node could check out. `repository/checks` asks `validation` about the others. `repository/proposals` has changes that wait for approval |
-//! | [`replication`] | the log through which every change goes, on one server or on all of a cluster. `proposal/entry` has the form of an entry |
+//! | [`replication`] | the log through which every change goes, on one server or on all of a cluster. Its `mod.rs` tells what is durable before a commit is acknowledged, and `proposal/entry` has the form of an entry |
 //! | [`backup`] | all that a server has in one archive: made, checked, put back |
 //! | [`import`] | Subversion's dumps as commits, and commits as dumps |
 //! | [`takeover`] | what the original has on this host, and what each part of it becomes |

@@ -22,6 +22,9 @@ pub(crate) const MAX_OBJECTS: usize = 2_000_000;
 
 /// Sets them. Must be called once, before any repository is opened and while the process has one
 /// thread: libgit2 does not guard its settings.
+///
+/// # Errors
+/// If libgit2 refuses a setting.
 pub fn configure() -> Result<(), Error> {
     use libgit2_sys as raw;
     // git2 initialises libgit2 at its first use, which would otherwise come after the settings.
@@ -39,6 +42,9 @@ pub fn configure() -> Result<(), Error> {
 
 /// Makes durable whatever libgit2 writes from now on: it leaves all of it to the system by default.
 /// The same conditions as for [`configure`].
+///
+/// # Errors
+/// If libgit2 refuses the setting.
 pub fn sync_everything() -> Result<(), Error> {
     set(libgit2_sys::GIT_OPT_ENABLE_FSYNC_GITDIR as libc_int, 1)
 }

@@ -11,9 +11,9 @@ mod environment;
 pub(crate) mod include_path;
 mod node_name;
 pub mod peers;
-#[cfg(test)]
-mod samples;
 mod subversion;
+#[cfg(test)]
+mod tests;
 
 pub use address::{Address, AddressError};
 pub use checkout::{GLOBAL, checkout_obstacle};

@@ -352,7 +352,10 @@ impl Log {
     }
 
     /// Has every member compare its repository of a subcluster with the log, and fix what differs.
-    /// Fails with what could not be fixed, and where. Blocks.
+    /// Blocks.
+    ///
+    /// # Errors
+    /// What could not be fixed, and where.
     pub fn compare(&self, subcluster: &str) -> Result<(), Error> {
         match self.cluster() {
             Some(cluster) => {
@@ -363,8 +366,10 @@ impl Log {
         }
     }
 
-    /// Waits until readers here see all that has been acknowledged anywhere. Fails if there is no
-    /// majority to ask.
+    /// Waits until readers here see all that has been acknowledged anywhere.
+    ///
+    /// # Errors
+    /// If there is no majority to ask.
     pub async fn catch_up(&self) -> Result<(), Error> {
         let Some(cluster) = self.cluster() else { return Ok(()) };
         cluster.until_stopped(cluster.catch_up()).await

@@ -194,6 +194,9 @@ fn tidy(inbox: &Inbox, database: &Database) -> io::Result<()> {
 
 /// The host name of a server in its cluster, and those of all members, as it has written them down;
 /// none if it stands alone.
+///
+/// # Errors
+/// If that file cannot be read.
 pub fn known_members(layout: &Layout) -> io::Result<Option<(String, Vec<String>)>> {
     match fs::read(layout.introduction()) {
         Ok(content) => {
@@ -209,6 +212,9 @@ pub fn known_members(layout: &Layout) -> io::Result<Option<(String, Vec<String>)
 /// Moves away what a server that has just been admitted had before: it gets everything from the
 /// others. Returns where it is, if there was anything. Must be called before the repositories are
 /// opened.
+///
+/// # Errors
+/// If something cannot be read or moved.
 pub fn put_aside(layout: &Layout) -> io::Result<Option<PathBuf>> {
     let repositories = layout.repositories();
     let log = layout.cluster_log();

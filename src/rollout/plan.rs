@@ -37,7 +37,7 @@ pub struct PlanRequest {
 /// The nodes of one wave. Those of the waves before it have the revision already.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Wave {
-    /// So many of a hundred nodes.
+    /// A percentage of the nodes.
     Share(u8),
     /// The nodes with these names. A `*` stands for any text.
     Nodes(Vec<String>),

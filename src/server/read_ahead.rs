@@ -43,14 +43,14 @@ impl ReadAhead {
         if self.is_full() { Poll::Pending } else { Poll::Ready(()) }
     }
 
-    /// So many bytes have been read from the socket.
+    /// Counts bytes that have been read from the socket.
     pub(super) fn has_read(&self, bytes: usize) {
         if self.is_limited() {
             self.waiting.fetch_add(bytes, Ordering::Relaxed);
         }
     }
 
-    /// So many bytes of a body have been taken.
+    /// Counts bytes of a body that have been taken.
     pub(super) fn has_taken(&self, bytes: usize) {
         if self.is_limited() {
             let rest = |waiting: usize| Some(waiting.saturating_sub(bytes));

@@ -21,8 +21,6 @@ mod commit_rules;
 mod configuration;
 mod drift;
 mod examine;
-#[cfg(test)]
-mod fixture;
 mod foreign;
 mod format;
 mod judge;
@@ -35,6 +33,8 @@ mod report;
 mod rollout_settings;
 mod settings;
 mod site;
+#[cfg(test)]
+mod tests;
 
 pub use access_settings::AccessSettings;
 pub use commit_rules::CommitRules;

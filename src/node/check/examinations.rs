@@ -13,7 +13,7 @@ use git2::Oid;
 use super::files::FilesByPath;
 use crate::validation::{self, Examined, Format, examine};
 
-/// So many files are examined faster than a thread is started.
+/// The number of files that are examined faster than a thread is started.
 const FILES_OF_THREAD: usize = 100;
 
 type Contents = HashMap<(Oid, Format), Vec<u8>>;

@@ -14,7 +14,7 @@ use crate::pack_intake::create_incoming_dir;
 
 /// A pack of so many bytes is left as it is: all that is combined is in memory twice.
 const LARGE: u64 = 1 << 20;
-/// So many small packs are worth combining.
+/// Minimum number of small packs that are worth combining.
 const MIN_PACKS: usize = 8;
 /// No more are combined at once. Earlier versions may have left thousands.
 const MAX_PACKS: usize = 64;

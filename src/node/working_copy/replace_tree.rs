@@ -20,7 +20,7 @@ use super::{
 use crate::node::Error;
 use crate::node::logging::timed;
 
-/// So many files may be left without times in the index. Each look for local changes has to read those.
+/// Maximum number of new files that are left without times in the index. Each look for local changes has to read those.
 const MAX_WITHOUT_STAT: usize = 64;
 
 impl WorkingCopy {

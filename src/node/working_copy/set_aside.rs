@@ -10,7 +10,7 @@ use super::{LocalChange, WorkingCopy, WorkingCopyLock};
 use crate::node::Error;
 use crate::node::printable::printable;
 
-/// So many different edits of one file are kept before a person has to look at them.
+/// Maximum number of different edits of one file that are kept before a person has to look at them.
 const MAX_KEPT: u32 = 20;
 
 impl WorkingCopy {

@@ -357,7 +357,7 @@ mod tests {
         assert!(assert_nothing_is_lost_in_silence(&path, "all is in the journal"));
 
         let database = open(&path).unwrap();
-        // So much that the journal does not go back to the beginning.
+        // The value is so large that the journal does not go back to the beginning.
         let much = fact("much", &"x".repeat(1 << 20)).unwrap();
         (0..3).for_each(|_| database.put(std::slice::from_ref(&much)));
         drop(database);

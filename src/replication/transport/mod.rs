@@ -6,15 +6,13 @@
 
 mod authorize;
 mod body;
-#[cfg(test)]
-mod late_answers;
-#[cfg(test)]
-mod late_snapshot;
 mod link;
 mod peers;
 mod rpc;
 mod server;
 mod snapshot;
+#[cfg(test)]
+mod tests;
 mod transfer;
 pub(super) mod wire;
 

@@ -20,14 +20,14 @@ mod base;
 mod join;
 mod objects;
 mod pending;
-#[cfg(test)]
-mod pending_tests;
 mod plan;
 mod pushed;
 mod query;
 mod segment_file;
 mod segment_store;
 mod table;
+#[cfg(test)]
+mod tests;
 
 use std::path::Path;
 use std::{io, mem};

@@ -227,7 +227,7 @@ mod tests {
     const MAX: usize = 64;
     const MAX_PER_ADDRESS: usize = 48;
 
-    /// So many seconds ago.
+    /// The time that is `seconds` before now.
     fn ago(seconds: u64) -> Timestamp {
         Timestamp::now().minus(Duration::from_secs(seconds))
     }

@@ -20,7 +20,7 @@ const MAX_SINGLE_COMMITS: u64 = 20;
 const MAX_OBSERVATIONS: usize = 500;
 /// Maximum number of nodes that an event names.
 const MAX_NAMED: usize = 20;
-/// So many days before its end a certificate is told of. The server renews its own ones earlier.
+/// When the end of a certificate is announced, in days before it. The server renews its own ones earlier.
 const CERTIFICATE_DAYS: [i64; 5] = [1, 3, 7, 14, 28];
 
 /// One look at the cluster.

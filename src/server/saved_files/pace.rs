@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 const INTERVAL: Duration = Duration::from_secs(3);
 /// Number of commits that are made without a pause after a quiet time.
 const BURST: u32 = 20;
-/// So many files within one interval are a herd, as when cron starts all nodes in the same second.
+/// The number of files within one interval that counts as a herd, as when cron starts all nodes in the same second.
 const HERD: usize = 60;
 /// Maximum time between two commits for a herd, whose last files have nobody to wait for.
 const HERD_INTERVAL: Duration = Duration::from_millis(250);

@@ -14,7 +14,7 @@ use crate::node::{Error, remote};
 
 /// The shortest pause between two questions.
 const MIN_PAUSE: Duration = Duration::from_millis(250);
-/// So many times as long as an answer takes, the server is left alone: it has other work.
+/// The pause between two requests, as a multiple of the time that an answer takes: the server has other work.
 const PAUSE_FACTOR: u32 = 10;
 
 /// Returns when all nodes that are there run a revision, or a later one.

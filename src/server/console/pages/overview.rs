@@ -23,7 +23,7 @@ use crate::validation::counted;
 const NAMED: usize = 5;
 /// How many of the last changes are listed.
 const LAST_CHANGES: usize = 8;
-/// So many days before its end, a certificate needs attention. The server renews its own ones earlier.
+/// When a certificate needs attention, in days before its end. The server renews its own ones earlier.
 const CERTIFICATE_DAYS: i64 = 28;
 
 /// Where, what, and what to do.

@@ -17,8 +17,8 @@ use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
-use super::link::{PeerError, PeerLink, SUSPECT_AFTER};
 use crate::replication::raft::MemberInfo;
+use crate::replication::transport::link::{PeerError, PeerLink, SUSPECT_AFTER};
 use crate::tls::{KeyId, KnownKeys, Names, ServerTls, ensure};
 
 /// Less time than a slow disk takes.

@@ -1,4 +1,6 @@
-use crate::validation::fixture::Written;
+//! Mistakes within one configuration file.
+
+use crate::validation::tests::Written;
 
 /// What is said of an ecelerity.conf: code, line, and help.
 fn said(text: &str) -> Vec<String> {

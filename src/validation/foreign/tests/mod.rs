@@ -1,6 +1,8 @@
+//! Mistakes in files of other formats.
+
 use std::time::{Duration, SystemTime};
 
-use crate::validation::fixture::Written;
+use crate::validation::tests::Written;
 
 fn said(path: &str, text: &str) -> Vec<String> {
     Written::new(&[(path, text)]).said()

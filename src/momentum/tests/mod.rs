@@ -5,7 +5,7 @@ use super::peers::from_msgc_server;
 
 macro_rules! sample {
     ($name:literal) => {
-        include_str!(concat!("../../compat/sample-configs/default/", $name))
+        include_str!(concat!("../../../compat/sample-configs/default/", $name))
     };
 }
 

@@ -1,3 +1,5 @@
+//! Command lines as people type them.
+
 use super::*;
 
 fn read(line: &str) -> CommandWords {

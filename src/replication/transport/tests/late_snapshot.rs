@@ -8,12 +8,12 @@ use openraft::testing::StoreBuilder;
 use openraft::{RaftSnapshotBuilder, Snapshot, Vote};
 use tokio::runtime::Runtime;
 
-use super::wire::SnapshotSent;
 use crate::layout::Layout;
 use crate::protocol::Id;
 use crate::replication::Setting;
 use crate::replication::tests::decided_twice::commits;
 use crate::replication::tests::openraft_suite::Builder;
+use crate::replication::transport::wire::SnapshotSent;
 use crate::repository::{
     Author, BOOT, Operation, Overrides, RefTransaction, Store, SubclusterChange,
 };

@@ -1,4 +1,6 @@
-use crate::validation::fixture::Written;
+//! Mistakes that only several files together show.
+
+use crate::validation::tests::Written;
 use crate::validation::{Format, Policy, examine, judge, judge_all, may_need_restart, restarts};
 
 const ROOT: &str = "default/ecelerity.conf";
@@ -183,7 +185,7 @@ fn most_changes_of_a_file_can_need_no_restart() {
 fn the_packaged_samples_are_right() {
     macro_rules! sample {
         ($name:literal) => {
-            ($name, include_str!(concat!("../../../compat/sample-configs/", $name)))
+            ($name, include_str!(concat!("../../../../compat/sample-configs/", $name)))
         };
     }
     let site = Written::new(&[

@@ -1,0 +1,4 @@
+//! Members that answer late.
+
+mod late_answers;
+mod late_snapshot;
