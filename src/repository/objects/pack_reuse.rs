@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 use std::fs::File;
-use std::io;
+use std::io::{self, BufReader, Read};
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -56,9 +56,12 @@ impl StoredEntries {
         objects.sort_unstable_by_key(|(_, offset)| *offset);
         let last_end = file.metadata()?.len().saturating_sub(HASH as u64);
         let ends = objects.iter().skip(1).map(|(_, offset)| *offset).chain([last_end]);
+        let (mut reader, mut position) = (BufReader::new(&file), 0);
         for (&(id, start), end) in objects.iter().zip(ends).filter(|((id, _), _)| left.remove(id)) {
             let head = &mut [0; MAX_HEADER][..MAX_HEADER.min(end.saturating_sub(start) as usize)];
-            file.read_exact_at(head, start)?;
+            reader.seek_relative(start.wrapping_sub(position).cast_signed())?;
+            reader.read_exact(head)?;
+            position = start + head.len() as u64;
             let header = EntryHeader::parse(head, start, &objects).ok_or_else(damaged)?;
             let checksum = index.checksum(&index_bytes, id).ok_or_else(damaged)?;
             self.entries.insert(

@@ -4,7 +4,7 @@
 //! the number of objects in the header and the hash at the end are new.
 
 use std::fs::File;
-use std::io::{self, BufReader, Read, Write};
+use std::io::{self, BufReader, BufWriter, Read, Write};
 
 use sha1::{Digest, Sha1};
 
@@ -49,6 +49,8 @@ pub(super) fn join(
     objects: usize,
     out: &mut impl Write,
 ) -> Result<(), Failed> {
+    // Stored entries come in pieces of a few bytes.
+    let out = &mut BufWriter::new(out);
     let mut out = HashingWriter { out, hash: Sha1::new() };
     out.write(&head(objects))?;
     for (index, part) in parts.iter().enumerate() {
@@ -63,7 +65,8 @@ pub(super) fn join(
         }
     }
     let hash = out.hash.finalize();
-    Ok(out.out.write_all(&hash)?)
+    out.out.write_all(&hash)?;
+    Ok(out.out.flush()?)
 }
 
 fn head(objects: usize) -> [u8; HEAD] {
