@@ -36,17 +36,19 @@ impl RevisionFile {
     pub(in crate::repository) fn load(dir: &Path) -> (Self, Vec<Oid>) {
         let path = dir.join("revisions");
         let bytes = std::fs::read(&path).unwrap_or_default();
-        let (mut commits, mut checksum) = (Vec::with_capacity(bytes.len() / RECORD), Crc::new());
-        for record in bytes.chunks_exact(RECORD) {
-            let (id, sum) = record.split_at(ID);
-            checksum.update(id);
-            if checksum.sum().to_be_bytes() != sum {
-                // The whole file is written again.
-                return (Self { path, checksum: (0, Crc::new()) }, commits);
-            }
-            commits.push(Oid::from_bytes(id).expect("the slice has the length of an id"));
+        let (records, _) = bytes.as_chunks::<RECORD>();
+        let mut ids = Vec::with_capacity(records.len() * ID);
+        records.iter().for_each(|record| ids.extend_from_slice(&record[..ID]));
+        // One checksum over all ids takes a fraction of the time of one after each.
+        let mut checksum = (records.len(), Crc::new());
+        checksum.1.update(&ids);
+        if records.last().is_some_and(|last| last[ID..] != checksum.1.sum().to_be_bytes()) {
+            ids.truncate(count_intact(records) * ID);
+            // The whole file is written again.
+            checksum = (0, Crc::new());
         }
-        (Self { path, checksum: (commits.len(), checksum) }, commits)
+        let commit = |id| Oid::from_bytes(id).expect("the slice has the length of an id");
+        (Self { path, checksum }, ids.chunks_exact(ID).map(commit).collect())
     }
 
     /// Writes the commits after the first `kept` ones. If that fails, the next start reads them
@@ -88,6 +90,16 @@ impl RevisionFile {
         }
         file.write_all_at(records, at as u64)
     }
+}
+
+/// The number of records before the first damaged one.
+fn count_intact(records: &[[u8; RECORD]]) -> usize {
+    let mut checksum = Crc::new();
+    let is_intact = |record: &&[u8; RECORD]| {
+        checksum.update(&record[..ID]);
+        record[ID..] == checksum.sum().to_be_bytes()
+    };
+    records.iter().take_while(is_intact).count()
 }
 
 #[cfg(test)]
