@@ -124,6 +124,7 @@ fn machine(
         leader_append: LeaderAppend::start(database)?,
         state,
         pending: Arc::default(),
+        turns: Arc::default(),
         committed: Default::default(),
         apply_lock: Arc::default(),
         has_snapshot: false,

@@ -109,6 +109,7 @@ impl Setting {
                 state,
                 peers,
                 pending: Arc::default(),
+                turns: Arc::default(),
                 committed: log.committed(),
                 apply_lock: Arc::default(),
                 has_snapshot: false,

@@ -3,3 +3,4 @@
 pub(super) mod entry;
 pub(super) mod pending;
 pub(super) mod submit;
+pub(super) mod turns;

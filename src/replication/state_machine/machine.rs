@@ -20,6 +20,7 @@ use crate::metrics::METRICS;
 use crate::replication::log::{CommittedEntries, LeaderAppend};
 use crate::replication::proposal::entry::{Outcome, Refusal};
 use crate::replication::proposal::pending::PendingProposals;
+use crate::replication::proposal::turns::MemberTurns;
 use crate::replication::raft::{LogId, MemberInfo, Membership, StorageError, Types};
 use crate::replication::transport::Peers;
 use crate::repository::{Inbox, Store};
@@ -33,6 +34,7 @@ pub(in crate::replication) struct StateMachine {
     pub(in crate::replication) state: Arc<StateStore>,
     pub(in crate::replication) peers: Arc<Peers>,
     pub(in crate::replication) pending: Arc<PendingProposals>,
+    pub(in crate::replication) turns: Arc<MemberTurns>,
     pub(in crate::replication) leader_append: Arc<LeaderAppend>,
     pub(in crate::replication) committed: CommittedEntries,
     /// Held while an entry is made and written down, and while a repository is compared with what was
@@ -134,6 +136,7 @@ impl RaftStateMachine<Types> for StateMachine {
                     state.change(&proposal);
                     let is_old = self.state.may_be_applied(&log_id);
                     let outcome = self.apply_entry(proposal.clone(), is_old).await;
+                    self.turns.note(&proposal, &outcome);
                     if let Outcome::Applied(_) = outcome {
                         state.record_applied(&proposal);
                     }

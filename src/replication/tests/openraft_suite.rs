@@ -37,6 +37,7 @@ impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for Builder {
             state: Arc::new(StateStore::open(database, 1, Vec::new()).unwrap()),
             peers: Arc::new(Peers::new(tls, String::new(), dir.path().to_owned(), Arc::default())),
             pending: Arc::default(),
+            turns: Arc::default(),
             committed: Default::default(),
             apply_lock: Arc::default(),
             has_snapshot: false,

@@ -49,6 +49,7 @@ impl Push<'_> {
         options: &PushOptions,
     ) -> Option<Vec<u8>> {
         for _ in 0..MAX_ATTEMPTS {
+            self.app.log.wait_for_turn(self.subcluster.name().as_str());
             let prepared =
                 self.subcluster.prepare_rebase(&request.commands[0], pushed, &self.app.spool_dir);
             let (command, quarantine) =
