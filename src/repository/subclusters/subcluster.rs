@@ -93,7 +93,8 @@ impl Subcluster {
         startup_cleanup::clean_up(&self.path)?;
         self.read(|repository| self.complete_interrupted(repository))?;
         let restored_refs = self.read(|repository| self.restore_dangling_refs(repository))?;
-        self.read_all()?;
+        // Nobody else has this subcluster yet, and its handle is as good as a new one.
+        self.read(|repository| self.publish_refs_on_disk(repository))?;
         self.log_restored_refs(&restored_refs);
         *self.restored_refs() = restored_refs.into_iter().map(RestoredRef::into_name).collect();
         Ok(())
