@@ -58,3 +58,26 @@ impl CommittedEntries {
         self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+    use std::task::{Context, Waker};
+
+    use super::*;
+
+    /// The runtime does not get to its timers in this test, so the time limit ends no wait.
+    #[tokio::test]
+    async fn a_new_entry_is_held_back_only_while_many_wait_to_be_applied() {
+        let (entries, context) =
+            (CommittedEntries::default(), &mut Context::from_waker(Waker::noop()));
+        entries.cache().committed = BACKLOG + 2;
+        assert!(pin!(entries.wait_for_backlog(2)).poll(context).is_ready());
+        let mut held = pin!(entries.wait_for_backlog(0));
+        assert!(held.as_mut().poll(context).is_pending());
+        entries.note_applied(1);
+        assert!(held.as_mut().poll(context).is_pending());
+        entries.note_applied(2);
+        assert!(held.poll(context).is_ready());
+    }
+}
