@@ -1,23 +1,24 @@
 //! Combines the small packs that fetches leave, one each. For every object that is fetched, libgit2 lists all packs
 //! again and compares each name with all others, so that pulls would get slower with every revision.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use git2::Repository;
+use git2::{Oid, Repository};
 
 use super::arrival::publish;
 use crate::node::working_copy::WorkingCopyLock;
-use crate::pack_format::{IndexedPack, merge};
+use crate::pack_format::PackIndex;
 use crate::pack_intake::create_incoming_dir;
 
-/// A pack of so many bytes is left as it is: all that is combined is in memory twice.
-const LARGE: u64 = 1 << 20;
+/// A pack of so many bytes is left as it is: all that is combined has to be compressed anew.
+const LARGE: u64 = 256 << 10;
 /// Minimum number of small packs that are worth combining.
-const MIN_PACKS: usize = 8;
+const MIN_PACKS: usize = 16;
 /// No more are combined at once. Earlier versions may have left thousands.
-const MAX_PACKS: usize = 64;
+const MAX_PACKS: usize = 128;
 /// A pack with such a file beside it is git's to look after.
 const OF_GIT: [&str; 5] = ["keep", "rev", "bitmap", "mtimes", "promisor"];
 
@@ -33,16 +34,16 @@ pub fn combine_small_packs(_lock: &WorkingCopyLock, repository: &Repository) -> 
     if indexes.len() < MIN_PACKS || objects.join("pack/multi-pack-index").exists() {
         return Ok(());
     }
-    let packs: Vec<_> = indexes.iter().map(|index| read(index)).collect::<io::Result<_>>()?;
-    let merged = merge(&packs).ok_or(io::ErrorKind::InvalidData)?;
-    let (incoming, name) = (create_incoming_dir(&objects)?, merged.name());
-    for (extension, content) in [("pack", &merged.pack), ("idx", &merged.index)] {
-        fs::write(incoming.path().join(format!("pack-{name}.{extension}")), content)?;
+    let mut ids = BTreeSet::new();
+    for index in &indexes {
+        ids.extend(object_ids(index)?);
     }
+    let incoming = create_incoming_dir(&objects)?;
+    let name = write_pack(repository, &ids, incoming.path()).map_err(io::Error::other)?;
     publish(incoming.path(), &objects, &name)?;
     let combined = objects.join(format!("pack/pack-{name}.idx"));
-    if read(&combined)? != merged {
-        return Err(io::Error::other("the new pack is not as it was written"));
+    if object_ids(&combined)? != ids {
+        return Err(io::Error::other("the new pack does not have all objects"));
     }
     // A process that was killed here has made the same pack before.
     indexes.retain(|index| *index != combined);
@@ -65,8 +66,21 @@ fn small_packs(directory: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(files.into_iter().filter(is_small).take(MAX_PACKS).collect())
 }
 
-/// Reads a pack by the path of its index.
-fn read(index: &Path) -> io::Result<IndexedPack> {
-    let pack = fs::read(index.with_extension("pack"))?.into();
-    Ok(IndexedPack { pack, index: fs::read(index)?.into() })
+fn object_ids(index: &Path) -> io::Result<BTreeSet<Oid>> {
+    Ok(PackIndex::read(index)?.0.into_iter().map(|(id, _)| id).collect())
+}
+
+/// Writes a pack and its index, and returns the hash in their names. Deltas are searched anew: each fetched pack has the
+/// bases of its deltas whole, and copying its entries would keep every version of a file whole for ever.
+fn write_pack(
+    repository: &Repository,
+    ids: &BTreeSet<Oid>,
+    directory: &Path,
+) -> Result<String, git2::Error> {
+    // With its settings, the search for deltas takes bounded memory.
+    let repository = crate::libgit2::open_without_sync(repository.commondir())?;
+    let mut builder = repository.packbuilder()?;
+    ids.iter().try_for_each(|&id| builder.insert_object(id, None))?;
+    builder.write(directory, 0o444)?;
+    Ok(String::from_utf8_lossy(builder.name_bytes().unwrap_or_default()).into_owned())
 }
