@@ -54,6 +54,8 @@ async fn stream(
         offset += chunk.len() as u64;
         let mut framed = Vec::with_capacity(chunk.len() + 64);
         sideband.write(&mut framed, Band::Data, &chunk);
+        // It is not counted, and the client may keep this task waiting.
+        drop(chunk);
         if sender.send_data(framed.into()).await.is_err() {
             return;
         }
