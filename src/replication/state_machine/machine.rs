@@ -136,7 +136,9 @@ impl RaftStateMachine<Types> for StateMachine {
                     state.change(&proposal);
                     let is_old = self.state.may_be_applied(&log_id);
                     let outcome = self.apply_entry(proposal.clone(), is_old).await;
-                    self.turns.note(&proposal, &outcome);
+                    if !is_old {
+                        self.turns.note(&proposal, &outcome);
+                    }
                     if let Outcome::Applied(_) = outcome {
                         state.record_applied(&proposal);
                     }

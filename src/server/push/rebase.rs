@@ -49,7 +49,10 @@ impl Push<'_> {
         options: &PushOptions,
     ) -> Option<Vec<u8>> {
         for _ in 0..MAX_ATTEMPTS {
-            self.app.log.wait_for_turn(self.subcluster.name().as_str());
+            // With a pinned master, the log does not tell through which member a commit came.
+            if self.subcluster.snapshot().overrides.master.is_none() {
+                self.app.log.wait_for_turn(self.subcluster.name().as_str());
+            }
             let prepared =
                 self.subcluster.prepare_rebase(&request.commands[0], pushed, &self.app.spool_dir);
             let (command, quarantine) =
