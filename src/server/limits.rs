@@ -195,8 +195,7 @@ pub const MAX_ANSWERS: usize = 56 << 20;
 pub const MAX_ANSWERS_PER_ADDRESS: usize = 42 << 20;
 /// The part of [`MAX_ANSWERS`] that is reserved for administrators.
 pub const RESERVED_ANSWERS: usize = 8 << 20;
-/// What an answer counts that is read piece by piece: one piece with the client, one on its way,
-/// one being read.
+/// What an answer counts that is read piece by piece: the pieces that hyper holds, and one being read.
 pub const ANSWER_IN_PIECES: usize = 3 * FILE_PIECE;
 /// Answers with no more bytes than this count among the small ones, which can be had when large
 /// ones have taken all of [`MAX_ANSWERS`].

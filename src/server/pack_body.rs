@@ -1,21 +1,24 @@
 //! The body of an answer that has a pack.
 
-use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::{io, mem};
 
 use bytes::Bytes;
 use http_body_util::BodyExt;
-use http_body_util::channel::{Channel, Sender};
-use tokio::task;
+use hyper::body::Frame;
+use tokio::task::{JoinHandle, spawn_blocking};
 
+use super::limits::ANSWER_IN_PIECES;
 use super::response::{Body, full};
 use crate::protocol::{Band, Sideband};
 use crate::repository::Spool;
 
-/// Bytes of the pack that are read and framed at a time: one whole packet. Few, as each of
-/// hundreds of nodes that clone at once needs so much memory.
-const CHUNK: usize = Sideband::Large.capacity();
-/// Chunks that are read ahead of a slow client.
-const CHUNKS_AHEAD: usize = 1;
+/// Bytes of the pack that are read and framed at a time. hyper holds two pieces at most: it asks for
+/// the next one when little is left of the one before.
+const PIECE: usize = ANSWER_IN_PIECES / 2;
+/// Room for the heads of the packets of one piece, however small the client wants them.
+const FRAMING: usize = 512;
 
 /// The body: the lines, then the pack in its side-band.
 pub(super) fn pack_body(lines: Vec<u8>, pack: Spool, sideband: Sideband) -> Body {
@@ -25,59 +28,88 @@ pub(super) fn pack_body(lines: Vec<u8>, pack: Spool, sideband: Sideband) -> Body
         sideband.finish(&mut body);
         return full(body);
     }
-    let (sender, channel) = Channel::<Bytes, io::Error>::new(CHUNKS_AHEAD);
-    tokio::spawn(stream(sender, lines, pack, sideband));
-    channel.boxed_unsync()
+    PackBody { pack, sideband, offset: 0, next: Next::Lines(lines) }.boxed_unsync()
 }
 
-/// Sends the body piece by piece. It ends when the client goes away, as sending fails then. The
-/// connection limits how long the client may take.
-async fn stream(
-    mut sender: Sender<Bytes, io::Error>,
-    lines: Vec<u8>,
+/// Reads each piece of the pack when hyper asks for it, and none ahead.
+struct PackBody {
     pack: Spool,
     sideband: Sideband,
-) {
-    if sender.send_data(lines.into()).await.is_err() {
-        return;
-    }
-    let mut offset = 0;
-    while offset < pack.len() {
-        let source = pack.clone();
-        let read = task::spawn_blocking(move || source.read_at(offset, CHUNK)).await;
-        let chunk = match read {
-            Ok(Ok(chunk)) if !chunk.is_empty() => chunk,
-            failed => {
-                return fail(sender, sideband, failed.map_err(io::Error::other).flatten()).await;
-            }
-        };
-        offset += chunk.len() as u64;
-        let mut framed = Vec::with_capacity(chunk.len() + 64);
-        sideband.write(&mut framed, Band::Data, &chunk);
-        // It is not counted, and the client may keep this task waiting.
-        drop(chunk);
-        if sender.send_data(framed.into()).await.is_err() {
-            return;
-        }
-    }
-    let mut end = Vec::new();
-    sideband.finish(&mut end);
-    let _ = sender.send_data(end.into()).await;
+    /// Where the next piece begins.
+    offset: u64,
+    next: Next,
 }
 
-/// Tells the client of a failure in side-band 3, as the status has been sent already, and breaks
-/// the answer off, so that nobody takes it for whole.
-async fn fail(mut sender: Sender<Bytes, io::Error>, sideband: Sideband, read: io::Result<Bytes>) {
-    let error = read.err().unwrap_or_else(|| io::ErrorKind::UnexpectedEof.into());
-    tracing::error!(
-        "a pack could not be read while it was being sent, and the client's fetch fails: {error}; look at the disk that has the spool directory"
-    );
-    let mut message = Vec::new();
-    sideband.write(
-        &mut message,
-        Band::Fatal,
-        b"the server failed; its log tells its administrator why",
-    );
-    let _ = sender.send_data(message.into()).await;
-    sender.abort(error);
+/// What hyper gets when it asks the next time.
+enum Next {
+    Lines(Vec<u8>),
+    Piece,
+    Reading(JoinHandle<io::Result<Vec<u8>>>),
+    /// The answer is broken off, so that nobody takes it for whole.
+    Failure(io::Error),
+    End,
+}
+
+impl PackBody {
+    fn read_piece(&mut self) -> JoinHandle<io::Result<Vec<u8>>> {
+        let (pack, sideband, offset) = (self.pack.clone(), self.sideband, self.offset);
+        self.offset += PIECE as u64;
+        spawn_blocking(move || {
+            let piece = pack.read_at(offset, PIECE)?;
+            let mut framed = Vec::with_capacity(piece.len() + FRAMING);
+            sideband.write(&mut framed, Band::Data, &piece);
+            Ok(framed)
+        })
+    }
+
+    fn finish(&self) -> Vec<u8> {
+        let mut end = Vec::new();
+        self.sideband.finish(&mut end);
+        end
+    }
+
+    /// Tells the client of a failure in side-band 3, as the status has been sent already.
+    fn fail(&mut self, error: io::Error) -> Vec<u8> {
+        tracing::error!(
+            "a pack could not be read while it was being sent, and the client's fetch fails: {error}; look at the disk that has the spool directory"
+        );
+        self.next = Next::Failure(error);
+        let mut message = Vec::new();
+        let text = b"the server failed; its log tells its administrator why";
+        self.sideband.write(&mut message, Band::Fatal, text);
+        message
+    }
+}
+
+impl hyper::body::Body for PackBody {
+    type Data = Bytes;
+    type Error = io::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
+        let data = match mem::replace(&mut self.next, Next::End) {
+            Next::Lines(lines) => {
+                self.next = Next::Piece;
+                lines
+            }
+            Next::Piece if self.offset >= self.pack.len() => self.finish(),
+            Next::Piece => {
+                self.next = Next::Reading(self.read_piece());
+                return self.poll_frame(context);
+            }
+            Next::Reading(mut reading) => {
+                let Poll::Ready(read) = Pin::new(&mut reading).poll(context) else {
+                    self.next = Next::Reading(reading);
+                    return Poll::Pending;
+                };
+                self.next = Next::Piece;
+                read.map_err(io::Error::other).flatten().unwrap_or_else(|error| self.fail(error))
+            }
+            Next::Failure(error) => return Poll::Ready(Some(Err(error))),
+            Next::End => return Poll::Ready(None),
+        };
+        Poll::Ready(Some(Ok(Frame::data(data.into()))))
+    }
 }
