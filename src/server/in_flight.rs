@@ -1,7 +1,7 @@
 //! The requests that are in flight on one connection.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use tokio::sync::Notify;
@@ -14,6 +14,8 @@ pub(super) struct RequestsInFlight {
     is_http2: bool,
     read_ahead: Arc<ReadAhead>,
     count: AtomicUsize,
+    /// Whether the newest one waits for news.
+    waits_for_news: AtomicBool,
     started: Notify,
     ended: Notify,
 }
@@ -22,12 +24,14 @@ impl RequestsInFlight {
     /// None yet, on a connection that speaks HTTP/2 or HTTP/1.
     pub(super) fn new(is_http2: bool, read_ahead: Arc<ReadAhead>) -> Arc<Self> {
         let (started, ended) = (Notify::new(), Notify::new());
-        Arc::new(Self { is_http2, read_ahead, count: AtomicUsize::new(0), started, ended })
+        let (count, waits_for_news) = Default::default();
+        Arc::new(Self { is_http2, read_ahead, count, waits_for_news, started, ended })
     }
 
     /// Counts a request until the last copy of what this returns is dropped.
     pub(super) fn start(self: &Arc<Self>) -> Arc<InFlight> {
         self.count.fetch_add(1, Ordering::Relaxed);
+        self.waits_for_news.store(false, Ordering::Relaxed);
         self.started.notify_waiters();
         Arc::new(InFlight(self.clone()))
     }
@@ -35,6 +39,11 @@ impl RequestsInFlight {
     /// How many there are.
     pub(super) fn count(&self) -> usize {
         self.count.load(Ordering::Relaxed)
+    }
+
+    /// Whether the newest one may take minutes, during which it needs nothing of the connection.
+    pub(super) fn waits_for_news(&self) -> bool {
+        self.waits_for_news.load(Ordering::Relaxed)
     }
 
     /// Returns when there has been no request for this long.
@@ -62,6 +71,11 @@ impl InFlight {
     /// Notes that so many bytes of a body have been taken.
     pub(super) fn has_taken(&self, bytes: usize) {
         self.0.read_ahead.has_taken(bytes);
+    }
+
+    /// Notes that it waits for news from now on.
+    pub(super) fn wait_for_news(&self) {
+        self.0.waits_for_news.store(true, Ordering::Relaxed);
     }
 
     /// Whether its connection has no other request in flight.

@@ -55,7 +55,6 @@ mod notifications;
 mod own_password;
 mod pack_body;
 mod password_check;
-mod poll_once;
 mod push;
 mod push_findings;
 mod push_log;

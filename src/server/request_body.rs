@@ -30,6 +30,11 @@ impl RequestBody {
     pub(super) fn of(request: Request<Incoming>, in_flight: Arc<InFlight>) -> Request<Self> {
         request.map(|body| Self { body: Some(body), in_flight })
     }
+
+    /// The request that this belongs to.
+    pub(super) fn in_flight(&self) -> &InFlight {
+        &self.in_flight
+    }
 }
 
 /// Bytes that a request takes in memory while it waits, with the part of its body that has come.

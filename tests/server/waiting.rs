@@ -3,10 +3,12 @@
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
-use ecconfigd::server::limits::DRAIN_TIMEOUT;
+use ecconfigd::server::limits::{DRAIN_TIMEOUT, HEAD_TIMEOUT};
 use nix::sys::signal::Signal;
 
-use crate::fixture::{PATIENCE, Raw, Reply, Server, authorization, succeeds};
+use crate::fixture::{PATIENCE, Raw, Reply, Server, authorization, eventually, succeeds};
+
+const GET_LIVEZ: &str = "GET /livez HTTP/1.1\r\nhost: localhost\r\n\r\n";
 
 #[test]
 fn it_is_answered_when_a_commit_comes() {
@@ -163,6 +165,82 @@ fn a_connection_waits_again_and_again() {
         assert_eq!(reply.json()[0]["revision"], revision);
         waiting.ask_again(reply.header("etag").unwrap());
     }
+}
+
+#[test]
+fn a_request_that_is_sent_during_the_wait_is_answered_after_it() {
+    let server = Server::start();
+    let mut waiting = Waiting::for_news_of(&server, "?name=default");
+    waiting.client.send(GET_LIVEZ);
+    server.git().clone_of("default").push_file("a.conf", "\n");
+    assert_eq!(waiting.answer().json()[0]["revision"], 2);
+    assert_eq!(waiting.answer().text(), "ok\n");
+}
+
+#[test]
+fn a_request_that_is_sent_together_with_the_question_is_not_left_without_a_word() {
+    let server = Server::start();
+    let mut client = Raw::connect(&server);
+    client.send(short_question(&server, "HTTP/1.1", "") + GET_LIVEZ);
+    let reply = client.reply().unwrap();
+    assert_eq!((reply.status, reply.header("connection")), (304, Some("close")));
+    assert_eq!(client.rest(), b"");
+}
+
+#[test]
+fn a_connection_that_is_for_one_request_ends_after_the_wait() {
+    let server = Server::start();
+    for (version, header) in [("HTTP/1.0", ""), ("HTTP/1.1", "connection: te, close\r\n")] {
+        let (mut client, asked) = (Raw::connect(&server), Instant::now());
+        client.send(short_question(&server, version, header));
+        assert!(client.rest().starts_with(format!("{version} 304").as_bytes()));
+        assert!(asked.elapsed() < HEAD_TIMEOUT / 2, "{version}");
+    }
+}
+
+#[test]
+fn the_body_of_a_question_is_not_taken_for_the_next_request() {
+    let server = Server::start();
+    let mut client = Raw::connect(&server);
+    let length = format!("content-length: {}\r\n", GET_LIVEZ.len());
+    client.send(short_question(&server, "HTTP/1.1", &length));
+    assert_eq!(client.reply().unwrap().status, 304);
+    let _ = client.try_send(GET_LIVEZ);
+    server.signal(Signal::SIGTERM);
+    assert_eq!(client.rest(), b"");
+}
+
+#[test]
+fn an_idle_connection_that_has_waited_does_not_hold_the_end_up() {
+    let mut server = Server::start();
+    let mut client = Raw::connect(&server);
+    client.send(short_question(&server, "HTTP/1.1", ""));
+    assert_eq!(client.reply().unwrap().header("connection"), None);
+    let told = Instant::now();
+    assert!(server.stop().success());
+    assert!(told.elapsed() < DRAIN_TIMEOUT / 2, "{:?}", told.elapsed());
+}
+
+#[test]
+fn a_client_that_goes_away_is_not_waited_for() {
+    let server = Server::start();
+    let waiting = Waiting::for_news_of(&server, "");
+    let is_counted = |count: usize| {
+        let line = format!("ecconfigd_waiting {count}");
+        server.curl("/metrics").send().text().lines().any(|other| other == line)
+    };
+    assert!(is_counted(1));
+    drop(waiting);
+    eventually("nobody waits", || is_counted(0));
+}
+
+/// A question that waits for a second.
+fn short_question(server: &Server, version: &str, headers: &str) -> String {
+    format!(
+        "GET /subclusters?wait=1 {version}\r\nhost: localhost\r\n{}{headers}if-none-match: {}\r\n\r\n",
+        authorization(server, "ecuser"),
+        etag(server, ""),
+    )
 }
 
 /// A question that the server has not answered yet.

@@ -17,16 +17,21 @@ fn a_thousand_waiting_nodes_are_cheap_and_all_told_at_once() {
     let (_, most) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
     setrlimit(Resource::RLIMIT_NOFILE, most, most).unwrap();
     let nodes = setting("NODES").unwrap_or(NODES);
-    // 60 MB for a thousand, of which 15 for the program itself, whose pages are not counted here:
+    // 250 MB for ten thousand, of which 20 for the program itself, whose pages are not counted here:
     // they are the system's to take back, and larger in a build for tests.
-    let limit = (5_000_000 + nodes * 40_000) / 1024;
+    let limit = (5_000_000 + nodes * 20_000) / 1024;
     let server = Server::with(Options { level: Some(4), ..Options::default() });
     let mut herd = Herd::connect(&server, nodes as usize);
     let mut orders = Orders::new(&server);
     for round in 0..setting("ROUNDS").unwrap_or(2) {
         let known = etag(&server);
         herd.ask(&server, "?name=default&name=global&wait=300", &known);
-        let idle = settled(&server);
+        settle(&server);
+        // Free memory goes back to the system every few seconds.
+        eventually(&format!("{nodes} waiting nodes take less than {limit} kB"), || {
+            memory(&server) < limit
+        });
+        let idle = memory(&server);
         let (mut sent, mut acknowledged) = (Instant::now(), Instant::now());
         let told = herd.answers_to("HTTP/1.1 200", || {
             sent = Instant::now();
@@ -39,7 +44,6 @@ fn a_thousand_waiting_nodes_are_cheap_and_all_told_at_once() {
             memory(&server),
             late(&told, sent),
         );
-        assert!(idle < limit, "{nodes} waiting nodes take {idle} kB");
         assert!(most < TOLD_WITHIN, "told after {most:?}");
     }
 }
@@ -77,15 +81,14 @@ impl Orders {
     }
 }
 
-/// The server's memory when it has nothing to do any more, in kB.
-fn settled(server: &Server) -> u64 {
+/// Returns when the server has nothing to do any more.
+fn settle(server: &Server) {
     let mut before = busy(server);
     eventually("the server has nothing to do", || {
         std::thread::sleep(Duration::from_millis(100));
         let now = busy(server);
         std::mem::replace(&mut before, now) == now
     });
-    memory(server)
 }
 
 /// How long it has worked, in ticks.
@@ -95,6 +98,7 @@ fn busy(server: &Server) -> u64 {
     fields[11].parse::<u64>().unwrap() + fields[12].parse::<u64>().unwrap()
 }
 
+/// In kB.
 fn memory(server: &Server) -> u64 {
     let status = fs::read_to_string(format!("/proc/{}/status", server.pid())).unwrap();
     let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).unwrap();

@@ -1,5 +1,9 @@
 //! One connection: TLS, then HTTP/1.1 or HTTP/2, until either side ends it.
 
+mod http1;
+mod parking;
+mod poll_once;
+
 use std::convert::Infallible;
 use std::io;
 use std::net::IpAddr;
@@ -8,7 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use hyper::body::Incoming;
 use hyper::header::{CONNECTION, HeaderValue};
-use hyper::server::conn::{http1, http2};
+use hyper::server::conn::http2;
 use hyper::service::{Service, service_fn};
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -28,17 +32,15 @@ use super::drain::Drain;
 use super::http2_streams::StreamExecutor;
 use super::in_flight::RequestsInFlight;
 use super::limits::{
-    HANDSHAKE_TIMEOUT, HEAD_TIMEOUT, HTTP1_BUFFER, HTTP2_WINDOW, LAST_REQUEST_TIMEOUT, MAX_HEAD,
-    MAX_STREAMS, WRITE_TIMEOUT,
+    HANDSHAKE_TIMEOUT, HEAD_TIMEOUT, HTTP2_WINDOW, LAST_REQUEST_TIMEOUT, MAX_HEAD, MAX_STREAMS,
 };
-use super::poll_once::poll_once;
 use super::request_body::RequestBody;
 use super::service::serve;
 use super::socket::Socket;
 use crate::tls::{KeyId, MEMBER_PROTOCOL, NODE_PROTOCOL, ServerTls};
 
 /// Boxed, as each future that hands it on would keep room for it otherwise.
-type Stream = TokioIo<Box<TlsStream<Socket>>>;
+type Stream = Box<TlsStream<Socket>>;
 
 /// A connection that has been accepted.
 pub(super) struct Connection {
@@ -75,7 +77,6 @@ impl Connection {
         }
         self.slot.client().is_active();
         let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
-        let stream = TokioIo::new(stream);
         let result = match is_http2 {
             // Boxed, as nodes speak HTTP/1, which needs less room.
             true => Box::pin(self.http2(stream, &has_unsent)).await,
@@ -91,7 +92,7 @@ impl Connection {
 
     /// Members of the cluster and nodes with a key connect to the same port, and show certificates of their
     /// own.
-    async fn handshake(&self, socket: Socket) -> io::Result<Box<TlsStream<Socket>>> {
+    async fn handshake(&self, socket: Socket) -> io::Result<Stream> {
         let start = LazyConfigAcceptor::new(Acceptor::default(), socket).await?;
         let hello = start.client_hello();
         let offers = |wanted| {
@@ -112,40 +113,6 @@ impl Connection {
         // The handshake has proved that it is a member.
         self.slot.authenticated();
         tokio::spawn(async move { self.app.log.serve(stream, key, self.client).await });
-    }
-
-    /// When the server stops, a client that sends another request learns from the answer that the
-    /// connection ends. Without a request the connection is closed after a moment, as one may be on
-    /// its way.
-    async fn http1(
-        mut self,
-        stream: Stream,
-        has_unsent: &AtomicBool,
-        delivery: &Delivery,
-    ) -> hyper::Result<()> {
-        let requests = RequestsInFlight::new(false, self.slot.client().read_ahead().clone());
-        let service = self.service(&requests);
-        let service = service_fn(move |request| poll_once(service.call(request)));
-        let connection = http1::Builder::new()
-            .timer(TokioTimer::new())
-            .header_read_timeout(HEAD_TIMEOUT)
-            .max_buf_size(HTTP1_BUFFER)
-            .serve_connection(stream, service);
-        tokio::pin!(connection);
-        tokio::select! {
-            result = &mut connection => return result,
-            () = self.drain.requested() => {}
-            () = delivery.stalled(WRITE_TIMEOUT) => {
-                self.log_stalled();
-                return Ok(());
-            }
-        }
-        tokio::select! {
-            result = &mut connection => return result,
-            () = all_answered(&requests, has_unsent) => {}
-        }
-        connection.as_mut().graceful_shutdown();
-        connection.await
     }
 
     /// When the server stops, HTTP/2 tells the client which requests will still be answered. The
@@ -171,7 +138,7 @@ impl Connection {
             .keep_alive_interval(HEAD_TIMEOUT)
             // hyper takes the next piece of an answer only when all before it is on its way.
             .max_send_buf_size(1)
-            .serve_connection(stream, service);
+            .serve_connection(TokioIo::new(stream), service);
         tokio::pin!(connection);
         tokio::select! {
             result = &mut connection => return result,
@@ -199,7 +166,7 @@ impl Connection {
         Request<Incoming>,
         Response = Response<AnswerBody>,
         Error = Infallible,
-        Future: Send,
+        Future: Send + 'static,
     > + use<> {
         let (app, client, requests) = (self.app.clone(), self.client, requests.clone());
         let (drain, slot) = (self.drain.clone(), self.slot.clone());

@@ -1,5 +1,6 @@
 //! Work that begins before anybody waits for it.
 
+use std::future::poll_fn;
 use std::task::{Context, Poll, Waker};
 
 /// Polls the work once, and returns a future for its result.
@@ -8,19 +9,17 @@ use std::task::{Context, Poll, Waker};
 /// there, and takes a new buffer for that as long as the request holds the one that its head came
 /// in. Most requests are answered from memory, so they are done after the first poll and hold no
 /// buffer then.
-pub(super) fn poll_once<F: Future>(work: F) -> impl Future<Output = F::Output> + use<F> {
+pub(super) fn poll_once<F>(work: F) -> impl Future<Output = F::Output> + Unpin + use<F>
+where
+    F: Future<Output: Unpin>,
+{
     let mut work = Box::pin(work);
     // Whoever waits for the result polls the work again, and is woken from then on.
-    let state = match work.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
-        Poll::Ready(output) => Ok(output),
-        Poll::Pending => Err(work),
-    };
-    async move {
-        match state {
-            Ok(output) => output,
-            Err(work) => work.await,
-        }
-    }
+    let mut first = work.as_mut().poll(&mut Context::from_waker(Waker::noop()));
+    poll_fn(move |context| match std::mem::replace(&mut first, Poll::Pending) {
+        Poll::Pending => work.as_mut().poll(context),
+        ready => ready,
+    })
 }
 
 #[cfg(test)]

@@ -1,0 +1,134 @@
+//! A connection of HTTP/1 whose request waits for news is parked: hyper lets go of it until the answer is there.
+//!
+//! hyper keeps 16 kB of buffers for each connection, which is half of what a waiting node costs. It keeps nothing
+//! else between two requests, so a new connection of hyper can go on where the old one has ended.
+
+use std::convert::Infallible;
+use std::future::{pending, poll_fn, ready};
+use std::io;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll};
+
+use hyper::body::Body;
+use hyper::header::CONNECTION;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Method, Request, Response, Version};
+use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncWrite};
+
+use crate::server::answer_body::AnswerBody;
+use crate::server::in_flight::RequestsInFlight;
+use crate::server::limits::HTTP1_BUFFER;
+
+type Answered = Result<Response<AnswerBody>, Infallible>;
+
+/// The answer that the request of a parked connection waits for.
+pub(super) type PendingAnswer = Pin<Box<dyn Future<Output = Answered> + Send>>;
+
+/// Takes the pending answers of one connection from hyper.
+pub(super) struct Parking {
+    requests: Arc<RequestsInFlight>,
+    has_unsent: Arc<AtomicBool>,
+    taken: Mutex<Option<PendingAnswer>>,
+}
+
+impl Parking {
+    pub(super) fn new(requests: Arc<RequestsInFlight>, has_unsent: Arc<AtomicBool>) -> Arc<Self> {
+        Arc::new(Self { requests, has_unsent, taken: Mutex::default() })
+    }
+
+    /// Whether hyper need not remember anything of a request: its answer is written like that to a plain GET, and the
+    /// next request begins after its head.
+    pub(super) fn allows(request: &Request<impl Body>) -> bool {
+        request.version() == Version::HTTP_11
+            && request.method() != Method::HEAD
+            && request.body().is_end_stream()
+            && request
+                .headers()
+                .get_all(CONNECTION)
+                .iter()
+                .all(|value| value.as_bytes().eq_ignore_ascii_case(b"keep-alive"))
+    }
+
+    /// The answer as hyper is to wait for it: for ever, once it has gone to [`Parking::taken`].
+    pub(super) fn offer<F>(
+        self: Arc<Self>,
+        is_allowed: bool,
+        answer: F,
+    ) -> impl Future<Output = Answered>
+    where
+        F: Future<Output = Answered> + Send + Unpin + 'static,
+    {
+        let mut answer = Some(answer);
+        poll_fn(move |context| {
+            let polled = answer.as_mut().map_or(Poll::Pending, |it| Pin::new(it).poll(context));
+            // hyper's buffer may have the end of the answer before.
+            if polled.is_pending()
+                && is_allowed
+                && self.requests.waits_for_news()
+                && !self.has_unsent.load(Ordering::Relaxed)
+                && let Some(answer) = answer.take()
+            {
+                *self.lock() = Some(Box::pin(answer));
+            }
+            polled
+        })
+    }
+
+    /// Returns the answer that was taken from hyper. Wakes nobody: it must be polled after hyper, by the same task.
+    pub(super) fn taken(&self) -> impl Future<Output = PendingAnswer> {
+        poll_fn(|_| self.lock().take().map_or(Poll::Pending, Poll::Ready))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<PendingAnswer>> {
+        self.taken.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns when the client has gone away. What it sends instead stays to be read.
+pub(super) async fn closed(stream: &mut (impl AsyncBufRead + Unpin)) {
+    if stream.fill_buf().await.is_ok_and(|sent| !sent.is_empty()) {
+        pending().await
+    }
+}
+
+/// Writes the answer of a parked connection, and leaves the stream open.
+pub(super) async fn write_answer(
+    stream: &mut (impl AsyncWrite + Unpin),
+    response: Response<AnswerBody>,
+) -> hyper::Result<()> {
+    // hyper answers only what it has read, and ends at the end of this.
+    let request = &b"GET / HTTP/1.1\r\n\r\n"[..];
+    let response = Mutex::new(Some(response));
+    let service = service_fn(|_| {
+        let response = response.lock().unwrap_or_else(PoisonError::into_inner).take();
+        ready(Ok::<_, Infallible>(response.expect("hyper reads one request")))
+    });
+    let stream = TokioIo::new(tokio::io::join(request, KeptOpen(stream)));
+    let mut builder = http1::Builder::new();
+    builder.half_close(true).max_buf_size(HTTP1_BUFFER).serve_connection(stream, service).await
+}
+
+/// A stream that is flushed instead of being shut down.
+struct KeptOpen<S>(S);
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for KeptOpen<S> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        content: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.0).poll_write(context, content)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_flush(context)
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.poll_flush(context)
+    }
+}
