@@ -20,6 +20,7 @@ def main():
     parser.add_argument("--programs", type=Path, required=True)
     parser.add_argument("--load", type=Path, required=True)
     parser.add_argument("--result", type=Path, required=True)
+    parser.add_argument("--against", nargs="+", type=Path, default=[], metavar="DIR")
     parser.add_argument("--short", action="store_true")
     parser.add_argument("--only", nargs="+", choices=WORKS, default=list(WORKS), metavar="WORK")
     args = parser.parse_args()
@@ -31,7 +32,8 @@ def main():
     described = machine.describe(args.programs)
     began = time.monotonic()
     lines = []
-    with Bench(SHORT if args.short else FULL, args.programs.resolve(), args.load.resolve()) as bench:
+    others = [programs.resolve() for programs in args.against]
+    with Bench(SHORT if args.short else FULL, args.programs.resolve(), args.load.resolve(), others) as bench:
         _tell("loading the servers", began)
         for name in args.only:
             start = time.monotonic()

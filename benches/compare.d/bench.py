@@ -16,9 +16,11 @@ class Bench:
     """Servers keep their files on the disk; clients keep theirs in memory where that can be had, for
     a disk that has to make many thousands of files measures nothing but itself."""
 
-    def __init__(self, scale, programs, load):
+    def __init__(self, scale, programs, load, others=()):
         self.scale = scale
         self.programs = programs
+        self.others = others
+        """The programs of other versions."""
         self.load = Load(load)
         self.place = Path(tempfile.mkdtemp(prefix="compare-"))
         self.place.chmod(0o755)

@@ -14,8 +14,8 @@ PATIENCE_S = 60
 class Cluster:
     """The first one has a repository before the others join."""
 
-    def __init__(self, bench, place, count):
-        self.bench = bench
+    def __init__(self, bench, place, count, programs=None):
+        self.bench, self.programs = bench, programs or bench.programs
         self.members = [self._member(place / f"m{number}", number) for number in range(count)]
         first = self.members[0]
         self.clients = self.clients_of(first)
@@ -44,7 +44,7 @@ class Cluster:
         boot = place / "ecconfigd/opt/msys/ecelerity/etc/cluster.boot"
         boot.parent.mkdir(parents=True)
         boot.write_text(f"cluster_name=default\nnode_name=m{number}\n")
-        return Ecconfigd(place, self.bench.programs, None if number else self.bench.history)
+        return Ecconfigd(place, self.programs, None if number else self.bench.history)
 
     def clients_of(self, server):
         """Those that trust its certificate."""
@@ -74,7 +74,7 @@ class Cluster:
         shown = subprocess.run(["openssl", "x509", "-noout", "-fingerprint", "-sha256", "-in", pem],
                                capture_output=True, text=True, check=True).stdout
         subprocess.run(
-            [self.bench.programs / "eccfg", "--root", member.root, "--username", "admin", "join",
+            [self.programs / "eccfg", "--root", member.root, "--username", "admin", "join",
              "--fingerprint", "SHA256:" + shown.strip().partition("=")[2], f"127.0.0.1:{first.port}"],
             env={**os.environ, "ECCFG_PASSWORD": first.passwords["admin"]}, check=True,
             stdin=subprocess.DEVNULL, capture_output=True)

@@ -2,7 +2,7 @@
 
 from . import (
     alone, at_once, big, branches, checked_push, clones, commits, console, contention, files, fleet, memory, parallel,
-    pulls, pushes, question, replication, saves, sites, start, told, update, watch)
+    pulls, pushes, question, replication, saves, sites, start, told, update, versions, watch)
 
 WORKS = {
     "question": question.measure,
@@ -31,4 +31,6 @@ WORKS = {
     "sites": sites.measure,
     "console": console.measure,
     "replication": replication.measure,
+    "versions-alone": versions.alone,
+    "versions-cluster": versions.cluster,
 }

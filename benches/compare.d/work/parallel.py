@@ -11,26 +11,41 @@ MEMBERS = 3
 
 
 def measure(bench):
-    place, count, each = bench.place / "parallel", bench.scale.committers, 2 * bench.scale.commits
+    place, count, each = bench.place / "parallel", bench.scale.committers, _each(bench)
     cluster = Cluster(bench, place, MEMBERS)
     others = etcds(place, bench.ours.certificates, MEMBERS)
     servers = [bench.add(server) for server in [*cluster.members, *others]]
     leader, etcd = cluster.leader(), next(member for member in others if member.is_leader(bench.clients))
-    clone, ours, theirs, cpu = cluster.bare_clone(leader), [], [], []
+    clone, ours, theirs = cluster.bare_clone(leader), [], []
     for _ in range(bench.scale.rounds):
-        before = _cpu_at_rest(cluster.members)
-        with profiles.recorded("parallel", cluster.members, count * each):
-            ours.append(bench.load.run(leader, count, "parallel", clone, each))
-            cpu.append((_cpu_at_rest(cluster.members) - before) * 1e3 / (count * each))
+        ours.append(pushes(bench, cluster, leader, clone))
         theirs.append(bench.load.run(etcd, count, "parallel-to-etcd", each, ours[-1]["bytes"]))
     memory = leader.process.memory("VmHWM") / 1e6
     for server in servers:
         bench.stop(server)
-    rates = [statistics.median(count * each / turn["micros"] * 1e6 for turn in turns) for turns in (ours, theirs)]
+    rates = [statistics.median(rate(bench, turn) for turn in turns) for turns in (ours, theirs)]
     return [Line(f"{count} pushers to {count} branches, three servers", "/s", rates[0], "etcd of three", rates[1],
                  at_least=0.25, more_is_better=True, details={"ours": ours, "theirs": theirs}),
-            Line("processor of three servers for each of these pushes", "ms", statistics.median(cpu)),
+            Line("processor of three servers for each of these pushes", "ms", statistics.median(turn["cpu"] for turn in ours)),
             Line("most memory of their leader", "MB", memory)]
+
+
+def pushes(bench, cluster, leader, clone):
+    """One turn, with the milliseconds of processor time that all members had for each push."""
+    count, each = bench.scale.committers, _each(bench)
+    before = _cpu_at_rest(cluster.members)
+    with profiles.recorded("parallel", cluster.members, count * each):
+        turn = bench.load.run(leader, count, "parallel", clone, each)
+        return {**turn, "cpu": (_cpu_at_rest(cluster.members) - before) * 1e3 / (count * each)}
+
+
+def rate(bench, turn):
+    """Commits in a second."""
+    return bench.scale.committers * _each(bench) / turn["micros"] * 1e6
+
+
+def _each(bench):
+    return 2 * bench.scale.commits
 
 
 def _cpu_at_rest(servers):

@@ -17,19 +17,26 @@ def measure(bench):
     scale = bench.scale
     place = bench.place / "start"
     place.mkdir()
-    long = replace(scale, directories=1, subdirectories=1, files=50, revisions=scale.long_history)
-    histories.git(place / "history", long)
-    server = bench.add(Ecconfigd(place, bench.programs, place / "history"))
-    bench.stop(server)
-    for number in range(1, scale.subclusters):
-        shutil.copytree(place / "history", server.repository.with_name(f"subcluster{number}"))
-    first = _start(server)
-    times = [_start(server) for _ in range(scale.starts)]
+    server = prepare(bench, place, bench.programs)
+    first = until_ready(server)
+    times = [until_ready(server) for _ in range(scale.starts)]
     work = f"exec to READY=1, {scale.subclusters} subclusters of {scale.long_history:,} revisions"
     return [Line(work, "ms", statistics.median(times), at_most=50, details={"first": first, "times": times})]
 
 
-def _start(server):
+def prepare(bench, place, programs):
+    """A stopped server with many subclusters of long histories."""
+    scale = bench.scale
+    long = replace(scale, directories=1, subdirectories=1, files=50, revisions=scale.long_history)
+    histories.git(place / "history", long)
+    server = bench.add(Ecconfigd(place, programs, place / "history"))
+    bench.stop(server)
+    for number in range(1, scale.subclusters):
+        shutil.copytree(place / "history", server.repository.with_name(f"subcluster{number}"))
+    return server
+
+
+def until_ready(server):
     """In milliseconds. It is stopped when it has nothing to do any more."""
     path = server.place / "notify"
     path.unlink(missing_ok=True)

@@ -1,0 +1,102 @@
+"""This version beside those that `--against` names, in turns: what has a change brought?"""
+
+import statistics
+import tempfile
+from pathlib import Path
+
+from peers.cluster import Cluster
+from peers.ecconfigd import Ecconfigd
+from table import Line
+from turns import in_turns
+
+from . import parallel, start
+
+MEMBERS = 3
+
+
+def alone(bench):
+    """Memory, commits and the start of a server that stands alone."""
+    return _beside_each(bench, _Alone, {
+        "memory of one server after its start": ("MB", _Alone.memory),
+        "commit, one server": ("ms", _Alone.commit),
+        "written to the disk for each commit": ("kB", _Alone.written),
+        "exec to READY=1": ("ms", _Alone.ready),
+    })
+
+
+def cluster(bench):
+    """Commits through the leader of three servers."""
+    return _beside_each(bench, _Three, {
+        "commit, three servers": ("ms", _Three.commit),
+        f"{bench.scale.committers} pushers, three servers": ("/s", _Three.pushers),
+    })
+
+
+def _beside_each(bench, kind, works):
+    if not bench.others:
+        return []
+    servers_before = list(bench.servers)
+    versions = [kind(bench, programs) for programs in [bench.programs, *bench.others]]
+    lines = []
+    for work, (unit, measure) in works.items():
+        results = in_turns(2 * bench.scale.rounds - 1, {n: lambda one=one: measure(one) for n, one in enumerate(versions)})
+        ours, *theirs = map(statistics.median, results.values())
+        lines += [Line(work, unit, ours, programs.name, other, more_is_better=unit == "/s", details={"turns": results})
+                  for programs, other in zip(bench.others, theirs)]
+    for server in [server for server in bench.servers if server not in servers_before]:
+        bench.stop(server)
+    return lines
+
+
+def _place(bench):
+    return Path(tempfile.mkdtemp(dir=bench.place))
+
+
+def _commits(bench, server, clone):
+    """The median of their milliseconds."""
+    return statistics.median(one["micros"] for one in bench.load.run(server, bench.scale.pushes, "commits", clone)) / 1e3
+
+
+class _Alone:
+    def __init__(self, bench, programs):
+        self.bench, self.clone = bench, bench.new_place()
+        self.server = bench.add(Ecconfigd(_place(bench), programs, bench.history))
+        self.server.process.rest()
+        self.large = start.prepare(bench, _place(bench), programs)
+        bench.clients.git("clone", "--quiet", "--bare", bench.history, self.clone)
+
+    def memory(self):
+        self.server.process.stop()
+        self.server.start()
+        self.server.process.rest()
+        return self.server.process.memory() / 1e6
+
+    def commit(self):
+        took = _commits(self.bench, self.server, self.clone)
+        self.server.process.rest(seconds=1.5)
+        return took
+
+    def written(self):
+        before = self.server.process.written()
+        self.commit()
+        return (self.server.process.written() - before) / self.bench.scale.pushes / 1e3
+
+    def ready(self):
+        return start.until_ready(self.large)
+
+
+class _Three:
+    def __init__(self, bench, programs):
+        self.bench, self.cluster = bench, Cluster(bench, _place(bench), MEMBERS, programs)
+        for member in self.cluster.members:
+            bench.add(member)
+        self.leader = self.cluster.leader()
+        self.clone = self.cluster.bare_clone(self.leader)
+
+    def commit(self):
+        took = _commits(self.bench, self.leader, self.clone)
+        self.leader.process.rest(seconds=1.5)
+        return took
+
+    def pushers(self):
+        return parallel.rate(self.bench, parallel.pushes(self.bench, self.cluster, self.leader, self.clone))
