@@ -1,8 +1,8 @@
 """What is measured, by name. Each returns the lines of the table."""
 
 from . import (
-    alone, at_once, big, branches, checked_push, clones, commits, console, contention, files, fleet, memory, parallel,
-    pulls, pushes, question, replication, saves, sites, start, told, update, versions, watch)
+    alone, at_once, big, branches, checked_push, clones, commits, console, contention, files, fleet, git_client,
+    memory, parallel, pulls, pushes, question, replication, saves, sites, start, told, update, versions, watch)
 
 WORKS = {
     "question": question.measure,
@@ -11,6 +11,7 @@ WORKS = {
     "clones": clones.measure,
     "at-once": at_once.measure,
     "commits": commits.measure,
+    "git-client": git_client.measure,
     "checked-push": checked_push.measure,
     "told": told.measure,
     "watch": watch.measure,

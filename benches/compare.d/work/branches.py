@@ -19,14 +19,14 @@ def measure(bench):
     server = bench.add(Ecconfigd(place, bench.programs, bench.history))
     backend = bench.add(HttpBackend(place, server.certificates, bench.history))
     clients = Clients(bench.new_place(), server.certificates / "server.crt")
-    ours, theirs = (_times(bench, clients, clone, one) for one in (server, backend))
+    (ours, cpu), (theirs, _) = (_times(bench, clients, clone, one) for one in (server, backend))
     memory = server.process.memory("VmHWM") / 1e6
     bench.stop(server)
     bench.stop(backend)
     works = [(f"first push of {count:,} branches", 2), (f"fifth push of {count:,} branches", 2),
              (f"first clone of {PUSHES * count:,} branches", 1), (f"second clone of {PUSHES * count:,} branches", 1)]
     lines = [Line(work, "s", one, backend.name, other, at_least=goal) for (work, goal), one, other in zip(works, ours, theirs)]
-    return [*lines, Line("most memory for these branches", "MB", memory)]
+    return [*lines, Line("processor of the server for each of these pushes", "s", cpu), Line("most memory for these branches", "MB", memory)]
 
 
 def _branch(number, count):
@@ -36,6 +36,9 @@ def _branch(number, count):
 
 
 def _times(bench, clients, clone, server):
-    url = server.clone_url()
+    """The seconds of the pushes and clones that are told, and those of processor time that the server has for a push."""
+    url, before = server.clone_url(), server.process.cpu()
     pushes = [clients.git("push", "--quiet", url, f"refs/heads/topic{n}/*:refs/heads/topic{n}/*", within=clone) for n in range(PUSHES)]
-    return [pushes[0], pushes[-1], *(clients.git("clone", "--quiet", "--bare", url, bench.new_place()) for _ in range(2))]
+    cpu = (server.process.cpu() - before) / PUSHES
+    clones = [clients.git("clone", "--quiet", "--bare", url, bench.new_place()) for _ in range(2)]
+    return [pushes[0], pushes[-1], *clones], cpu

@@ -1,6 +1,7 @@
 """Many push at once, each to a branch of its own, through the leader of three servers."""
 
 import statistics
+import time
 
 import profiles
 from peers.cluster import Cluster
@@ -8,6 +9,8 @@ from peers.etcd import etcds
 from table import Line
 
 MEMBERS = 3
+QUIET_S = 6
+"""After five seconds without a change, a server searches deltas among the new packs."""
 
 
 def measure(bench):
@@ -36,6 +39,8 @@ def pushes(bench, cluster, leader, clone):
     before = _cpu_at_rest(cluster.members)
     with profiles.recorded("parallel", cluster.members, count * each):
         turn = bench.load.run(leader, count, "parallel", clone, each)
+        # That work is part of this turn, and would otherwise take the processors from the next one.
+        time.sleep(QUIET_S if bench.scale.rounds > 1 else 0)
         return {**turn, "cpu": (_cpu_at_rest(cluster.members) - before) * 1e3 / (count * each)}
 
 
