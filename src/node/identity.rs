@@ -69,7 +69,9 @@ impl NodeIdentity {
     /// [`Error::File`] if the file cannot be renamed.
     pub fn confirm(layout: &Layout) -> Result<(), Error> {
         let path = key_file(layout);
-        fs::rename(next_key_file(layout), &path).map_err(Error::file(&path))
+        // The servers have forgotten the key before, so a loss of power must not bring it back.
+        let renamed = fs::rename(next_key_file(layout), &path);
+        renamed.and_then(|()| files::sync_dir(&layout.eccfg())).map_err(Error::file(&path))
     }
 }
 
