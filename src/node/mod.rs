@@ -10,16 +10,16 @@
 //! | `tree_check`, `confirmation` | have a command judge what an update brings, and the mail server confirm it |
 //! | `refusal` | remembers the revision that was not accepted |
 //! | `restart`, `mail_server` | tell what takes effect only when the mail server is started again, and notice that it was |
-//! | `node_status`, `local_edits` | tell the server what this node has, and how it differs from that |
-//! | `drift` | undoes local changes, if administrators want that |
-//! | `watch` | does that as soon as there is a new revision, for `eccfg watch` |
+//! | `node_status` | tells the server what this node has |
+//! | `drift` | finds how the node differs from that, and undoes local changes if administrators want that |
+//! | `watch` | updates as soon as there is a new revision, for `eccfg watch` |
 //! | `check` | judges the configuration before others get it |
 //! | `working_copy` | changes files on disk, and nothing else does |
 //! | `subversion` | reads the working copies of the original, for `eccfg takeover` |
 //! | `remote` | talks to the server, and nothing else does |
 //! | `trust`, `login` | which servers this machine trusts, and who eccfg logs in as |
 //! | `identity`, `registration` | the key by which servers know this node, and how it gets one |
-//! | `session` | what every command needs: paths, settings, output |
+//! | `session`, `locking` | what every command needs: paths, settings, output, and the lock of the working copy |
 
 mod acceptance;
 mod args;
@@ -50,6 +50,7 @@ mod help;
 mod history;
 mod hook;
 mod identity;
+mod locking;
 mod logging;
 mod login;
 mod mail_server;
