@@ -80,22 +80,17 @@ impl Member {
         let raft = Raft::new(id, config.into(), network, log, machine.clone()).await;
         let raft = raft.map_err(io::Error::other)?;
         membership.access.opened(raft.metrics());
+        let leadership =
+            Leadership::new(id, raft.clone(), peers, is_suspect, only_votes, only_follows);
         if !is_suspect && is_only_voter(&raft, id).await? {
             // There is no leader whose lease must end first.
-            raft.trigger().elect().await.map_err(io::Error::other)?;
+            leadership.candidacy().stand_now().await.map_err(io::Error::other)?;
         }
         Ok(Self {
             id,
             name,
             key,
-            leadership: Leadership::new(
-                id,
-                raft.clone(),
-                peers,
-                is_suspect,
-                only_votes,
-                only_follows,
-            ),
+            leadership,
             raft,
             runtime,
             repairer: Repairer::new(machine.clone()),

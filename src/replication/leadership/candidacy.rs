@@ -2,6 +2,8 @@
 
 use std::sync::{Mutex, PoisonError};
 
+use openraft::error::Fatal;
+
 use crate::replication::raft::Raft;
 
 /// What keeps this member from being the leader.
@@ -27,7 +29,7 @@ impl LeadershipObstacles {
     }
 }
 
-/// Sets openraft's switches for elections and heartbeats. Nobody else does.
+/// Sets openraft's switches for elections and heartbeats, and begins elections. Nobody else does.
 pub struct Candidacy {
     raft: Raft,
     obstacles: Mutex<LeadershipObstacles>,
@@ -38,6 +40,14 @@ impl Candidacy {
     pub fn new(raft: Raft, has_stale_log: bool) -> Self {
         let obstacles = LeadershipObstacles { has_stale_log, ..LeadershipObstacles::default() };
         Self { raft, obstacles: obstacles.into() }
+    }
+
+    /// Stands for election without waiting for a leader to fall silent.
+    ///
+    /// # Errors
+    /// If the log has been closed.
+    pub async fn stand_now(&self) -> Result<(), Fatal<u64>> {
+        self.raft.trigger().elect().await
     }
 
     /// Changes what is known and sets the switches by it.

@@ -52,6 +52,11 @@ impl Leadership {
         }
     }
 
+    /// Whether this member stands for election.
+    pub fn candidacy(&self) -> &Candidacy {
+        &self.candidacy
+    }
+
     /// The leader and its number, as far as this member knows.
     pub fn leader(&self) -> Option<(u64, MemberInfo)> {
         let metrics = self.raft.metrics().borrow().clone();

@@ -169,7 +169,7 @@ impl Member {
             (Method::POST, LEAD) if self.stale_log.is_suspect() => Err(unavailable(STALE_LOG)),
             // A leader would have to be elected again.
             (Method::POST, LEAD) if self.is_leader() => json(&()),
-            (Method::POST, LEAD) => json(&self.raft.trigger().elect().await),
+            (Method::POST, LEAD) => json(&self.leadership.candidacy().stand_now().await),
             (Method::POST, ANNOUNCE) => {
                 let id: u64 = authorized.json(request).await?;
                 self.accept_announcement(key.to_string(), id).await.map_err(unavailable)?;
