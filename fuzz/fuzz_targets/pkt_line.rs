@@ -1,3 +1,5 @@
+//! Fuzzes packet lines of git's protocol.
+
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| ecconfigd::fuzzing::pkt_line(data));

@@ -24,7 +24,7 @@
 //!
 //! The life of a change:
 //!
-//! 1. [`Log::propose`] puts a small pack into the entry, and first sends a large one to a majority.
+//! 1. [`Log::propose`] puts a small pack into the entry, and first has a majority sync a large one to its disks.
 //! 2. The entry goes to the leader, which appends it and sends it to the others at the same time.
 //! 3. A majority has it on disk: it is committed.
 //! 4. Every member applies it in the order of the log, without waiting for its disk again, and readers

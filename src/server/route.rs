@@ -1,4 +1,4 @@
-//! What each address means.
+//! What each address means. `service` calls the function that answers it.
 //!
 //! The patterns of a router do not fit these addresses: names of branches and files hold slashes,
 //! and git adds its own parts behind them. So the path is taken apart here, once, into a [`Route`].

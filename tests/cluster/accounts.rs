@@ -1,3 +1,5 @@
+//! Accounts and passwords are the same on all members.
+
 use crate::fixture::{eventually, run_with_input, succeeds};
 use crate::machines::Machines;
 

@@ -1,3 +1,5 @@
+//! Members that move, and lists with wrong addresses.
+
 use serde_json::Value;
 
 use crate::fixture::{eventually, fails, succeeds, text};

@@ -1,3 +1,5 @@
+//! A large push, and the leader that takes it.
+
 use crate::fixture::succeeds;
 use crate::machines::Machines;
 

@@ -1,3 +1,5 @@
+//! What somebody writes into a member's repository, past the cluster.
+
 use nix::sys::signal::Signal;
 
 use crate::fixture::{eventually, succeeds};

@@ -1,3 +1,5 @@
+//! Servers that join a cluster, or leave it.
+
 use std::fs;
 
 use crate::fixture::{checked_json, eventually, fails, succeeds};

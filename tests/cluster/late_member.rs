@@ -1,3 +1,5 @@
+//! A member that joins while clients are at work.
+
 use std::fmt::Write;
 use std::time::{Duration, Instant};
 

@@ -1,3 +1,5 @@
+//! What a cluster does with a majority of its members, and without one.
+
 use nix::sys::signal::Signal;
 
 use crate::fixture::{eventually, fails, succeeds};

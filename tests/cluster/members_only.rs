@@ -1,3 +1,5 @@
+//! What members ask each other is open to nobody else.
+
 use std::io::Read;
 use std::net::TcpStream;
 use std::sync::Arc;

@@ -1,3 +1,5 @@
+//! Members that are started from old copies of their disks.
+
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;

@@ -1,3 +1,5 @@
+//! CONFLICT and overrides hold on all members.
+
 use crate::fixture::{eventually, fails, succeeds};
 use crate::machines::Machines;
 

@@ -1,3 +1,5 @@
+//! Changes through one member come to all.
+
 use crate::fixture::{fails, succeeds};
 use crate::machines::Machines;
 

@@ -1,3 +1,5 @@
+//! Members that were taken out of the cluster.
+
 use std::path::PathBuf;
 
 use crate::as_member::AsMember;

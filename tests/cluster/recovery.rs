@@ -1,3 +1,5 @@
+//! A survivor that goes on alone, and those that come back to it.
+
 use std::fs;
 
 use crate::fixture::{eventually, fails, succeeds, text};

@@ -1,3 +1,5 @@
+//! All members are restarted in turn while clients are at work.
+
 use std::time::{Duration, Instant};
 
 use crate::fixture::eventually;

@@ -1,3 +1,5 @@
+//! Members that are told to stop.
+
 use std::thread;
 
 use nix::sys::signal::Signal;

@@ -1,3 +1,5 @@
+//! A member that cannot apply a committed entry.
+
 use std::fs;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};

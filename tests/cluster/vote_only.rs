@@ -1,3 +1,5 @@
+//! A member that only votes.
+
 use crate::fixture::{eventually, fails, succeeds};
 use crate::machines::Machines;
 
