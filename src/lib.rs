@@ -4,30 +4,30 @@
 //!
 //! | floor | what it knows |
 //! |---|---|
-//! | [`layout`], [`events`] | every path, below one root; the ids of what operators act on |
+//! | [`layout`], `events` | every path, below one root; the ids of what operators act on |
 //! | `bounded_cache`, `wildcard` | values that are made again if they are not there; patterns with `*` |
 //! | `commit_signature` | which SSH key has signed a commit |
-//! | [`process`], `print` | what each program gives up at its start; lines that somebody may read or not |
+//! | `process`, `print` | what each program gives up at its start; lines that somebody may read or not |
 //! | [`metrics`] | what is counted while the server works; `server/metrics` adds what is so now |
-//! | [`files`] | files written atomically and durably, to which account they belong, what is mounted among them |
-//! | [`libgit2`] | the settings of that library |
+//! | `files` | files written atomically and durably, to which account they belong, what is mounted among them |
+//! | `libgit2` | the settings of that library |
 //! | `pack_intake` | how a pack enters a repository: incoming directory, publication, left-overs |
 //! | `pack_format` | packs and their indexes as bytes: read, written and merged without unpacking |
 //! | `package_switch` | the script that exchanges the original's programs and the package's |
-//! | [`audit`] | who changed what: the record, and the notes that commands on the host leave |
+//! | `audit` | who changed what: the record, and the notes that commands on the host leave |
 //! | [`momentum`] | the vendor's files: configuration syntax, cluster.boot, environment, peers; and what a node can check out |
-//! | [`notify`] | events, and how a webhook or a mail takes one. `server/notifications` notices them, and `replication` keeps them until they are sent |
+//! | `notify` | events, and how a webhook or a mail takes one. `server/notifications` notices them, and `replication` keeps them until they are sent |
 //! | [`protocol`] | git's wire format, without I/O |
-//! | [`rollout`] | decisions alone, while a revision goes out in waves: `rollouts` which node is to run which revision, `plan` the waves and their order, `decide` what happens next |
+//! | `rollout` | decisions alone, while a revision goes out in waves: `rollouts` which node is to run which revision, `plan` the waves and their order, `decide` what happens next |
 //! | [`validation`] | whether the configuration of a subcluster is valid: one answer for eccfg and the server |
 //! | [`accounts`] | names, roles and hashed passwords |
 //! | [`tls`] | certificates: made, served, and, if they were made here, renewed 30 days before their end (`renewal`) |
 //! | [`node`] | eccfg: `working_copy` changes files, `remote` asks servers, `watch` waits for revisions (`watch/jitter` spreads the nodes that connect again), `confirmation` has the mail server take a revision or the node go back. Stands beside the floors below, on those above |
 //! | [`repository`] | libgit2: quarantine, compare-and-swap, packs, files. Blocks. `repository/policy` has what may be pushed: `fast_forward`, and `content`, for files that no node could check out. `repository/checks` asks `validation` about the others. `repository/proposals` has changes that wait for approval |
 //! | [`replication`] | the log through which every change goes, on one server or on all of a cluster. Its `mod.rs` tells what is durable before a commit is acknowledged, and `proposal/entry` has the form of an entry |
-//! | [`backup`] | all that a server has in one archive: made, checked, put back |
-//! | [`import`] | Subversion's dumps as commits, and commits as dumps |
-//! | [`takeover`] | what the original has on this host, and what each part of it becomes |
+//! | `backup` | all that a server has in one archive: made, checked, put back |
+//! | `import` | Subversion's dumps as commits, and commits as dumps |
+//! | `takeover` | what the original has on this host, and what each part of it becomes |
 //! | [`server`] | HTTP: connections, routes, who asks (`login_throttle` slows guessing), bounded work, draining. A new address goes into `route`, and `service` calls its function. `console` has the pages for browsers |
 //! | [`daemon`] | the process: arguments, log, sockets, what systemd is told, first start, signals, the look at the certificate |
 //!
@@ -60,34 +60,34 @@
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
 pub mod accounts;
-pub mod audit;
-pub mod backup;
+mod audit;
+mod backup;
 mod bounded_cache;
 mod commit_signature;
 pub mod daemon;
-pub mod events;
-pub mod files;
+mod events;
+mod files;
 #[cfg(fuzzing)]
 #[doc(hidden)]
 pub mod fuzzing;
-pub mod import;
+mod import;
 pub mod layout;
-pub mod libgit2;
+mod libgit2;
 pub mod metrics;
 pub mod momentum;
 pub mod node;
-pub mod notify;
+mod notify;
 mod pack_format;
 mod pack_intake;
 mod package_switch;
 mod print;
-pub mod process;
+mod process;
 pub mod protocol;
 pub mod replication;
 pub mod repository;
-pub mod rollout;
+mod rollout;
 pub mod server;
-pub mod takeover;
+mod takeover;
 pub mod tls;
 pub mod validation;
 mod wildcard;

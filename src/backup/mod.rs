@@ -25,7 +25,7 @@ mod restore;
 mod writer;
 
 pub use check::{CheckReport, check_archive, check_directory};
-pub use create::{BackupReport, create};
+pub use create::create;
 pub use error::Error;
-pub use manifest::{ArchiveFormat, SubclusterSummary};
+pub use manifest::SubclusterSummary;
 pub use restore::{RestoreMode, complete_restore, restore};

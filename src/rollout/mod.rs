@@ -14,5 +14,5 @@ mod rollouts;
 mod tests;
 
 pub use decide::{NodeState, Progress, Step, decide, over};
-pub use plan::{Plan, PlanRequest, Wave, place_of};
+pub use plan::{Plan, PlanRequest, Wave};
 pub use rollouts::{Order, RequestedPlan, Rollout, RolloutState, Rollouts, Target};

@@ -65,7 +65,7 @@ fn a_good_revision_reaches_all_nodes_wave_by_wave() {
     let mut steps = told.clone();
     steps.dedup();
     assert!(steps.starts_with(&[0, 1]), "{steps:?}");
-    let tenth = |name: &&String| name.as_str() == "mta7" || place_of(name) <= u32::MAX / 10;
+    let tenth = |name: &&String| name.as_str() == "mta7" || plan::place_of(name) <= u32::MAX / 10;
     assert!(steps.contains(&names(50).iter().filter(tenth).count()), "{steps:?}");
     assert_eq!(steps.last(), Some(&50));
 }
