@@ -14,8 +14,8 @@ use super::response::{Body, full};
 use crate::protocol::{Band, Sideband};
 use crate::repository::Spool;
 
-/// Bytes of the pack that are read and framed at a time. hyper holds two pieces at most: it asks for
-/// the next one when little is left of the one before.
+/// Bytes of the pack that are read and framed at a time. A slow client keeps two pieces in memory
+/// at most: hyper asks for the next one when little is left of the one before.
 const PIECE: usize = ANSWER_IN_PIECES / 2;
 /// Room for the heads of the packets of one piece, however small the client wants them.
 const FRAMING: usize = 512;
@@ -45,8 +45,6 @@ enum Next {
     Lines(Vec<u8>),
     Piece,
     Reading(JoinHandle<io::Result<Vec<u8>>>),
-    /// The answer is broken off, so that nobody takes it for whole.
-    Failure(io::Error),
     End,
 }
 
@@ -68,16 +66,23 @@ impl PackBody {
         end
     }
 
-    /// Tells the client of a failure in side-band 3, as the status has been sent already.
-    fn fail(&mut self, error: io::Error) -> Vec<u8> {
+    /// Tells the client of a failure in side-band 3, as the status has been sent already. The body ends in
+    /// order then: hyper would discard the message together with a body that fails.
+    ///
+    /// # Errors
+    /// The same failure if the client has no side-bands: the answer is broken off.
+    fn fail(&mut self, error: io::Error) -> io::Result<Vec<u8>> {
         tracing::error!(
             "a pack could not be read while it was being sent, and the client's fetch fails: {error}; look at the disk that has the spool directory"
         );
-        self.next = Next::Failure(error);
+        self.next = Next::End;
+        if self.sideband == Sideband::None {
+            return Err(error);
+        }
         let mut message = Vec::new();
         let text = b"the server failed; its log tells its administrator why";
         self.sideband.write(&mut message, Band::Fatal, text);
-        message
+        Ok(message)
     }
 }
 
@@ -105,11 +110,32 @@ impl hyper::body::Body for PackBody {
                     return Poll::Pending;
                 };
                 self.next = Next::Piece;
-                read.map_err(io::Error::other).flatten().unwrap_or_else(|error| self.fail(error))
+                read.map_err(io::Error::other).flatten().or_else(|error| self.fail(error))?
             }
-            Next::Failure(error) => return Poll::Ready(Some(Err(error))),
             Next::End => return Poll::Ready(None),
         };
         Poll::Ready(Some(Ok(Frame::data(data.into()))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+
+    use super::*;
+
+    /// The answer with a pack whose file has lost its second half.
+    async fn cut_short(sideband: Sideband) -> io::Result<Bytes> {
+        let mut file = tempfile::tempfile().unwrap();
+        file.write_all(&[0; PIECE]).unwrap();
+        let pack = Spool::File(file.into(), 2 * PIECE as u64);
+        Ok(pack_body(Vec::new(), pack, sideband).collect().await?.to_bytes())
+    }
+
+    #[tokio::test]
+    async fn a_pack_that_cannot_be_read_ends_with_a_message_or_is_broken_off() {
+        let answer = cut_short(Sideband::Large).await.unwrap();
+        assert!(answer.ends_with(b"\x03the server failed; its log tells its administrator why"));
+        assert!(cut_short(Sideband::None).await.is_err());
     }
 }
