@@ -74,7 +74,7 @@ impl InFlight {
     }
 
     /// Notes that it waits for news from now on.
-    pub(super) fn wait_for_news(&self) {
+    pub(super) fn mark_waiting(&self) {
         self.0.waits_for_news.store(true, Ordering::Relaxed);
     }
 

@@ -9,7 +9,8 @@ use std::time::Duration;
 
 /// A TLS handshake must be done within this time.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// The head of a request must have come within this time after the answer before it.
+/// The head of a request must have come within this time after the answer before it. After a
+/// question that has waited, it must begin within this time, and has as long again to end.
 pub const HEAD_TIMEOUT: Duration = Duration::from_secs(60);
 /// A client that takes nothing of an answer for this long gets no more of it.
 pub const WRITE_TIMEOUT: Duration = Duration::from_secs(60);

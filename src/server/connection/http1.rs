@@ -18,13 +18,15 @@ use crate::server::delivery::Delivery;
 use crate::server::in_flight::RequestsInFlight;
 use crate::server::limits::{HEAD_TIMEOUT, HTTP1_BUFFER, WRITE_TIMEOUT};
 
+const CLOSE: HeaderValue = HeaderValue::from_static("close");
+
 /// A connection whose request waits without hyper.
 struct Parked {
     stream: Stream,
     answer: PendingAnswer,
     /// Whether hyper had read something behind the request. That is lost, so the connection ends with the answer, and
     /// the client sends it again (RFC 9112, section 9.3.2).
-    is_last: bool,
+    has_lost_input: bool,
 }
 
 impl Connection {
@@ -88,21 +90,21 @@ impl Connection {
             answer = parking.taken() => answer,
         };
         let http1::Parts { io, read_buf, .. } = connection.into_parts();
-        Ok(Some(Parked { stream: io.into_inner(), answer, is_last: !read_buf.is_empty() }))
+        Ok(Some(Parked { stream: io.into_inner(), answer, has_lost_input: !read_buf.is_empty() }))
     }
 
     /// Waits for the answer and writes it. Returns the stream when hyper is needed again, and `None` if the connection
     /// ends first.
     async fn answer_parked(&mut self, parked: Parked) -> hyper::Result<Option<Stream>> {
-        let Parked { mut stream, answer, is_last } = parked;
+        let Parked { mut stream, answer, has_lost_input } = parked;
         let Ok(mut response) = tokio::select! {
             answered = answer => answered,
             () = parking::closed(&mut stream) => return Ok(None),
         };
-        if is_last {
-            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+        if has_lost_input {
+            response.headers_mut().insert(CONNECTION, CLOSE);
         }
-        let is_last = response.headers().contains_key(CONNECTION);
+        let is_last = response.headers().get(CONNECTION).is_some_and(|value| value == CLOSE);
         Box::pin(parking::write_answer(&mut stream, response)).await?;
         // All nodes are answered at once, and update their files before they ask again.
         let is_needed = !is_last

@@ -65,7 +65,7 @@ impl Parking {
         let mut answer = Some(answer);
         poll_fn(move |context| {
             let polled = answer.as_mut().map_or(Poll::Pending, |it| Pin::new(it).poll(context));
-            // hyper's buffer may have the end of the answer before.
+            // Not while the answer before is unsent: the end of it would be lost with hyper's buffer.
             if polled.is_pending()
                 && is_allowed
                 && self.requests.waits_for_news()
@@ -100,7 +100,8 @@ pub(super) async fn write_answer(
     stream: &mut (impl AsyncWrite + Unpin),
     response: Response<AnswerBody>,
 ) -> hyper::Result<()> {
-    // hyper answers only what it has read, and ends at the end of this.
+    // hyper writes only answers to what it has read, so it gets a request that is made up. Without `half_close` it
+    // would take the end of that for a client that has gone.
     let request = &b"GET / HTTP/1.1\r\n\r\n"[..];
     let response = Mutex::new(Some(response));
     let service = service_fn(|_| {

@@ -98,7 +98,7 @@ impl StatusQuery {
         let share = app.long_polls.take(caller.client, 1)?;
         // Of all tags that the request may have named, the one that matched is enough.
         let known = status.tag().to_owned();
-        request.body().in_flight().wait_for_news();
+        request.body().in_flight().mark_waiting();
         // This frees the buffer that the request came in, and what there is of a body that nobody
         // reads.
         drop((request, status));
