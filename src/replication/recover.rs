@@ -127,6 +127,7 @@ fn machine(
         turns: Arc::default(),
         committed: Default::default(),
         apply_lock: Arc::default(),
+        ahead: Arc::default(),
         has_snapshot: false,
     })
 }

@@ -112,6 +112,7 @@ impl Setting {
                 turns: Arc::default(),
                 committed: log.committed(),
                 apply_lock: Arc::default(),
+                ahead: Arc::default(),
                 has_snapshot: false,
             },
             log,

@@ -35,6 +35,7 @@ mod recovery;
 mod restoring;
 mod rolling_restart;
 mod rollouts;
+mod slow_entry;
 mod statements;
 mod stopping;
 mod stuck;

@@ -30,6 +30,7 @@ const MAX_SENT_PACK_BYTES: usize = 64 << 10;
 pub(in crate::replication) struct LogStore {
     database: Arc<Database>,
     cache: Arc<Mutex<EntryCache>>,
+    committed: CommittedEntries,
     leader_append: Arc<LeaderAppend>,
     /// This member's number, and the vote it has written down.
     id: u64,
@@ -46,7 +47,9 @@ impl LogStore {
         inbox: Arc<Inbox>,
     ) -> io::Result<Self> {
         let leader_append = LeaderAppend::start(database.clone())?;
-        Ok(Self { database, cache: Arc::default(), leader_append, id, vote: Arc::default(), inbox })
+        let cache: Arc<Mutex<EntryCache>> = Arc::default();
+        let committed = CommittedEntries::new(cache.clone());
+        Ok(Self { database, cache, committed, leader_append, id, vote: Arc::default(), inbox })
     }
 
     /// What a leader has not written yet.
@@ -56,7 +59,7 @@ impl LogStore {
 
     /// The entries that wait to be applied.
     pub(in crate::replication) fn committed(&self) -> CommittedEntries {
-        CommittedEntries::new(self.cache.clone())
+        self.committed.clone()
     }
 
     /// Whether this member leads and these are its own: it alone makes entries of its term.
@@ -166,7 +169,7 @@ impl RaftLogStorage<Types> for LogStore {
 
     /// In memory only: after a restart, the leader tells it again.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), StorageError> {
-        self.cache().committed = committed.map_or(0, |id| id.index);
+        self.committed.note_committed(committed.map_or(0, |id| id.index));
         Ok(())
     }
 

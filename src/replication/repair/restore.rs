@@ -19,7 +19,7 @@ struct RepairedFiles {
 impl StateMachine {
     /// Isolates the damaged files of a repository, fetches what is missing from the other members, and
     /// sets the references and overrides that the log has led to. Whoever calls this holds
-    /// [`StateMachine::turn`].
+    /// [`StateMachine::apply_lock`].
     ///
     /// # Errors
     /// What is missing, and what an administrator can do.
@@ -44,7 +44,7 @@ impl StateMachine {
     }
 
     /// Has a repository hold all objects for the references and overrides of a snapshot, and moves no
-    /// reference: the snapshot may never be installed. Whoever calls this holds [`StateMachine::turn`].
+    /// reference: the snapshot may never be installed. Whoever calls this holds [`StateMachine::apply_lock`].
     ///
     /// # Errors
     /// As [`Self::repair`].

@@ -12,6 +12,7 @@ use tokio::sync::Mutex;
 use tokio::task;
 
 use super::checkpoint::MAX_UNSAVED;
+use super::out_of_order::AppliedAhead;
 use super::snapshot::{self, SnapshotManifest, SubclusterState};
 use super::state::AppliedState;
 use super::state_store::StateStore;
@@ -40,6 +41,7 @@ pub(in crate::replication) struct StateMachine {
     /// Held while an entry is made and written down, and while a repository is compared with what was
     /// written down.
     pub(in crate::replication) apply_lock: Arc<Mutex<()>>,
+    pub(in crate::replication) ahead: Arc<AppliedAhead>,
     /// Whether there is a snapshot to be told of.
     pub(in crate::replication) has_snapshot: bool,
 }
@@ -116,7 +118,7 @@ impl RaftStateMachine<Types> for StateMachine {
         let mut outcomes = Vec::new();
         for Entry { log_id, payload } in entries {
             self.leader_append.written(log_id.index).await;
-            let _lock = self.apply_lock.lock().await;
+            let lock = self.lock_for_entry().await;
             let mut state = (*self.state.now()).clone();
             state.applied = Some(log_id);
             // Earlier entries cannot be applied again without the repository, and this one must not find
@@ -135,7 +137,7 @@ impl RaftStateMachine<Types> for StateMachine {
                     }
                     state.change(&proposal);
                     let is_old = self.state.may_be_applied(&log_id);
-                    let outcome = self.apply_entry(proposal.clone(), is_old).await;
+                    let outcome = self.apply_next(log_id.index, &proposal, is_old).await;
                     if !is_old {
                         self.turns.note(&proposal, &outcome);
                     }
@@ -154,6 +156,7 @@ impl RaftStateMachine<Types> for StateMachine {
                 self.checkpoint().await.map_err(write_error)?;
             }
             self.state.must_be_synced().map_err(write_error)?;
+            self.unlock_after_entry(lock);
             outcomes.push(outcome);
         }
         Ok(outcomes)

@@ -40,6 +40,7 @@ impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for Builder {
             turns: Arc::default(),
             committed: Default::default(),
             apply_lock: Arc::default(),
+            ahead: Arc::default(),
             has_snapshot: false,
         };
         Ok((dir, log, machine))

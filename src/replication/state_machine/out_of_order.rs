@@ -1,0 +1,157 @@
+//! While one entry takes long to apply, commits to other subclusters are applied beside it.
+//!
+//! Only their repositories are ahead: the replicated state takes them up in the order of the log, and after a crash
+//! they are applied again like any entry since the last checkpoint. The entries of one subcluster keep their order, and
+//! so do those of `global` with all others, because a node reads its subcluster together with that one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use openraft::EntryPayload;
+use tokio::sync::{Notify, OwnedMutexGuard};
+use tokio::task;
+use tokio::time::timeout;
+
+use super::apply::refusal_by_overrides;
+use super::machine::StateMachine;
+use super::state::{AppliedState, RefsCheck};
+use crate::momentum::GLOBAL;
+use crate::replication::proposal::entry::{Outcome, Proposal, StateChange};
+use crate::repository::{Applied, Operation, Quarantine, RefTransaction};
+
+/// An entry that takes longer is slow. Most take a tenth of this, and have nothing applied beside them.
+const SLOW: Duration = Duration::from_millis(10);
+/// Maximum number of entries behind a slow one that are looked at.
+const MAX_AHEAD: u64 = 256;
+
+/// The entries that the repositories have and the replicated state has not yet.
+#[derive(Default)]
+pub(in crate::replication) struct AppliedAhead {
+    results: Mutex<BTreeMap<u64, Applied>>,
+    /// Held for as long as there are any: a repair would take them for changes by hand.
+    apply_lock: Mutex<Option<OwnedMutexGuard<()>>>,
+}
+
+impl StateMachine {
+    /// Takes [`Self::apply_lock`] for the next entry.
+    pub(super) async fn lock_for_entry(&self) -> OwnedMutexGuard<()> {
+        let held = locked(&self.ahead.apply_lock).take();
+        match held {
+            Some(held) => held,
+            None => self.apply_lock.clone().lock_owned().await,
+        }
+    }
+
+    /// Releases that lock, unless a repository is still ahead of the state.
+    pub(super) fn unlock_after_entry(&self, lock: OwnedMutexGuard<()>) {
+        if !locked(&self.ahead.results).is_empty() {
+            *locked(&self.ahead.apply_lock) = Some(lock);
+        }
+    }
+
+    /// Applies the entry of this index, as [`Self::apply_entry`] does, unless that was done ahead of its turn.
+    pub(super) async fn apply_next(
+        &self,
+        index: u64,
+        proposal: &Proposal,
+        is_old: bool,
+    ) -> Outcome {
+        if let Some(applied) = locked(&self.ahead.results).remove(&index) {
+            return Outcome::Applied(applied);
+        }
+        let mut applying = pin!(self.apply_entry(proposal.clone(), is_old));
+        let is_state_current = !is_old && locked(&self.ahead.results).is_empty();
+        let Some(name) = subcluster_of(proposal).filter(|_| is_state_current) else {
+            return applying.await;
+        };
+        if let Ok(outcome) = timeout(SLOW, &mut applying).await {
+            return outcome;
+        }
+        let done = Notify::new();
+        let slow = async {
+            let outcome = applying.await;
+            done.notify_one();
+            outcome
+        };
+        tokio::join!(slow, self.apply_behind(index, name, &done)).0
+    }
+
+    /// Applies what need not wait for the slow entry of this index and subcluster, until that is `done`.
+    async fn apply_behind(&self, slow: u64, name: &str, done: &Notify) {
+        let (mut state, mut waiting) =
+            ((*self.state.now()).clone(), BTreeSet::from([name.to_owned()]));
+        for index in slow + 1..=slow + MAX_AHEAD {
+            let entry = tokio::select! {
+                biased;
+                () = done.notified() => return,
+                entry = self.committed.wait_for(index) => entry,
+            };
+            let Some(EntryPayload::Normal(proposal)) = entry.map(|entry| entry.payload) else {
+                return;
+            };
+            if matches!(proposal, Proposal::V1(StateChange::Account { .. })) {
+                continue;
+            }
+            let Some(name) = subcluster_of(&proposal).filter(|_| !self.state.is_stuck()) else {
+                return;
+            };
+            let applied = match !waiting.contains(name) && is_plain_commit(&state, &proposal) {
+                true => self.apply_ahead(index, proposal.clone()).await,
+                false => None,
+            };
+            match applied {
+                Some(applied) => {
+                    state.record_applied(&proposal);
+                    locked(&self.ahead.results).insert(index, applied);
+                }
+                None => _ = waiting.insert(name.to_owned()),
+            }
+        }
+    }
+
+    /// With `None`, no reference has moved. What is in the way is met again in the entry's turn, and dealt with there.
+    async fn apply_ahead(&self, index: u64, Proposal::V1(change): Proposal) -> Option<Applied> {
+        let StateChange::Subcluster { entry, small, ticket, .. } = change else { return None };
+        self.leader_append.written(index).await;
+        let store = self.store.clone();
+        let applied = task::spawn_blocking(move || {
+            let Operation::Move(change) = &entry.change else { return None };
+            let subcluster = store.get_if_open(&entry.subcluster)?.ok()?;
+            if subcluster.is_changed_by_hand(&change.updates).ok()? {
+                return None;
+            }
+            let quarantine = match &change.pack {
+                Some(pack) => Some(Quarantine::from_inline(small.as_ref()?, pack).ok()?),
+                None => None,
+            };
+            store.apply(&entry, quarantine.as_ref()).ok()
+        });
+        let applied = applied.await.ok()??;
+        self.pending.resolve(ticket, Ok(Outcome::Applied(applied)));
+        Some(applied)
+    }
+}
+
+/// The subcluster of an entry that no other subcluster depends on.
+fn subcluster_of(Proposal::V1(change): &Proposal) -> Option<&str> {
+    let StateChange::Subcluster { entry, .. } = change else { return None };
+    Some(entry.subcluster.as_str()).filter(|name| *name != GLOBAL)
+}
+
+/// Whether the log accepts this entry, and it moves one reference and says nothing else. Who has pushed or forced a
+/// revision is in the state, and readers must not see the revision without that.
+fn is_plain_commit(state: &AppliedState, Proposal::V1(change): &Proposal) -> bool {
+    let StateChange::Subcluster { entry, through, .. } = change else { return false };
+    let (name, Operation::Move(change)) = (&entry.subcluster, &entry.change) else { return false };
+    matches!(change, RefTransaction { origin: None, forced: None, rollouts: None, .. })
+        && matches!(&change.updates[..], [update] if !update.new.is_zero())
+        && state.subclusters.contains_key(name)
+        && state.check_refs(name, change) == RefsCheck::Yes
+        && refusal_by_overrides(&state.overrides_of(name), name, through).is_none()
+}
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,125 @@
+//! An entry that takes long to apply holds up its own subcluster, and no other.
+
+use std::fs::{self, File};
+use std::path::PathBuf;
+use std::process::{Child, Stdio};
+
+use nix::sys::signal::Signal;
+use nix::sys::stat::Mode;
+use nix::unistd::mkfifo;
+
+use crate::fixture::{Clone, eventually, succeeds};
+use crate::machines::Machines;
+
+/// A push that one member does not finish applying: the log of its reference is a pipe, which blocks who opens it.
+struct SlowPush {
+    pipe: PathBuf,
+    client: Child,
+    _clone: Clone,
+}
+
+impl SlowPush {
+    fn begin(machines: &Machines, member: usize, subcluster: &str) -> Self {
+        let clone = machines.git(member).clone_of(subcluster);
+        clone.write("slow.conf", "# slow\n");
+        let commit = clone.commit("Take long");
+        let repository = machines.all[member].running().repository(subcluster);
+        let pipe = repository.join("logs/refs/heads/boot");
+        fs::create_dir_all(pipe.parent().unwrap()).unwrap();
+        let _ = fs::remove_file(&pipe);
+        mkfifo(&pipe, Mode::S_IRWXU).unwrap();
+        let mut push = machines.git(member).command(&clone.path);
+        let client = push.args(["push", "--quiet"]).stderr(Stdio::null()).spawn().unwrap();
+        eventually("the member has begun with it", || {
+            fs::read_to_string(repository.join("refs/heads/boot"))
+                .is_ok_and(|id| id.trim() == commit)
+        });
+        Self { pipe, client, _clone: clone }
+    }
+
+    /// Returns whether the client has succeeded.
+    fn end(mut self) -> bool {
+        let other_end = File::options().read(true).write(true).open(&self.pipe).unwrap();
+        fs::remove_file(&self.pipe).unwrap();
+        drop(other_end);
+        self.client.wait().unwrap().success()
+    }
+}
+
+fn with_west(machines: Machines) -> Machines {
+    assert_eq!(machines.curl(0, "/subclusters/west").method("PUT").status, 201);
+    (0..machines.all.len()).for_each(|number| machines.catch_up(number));
+    machines
+}
+
+/// Pushes a revision whose author is the account, as eccfg does.
+fn commit(machines: &Machines, member: usize, subcluster: &str, content: &str) {
+    let clone = machines.git(member).clone_of(subcluster);
+    clone.write("quick.conf", content);
+    succeeds(clone.git(&["add", "--all"]));
+    succeeds(clone.git(&["commit", "--author=admin <admin@example.com>", "--message=Be quick"]));
+    succeeds(clone.git(&["push"]));
+}
+
+/// The file as a member has it now, without waiting for anything.
+fn seen(machines: &Machines, member: usize, subcluster: &str) -> Option<String> {
+    let reply = machines.curl(member, &format!("/config/{subcluster}/boot/quick.conf")).send();
+    (reply.status == 200).then(|| reply.text())
+}
+
+#[test]
+fn commits_to_another_subcluster_pass_it_and_are_there_after_a_kill() {
+    let mut machines = with_west(Machines::alone(1));
+    let slow = SlowPush::begin(&machines, 0, "default");
+    for content in ["# one\n", "# two\n"] {
+        commit(&machines, 0, "west", content);
+        assert_eq!(seen(&machines, 0, "west").unwrap(), content);
+    }
+    machines.kill(0);
+    assert!(!slow.end());
+    machines.start(0);
+    assert_eq!(seen(&machines, 0, "west").unwrap(), "# two\n");
+    assert_eq!(machines.read(0, "default/boot/slow.conf"), "# slow\n");
+    commit(&machines, 0, "west", "# three\n");
+    assert!(!machines.all[0].log().contains("by hand"), "{}", machines.all[0].log());
+}
+
+#[test]
+fn nothing_passes_a_commit_to_global_that_waits() {
+    let machines = with_west(Machines::cluster(3));
+    let (leader, follower) = (machines.leader(), machines.follower());
+    let slow = SlowPush::begin(&machines, follower, "default");
+    commit(&machines, follower, "west", "# one\n");
+    commit(&machines, leader, "default", "# behind the slow one\n");
+    commit(&machines, leader, "west", "# two\n");
+    commit(&machines, leader, "global", "# new\n");
+    commit(&machines, leader, "west", "# needs what is new in global\n");
+    eventually("the follower has all entries", || {
+        let log = |name: usize| {
+            let members = machines.members();
+            members.iter().find(|it| it["name"] == machines.all[name].name).unwrap()["standing"]["log"].as_u64().unwrap()
+        };
+        log(follower) == log(leader) && seen(&machines, follower, "west").unwrap() != "# one\n"
+    });
+    let all = || ["default", "global", "west"].map(|name| seen(&machines, follower, name));
+    assert_eq!(all(), [None, None, Some("# two\n".into())]);
+
+    assert!(slow.end());
+    ["default", "global", "west"].iter().for_each(|name| machines.assert_same(name));
+    assert_eq!(all()[2].as_deref(), Some("# needs what is new in global\n"));
+}
+
+#[test]
+fn a_check_of_the_repositories_does_not_take_back_what_has_passed() {
+    let machines = with_west(Machines::cluster(3));
+    let follower = machines.follower();
+    let server = machines.all[follower].running();
+    let slow = SlowPush::begin(&machines, follower, "west");
+    commit(&machines, follower, "default", "# one\n");
+    server.signal(Signal::SIGHUP);
+    server.wait_for_log("accounts, certificate and repositories have been read again");
+    assert!(slow.end());
+    machines.assert_same("default");
+    assert_eq!(seen(&machines, follower, "default").unwrap(), "# one\n");
+    assert!(!server.log().contains("past the cluster"), "{}", server.log());
+}
