@@ -21,6 +21,8 @@ WORKS = {
     "start": start.measure,
     "pushes": pushes.measure,
     "branches": branches.measure,
+    "branches-client": branches.client,
+    "branches-beside": branches.beside,
     "parallel": parallel.measure,
     "big-tree": big.files,
     "big-history": big.revisions,

@@ -1,8 +1,11 @@
 """Thousands of branches of one commit each, pushed by the thousand and then cloned."""
 
+import statistics
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
 from clients import Clients
+from own_server import OwnServer
 from peers.apache import HttpBackend
 from peers.ecconfigd import Ecconfigd
 from table import Line
@@ -11,11 +14,8 @@ PUSHES = 5
 
 
 def measure(bench):
-    place, clone, count = bench.place / "branches", bench.new_place(), bench.scale.branches
+    place, clone, count = bench.place / "branches", _with_branches(bench), bench.scale.branches
     place.mkdir()
-    bench.clients.git("clone", "--quiet", "--bare", bench.history, clone)
-    stream = "".join(_branch(number, count) for number in range(PUSHES * count))
-    subprocess.run(["git", "-C", clone, "fast-import", "--quiet"], input=stream, text=True, check=True)
     server = bench.add(Ecconfigd(place, bench.programs, bench.history))
     backend = bench.add(HttpBackend(place, server.certificates, bench.history))
     clients = Clients(bench.new_place(), server.certificates / "server.crt")
@@ -29,6 +29,44 @@ def measure(bench):
     return [*lines, Line("processor of the server for each of these pushes", "s", cpu), Line("most memory for these branches", "MB", memory)]
 
 
+def client(bench):
+    """How much of such a push is the git client's: the same in one entry of the log, without a server, and without effect."""
+    count, clone, lines = bench.scale.branches, _with_branches(bench), []
+    for way, options in {"as usual": [], "as one entry": ["--atomic"], "as a dry run": ["--dry-run"]}.items():
+        with OwnServer(bench, bench.scale) as own:
+            lines.append(Line(f"push of {count:,} branches {way}", "s", _push(own.clients, clone, own.server.clone_url(), 0, *options)))
+    local = bench.new_place()
+    bench.clients.git("clone", "--quiet", "--bare", bench.history, local)
+    return [*lines, Line(f"push of {count:,} branches to a directory in memory", "s", _push(bench.clients, clone, local, 0))]
+
+
+def beside(bench):
+    """Commits to one subcluster while thousands of branches are pushed to another one, a thousand in each entry."""
+    clone, own_clone, times = _with_branches(bench), bench.new_place(), []
+    with OwnServer(bench, bench.scale, subclusters=2) as own, ThreadPoolExecutor(1) as pool:
+        own.clone(own_clone)
+        url = own.server.clone_url().replace("/default", "/subcluster1")
+        pushes = pool.submit(lambda: [_push(own.clients, clone, url, n, "--atomic") for n in range(PUSHES)])
+        while not times or not pushes.done():
+            times += [one["micros"] / 1e3 for one in bench.load.run(own.server, bench.scale.pushes, "commits", own_clone)]
+        pushes.result()
+    work = f"commit beside pushes of {bench.scale.branches:,} branches to another subcluster"
+    return [Line(work, "ms", statistics.median(times)), Line("the slowest of these commits", "ms", max(times))]
+
+
+def _with_branches(bench):
+    """A bare clone that has them."""
+    clone, count = bench.new_place(), bench.scale.branches
+    bench.clients.git("clone", "--quiet", "--bare", bench.history, clone)
+    stream = "".join(_branch(number, count) for number in range(PUSHES * count))
+    subprocess.run(["git", "-C", clone, "fast-import", "--quiet"], input=stream, text=True, check=True)
+    return clone
+
+
+def _push(clients, clone, url, number, *options):
+    return clients.git("push", "--quiet", *options, url, f"refs/heads/topic{number}/*:refs/heads/topic{number}/*", within=clone)
+
+
 def _branch(number, count):
     """On one of the last ten revisions."""
     return (f"commit refs/heads/topic{number // count}/{number}\ncommitter bench <bench@localhost> {1_800_000_000 + number} +0000\n"
@@ -38,7 +76,7 @@ def _branch(number, count):
 def _times(bench, clients, clone, server):
     """The seconds of the pushes and clones that are told, and those of processor time that the server has for a push."""
     url, before = server.clone_url(), server.process.cpu()
-    pushes = [clients.git("push", "--quiet", url, f"refs/heads/topic{n}/*:refs/heads/topic{n}/*", within=clone) for n in range(PUSHES)]
+    pushes = [_push(clients, clone, url, n) for n in range(PUSHES)]
     cpu = (server.process.cpu() - before) / PUSHES
     clones = [clients.git("clone", "--quiet", "--bare", url, bench.new_place()) for _ in range(2)]
     return [pushes[0], pushes[-1], *clones], cpu
