@@ -2,12 +2,13 @@
 //! which is deleted with its last user.
 
 use std::fs::File;
-use std::io::{self, Read, Write};
+use std::io::{self, IoSliceMut, Read, Write};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use rustix::io::{ReadWriteFlags, preadv2};
 use tempfile::{SpooledData, SpooledTempFile};
 
 /// Maximum size of content in memory, in bytes.
@@ -88,6 +89,17 @@ impl Spool {
         self.len() == 0
     }
 
+    /// Reads as [`Spool::read_at`] does, if the system has all those bytes in memory (`RWF_NOWAIT` in readv(2)). Never
+    /// blocks. Some file systems cannot tell, and then the answer is always `None`.
+    pub fn read_cached_at(&self, offset: u64, most: usize) -> Option<Bytes> {
+        let Self::File(file, length) = self else { return self.read_at(offset, most).ok() };
+        let left = usize::try_from(length.saturating_sub(offset)).unwrap_or(most);
+        let mut piece = vec![0; most.min(left)];
+        let buffers = &mut [IoSliceMut::new(&mut piece)];
+        let read = preadv2(&**file, buffers, offset, ReadWriteFlags::NOWAIT).ok()?;
+        (read == piece.len()).then(|| piece.into())
+    }
+
     /// Reads up to `most` bytes from `offset`; none at the end. Blocks if the content is in a file.
     ///
     /// # Errors
@@ -155,5 +167,14 @@ mod tests {
             assert!(spool.read_at(length as u64, 4).unwrap().is_empty());
         }
         assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0, "files have no names");
+    }
+
+    #[test]
+    fn a_read_that_does_not_wait_gives_all_that_is_asked_for_or_nothing() {
+        let mut file = tempfile::tempfile().unwrap();
+        file.write_all(b"012345").unwrap();
+        let spool = Spool::File(file.into(), 10);
+        assert!(spool.read_cached_at(2, 3).is_none_or(|piece| piece == b"234"[..]));
+        assert_eq!(spool.read_cached_at(4, 3), None);
     }
 }

@@ -28,7 +28,7 @@ pub(super) fn pack_body(lines: Vec<u8>, pack: Spool, sideband: Sideband) -> Body
         sideband.finish(&mut body);
         return full(body);
     }
-    PackBody { pack, sideband, offset: 0, next: Next::Lines(lines) }.boxed_unsync()
+    PackBody { pack, sideband, offset: 0, next: Next::Ready(lines) }.boxed_unsync()
 }
 
 /// Reads each piece of the pack when hyper asks for it, and none ahead.
@@ -42,22 +42,28 @@ struct PackBody {
 
 /// What hyper gets when it asks the next time.
 enum Next {
-    Lines(Vec<u8>),
+    Ready(Vec<u8>),
     Piece,
-    Reading(JoinHandle<io::Result<Vec<u8>>>),
+    Reading(JoinHandle<io::Result<Bytes>>),
     End,
 }
 
 impl PackBody {
-    fn read_piece(&mut self) -> JoinHandle<io::Result<Vec<u8>>> {
-        let (pack, sideband, offset) = (self.pack.clone(), self.sideband, self.offset);
+    /// Mostly the system has the pack in memory, and handing the read to another thread would cost more than the read.
+    fn read_piece(&mut self) -> Next {
+        let offset = self.offset;
         self.offset += PIECE as u64;
-        spawn_blocking(move || {
-            let piece = pack.read_at(offset, PIECE)?;
-            let mut framed = Vec::with_capacity(piece.len() + FRAMING);
-            sideband.write(&mut framed, Band::Data, &piece);
-            Ok(framed)
-        })
+        if let Some(piece) = self.pack.read_cached_at(offset, PIECE) {
+            return Next::Ready(self.framed(&piece));
+        }
+        let pack = self.pack.clone();
+        Next::Reading(spawn_blocking(move || pack.read_at(offset, PIECE)))
+    }
+
+    fn framed(&self, piece: &[u8]) -> Vec<u8> {
+        let mut framed = Vec::with_capacity(piece.len() + FRAMING);
+        self.sideband.write(&mut framed, Band::Data, piece);
+        framed
     }
 
     fn finish(&self) -> Vec<u8> {
@@ -95,13 +101,13 @@ impl hyper::body::Body for PackBody {
         context: &mut Context<'_>,
     ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
         let data = match mem::replace(&mut self.next, Next::End) {
-            Next::Lines(lines) => {
+            Next::Ready(data) => {
                 self.next = Next::Piece;
-                lines
+                data
             }
             Next::Piece if self.offset >= self.pack.len() => self.finish(),
             Next::Piece => {
-                self.next = Next::Reading(self.read_piece());
+                self.next = self.read_piece();
                 return self.poll_frame(context);
             }
             Next::Reading(mut reading) => {
@@ -110,7 +116,8 @@ impl hyper::body::Body for PackBody {
                     return Poll::Pending;
                 };
                 self.next = Next::Piece;
-                read.map_err(io::Error::other).flatten().or_else(|error| self.fail(error))?
+                let read = read.map_err(io::Error::other).flatten();
+                read.map(|piece| self.framed(&piece)).or_else(|error| self.fail(error))?
             }
             Next::End => return Poll::Ready(None),
         };
