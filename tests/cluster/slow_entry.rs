@@ -52,13 +52,8 @@ fn with_west(machines: Machines) -> Machines {
     machines
 }
 
-/// Pushes a revision whose author is the account, as eccfg does.
 fn commit(machines: &Machines, member: usize, subcluster: &str, content: &str) {
-    let clone = machines.git(member).clone_of(subcluster);
-    clone.write("quick.conf", content);
-    succeeds(clone.git(&["add", "--all"]));
-    succeeds(clone.git(&["commit", "--author=admin <admin@example.com>", "--message=Be quick"]));
-    succeeds(clone.git(&["push"]));
+    succeeds(machines.push(member, subcluster, "quick.conf", content));
 }
 
 /// The file as a member has it now, without waiting for anything.
@@ -75,6 +70,8 @@ fn commits_to_another_subcluster_pass_it_and_are_there_after_a_kill() {
         commit(&machines, 0, "west", content);
         assert_eq!(seen(&machines, 0, "west").unwrap(), content);
     }
+    let reply = machines.curl(0, "/config/west/boot/").send().text();
+    assert!(reply.contains("Jane (by admin)"), "{reply}");
     machines.kill(0);
     assert!(!slow.end());
     machines.start(0);

@@ -9,15 +9,17 @@ use std::pin::pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use openraft::EntryPayload;
+use openraft::{Entry, EntryPayload};
 use tokio::sync::{Notify, OwnedMutexGuard};
 use tokio::task;
 use tokio::time::timeout;
 
 use super::apply::refusal_by_overrides;
 use super::machine::StateMachine;
+use super::pushers::Pushers;
 use super::state::{AppliedState, RefsCheck};
 use crate::momentum::GLOBAL;
+use crate::protocol::Id;
 use crate::replication::proposal::entry::{Outcome, Proposal, StateChange};
 use crate::repository::{Applied, Operation, Quarantine, RefTransaction};
 
@@ -30,11 +32,20 @@ const MAX_AHEAD: u64 = 256;
 #[derive(Default)]
 pub(in crate::replication) struct AppliedAhead {
     results: Mutex<BTreeMap<u64, Applied>>,
+    /// Who has pushed their revisions: readers must not see a revision without that.
+    pushers: Mutex<Pushers>,
     /// Held for as long as there are any: a repair would take them for changes by hand.
     apply_lock: Mutex<Option<OwnedMutexGuard<()>>>,
 }
 
 impl StateMachine {
+    /// The account that pushed this revision of a subcluster, if the revision names another author.
+    pub(in crate::replication) fn pusher(&self, subcluster: &str, commit: Id) -> Option<String> {
+        // First, because it is cleared after the state has taken it up.
+        let ahead = locked(&self.ahead.pushers).get(subcluster, commit).map(str::to_owned);
+        ahead.or_else(|| self.state.now().pushers.get(subcluster, commit).map(str::to_owned))
+    }
+
     /// Takes [`Self::apply_lock`] for the next entry.
     pub(super) async fn lock_for_entry(&self) -> OwnedMutexGuard<()> {
         let held = locked(&self.ahead.apply_lock).take();
@@ -46,8 +57,9 @@ impl StateMachine {
 
     /// Releases that lock, unless a repository is still ahead of the state.
     pub(super) fn unlock_after_entry(&self, lock: OwnedMutexGuard<()>) {
-        if !locked(&self.ahead.results).is_empty() {
-            *locked(&self.ahead.apply_lock) = Some(lock);
+        match locked(&self.ahead.results).is_empty() {
+            true => *locked(&self.ahead.pushers) = Pushers::default(),
+            false => *locked(&self.ahead.apply_lock) = Some(lock),
         }
     }
 
@@ -88,7 +100,7 @@ impl StateMachine {
                 () = done.notified() => return,
                 entry = self.committed.wait_for(index) => entry,
             };
-            let Some(EntryPayload::Normal(proposal)) = entry.map(|entry| entry.payload) else {
+            let Some(Entry { log_id, payload: EntryPayload::Normal(proposal) }) = entry else {
                 return;
             };
             if matches!(proposal, Proposal::V1(StateChange::Account { .. })) {
@@ -97,15 +109,15 @@ impl StateMachine {
             let Some(name) = subcluster_of(&proposal).filter(|_| !self.state.is_stuck()) else {
                 return;
             };
-            let applied = match !waiting.contains(name) && is_plain_commit(&state, &proposal) {
-                true => self.apply_ahead(index, proposal.clone()).await,
-                false => None,
-            };
-            match applied {
-                Some(applied) => {
-                    state.record_applied(&proposal);
-                    locked(&self.ahead.results).insert(index, applied);
-                }
+            if waiting.contains(name) || !is_plain_commit(&state, &proposal) {
+                waiting.insert(name.to_owned());
+                continue;
+            }
+            state.applied = Some(log_id);
+            state.record_applied(&proposal);
+            *locked(&self.ahead.pushers) = state.pushers.clone();
+            match self.apply_ahead(index, proposal.clone()).await {
+                Some(applied) => _ = locked(&self.ahead.results).insert(index, applied),
                 None => _ = waiting.insert(name.to_owned()),
             }
         }
@@ -140,12 +152,12 @@ fn subcluster_of(Proposal::V1(change): &Proposal) -> Option<&str> {
     Some(entry.subcluster.as_str()).filter(|name| *name != GLOBAL)
 }
 
-/// Whether the log accepts this entry, and it moves one reference and says nothing else. Who has pushed or forced a
-/// revision is in the state, and readers must not see the revision without that.
+/// Whether the log accepts this entry, and it moves one reference and says nothing else. Why a revision was
+/// forced is in the state, and readers must not see the revision without that.
 fn is_plain_commit(state: &AppliedState, Proposal::V1(change): &Proposal) -> bool {
     let StateChange::Subcluster { entry, through, .. } = change else { return false };
     let (name, Operation::Move(change)) = (&entry.subcluster, &entry.change) else { return false };
-    matches!(change, RefTransaction { origin: None, forced: None, rollouts: None, .. })
+    matches!(change, RefTransaction { forced: None, rollouts: None, .. })
         && matches!(&change.updates[..], [update] if !update.new.is_zero())
         && state.subclusters.contains_key(name)
         && state.check_refs(name, change) == RefsCheck::Yes
