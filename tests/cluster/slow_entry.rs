@@ -1,4 +1,4 @@
-//! An entry that takes long to apply holds up its own subcluster, and no other.
+//! An entry that takes long to apply is passed by commits to other subclusters.
 
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -59,6 +59,7 @@ fn commit(machines: &Machines, member: usize, subcluster: &str, content: &str) {
 /// The file as a member has it now, without waiting for anything.
 fn seen(machines: &Machines, member: usize, subcluster: &str) -> Option<String> {
     let reply = machines.curl(member, &format!("/config/{subcluster}/boot/quick.conf")).send();
+    assert!(matches!(reply.status, 200 | 404), "{reply:?}");
     (reply.status == 200).then(|| reply.text())
 }
 
@@ -91,6 +92,8 @@ fn nothing_passes_a_commit_to_global_that_waits() {
     commit(&machines, leader, "west", "# two\n");
     commit(&machines, leader, "global", "# new\n");
     commit(&machines, leader, "west", "# needs what is new in global\n");
+    // With this entry the follower learns that those before it are committed.
+    commit(&machines, leader, "default", "# the last one\n");
     eventually("the follower has all entries", || {
         let log = |name: usize| {
             let members = machines.members();
@@ -119,4 +122,23 @@ fn a_check_of_the_repositories_does_not_take_back_what_has_passed() {
     machines.assert_same("default");
     assert_eq!(seen(&machines, follower, "default").unwrap(), "# one\n");
     assert!(!server.log().contains("past the cluster"), "{}", server.log());
+}
+
+#[test]
+fn what_has_passed_stays_when_a_member_is_restarted_and_reloaded_without_the_others() {
+    let mut machines = with_west(Machines::cluster(3));
+    let follower = machines.follower();
+    // The stop writes the state to the disk, with the new subcluster in it.
+    machines.stop(follower);
+    machines.start(follower);
+    machines.catch_up(follower);
+    let slow = SlowPush::begin(&machines, follower, "default");
+    commit(&machines, follower, "west", "# one\n");
+    (0..3).for_each(|number| machines.kill(number));
+    slow.end();
+    machines.start(follower);
+    let server = machines.all[follower].running();
+    server.signal(Signal::SIGHUP);
+    server.wait_for_log("accounts, certificate and repositories have been read again");
+    assert_eq!(seen(&machines, follower, "west").as_deref(), Some("# one\n"), "{}", server.log());
 }

@@ -163,8 +163,7 @@ impl Member {
         proposal: Proposal,
     ) -> Result<Proposed, Error> {
         let closed = |error: &dyn Display| Error::Unreplicated(error.to_string());
-        let applied = self.machine.state.now().applied.map_or(0, |id| id.index);
-        self.machine.committed.wait_for_backlog(applied).await;
+        self.machine.committed.wait_for_backlog(self.machine.furthest_applied()).await;
         let gate = self.leadership.append_gate.read().await;
         let appended = self.raft.client_write_ff(proposal).await.map_err(|e| closed(&e))?;
         drop(gate);

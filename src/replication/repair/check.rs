@@ -149,6 +149,12 @@ impl Repairer {
             return Ok(());
         }
         let _lock = self.machine.apply_lock.lock().await;
+        let (machine, worker) = (self.machine.clone(), name.to_owned());
+        let is_ahead = move || machine.differs_from_log(&worker) && !machine.is_displaced(&worker);
+        // After a start, until there is a leader. A repair would take back what readers have seen.
+        if task::spawn_blocking(is_ahead).await.unwrap_or(false) {
+            return Ok(());
+        }
         self.machine.repair(name).await
     }
 

@@ -9,7 +9,7 @@ use std::pin::pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use openraft::{Entry, EntryPayload};
+use openraft::EntryPayload;
 use tokio::sync::{Notify, OwnedMutexGuard};
 use tokio::task;
 use tokio::time::timeout;
@@ -46,6 +46,12 @@ impl StateMachine {
         ahead.or_else(|| self.state.now().pushers.get(subcluster, commit).map(str::to_owned))
     }
 
+    /// The index of the last entry that a repository has.
+    pub(in crate::replication) fn furthest_applied(&self) -> u64 {
+        let ahead = locked(&self.ahead.results).last_key_value().map(|(index, _)| *index);
+        ahead.unwrap_or_else(|| self.state.now().applied.map_or(0, |id| id.index))
+    }
+
     /// Takes [`Self::apply_lock`] for the next entry.
     pub(super) async fn lock_for_entry(&self) -> OwnedMutexGuard<()> {
         let held = locked(&self.ahead.apply_lock).take();
@@ -74,10 +80,7 @@ impl StateMachine {
             return Outcome::Applied(applied);
         }
         let mut applying = pin!(self.apply_entry(proposal.clone(), is_old));
-        let is_state_current = !is_old && locked(&self.ahead.results).is_empty();
-        let Some(name) = subcluster_of(proposal).filter(|_| is_state_current) else {
-            return applying.await;
-        };
+        let Some(name) = subcluster_of(proposal).filter(|_| !is_old) else { return applying.await };
         if let Ok(outcome) = timeout(SLOW, &mut applying).await {
             return outcome;
         }
@@ -100,34 +103,34 @@ impl StateMachine {
                 () = done.notified() => return,
                 entry = self.committed.wait_for(index) => entry,
             };
-            let Some(Entry { log_id, payload: EntryPayload::Normal(proposal) }) = entry else {
-                return;
+            let proposal = match entry.map(|entry| entry.payload) {
+                Some(
+                    EntryPayload::Blank
+                    | EntryPayload::Normal(Proposal::V1(StateChange::Account { .. })),
+                ) => continue,
+                Some(EntryPayload::Normal(proposal)) => proposal,
+                Some(EntryPayload::Membership(_)) | None => return,
             };
-            if matches!(proposal, Proposal::V1(StateChange::Account { .. })) {
-                continue;
-            }
             let Some(name) = subcluster_of(&proposal).filter(|_| !self.state.is_stuck()) else {
                 return;
             };
-            if waiting.contains(name) || !is_plain_commit(&state, &proposal) {
+            let has_passed_before = locked(&self.ahead.results).contains_key(&index);
+            let may_pass = !waiting.contains(name) && is_plain_commit(&state, &proposal);
+            if has_passed_before
+                || may_pass && self.apply_ahead(index, proposal.clone()).await.is_some()
+            {
+                state.record_applied(&proposal);
+            } else {
                 waiting.insert(name.to_owned());
-                continue;
-            }
-            state.applied = Some(log_id);
-            state.record_applied(&proposal);
-            *locked(&self.ahead.pushers) = state.pushers.clone();
-            match self.apply_ahead(index, proposal.clone()).await {
-                Some(applied) => _ = locked(&self.ahead.results).insert(index, applied),
-                None => _ = waiting.insert(name.to_owned()),
             }
         }
     }
 
     /// With `None`, no reference has moved. What is in the way is met again in the entry's turn, and dealt with there.
-    async fn apply_ahead(&self, index: u64, Proposal::V1(change): Proposal) -> Option<Applied> {
+    async fn apply_ahead(&self, index: u64, Proposal::V1(change): Proposal) -> Option<()> {
         let StateChange::Subcluster { entry, small, ticket, .. } = change else { return None };
         self.leader_append.written(index).await;
-        let store = self.store.clone();
+        let (store, ahead) = (self.store.clone(), self.ahead.clone());
         let applied = task::spawn_blocking(move || {
             let Operation::Move(change) = &entry.change else { return None };
             let subcluster = store.get_if_open(&entry.subcluster)?.ok()?;
@@ -138,11 +141,16 @@ impl StateMachine {
                 Some(pack) => Some(Quarantine::from_inline(small.as_ref()?, pack).ok()?),
                 None => None,
             };
+            if let Some(origin) = &change.origin {
+                locked(&ahead.pushers).record(index, &entry.subcluster, &entry.author, origin);
+            }
             store.apply(&entry, quarantine.as_ref()).ok()
         });
         let applied = applied.await.ok()??;
+        locked(&self.ahead.results).insert(index, applied);
+        self.committed.note_applied(index);
         self.pending.resolve(ticket, Ok(Outcome::Applied(applied)));
-        Some(applied)
+        Some(())
     }
 }
 
