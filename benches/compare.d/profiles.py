@@ -2,6 +2,7 @@
 
 import collections
 import contextlib
+import itertools
 import os
 import re
 import subprocess
@@ -27,10 +28,14 @@ PARTS = {
 }
 """A stack counts for the first part whose pattern it has."""
 
+FLAMEGRAPH = "/usr/share/perl5/Devel/NYTProf/flamegraph.pl"
+RUNTIME = re.compile(r"<?(std|core|alloc|tokio::runtime)::|start_thread|\[unknown\]|entry_SYSCALL|do_syscall|x64_sys_call")
+"""Frames that are in every stack, and say nothing."""
+
 
 @contextlib.contextmanager
 def recorded(name, servers, commits):
-    """Writes NAME.md, a table of the time for each commit, and NAME.folded, from which flame graphs are drawn."""
+    """Writes NAME.md, a table of the time for each commit, the stacks as NAME.folded, and their flame graph NAME.svg."""
     if "PROFILES" not in os.environ:
         yield
         return
@@ -48,6 +53,19 @@ def recorded(name, servers, commits):
     rows = [*((part, parts[part]) for part in PARTS), ("all", parts.total())]
     text = "".join(f"| {part} | {count / HERTZ / commits * 1e6:,.0f} |\n" for part, count in rows)
     data.with_suffix(".md").write_text(f"| {name} | µs |\n|---|---|\n{text}")
+    draw(data.with_suffix(".folded"))
+
+
+def draw(folded):
+    """Draws the stacks down to their system calls."""
+    lines = []
+    for line in folded.read_text().splitlines():
+        stack, count = line.rsplit(" ", 1)
+        frames = re.sub(r"(;__x64_sys_\w+);.*", r"\1", stack).split(";")
+        names = (re.sub(r"ecconfigd::|::h[0-9a-f]{16}.*|::\{\{closure\}\}", "", frame) for frame in frames if not RUNTIME.match(frame))
+        lines.append(f"{';'.join(name for name, _ in itertools.groupby(names))} {count}\n")
+    command = ["perl", FLAMEGRAPH, "--title", folded.stem, "--minwidth", "6", "--width", "1600"]
+    folded.with_suffix(".svg").write_text(subprocess.check_output(command, input="".join(lines), text=True))
 
 
 def _stacks(data):
