@@ -111,11 +111,12 @@ fn is_readable_or_absent<T>(value: Result<T, git2::Error>) -> bool {
 fn is_packed_refs(path: &Path) -> bool {
     let Ok(text) = fs::read_to_string(path) else { return false };
     let is_line = |line: &str| {
-        line.starts_with('#')
-            || line.strip_prefix('^').is_some_and(is_id)
+        line.strip_prefix('^').is_some_and(is_id)
             || line.split_once(' ').is_some_and(|(id, name)| is_id(id) && name.starts_with("refs/"))
     };
-    text.lines().all(is_line) && (text.is_empty() || text.ends_with('\n'))
+    // git refuses the file if it has any other comment, although libgit2 reads it.
+    let header = usize::from(text.starts_with("# pack-refs with: "));
+    text.lines().skip(header).all(is_line) && (text.is_empty() || text.ends_with('\n'))
 }
 
 fn check_references(dir: &Path, damaged: &mut Vec<PathBuf>) -> io::Result<()> {
@@ -293,5 +294,16 @@ mod tests {
             fs::write(&path, whole.replacen(from, to, 1)).unwrap();
             assert!(!is_config(&path), "{to}");
         }
+    }
+
+    #[test]
+    fn packed_references_with_a_damaged_header_are_damaged() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let is_valid = |header: &str| {
+            fs::write(&file, format!("{header}{} refs/heads/boot\n", "1".repeat(40))).unwrap();
+            is_packed_refs(file.path())
+        };
+        assert!(is_valid("") && is_valid("# pack-refs with: peeled fully-peeled sorted \n"));
+        assert!(!is_valid("# pac+-refs with: peeled fully-peeled sorted \n"));
     }
 }
