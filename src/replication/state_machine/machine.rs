@@ -41,6 +41,7 @@ pub(in crate::replication) struct StateMachine {
     /// Held while an entry is made and written down, and while a repository is compared with what was
     /// written down.
     pub(in crate::replication) apply_lock: Arc<Mutex<()>>,
+    /// The entries that have passed a slow one.
     pub(in crate::replication) ahead: Arc<AppliedAhead>,
     /// Whether there is a snapshot to be told of.
     pub(in crate::replication) has_snapshot: bool,

@@ -1,7 +1,8 @@
 //! What the entries of the log do on this member: they change repositories and the replicated state.
 //!
 //! [`StateMachine`] is what openraft calls (`machine`). It applies entries (`apply`, `pack_fetch`), some of
-//! them beside a slow one (`out_of_order`), and makes and installs snapshots (`snapshot`). [`AppliedState`] is the state that is the same at every member:
+//! them beside a slow one (`out_of_order`), and makes and installs snapshots (`snapshot`).
+//! [`AppliedState`] is the state that is the same at every member:
 //! tables in memory (`table`), each with a table in the log's database to which [`StateStore`] writes the
 //! rows that an entry changes. `carry_over` reads what earlier programs have written.
 
