@@ -34,6 +34,7 @@ impl Member {
     /// server runs.
     pub(super) async fn sync_loop(self: Arc<Self>) {
         let mut moved = self.machine.state.watch_accounts();
+        let mut changed_here = self.accounts_changed.subscribe();
         let mut told = false;
         // One that has just been admitted has a file of its own.
         let mut copied = match self.machine.state.now().applied {
@@ -51,7 +52,7 @@ impl Member {
             match told {
                 true => sleep(PAUSE).await,
                 false => tokio::select! {
-                    () = self.accounts_changed.notified() => {}
+                    _ = changed_here.changed() => {}
                     _ = moved.changed() => {}
                 },
             }
@@ -90,7 +91,7 @@ impl Member {
         let forgotten = task::spawn_blocking(forget).await.map_err(io::Error::other)?;
         forgotten.map_err(io::Error::other)?;
         // What is noted no longer may have been refused.
-        self.accounts_changed.notify_one();
+        self.accounts_changed.send_replace(());
         match later.is_empty() {
             true => Ok(()),
             false => Err(Error::Unreplicated("a change of them has not been made here yet".into())),

@@ -225,7 +225,7 @@ impl Log {
 
     /// The accounts on disk may have been changed here.
     pub fn accounts_changed(&self) {
-        self.member.accounts_changed.notify_one();
+        self.member.accounts_changed.send_replace(());
     }
 
     /// Has every other member forget what this node has said. Returns the members that could not be told.

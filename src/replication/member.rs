@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
-use tokio::sync::{Notify, broadcast};
+use tokio::sync::{broadcast, watch};
 
 use super::impairment::SelfObservation;
 use super::leadership::Leadership;
@@ -41,8 +41,9 @@ pub(super) struct Member {
     pub(super) stale_log: StaleLog,
     pub(super) observation: SelfObservation,
     pub(super) shutdown: ShutdownDeadline,
-    /// Notified when the file of accounts may have been changed here.
-    pub(super) accounts_changed: Notify,
+    /// Tells that the file of accounts may have been changed here. Every receiver must hear it: on the server
+    /// that founds a cluster, the loop from the time when it stood alone is still waiting, too.
+    pub(super) accounts_changed: watch::Sender<()>,
     /// Tells the names of nodes that are to be forgotten.
     pub(super) forgotten_nodes: broadcast::Sender<String>,
     /// Tells other members what nodes have reported here, once this server serves.
@@ -99,7 +100,7 @@ impl Member {
             stale_log,
             observation: SelfObservation::default(),
             shutdown: ShutdownDeadline::new(),
-            accounts_changed: Notify::new(),
+            accounts_changed: watch::Sender::default(),
             forgotten_nodes: broadcast::Sender::new(64),
             node_reports: Arc::default(),
             node_keys_file,

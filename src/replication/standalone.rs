@@ -131,9 +131,10 @@ impl Member {
 
     /// Does so whenever the file changes, for as long as this server stands alone.
     pub(super) async fn copy_accounts_loop(self: Arc<Self>) {
+        let mut changed_here = self.accounts_changed.subscribe();
         while self.is_standalone() {
             match self.copy_accounts().await {
-                Ok(()) => self.accounts_changed.notified().await,
+                Ok(()) => _ = changed_here.changed().await,
                 Err(error) => {
                     tracing::debug!("the accounts cannot be copied into the log: {error}");
                     sleep(RETRY_PAUSE).await;

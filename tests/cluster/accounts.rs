@@ -1,5 +1,7 @@
 //! Accounts and passwords are the same on all members.
 
+use nix::sys::signal::Signal;
+
 use crate::fixture::{eventually, run_with_input, succeeds};
 use crate::machines::Machines;
 
@@ -50,4 +52,19 @@ fn an_account_that_is_deleted_on_one_member_is_gone_at_all() {
     let third = machines.all[2].running();
     succeeds(third.ecconfigd(&["users", "--delete", "jane"], ""));
     (0..3).for_each(|number| eventually("the account is gone", || !knows(number)));
+}
+
+/// Both files that `passwd` writes are noticed at once, so that the member is notified only once.
+#[test]
+fn the_first_change_on_the_member_that_has_founded_the_cluster_reaches_the_others() {
+    let machines = Machines::cluster(2);
+    let (founder, other) = (machines.all[0].running(), machines.all[1].running());
+    let old = format!("ecuser:{}", founder.password("ecuser"));
+    let status = |user: &str| other.curl_anonymous("/config/").args(["--user", user]).send().status;
+    assert_eq!(status(&old), 200);
+    founder.signal(Signal::SIGSTOP);
+    succeeds(founder.ecconfigd(&["passwd", "--force", "ecuser"], "another\n"));
+    founder.signal(Signal::SIGCONT);
+    eventually("the old password is refused", || status(&old) == 401);
+    assert_eq!(status("ecuser:another"), 200);
 }
