@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 use std::time::SystemTime;
 
 use arc_swap::ArcSwap;
@@ -56,6 +56,8 @@ pub struct App {
     pub(super) views: WorkPool,
     pub(super) console: ConsoleState,
     pub(super) accounts: ArcSwap<Accounts>,
+    /// Held while the accounts are read: older ones must not replace newer ones.
+    reloading_accounts: std::sync::Mutex<()>,
     pub(super) accounts_file: accounts::AccountsFile,
     htdigest: PathBuf,
     pub(super) throttle: LoginThrottle,
@@ -135,6 +137,7 @@ impl App {
             started: SystemTime::now(),
             views: WorkPool::new(MAX_CONCURRENT_VIEWS, RESERVED_VIEWS),
             accounts: ArcSwap::from_pointee(accounts),
+            reloading_accounts: Default::default(),
             accounts_file,
             throttle: LoginThrottle::default(),
             login_attempts: Arc::default(),
@@ -181,6 +184,7 @@ impl App {
     /// # Errors
     /// If they cannot be read. The accounts that were known stay in use then.
     pub fn reload_accounts(&self) -> Result<(), accounts::Error> {
+        let _one_at_a_time = self.reloading_accounts.lock().unwrap_or_else(PoisonError::into_inner);
         let of_cluster = self.log.accounts();
         let accounts = Accounts::load(&self.accounts_file, &self.htdigest, of_cluster)?;
         for name in accounts.changed_in_vain(&self.accounts.load()) {
