@@ -49,7 +49,6 @@ impl Subcluster {
         self.check_not_in_conflict()?;
         check_name_conflicts(&change.updates, &self.snapshot())?;
         self.write_refs(|repository| self.move_refs(repository, change, author, quarantine))?;
-        self.needs_upkeep();
         if let Some(applied) = self.take_early_result(&change.updates) {
             return Ok(applied);
         }
@@ -99,6 +98,8 @@ impl Subcluster {
     ) -> Result<Applied, Error> {
         let kept: Vec<Oid> = self.snapshot().commits().collect();
         self.segments().note_change(updates, &kept, quarantine);
+        // Not before the change is noted: work that is due already may begin at once, and would miss it.
+        self.needs_upkeep();
         self.publish_updates(updates)
     }
 
