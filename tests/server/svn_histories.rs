@@ -41,7 +41,8 @@ histories! {
     executable_files: "svn ps svn:executable x a.conf; ci; svn ps a b a.conf; ci; svn pd svn:executable a.conf; ci";
     symbolic_links: "ln -s a.conf l; printf 'link x' >no; ci; ln -sf /nowhere l; ci; svn rm l; echo x >l; svn add l; ci";
     huge_files: "head -c 20M /dev/zero >big; seq 400000 >long; ci; echo x >>big; sed -i 200000d long; ci";
-    binary_and_empty_files: "head -c 9999 /dev/urandom >bin; : >empty; ci; : >bin; echo >empty; ci" => "svn:mime-type";
+    // Subversion takes a file for binary by a zero byte at its beginning, which random bytes may lack.
+    binary_and_empty_files: r"printf '\0' >bin; head -c 9999 /dev/urandom >>bin; : >empty; ci; : >bin; echo >empty; ci" => "svn:mime-type";
     odd_names: r#"for n in 'a b' ' c' -d 'é漢' 'e: f' 'g"\h' '%2F' a.conf. a-; do echo "$n" >"./$n"; done; mkdir a; echo >a/a; ci"#;
     mixed_line_ends:
         r"printf 'a\r\nb\nc\r' >mixed; for s in native CRLF LF; do printf 'a\r\nb\r\n' >$s; svn add $s; svn ps svn:eol-style $s $s; done; ci"
