@@ -35,8 +35,15 @@ fn all_have(machines: &Machines, content: &str) {
     machines.assert_same("default");
 }
 
+/// A checkpoint may be written between the entry and the kill. Then the damage is not in the last write, and the
+/// member is filled by the others: that must lose nothing either, but it is not the case that is looked for.
 #[test]
 fn a_bit_of_what_a_follower_wrote_last_loses_nothing() {
+    assert!((0..5).any(|_| is_damaged_entry_replayed()), "the journal was never of use");
+}
+
+/// Damages the newest entry of the only follower that has it. Returns whether its journal has brought it back.
+fn is_damaged_entry_replayed() -> bool {
     let mut machines = Machines::cluster(3);
     let leader = machines.leader();
     let (other, third) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -45,25 +52,31 @@ fn a_bit_of_what_a_follower_wrote_last_loses_nothing() {
     let log = file(&machines, other, "log");
     let before = fs::read(&log).unwrap();
     let commit = machines.git(leader).clone_of("default").push_file("some.conf", "acknowledged\n");
+    let entry = |content: &[u8]| find(content, &before, commit.trim().as_bytes());
+    // The follower answers as soon as its journal has the entry.
+    eventually("the database has it", || entry(&fs::read(&log).unwrap()).is_some());
     machines.kill(other);
     machines.kill(leader);
     change(&log, |content| {
-        let entry = find(content, &before, commit.trim().as_bytes());
-        content[entry] ^= 1;
+        let at = entry(content).unwrap();
+        content[at] ^= 1;
     });
     machines.start(other);
-    machines.all[other].running().wait_for_log("have been made again");
     machines.start(third);
-    machines.catch_up(other);
-    succeeds(machines.push(other, "default", "other.conf", "after\n"));
+    let is_replayed = machines.all[other].log().contains("have been made again");
+    if is_replayed {
+        machines.catch_up(other);
+        succeeds(machines.push(other, "default", "other.conf", "after\n"));
+    }
     machines.start(leader);
     all_have(&machines, "acknowledged\n");
+    is_replayed
 }
 
 /// Where something stands that was not there before.
-fn find(content: &[u8], before: &[u8], wanted: &[u8]) -> usize {
+fn find(content: &[u8], before: &[u8], wanted: &[u8]) -> Option<usize> {
     let mut found = content.windows(wanted.len()).enumerate().filter(|(_, text)| *text == wanted);
-    found.find(|(at, text)| before.get(*at..*at + text.len()) != Some(*text)).unwrap().0
+    found.find(|(at, text)| before.get(*at..*at + text.len()) != Some(*text)).map(|(at, _)| at)
 }
 
 #[test]
