@@ -28,6 +28,10 @@ const DAMAGE: &[(&str, Damage)] = &[
         let text = "# pack-refs with: peeled\ngarbage\n";
         fs::write(repository.join("packed-refs"), text).unwrap();
     }),
+    ("the header of packed-refs has another bit", |repository| {
+        let text = "# pac+-refs with: peeled fully-peeled sorted \n";
+        fs::write(repository.join("packed-refs"), text).unwrap();
+    }),
     ("HEAD is gone", |repository| fs::remove_file(repository.join("HEAD")).unwrap()),
     ("HEAD is empty", |repository| fs::write(repository.join("HEAD"), "").unwrap()),
     ("config is gone", |repository| fs::remove_file(repository.join("config")).unwrap()),
