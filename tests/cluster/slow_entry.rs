@@ -37,11 +37,16 @@ impl SlowPush {
         Self { pipe, client, _clone: clone }
     }
 
+    /// Lets the member go on with it.
+    fn release(&self) {
+        if let Ok(_other_end) = File::options().read(true).write(true).open(&self.pipe) {
+            fs::remove_file(&self.pipe).unwrap();
+        }
+    }
+
     /// Returns whether the client has succeeded.
     fn end(mut self) -> bool {
-        let other_end = File::options().read(true).write(true).open(&self.pipe).unwrap();
-        fs::remove_file(&self.pipe).unwrap();
-        drop(other_end);
+        self.release();
         self.client.wait().unwrap().success()
     }
 }
@@ -107,6 +112,25 @@ fn nothing_passes_a_commit_to_global_that_waits() {
     assert!(slow.end());
     ["default", "global", "west"].iter().for_each(|name| machines.assert_same(name));
     assert_eq!(all()[2].as_deref(), Some("# needs what is new in global\n"));
+}
+
+#[test]
+fn one_that_passes_may_be_slow_itself_and_either_may_end_first() {
+    for is_first_done_first in [true, false] {
+        let machines = with_west(Machines::alone(1));
+        let first = SlowPush::begin(&machines, 0, "default");
+        let second = SlowPush::begin(&machines, 0, "west");
+        if is_first_done_first {
+            first.release();
+        }
+        assert!(second.end() && first.end());
+        for name in ["default", "west"] {
+            commit(&machines, 0, name, "# after\n");
+            assert_eq!(machines.read(0, &format!("{name}/boot/slow.conf")), "# slow\n");
+            machines.all[0].running().fsck(name);
+        }
+        assert!(!machines.all[0].log().contains("by hand"), "{}", machines.all[0].log());
+    }
 }
 
 #[test]
