@@ -235,8 +235,9 @@ impl Member {
             let since = self.raft.metrics().borrow().millis_since_quorum_ack;
             since.is_some_and(|millis| Duration::from_millis(millis) > ASK_TIME)
         };
-        // A member without a vote begins no election, and so would remember its leader for ever.
-        let is_unheard = || self.leadership.only_follows() && self.observation.hears_no_leader();
+        // A member that begins no election would remember its leader for ever.
+        let is_unheard =
+            || self.observation.hears_no_leader() && !self.leadership.begins_elections();
         self.leader().is_none_or(|(id, _)| if id == self.id { is_cut_off() } else { is_unheard() })
     }
 

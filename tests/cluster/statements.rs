@@ -117,6 +117,27 @@ fn members_are_behind_by_what_the_others_have() {
     });
 }
 
+/// These begin no election, by which other members find out that their leader is gone.
+#[test]
+fn a_member_without_a_vote_or_with_a_copied_log_says_that_it_hears_no_leader() {
+    let mut machines = Machines::cluster(4);
+    let members = machines.members();
+    let learner = &members.iter().find(|member| member["role"] == "learner").unwrap()["name"];
+    let learner = machines.all.iter().position(|machine| *learner == machine.name).unwrap();
+    let copied = (0..4).find(|number| ![learner, machines.leader()].contains(number)).unwrap();
+    becomes_ready(&machines, learner);
+    machines.stop(copied);
+    (0..4).filter(|number| ![learner, copied].contains(number)).for_each(|it| machines.kill(it));
+
+    let log = machines.all[copied].root().join("var/ecconfigd/cluster/log");
+    std::fs::copy(&log, log.with_extension("copy")).unwrap();
+    std::fs::rename(log.with_extension("copy"), &log).unwrap();
+    machines.start(copied);
+    machines.all[copied].running().wait_for_log("is a copy of the one that was written");
+    becomes_unready(&machines, copied, "no-leader");
+    becomes_unready(&machines, learner, "no-leader");
+}
+
 /// Its disk is put back as it was before it lost the log and got another one: the others know it by the new
 /// one.
 #[test]
@@ -141,6 +162,7 @@ fn a_member_with_a_disk_from_before_its_last_joining_is_one_again_by_itself() {
     machines.wait_for_members(0..3);
     becomes_ready(&machines, back);
     succeeds(machines.push(back, "default", "some.conf", "with the new log\n"));
+    eventually("the old log is no member", || machines.members().len() == 3);
 
     machines.stop(back);
     std::fs::remove_dir_all(&state).unwrap();

@@ -50,6 +50,11 @@ impl Candidacy {
         self.raft.trigger().elect().await
     }
 
+    /// Whether nothing keeps this member from standing for election, if it has a vote.
+    pub fn is_allowed(&self) -> bool {
+        self.obstacles.lock().unwrap_or_else(PoisonError::into_inner).allow_election()
+    }
+
     /// Changes what is known and sets the switches by it.
     pub fn update(&self, change: impl FnOnce(&mut LeadershipObstacles)) {
         let mut obstacles = self.obstacles.lock().unwrap_or_else(PoisonError::into_inner);

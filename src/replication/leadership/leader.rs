@@ -69,6 +69,12 @@ impl Leadership {
         self.raft.metrics().borrow().state == ServerState::Leader
     }
 
+    /// Whether this member begins an election when it hears no leader.
+    pub fn begins_elections(&self) -> bool {
+        let membership = self.raft.metrics().borrow().membership_config.clone();
+        membership.voter_ids().any(|id| id == self.id) && self.candidacy.is_allowed()
+    }
+
     /// Whether this server serves no clients.
     pub fn only_votes(&self) -> bool {
         self.only_votes

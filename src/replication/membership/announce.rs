@@ -95,7 +95,7 @@ impl Member {
         loop {
             sleep(LEADERLESS_CHECK_INTERVAL).await;
             let state = &self.machine.state;
-            let is_due = self.leader().is_none() || checked.elapsed() >= REMOVAL_CHECK_INTERVAL;
+            let is_due = self.has_no_leader() || checked.elapsed() >= REMOVAL_CHECK_INTERVAL;
             // A server that has never been a member waits to become one (`announce_loop`).
             if state.now().applied.is_none() || self.is_leader() || !is_due {
                 continue;
