@@ -228,8 +228,8 @@ impl Member {
         }
     }
 
-    /// Whether this server knows no leader, or leads and has not been answered by a majority for a while:
-    /// openraft calls it the leader until it hears of another one.
+    /// Whether this server knows no leader, does not hear the one that it remembers, or leads and has not been
+    /// answered by a majority for a while: openraft names a leader until it hears of another one.
     pub(super) fn has_no_leader(&self) -> bool {
         let is_cut_off = || {
             let since = self.raft.metrics().borrow().millis_since_quorum_ack;
