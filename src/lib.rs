@@ -5,6 +5,7 @@
 //! | floor | what it knows |
 //! |---|---|
 //! | [`layout`], `events` | every path, below one root; the ids of what operators act on |
+//! | [`version`], `tunable` | the version and commit of this build; timeouts that tests can change |
 //! | `bounded_cache`, `wildcard` | values that are made again if they are not there; patterns with `*` |
 //! | `commit_signature` | which SSH key has signed a commit |
 //! | `process`, `print` | what each program gives up at its start; lines that somebody may read or not |
@@ -90,4 +91,5 @@ pub mod server;
 mod takeover;
 pub mod tls;
 pub mod validation;
+pub mod version;
 mod wildcard;

@@ -24,7 +24,7 @@ fn ecconfigd_ctl() -> Command {
         ("status", "Tell whether it runs"),
     ];
     Command::new("ecconfigd_ctl")
-        .version(env!("CARGO_PKG_VERSION"))
+        .version(ecconfigd::version::FULL)
         .about("Start, stop or restart the configuration server")
         .disable_help_flag(true)
         .disable_help_subcommand(true)

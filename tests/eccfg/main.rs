@@ -44,3 +44,4 @@ mod trial;
 mod trust;
 mod unusual_places;
 mod update_stages;
+mod version;

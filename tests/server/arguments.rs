@@ -25,12 +25,6 @@ fn help_names_every_option_and_command() {
 }
 
 #[test]
-fn the_version_is_one_line() {
-    let version = succeeds(ecconfigd().arg("--version").output().unwrap());
-    assert_eq!(version, concat!("ecconfigd ", env!("CARGO_PKG_VERSION"), "\n"));
-}
-
-#[test]
 fn wrong_usage_is_told_in_one_line_that_names_what_is_wrong() {
     for (words, wrong) in [
         ("--log-level 8", "'8'"),

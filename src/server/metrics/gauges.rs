@@ -76,7 +76,8 @@ pub(super) fn of_subclusters(registry: &mut Registry, app: &App, reports: &AllRe
 
 /// Blocks.
 pub(super) fn of_server(registry: &mut Registry, app: &App) {
-    registry.register("build", "The version", Info::new([("version", env!("CARGO_PKG_VERSION"))]));
+    let build = [("version", crate::version::NUMBER), ("commit", crate::version::COMMIT)];
+    registry.register("build", "The version and the commit of this build", Info::new(build));
     gauge(
         registry,
         "ready",

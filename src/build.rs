@@ -1,0 +1,32 @@
+//! Passes the version and the commit being built to `src/version.rs`.
+
+use std::path::Path;
+use std::process::Command;
+
+fn main() {
+    let commit = commit();
+    let suffix = commit.as_ref().map(|commit| format!("+{commit}")).unwrap_or_default();
+    println!("cargo::rustc-env=ECCONFIGD_COMMIT={}", commit.unwrap_or_default());
+    println!("cargo::rustc-env=ECCONFIGD_VERSION={}{suffix}", env!("CARGO_PKG_VERSION"));
+}
+
+/// The abbreviated id of `HEAD`, or `None` if the sources are not a git checkout.
+fn commit() -> Option<String> {
+    // Without any such line, cargo runs this script again whenever any file of the package changes.
+    println!("cargo::rerun-if-changed=src/build.rs");
+    // Commits and checkouts change HEAD or its reflog. Cargo counts a missing file as always changed.
+    for name in ["HEAD", "logs/HEAD"] {
+        let path = git(&["rev-parse", "--git-path", name])?;
+        if Path::new(&path).exists() {
+            println!("cargo::rerun-if-changed={path}");
+        }
+    }
+    git(&["rev-parse", "HEAD"])?.get(..7).map(str::to_owned)
+}
+
+fn git(arguments: &[&str]) -> Option<String> {
+    // With an explicit directory, git neither finds a repository in which a source archive was unpacked nor
+    // refuses a checkout that another user owns.
+    let output = Command::new("git").arg("--git-dir=.git").args(arguments).output().ok()?;
+    output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
+}
