@@ -4,6 +4,7 @@ mod args;
 mod audit;
 mod backup;
 mod backup_file;
+mod banner;
 mod certificate;
 mod check;
 mod cluster_name;
@@ -36,7 +37,6 @@ mod users;
 mod verify;
 mod watch;
 mod watchdog;
-mod welcome;
 
 use std::process::ExitCode;
 

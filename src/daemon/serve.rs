@@ -18,7 +18,7 @@ use super::reload::Reload;
 use super::signals::{SignalRequest, Signals};
 use super::sockets::{self, PassedSockets};
 use super::status::Status;
-use super::{first_start, logging, notify, system_limits, watch, watchdog, welcome};
+use super::{banner, first_start, logging, notify, system_limits, watch, watchdog};
 use crate::events;
 use crate::layout::Layout;
 use crate::libgit2;
@@ -173,7 +173,7 @@ impl RunningServer {
         let version = crate::version::FULL;
         let status = self.status.line();
         tracing::info!(message_id = events::STARTED, "ecconfigd {version} started: {status}");
-        welcome::print(
+        banner::print(
             &self.layout,
             &self.status.addresses,
             self.status.certificate.tls().fingerprint(),

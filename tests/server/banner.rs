@@ -10,24 +10,26 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tempfile::tempdir;
 
-use crate::fixture::{BINARY, Options, Server, on_terminal, succeeds};
+use crate::fixture::{BINARY, Curl, Options, Server, on_terminal, succeeds};
 
 #[test]
-fn a_terminal_is_told_where_it_listens_and_what_to_type_next() {
+fn the_banner_shows_how_to_log_in_and_its_commands_work() {
     let dir = tempdir().unwrap();
-    let started = Started::on_terminal(dir.path());
-    let passwords = dir.path().join("var/ecconfigd/initial-passwords");
-    assert_eq!(started.told("Passwords"), passwords.to_str().unwrap());
-    assert_eq!(started.told("Certificate"), fingerprint(dir.path()));
-    let address = started.told("Listening on");
-    let url = format!("https://admin@{address}/config/default");
-    let command = started.shown.lines().find(|line| line.contains("clone")).unwrap();
-    assert!(command.ends_with(&url), "{command}");
+    let root = dir.path().join("my demo");
+    let started = Started::on_terminal(&root);
+    let passwords = root.join("var/ecconfigd/initial-passwords");
+    assert_eq!(started.field("Account"), "admin");
+    assert_eq!(started.field("Password"), format!("see '{}'", passwords.display()));
+    assert_eq!(started.field("Fingerprint"), fingerprint(&root));
+    let console =
+        Curl::new(&root.join("var/ecconfigd/apache/server.crt"), started.field("Console"));
+    let page = console.header("Accept: text/html").args(["--location"]).output();
+    assert!(page.contains(r#"type="password""#), "{page}");
 
-    succeeds(type_command(command, &passwords, dir.path()));
-    assert!(dir.path().join("default/default/ecelerity.conf").exists());
-    // The clone knows the certificate from then on.
-    succeeds(type_command("git -C default fetch", &passwords, dir.path()));
+    let (_, commands) = started.shown.split_once("another terminal:").unwrap();
+    let commands = commands.replace('\r', "") + "git -C 'my demo/clone' fetch";
+    succeeds(type_command(&commands, &passwords, dir.path()));
+    assert!(root.join("clone/default/ecelerity.conf").exists());
 }
 
 #[test]
@@ -36,11 +38,12 @@ fn without_initial_passwords_it_says_how_to_set_one() {
     drop(Started::on_terminal(dir.path()));
     fs::remove_file(dir.path().join("var/ecconfigd/initial-passwords")).unwrap();
     let started = Started::on_terminal(dir.path());
-    assert_eq!(started.told("Passwords"), "set with `ecconfigd passwd NAME`");
+    let command = format!("ecconfigd --root {} passwd admin", dir.path().display());
+    assert_eq!(started.field("Password"), format!("to set a new one, run `{command}`"));
 }
 
 #[test]
-fn who_is_no_terminal_is_told_nothing() {
+fn a_service_prints_no_banner() {
     let dir = tempdir().unwrap();
     let path = dir.path().join("output");
     let stdout = Some(Stdio::from(fs::File::create(&path).unwrap()));
@@ -57,13 +60,13 @@ struct Started {
 
 impl Started {
     fn on_terminal(root: &Path) -> Self {
-        let script = format!("exec {BINARY} --listen 127.0.0.1:0 --root {}", root.display());
+        let script = format!("exec {BINARY} --listen 127.0.0.1:0 --root '{}'", root.display());
         let mut child = on_terminal(&script).stdout(Stdio::piped()).spawn().unwrap();
         let terminal = child.stdout.as_mut().unwrap();
         let mut shown = String::new();
         let mut buffer = [0; 1 << 10];
         // The command to type is the last thing, and an empty line comes after it.
-        while !shown.ends_with("/config/default\r\n\r\n") {
+        while !(shown.contains("git clone") && shown.ends_with("\r\n\r\n")) {
             let length = terminal.read(&mut buffer).unwrap();
             assert_ne!(length, 0, "{shown}");
             shown.push_str(&String::from_utf8_lossy(&buffer[..length]));
@@ -71,11 +74,11 @@ impl Started {
         Self { shown, lock: root.join("var/ecconfigd/lock"), child }
     }
 
-    /// The rest of the line behind a word.
+    /// The value in the line that begins with this name.
     #[track_caller]
-    fn told(&self, what: &str) -> &str {
-        let told = self.shown.lines().find_map(|line| line.strip_prefix(what));
-        told.unwrap_or_else(|| panic!("{}", self.shown)).trim()
+    fn field(&self, name: &str) -> &str {
+        let value = self.shown.lines().find_map(|line| line.trim_start().strip_prefix(name));
+        value.unwrap_or_else(|| panic!("{}", self.shown)).trim()
     }
 }
 
@@ -107,9 +110,9 @@ fn type_command(command: &str, passwords: &Path, dir: &Path) -> Output {
     fs::write(&ask, script).unwrap();
     fs::set_permissions(&ask, fs::Permissions::from_mode(0o700)).unwrap();
     Command::new("sh")
-        .args(["-c", command.trim()])
+        .args(["-ec", command.trim()])
         .current_dir(dir)
-        .env_remove("GIT_SSL_CAINFO")
+        .env("GIT_SSL_CAINFO", "/dev/null")
         .env("HOME", home.path())
         .env("GIT_ASKPASS", ask)
         .output()
