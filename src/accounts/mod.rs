@@ -7,6 +7,7 @@
 //! has been committed to the log.
 
 mod changes;
+mod current;
 mod entry;
 mod error;
 mod file;
@@ -23,6 +24,7 @@ mod strength;
 mod svn_access;
 
 pub use changes::AccountChange;
+pub use current::CurrentAccounts;
 pub use entry::{StoredAccount, StoredAccounts};
 pub use error::Error;
 pub use file::{AccountsFile, LockedAccounts, check_name};

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::path::PathBuf;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use arc_swap::ArcSwap;
@@ -55,9 +55,7 @@ pub struct App {
     /// Metrics and pages of the console: whatever they cost, git and the nodes keep their places.
     pub(super) views: WorkPool,
     pub(super) console: ConsoleState,
-    pub(super) accounts: ArcSwap<Accounts>,
-    /// Held while the accounts are read: older ones must not replace newer ones.
-    reloading_accounts: std::sync::Mutex<()>,
+    pub(super) accounts: accounts::CurrentAccounts,
     pub(super) accounts_file: accounts::AccountsFile,
     htdigest: PathBuf,
     pub(super) throttle: LoginThrottle,
@@ -136,8 +134,7 @@ impl App {
             console: ConsoleState::new(),
             started: SystemTime::now(),
             views: WorkPool::new(MAX_CONCURRENT_VIEWS, RESERVED_VIEWS),
-            accounts: ArcSwap::from_pointee(accounts),
-            reloading_accounts: Default::default(),
+            accounts: accounts::CurrentAccounts::new(accounts),
             accounts_file,
             throttle: LoginThrottle::default(),
             login_attempts: Arc::default(),
@@ -184,18 +181,18 @@ impl App {
     /// # Errors
     /// If they cannot be read. The accounts that were known stay in use then.
     pub fn reload_accounts(&self) -> Result<(), accounts::Error> {
-        let _one_at_a_time = self.reloading_accounts.lock().unwrap_or_else(PoisonError::into_inner);
-        let of_cluster = self.log.accounts();
-        let accounts = Accounts::load(&self.accounts_file, &self.htdigest, of_cluster)?;
-        for name in accounts.changed_in_vain(&self.accounts.load()) {
-            tracing::warn!(
-                account = name,
-                "the new password of {name} in {} has no effect, for {name} has one here since the first login: set it with ecconfigd passwd {name}",
-                self.htdigest.display(),
-            );
-        }
-        self.accounts.store(Arc::new(accounts));
-        Ok(())
+        self.accounts.reload(|previous| {
+            let of_cluster = self.log.accounts();
+            let accounts = Accounts::load(&self.accounts_file, &self.htdigest, of_cluster)?;
+            for name in accounts.changed_in_vain(previous) {
+                tracing::warn!(
+                    account = name,
+                    "the new password of {name} in {} has no effect, for {name} has one here since the first login: set it with ecconfigd passwd {name}",
+                    self.htdigest.display(),
+                );
+            }
+            Ok(accounts)
+        })
     }
 
     /// The accounts as they are on disk now. The server notices changes of the files a moment late,
@@ -210,7 +207,7 @@ impl App {
                 "the accounts could not be read again, and those that were known stay in use: {error}"
             );
         }
-        self.accounts.load_full()
+        self.accounts.load()
     }
 
     /// The subcluster of this name. Opening one again that could not be read blocks, and is done in
