@@ -22,7 +22,12 @@ const FEW_PENDING: usize = 8;
 impl Segments {
     /// Whether segments should be built only for those who ask, until the repository is quiet.
     pub(in crate::repository) fn has_backlog(&self) -> bool {
-        self.store.pending().len() > FEW_PENDING
+        self.pending_count() > FEW_PENDING
+    }
+
+    /// The number of accepted changes whose segments have not been built yet.
+    pub(in crate::repository) fn pending_count(&self) -> usize {
+        self.store.pending().len()
     }
 
     /// Notes accepted changes. Their segments are built by the first request that needs them, or by

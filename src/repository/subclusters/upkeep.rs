@@ -144,3 +144,39 @@ impl Subcluster {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use git2::Oid;
+
+    use super::*;
+    use crate::protocol::Id;
+    use crate::repository::RefUpdate;
+
+    /// Work that is already due starts as soon as it is scheduled. If the change were noted after that, its
+    /// segment would not be built until the next change.
+    #[test]
+    fn a_change_is_noted_before_its_upkeep_is_scheduled() {
+        let dir = tempfile::tempdir().unwrap();
+        git2::Repository::init_bare(dir.path()).unwrap();
+        let upkeep = Arc::new(Upkeep::default());
+        let name = SubclusterName::new("default").unwrap();
+        let path = dir.path().to_owned();
+        let subcluster = Subcluster::open(name, path, upkeep.clone(), Arc::default()).unwrap();
+        let new = Oid::from_bytes(&[1; 20]).unwrap().into();
+        let update = RefUpdate { name: "refs/heads/topic".into(), old: Id::ZERO, new };
+
+        thread::scope(|scope| {
+            // This stops the publishing thread at the point where it schedules the upkeep.
+            let schedule = upkeep.due();
+            scope.spawn(|| subcluster.publish_change(&[update], None).is_ok());
+            let deadline = Instant::now() + Duration::from_secs(30);
+            while subcluster.segments().pending_count() == 0 {
+                assert!(Instant::now() < deadline, "the upkeep was scheduled first");
+                thread::sleep(Duration::from_millis(1));
+            }
+            assert!(schedule.is_empty());
+        });
+        assert_eq!(upkeep.due().len(), 1);
+    }
+}
