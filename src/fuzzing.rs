@@ -1,10 +1,10 @@
 //! One function for each fuzz target below `fuzz/`. Each takes any bytes and must return.
 //!
-//! This module exists only in builds for the fuzzer, which set `cfg(fuzzing)`. Parsers that are private
-//! to a folder are called from the module `fuzzing` of that folder.
+//! This module exists only in tests and in builds for the fuzzer, which set `cfg(fuzzing)`. Parsers that are
+//! private to a folder are called from the module `fuzzing` of that folder.
 
 use std::io;
-use std::sync::{Arc, Once};
+use std::sync::Arc;
 
 pub use crate::import::svn_dump;
 use crate::momentum::{ClusterBoot, config, peers};
@@ -88,9 +88,12 @@ pub fn examine(data: &[u8]) {
         "default/cluster.boot",
         "default/environment",
     ];
-    // The fuzzer takes each panic for a failure, also one of the parser of Lua that is caught.
-    static HOOK: Once = Once::new();
-    HOOK.call_once(|| std::panic::set_hook(Box::new(|panic| eprintln!("{panic}"))));
+    // libFuzzer's hook aborts on every panic, even on one of the Lua parser that is caught.
+    #[cfg(fuzzing)]
+    {
+        static HOOK: std::sync::Once = std::sync::Once::new();
+        HOOK.call_once(|| std::panic::set_hook(Box::new(|panic| eprintln!("{panic}"))));
+    }
     let Some((&number, content)) = data.split_first() else { return };
     let file = OneFile { path: PATHS[usize::from(number) % PATHS.len()], content };
     let site = Site::read(&file).expect("nothing is read from a disk");
@@ -152,4 +155,53 @@ impl ObjectLookup for SomeObjects {
 fn read_all(lines: &[u8]) {
     let mut reader = PktReader::new(lines);
     while reader.read().expect("an answer has whole packet lines").is_some() {}
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::path::{Path, PathBuf};
+
+    use super::*;
+
+    type Target = fn(&[u8]);
+
+    const TARGETS: [(&str, Target); 12] = [
+        ("cluster_boot", cluster_boot),
+        ("config", config),
+        ("examine", examine),
+        ("fetch_request", fetch_request),
+        ("http_request", http_request),
+        ("member_message", member_message),
+        ("pack_copy", pack_copy),
+        ("pack_objects", pack_objects),
+        ("peers", peers),
+        ("pkt_line", pkt_line),
+        ("push_request", push_request),
+        ("svn_dump", svn_dump),
+    ];
+
+    fn files(dir: &Path) -> Vec<PathBuf> {
+        fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect()
+    }
+
+    #[test]
+    fn every_fuzz_target_survives_its_corpus() {
+        for source in files(Path::new("fuzz/fuzz_targets")) {
+            let name = source.file_stem().unwrap();
+            let found = TARGETS.iter().find(|(known, _)| *known == name);
+            let (_, target) = found.unwrap_or_else(|| panic!("add {name:?} to TARGETS"));
+            let corpus = files(&Path::new("fuzz/seeds").join(name));
+            assert!(!corpus.is_empty(), "{name:?} has no corpus");
+            for file in corpus {
+                println!("{}", file.display());
+                let input = fs::read(file).unwrap();
+                target(&input);
+                // Truncated inputs reach the error paths, which valid ones do not.
+                (0..input.len())
+                    .step_by(input.len() / 64 + 1)
+                    .for_each(|end| target(&input[..end]));
+            }
+        }
+    }
 }

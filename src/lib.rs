@@ -68,7 +68,7 @@ mod commit_signature;
 pub mod daemon;
 mod events;
 mod files;
-#[cfg(fuzzing)]
+#[cfg(any(test, fuzzing))]
 #[doc(hidden)]
 pub mod fuzzing;
 mod import;

@@ -39,7 +39,7 @@ pub use export::export;
 pub use source::DumpSource;
 
 /// Reads any bytes as a dump, and builds the files of its revisions.
-#[cfg(fuzzing)]
+#[cfg(any(test, fuzzing))]
 pub fn svn_dump(data: &[u8]) {
     let Ok(mut dump) = dump::DumpReader::new(data) else { return };
     let Ok(mut files) = file_system::FileSystem::new(&std::env::temp_dir()) else { return };

@@ -37,7 +37,7 @@ mod audit_log;
 mod control;
 mod facade;
 mod forget_node;
-#[cfg(fuzzing)]
+#[cfg(any(test, fuzzing))]
 pub(crate) mod fuzzing;
 mod host_names;
 mod impairment;

@@ -19,7 +19,7 @@ mod changes;
 mod checks;
 mod error;
 mod fetch;
-#[cfg(fuzzing)]
+#[cfg(any(test, fuzzing))]
 pub(crate) mod fuzzing;
 mod incoming;
 mod objects;

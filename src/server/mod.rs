@@ -29,7 +29,7 @@ mod file;
 mod file_body;
 mod file_cache;
 mod fleet;
-#[cfg(fuzzing)]
+#[cfg(any(test, fuzzing))]
 pub(crate) mod fuzzing;
 mod git;
 mod health;
