@@ -90,6 +90,7 @@ mod rollout;
 pub mod server;
 mod takeover;
 pub mod tls;
+mod tunable;
 pub mod validation;
 pub mod version;
 mod wildcard;

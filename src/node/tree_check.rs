@@ -10,6 +10,7 @@ use super::node_status::is_of_node;
 use super::session::Session;
 use super::shell::{failure_text, has_printed, has_program, run_check};
 use super::working_copy::{TreeJudge, WorkingCopy};
+use crate::tunable::Tunable;
 
 /// The variable with the command, in the environment or the file `environment`.
 const VARIABLE: &str = "ECCFG_CHECK";
@@ -18,7 +19,7 @@ const LIVE_VARIABLE: &str = "ECCFG_CHECK_LIVE";
 /// The variable that tells the command where the files are.
 const TREE_VARIABLE: &str = "ECCFG_TREE";
 /// A command that runs longer than this is killed, and has not accepted the files.
-const TIME_LIMIT: Duration = Duration::from_secs(30);
+static TIME_LIMIT: Tunable = Tunable::new("CHECK_TIMEOUT", Duration::from_secs(30));
 
 /// The mail server's own check. It takes no path and judges what is in place.
 const VALIDATE_CONFIG: &str = "validate_config";
@@ -75,7 +76,7 @@ impl TreeJudge for TreeCheck<'_> {
     fn judge(&self, tree: &Path) -> Result<(), Error> {
         let command = &self.command;
         let output = timed(format_args!("check: {command}"), || {
-            run_check(self.session, command, (TREE_VARIABLE, tree), TIME_LIMIT)
+            run_check(self.session, command, (TREE_VARIABLE, tree), TIME_LIMIT.get())
         });
         match output {
             Ok(output) if self.has_accepted(&output) => Ok(()),

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::proposal::entry::{Outcome, Proposal};
 use super::raft_runtime::RaftRuntime;
 use super::state_machine::snapshot::SnapshotManifest;
+use crate::tunable::Tunable;
 
 openraft::declare_raft_types!(
     /// Entries, their outcomes, members and snapshots.
@@ -36,15 +37,10 @@ pub(super) struct MemberInfo {
     pub(super) key: String,
 }
 
-/// Time between two heartbeats of the leader, in milliseconds.
-const HEARTBEAT_INTERVAL: u64 = 200;
-/// Shortest and longest time until a follower stands for election, in milliseconds, counted from the
-/// end of the leader's lease. The lease lasts as long as the longest time since the last heartbeat: so
-/// commits stop for two seconds when a leader is lost.
-const ELECTION_TIMEOUT: (u64, u64) = (600, 1000);
 /// How long a member votes for nobody else after a heartbeat of the leader, and a leader after its
-/// election.
-pub(super) const LEASE: Duration = Duration::from_millis(ELECTION_TIMEOUT.1);
+/// election. A follower stands for election between 0.6 and 1 lease after the lease has expired, so commits
+/// stop for up to two leases when a leader is lost. The leader sends five heartbeats per lease.
+pub(super) static LEASE: Tunable = Tunable::new("LEADER_LEASE", Duration::from_secs(1));
 /// Number of entries between two snapshots.
 const ENTRIES_PER_SNAPSHOT: u64 = 1000;
 /// Number of entries that stay in the log behind a snapshot, for members that were away for a moment.
@@ -57,12 +53,13 @@ pub(super) const SNAPSHOT_TIME: u64 = 30 * 60 * 1000;
 
 /// The configuration of openraft. `elect` tells whether this member stands for election from the start.
 pub(super) fn config(elect: bool) -> openraft::Config {
+    let lease = LEASE.get().as_millis() as u64;
     openraft::Config {
         cluster_name: "ecconfigd".into(),
         enable_elect: elect,
-        heartbeat_interval: HEARTBEAT_INTERVAL,
-        election_timeout_min: ELECTION_TIMEOUT.0,
-        election_timeout_max: ELECTION_TIMEOUT.1,
+        heartbeat_interval: lease / 5,
+        election_timeout_min: lease * 3 / 5,
+        election_timeout_max: lease,
         install_snapshot_timeout: SNAPSHOT_TIME,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(ENTRIES_PER_SNAPSHOT),
         max_in_snapshot_log_to_keep: ENTRIES_BEHIND_SNAPSHOT,

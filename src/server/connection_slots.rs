@@ -115,7 +115,7 @@ impl ConnectionSlot {
             Admission::Refused => return false,
             Admission::Waiting(turn) => turn,
         };
-        let deadline = Instant::now() + HANDSHAKE_TIMEOUT;
+        let deadline = Instant::now() + HANDSHAKE_TIMEOUT.get();
         while Instant::now() < deadline {
             if let Ok(turn) = timeout(EVICTION_IDLE_TIME, &mut turn).await {
                 self.client.is_active();

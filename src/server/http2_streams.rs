@@ -28,7 +28,7 @@ impl<F: Future<Output = ()> + Send + 'static> Executor<F> for StreamExecutor {
         tokio::spawn(async move {
             tokio::select! {
                 () = delivery.clone().watch(stream) => {}
-                () = delivery.stalled(WRITE_TIMEOUT) => executor.stalled(),
+                () = delivery.stalled(WRITE_TIMEOUT.get()) => executor.stalled(),
             }
         });
     }

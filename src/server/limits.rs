@@ -5,15 +5,18 @@
 
 use std::time::Duration;
 
+use crate::tunable::Tunable;
+
 // Time limits
 
 /// A TLS handshake must be done within this time.
-pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) static HANDSHAKE_TIMEOUT: Tunable =
+    Tunable::new("HANDSHAKE_TIMEOUT", Duration::from_secs(10));
 /// The head of a request must have come within this time after the answer before it. After a
 /// question that has waited, it must begin within this time, and has as long again to end.
 pub const HEAD_TIMEOUT: Duration = Duration::from_secs(60);
 /// A client that takes nothing of an answer for this long gets no more of it.
-pub const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) static WRITE_TIMEOUT: Tunable = Tunable::new("WRITE_TIMEOUT", Duration::from_secs(60));
 /// A client that sends nothing of a request's body for this long is refused.
 pub const BODY_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The whole body of a request must have come within this time.
@@ -42,7 +45,8 @@ pub const MAX_LONG_POLLS_PER_ADDRESS: usize = MAX_LONG_POLLS / 4 * 3;
 pub const MAX_EVENT_STREAM: Duration = Duration::from_secs(3600);
 /// How often a comment is sent on a stream without events, as proxies and browsers close silent
 /// ones.
-pub const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
+pub(crate) static KEEP_ALIVE_INTERVAL: Tunable =
+    Tunable::new("KEEP_ALIVE_INTERVAL", Duration::from_secs(15));
 
 // Reports of nodes
 
@@ -124,7 +128,7 @@ pub const FEW_CONNECTIONS: usize = 8;
 /// Maximum number of connections that are served without an accepted password.
 pub const MAX_UNAUTHENTICATED: usize = 2048;
 /// Maximum number of further connections of one address that wait until they are served, for
-/// [`HANDSHAKE_TIMEOUT`].
+/// `HANDSHAKE_TIMEOUT`.
 pub const MAX_WAITING_UNAUTHENTICATED: usize = 1024;
 /// An unauthenticated connection that has been idle for this long makes room for another one of its
 /// address.
@@ -184,7 +188,7 @@ pub const LARGE_FILE: usize = 1 << 20;
 /// Bytes in a piece of such a file.
 pub const FILE_PIECE: usize = 64 << 10;
 /// Maximum number of bytes in a piece of any answer. A client must take each within
-/// [`WRITE_TIMEOUT`].
+/// `WRITE_TIMEOUT`.
 pub const ANSWER_PIECE: usize = 256 << 10;
 /// Maximum number of bytes of the copies of large files on disk.
 pub const MAX_LARGE_FILES: usize = 2 << 30;

@@ -23,7 +23,7 @@ pub(super) struct Socket {
 impl Socket {
     pub(super) fn new(stream: TcpStream, read_ahead: Arc<ReadAhead>) -> Self {
         let mut stream = TimeoutStream::new(stream);
-        stream.set_write_timeout(Some(WRITE_TIMEOUT));
+        stream.set_write_timeout(Some(WRITE_TIMEOUT.get()));
         Self { stream: Box::pin(stream), has_unsent: Arc::default(), read_ahead }
     }
 

@@ -83,7 +83,7 @@ impl Leadership {
     async fn wait_out_own_lease(&self) {
         let elected = self.raft.with_raft_state(|state| state.vote_last_modified()).await;
         if let Ok(Some(elected)) = elected {
-            sleep_until(elected + LEASE).await;
+            sleep_until(elected + LEASE.get()).await;
         }
     }
 

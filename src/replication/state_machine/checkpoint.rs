@@ -9,9 +9,10 @@ use tokio::task;
 use tokio::time::sleep;
 
 use super::machine::StateMachine;
+use crate::tunable::Tunable;
 
 /// How long after a change the next checkpoint is made. Changes that come meanwhile are in it, too.
-const DELAY: Duration = Duration::from_secs(1);
+static DELAY: Tunable = Tunable::new("CHECKPOINT_DELAY", Duration::from_secs(1));
 /// Entries that may be applied after a checkpoint before the next one holds up others. Fewer than the
 /// log keeps behind a snapshot.
 pub(super) const MAX_UNSAVED: u64 = 500;
@@ -21,7 +22,7 @@ impl StateMachine {
     pub(in crate::replication) async fn checkpoint_loop(self) {
         loop {
             self.state.advanced().await;
-            sleep(DELAY).await;
+            sleep(DELAY.get()).await;
             if let Err(error) = self.checkpoint().await {
                 tracing::error!(
                     "the disk does not take what has been changed: {error}; this server ends with the next change, and applies everything again from its log when it is started",

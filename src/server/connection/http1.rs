@@ -72,7 +72,7 @@ impl Connection {
             tokio::select! {
                 result = &mut connection => return result,
                 () = self.drain.requested() => {}
-                () = delivery.stalled(WRITE_TIMEOUT) => {
+                () = delivery.stalled(WRITE_TIMEOUT.get()) => {
                     self.log_stalled();
                     return Ok(());
                 }

@@ -62,7 +62,7 @@ impl Connection {
         let has_unsent = socket.has_unsent();
         // Boxed, so that its memory is free while the connection waits for requests.
         let handshake = Box::pin(self.handshake(socket));
-        let stream = match timeout(HANDSHAKE_TIMEOUT, handshake).await {
+        let stream = match timeout(HANDSHAKE_TIMEOUT.get(), handshake).await {
             Ok(Ok(stream)) => stream,
             Ok(Err(error)) => {
                 return tracing::debug!(%client, "TLS handshake with {client} failed: {error}");

@@ -92,7 +92,7 @@ impl EventSource {
             let event = status.map(|status| self.event(&status));
             return (self, event);
         };
-        let pause = self.ends.min(Instant::now() + KEEP_ALIVE_INTERVAL);
+        let pause = self.ends.min(Instant::now() + KEEP_ALIVE_INTERVAL.get());
         let change = wait_for_change(&self.app, (&self.names, None), known, MAX_EVENT_STREAM);
         let changed = tokio::select! {
             changed = timeout_at(pause, change) => changed,
