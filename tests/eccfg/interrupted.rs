@@ -1,14 +1,17 @@
 //! Interrupted transfers, and the next request after them.
 
 use std::fs::{self, File};
+use std::io::{self, Read};
+use std::net::{Shutdown, TcpListener, TcpStream};
 use std::thread;
 use std::time::{Duration, SystemTime};
 
+use ecconfigd::node::Credentials;
 use ecconfigd::node::remote::{Error, TransferProgress};
-use nix::sys::signal::Signal;
+use ecconfigd::tls::fingerprint;
 
 use crate::fake_server::{Fake, answer};
-use crate::fixture::{Options, Server};
+use crate::fixture::{Options, Server, eventually};
 use crate::node::{Node, fsck, quiet, tip};
 
 /// More bytes than the buffers of the network hold.
@@ -54,28 +57,51 @@ fn a_fetch_from_a_server_that_is_killed_leaves_nothing_and_the_next_one_succeeds
 #[test]
 fn a_push_to_a_server_that_is_killed_changes_nothing_and_says_so() {
     let mut server = Server::start();
-    let node = Node::of(&server);
+    let mut node = Node::of(&server);
     let mut remote = node.connect(&server);
     let old = tip(&server, "boot");
     remote.fetch("default", &node.repository, old, &[], &mut quiet).unwrap();
     let new = node.commit(&[old], "default/big", noise());
-    let mut is_killed = false;
-    let mut tell = |progress: TransferProgress<'_>| match progress {
-        // A stopped server cannot receive everything, so it has not finished when it is killed.
-        TransferProgress::Packing { .. } => server.signal(Signal::SIGSTOP),
-        TransferProgress::Sending { .. } if !is_killed => {
-            server.kill();
-            is_killed = true;
-        }
-        _ => {}
-    };
-    let push = remote.push("default", &node.repository, "boot", Some(old), new, &mut tell);
-    let error = push.unwrap_err();
+    let relay = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = relay.local_addr().unwrap().to_string().parse().unwrap();
+    let certificate = fingerprint(server.certificate().parent().unwrap()).unwrap();
+    let login = Credentials::new("admin", server.password("admin"));
+    let error = thread::scope(|scope| {
+        scope.spawn(|| relay_and_kill(relay, &mut server, MUCH as u64 / 2));
+        node.accept(&address, certificate);
+        let mut relayed = node.connect_to(&address);
+        relayed.log_in(&login);
+        relayed.push("default", &node.repository, "boot", Some(old), new, &mut quiet).unwrap_err()
+    });
     assert!(matches!(&error, Error::Connection(_)), "{error}");
+    assert!(error.to_string().contains("what became of the commit"), "{error}");
     let server = start_again(server);
     assert_eq!(tip(&server, "boot"), old);
     remote.push("default", &node.repository, "boot", Some(old), new, &mut quiet).unwrap();
     assert_eq!(tip(&server, "boot"), new);
+}
+
+/// Relays one connection after the other to the server, and kills it when a client has sent `limit` bytes.
+fn relay_and_kill(relay: TcpListener, server: &mut Server, limit: u64) {
+    // A push that fails early must not leave this waiting for ever.
+    relay.set_nonblocking(true).unwrap();
+    while server.is_running() {
+        let mut accepted = None;
+        eventually("a client connects", || {
+            accepted = relay.accept().ok();
+            accepted.is_some()
+        });
+        let (client, _) = accepted.unwrap();
+        let upstream = TcpStream::connect(server.address).unwrap();
+        thread::scope(|scope| {
+            scope.spawn(|| io::copy(&mut &upstream, &mut &client).is_ok());
+            let sent = io::copy(&mut (&client).take(limit), &mut &upstream);
+            if sent.is_ok_and(|sent| sent == limit) {
+                server.kill();
+            }
+            let _ = upstream.shutdown(Shutdown::Both);
+        });
+    }
 }
 
 #[test]
