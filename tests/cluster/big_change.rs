@@ -7,6 +7,7 @@ use crate::machines::Machines;
 const SIZE: usize = 60 << 20;
 
 #[test]
+#[ignore = "long: run by .ci/extended"]
 fn a_large_push_does_not_cost_the_leader_its_place() {
     let machines = Machines::cluster(3);
     let leader = machines.leader();

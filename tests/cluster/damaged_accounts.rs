@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::fixture::{eventually, run_with_input, succeeds};
+use crate::fixture::{Options, eventually, run_with_input, succeeds};
 use crate::machines::Machines;
 
 fn file(machines: &Machines, number: usize) -> PathBuf {
@@ -41,7 +41,7 @@ fn assert_all_let_in(machines: &Machines, what: &str) {
 
 #[test]
 fn a_file_that_was_damaged_while_its_member_was_down_is_written_again() {
-    let mut machines = Machines::cluster(2);
+    let mut machines = Machines::cluster_with(2, Options::real_accounts);
     let good = fs::read(file(&machines, 1)).unwrap();
     for (what, damage) in DAMAGE {
         machines.stop(1);
@@ -60,7 +60,7 @@ fn a_file_that_was_damaged_while_its_member_was_down_is_written_again() {
 
 #[test]
 fn a_file_that_is_damaged_while_its_member_runs_is_written_again_and_nobody_is_turned_away() {
-    let machines = Machines::cluster(2);
+    let machines = Machines::cluster_with(2, Options::real_accounts);
     let good = fs::read(file(&machines, 1)).unwrap();
     for (what, damage) in DAMAGE {
         damage(&file(&machines, 1));
@@ -73,7 +73,7 @@ fn a_file_that_is_damaged_while_its_member_runs_is_written_again_and_nobody_is_t
 /// Whose password was changed since has the new one.
 #[test]
 fn an_old_copy_of_the_file_brings_no_old_password_back() {
-    let mut machines = Machines::cluster(2);
+    let mut machines = Machines::cluster_with(2, Options::real_accounts);
     let passwd = |machines: &Machines, password: &str| {
         let server = machines.all[0].running();
         succeeds(server.ecconfigd(&["passwd", "--create", "--force", "jane"], password));
@@ -99,7 +99,7 @@ fn an_old_copy_of_the_file_brings_no_old_password_back() {
 
 #[test]
 fn no_accounts_are_made_where_there_is_a_log() {
-    let mut machines = Machines::cluster(2);
+    let mut machines = Machines::cluster_with(2, Options::real_accounts);
     machines.stop(1);
     for name in ["accounts", "initial-passwords"] {
         fs::remove_file(file(&machines, 1).with_file_name(name)).unwrap();
@@ -113,7 +113,7 @@ fn no_accounts_are_made_where_there_is_a_log() {
 
 #[test]
 fn a_password_that_is_set_on_a_member_that_is_down_and_damaged_is_refused_with_advice() {
-    let mut machines = Machines::cluster(2);
+    let mut machines = Machines::cluster_with(2, Options::real_accounts);
     machines.stop(1);
     fs::write(file(&machines, 1), "").unwrap();
     let mut command = crate::fixture::ecconfigd();
@@ -131,7 +131,7 @@ fn a_password_that_is_set_on_a_member_that_is_down_and_damaged_is_refused_with_a
 
 #[test]
 fn of_two_passwords_the_one_stays_that_the_cluster_has_had_first() {
-    let mut machines = Machines::cluster(3);
+    let mut machines = Machines::cluster_with(3, Options::real_accounts);
     machines.stop(2);
     let mut command = crate::fixture::ecconfigd();
     command
@@ -155,7 +155,7 @@ fn of_two_passwords_the_one_stays_that_the_cluster_has_had_first() {
 
 #[test]
 fn a_survivor_that_goes_on_alone_has_the_accounts_of_the_cluster() {
-    let mut machines = Machines::cluster(2);
+    let mut machines = Machines::cluster_with(2, Options::real_accounts);
     machines.stop(0);
     machines.stop(1);
     fs::write(file(&machines, 1), "").unwrap();

@@ -2,8 +2,10 @@
 
 use std::fs::{self, OpenOptions};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use crate::fixture::{eventually, fails, succeeds};
+use crate::fixture::scale::timeout;
+use crate::fixture::{Options, eventually, fails, succeeds};
 use crate::machines::Machines;
 
 const PAGE: usize = 4096;
@@ -35,16 +37,13 @@ fn all_have(machines: &Machines, content: &str) {
     machines.assert_same("default");
 }
 
-/// A checkpoint may be written between the entry and the kill. Then the damage is not in the last write, and the
-/// member is filled by the others: that must lose nothing either, but it is not the case that is looked for.
 #[test]
 fn a_bit_of_what_a_follower_wrote_last_loses_nothing() {
-    assert!((0..5).any(|_| is_damaged_entry_replayed()), "the journal was never of use");
-}
-
-/// Damages the newest entry of the only follower that has it. Returns whether its journal has brought it back.
-fn is_damaged_entry_replayed() -> bool {
-    let mut machines = Machines::cluster(3);
+    // Without checkpoints: one that followed the entry would be the last write instead.
+    let mut machines = Machines::cluster_with(3, || Options {
+        environment: vec![timeout("CHECKPOINT_DELAY", Duration::from_secs(3600))],
+        ..Options::default()
+    });
     let leader = machines.leader();
     let (other, third) = ((leader + 1) % 3, (leader + 2) % 3);
     succeeds(machines.push(leader, "default", "some.conf", "before\n"));
@@ -62,15 +61,12 @@ fn is_damaged_entry_replayed() -> bool {
         content[at] ^= 1;
     });
     machines.start(other);
+    machines.all[other].running().wait_for_log("have been made again");
     machines.start(third);
-    let is_replayed = machines.all[other].log().contains("have been made again");
-    if is_replayed {
-        machines.catch_up(other);
-        succeeds(machines.push(other, "default", "other.conf", "after\n"));
-    }
+    machines.catch_up(other);
+    succeeds(machines.push(other, "default", "other.conf", "after\n"));
     machines.start(leader);
     all_have(&machines, "acknowledged\n");
-    is_replayed
 }
 
 /// Where something stands that was not there before.

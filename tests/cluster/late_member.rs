@@ -3,11 +3,10 @@
 use std::fmt::Write;
 use std::time::{Duration, Instant};
 
-use crate::fixture::{eventually, run_with_input, succeeds};
+use crate::fixture::{eventually, run_with_input, scaled, succeeds};
 use crate::load::Load;
 use crate::machines::Machines;
 
-const REVISIONS: usize = 10_000;
 /// Files among which the changes are spread.
 const FILES: usize = 100;
 const SUBCLUSTERS: [&str; 3] = ["default", "north", "south"];
@@ -19,7 +18,8 @@ const FAR_TOO_LONG: Duration = Duration::from_secs(30);
 #[test]
 fn a_member_that_comes_late_is_filled_while_clients_commit_and_read() {
     let mut machines = Machines::alone(4);
-    make_history(&machines);
+    let revisions = scaled(500, 10_000);
+    make_history(&machines, revisions);
     for name in &SUBCLUSTERS[1..] {
         assert_eq!(machines.curl(0, &format!("/subclusters/{name}")).method("PUT").status, 201);
     }
@@ -51,14 +51,14 @@ fn a_member_that_comes_late_is_filled_while_clients_commit_and_read() {
     done.assert_nothing_lost(&machines);
     let reply = machines.curl(3, "/config/default/boot/").send();
     let revision: usize = reply.header("x-config-revision").unwrap().parse().unwrap();
-    assert!(revision > REVISIONS, "{revision}");
+    assert!(revision > revisions, "{revision}");
 }
 
 /// Many revisions of `default`, pushed at once.
-fn make_history(machines: &Machines) {
+fn make_history(machines: &Machines, revisions: usize) {
     let clone = machines.git(0).clone_of("default");
     let mut stream = String::new();
-    for number in 0..REVISIONS {
+    for number in 0..revisions {
         let from = if number == 0 { "from refs/heads/boot^0\n" } else { "" };
         let (when, file) = (1_700_000_000 + number, number % FILES);
         let content = format!("# {number}\n");

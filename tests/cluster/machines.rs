@@ -1,16 +1,16 @@
 //! A cluster, each of whose members has a root and a port of its own.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::sync::Mutex;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use ecconfigd::tls;
 use serde_json::Value;
 
-use crate::fixture::{Curl, Git, Options, Server, eventually, succeeds};
+use crate::fixture::{Curl, Git, Options, Raw, Reply, Server, eventually, succeeds};
 
 const ECCFG: &str = env!("CARGO_BIN_EXE_eccfg");
 
@@ -25,6 +25,8 @@ pub struct Machines {
 pub struct Machine {
     pub name: String,
     port: u16,
+    /// The options of each start, apart from the address.
+    base: fn() -> Options,
     pub server: Option<Server>,
     /// The one that has ended.
     away: Option<Server>,
@@ -34,7 +36,13 @@ impl Machines {
     /// A cluster of so many members, all of whom vote that can.
     #[track_caller]
     pub fn cluster(count: usize) -> Self {
-        let mut machines = Self::alone(count);
+        Self::cluster_with(count, Options::default)
+    }
+
+    /// The same with other options for every member.
+    #[track_caller]
+    pub fn cluster_with(count: usize, base: fn() -> Options) -> Self {
+        let mut machines = Self::alone_with(count, base);
         machines.list(&(0..count).collect::<Vec<_>>());
         for number in 1..count {
             machines.join(number);
@@ -54,14 +62,19 @@ impl Machines {
 
     /// Servers that each stand alone; of the first one's password the others will know.
     pub fn alone(count: usize) -> Self {
-        let all: Vec<Machine> = (0..count).map(|n| Machine::new(format!("m{n}"))).collect();
+        Self::alone_with(count, Options::default)
+    }
+
+    fn alone_with(count: usize, base: fn() -> Options) -> Self {
+        let new = |number| Machine::new(format!("m{number}"), base);
+        let all: Vec<Machine> = (0..count).map(new).collect();
         let password = all[0].running().password("admin");
         Self { all, password }
     }
 
     /// One more, which stands alone.
     pub fn add(&mut self, name: &str) {
-        self.all.push(Machine::new(name.to_owned()));
+        self.all.push(Machine::new(name.to_owned(), Options::default));
     }
 
     /// Puts these into `global/msgc_server.conf`.
@@ -139,6 +152,15 @@ impl Machines {
         Curl::new(&server.certificate(), &server.url(path)).args(["--user", &user])
     }
 
+    /// A request as the administrator, for polling: starting curl costs more than the server's response.
+    fn get(&self, number: usize, path: &str) -> Option<Reply> {
+        let mut raw = Raw::try_connect(self.all[number].running(), b"http/1.1").ok()?;
+        let login = BASE64_STANDARD.encode(format!("admin:{}", self.password));
+        let head = format!("host: localhost\r\nauthorization: Basic {login}\r\n\r\n");
+        raw.try_send(format!("GET {path} HTTP/1.1\r\n{head}")).ok()?;
+        raw.reply()
+    }
+
     /// Commits a file through this member.
     pub fn push(&self, number: usize, subcluster: &str, file: &str, content: &str) -> Output {
         let clone = self.git(number).clone_of(subcluster);
@@ -157,7 +179,7 @@ impl Machines {
 
     /// What a running member says of all.
     pub fn members(&self) -> Vec<Value> {
-        let reply = self.curl(self.any(), "/members").send();
+        let reply = self.get(self.any(), "/members").unwrap();
         reply.json()["members"].as_array().cloned().unwrap_or_default()
     }
 
@@ -254,22 +276,17 @@ impl Machines {
     #[track_caller]
     pub fn catch_up(&self, number: usize) {
         eventually("it has caught up", || {
-            self.curl(number, "/members?consistent").send().status == 200
+            self.get(number, "/members?consistent").is_some_and(|reply| reply.status == 200)
         });
     }
 }
 
 impl Machine {
-    fn new(name: String) -> Self {
+    fn new(name: String, base: fn() -> Options) -> Self {
         let port = free_port();
-        let mut server = Server::with(options(port));
-        let etc = server.root.join("opt/msys/ecelerity/etc");
-        fs::create_dir_all(&etc).unwrap();
-        let boot = format!("cluster_name=default\nnode_name={name}\n");
-        fs::write(etc.join("cluster.boot"), boot).unwrap();
-        assert!(server.stop().success());
-        let server = server.start_again(options(port));
-        Self { name, port, server: Some(server), away: None }
+        let node_name = Some(name.clone());
+        let server = Server::with(Options { node_name, ..options(port, base) });
+        Self { name, port, base, server: Some(server), away: None }
     }
 
     fn put_away(&mut self) {
@@ -278,7 +295,7 @@ impl Machine {
 
     fn start(&mut self, arguments: &[&str]) {
         let server = self.away.take().expect("this member does not run");
-        let mut options = options(self.port);
+        let mut options = options(self.port, self.base);
         options.arguments.extend(arguments.iter().map(|&argument| argument.to_owned()));
         self.server = Some(server.start_again(options));
     }
@@ -300,9 +317,9 @@ impl Machine {
     }
 }
 
-fn options(port: u16) -> Options {
+fn options(port: u16, base: fn() -> Options) -> Options {
     let arguments = vec!["--listen".into(), format!("127.0.0.1:{port}")];
-    Options { arguments, ..Options::default() }
+    Options { arguments, ..base() }
 }
 
 /// One that no connection gets for its own end: those begin at 32768.

@@ -1,13 +1,18 @@
 //! What a cluster does with a majority of its members, and without one.
 
+use std::time::Duration;
+
 use nix::sys::signal::Signal;
 
-use crate::fixture::{eventually, fails, succeeds};
+use crate::fixture::{Options, eventually, fails, shortened, succeeds};
 use crate::machines::Machines;
 
 #[test]
 fn when_the_leader_is_lost_the_others_go_on_and_it_catches_up_when_it_is_back() {
-    let mut machines = Machines::cluster(3);
+    let mut machines = Machines::cluster_with(3, || Options {
+        environment: shortened("LEADER_LEASE", Duration::from_millis(500)),
+        ..Options::default()
+    });
     let lost = machines.leader();
     machines.kill(lost);
     let there = machines.follower();

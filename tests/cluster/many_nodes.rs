@@ -1,5 +1,5 @@
 //! How long `GET /nodes` takes where there are many nodes. `cargo test --release --test cluster many_nodes --
-//! --nocapture` tells the figures that count.
+//! --ignored --nocapture` prints the figures that count.
 
 use std::fs;
 use std::time::{Duration, Instant, UNIX_EPOCH};
@@ -14,6 +14,7 @@ const NODES: usize = 3000;
 const LIMIT: Duration = Duration::from_millis(if cfg!(debug_assertions) { 4000 } else { 100 });
 
 #[test]
+#[ignore = "long: run by .ci/extended"]
 fn three_thousand_nodes_are_listed_while_one_looks() {
     let mut machines = Machines::cluster(3);
     let clone = machines.git(0).clone_of("default");

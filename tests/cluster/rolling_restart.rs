@@ -2,13 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use crate::fixture::eventually;
+use crate::fixture::{eventually, scaled};
 use crate::load::{Done, Load};
 use crate::machines::Machines;
 
 const SUBCLUSTERS: [&str; 4] = ["default", "north", "south", "west"];
-/// Acknowledged before the first restart, between two, and after the last one.
-const COMMITS_BETWEEN: usize = 40;
 /// Ten times what a change of leaders may take.
 const FAR_TOO_LONG: Duration = Duration::from_secs(30);
 
@@ -18,6 +16,7 @@ fn all_of_three_members_are_restarted_in_turn_while_clients_commit_and_read() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/extended"]
 fn all_of_five_members_are_restarted_in_turn_while_clients_commit_and_read() {
     restart_all_of(5);
 }
@@ -29,14 +28,15 @@ fn restart_all_of(count: usize) {
     }
     let mut left: Vec<usize> = (0..count).collect();
     let load = Load::through(&machines, &left, &SUBCLUSTERS);
+    let commits_between = scaled(12, 40);
     let mut restarts = Vec::new();
     while !left.is_empty() {
-        load.wait_for_commits(COMMITS_BETWEEN);
+        load.wait_for_commits(commits_between);
         let leader = machines.leader();
         let next = left.iter().position(|number| *number == leader).unwrap_or_default();
         restarts.push(Restart::of(&mut machines, &load, left.remove(next), leader));
     }
-    load.wait_for_commits(COMMITS_BETWEEN);
+    load.wait_for_commits(commits_between);
     let done = load.end();
     println!("{done}");
     for restart in &restarts {

@@ -4,6 +4,7 @@ use crate::fixture::{Svn, fails, succeeds};
 use crate::machines::Machines;
 
 #[test]
+#[ignore = "needs Subversion"]
 fn what_is_imported_at_one_member_comes_to_all() {
     let mut machines = Machines::cluster(3);
     let svn = Svn::new("default", "head -c 100k /dev/urandom >boot/big; ci");

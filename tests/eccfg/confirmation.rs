@@ -10,12 +10,10 @@ use std::process::{Command, Output};
 use std::thread;
 use std::time::Duration;
 
-use crate::fixture::{Clone, Random, Server, eventually, setting, text};
+use crate::fixture::{Clone, Random, Server, eventually, rounds, text};
 use crate::machine::Machine;
 use crate::merge_like_git::random::RandomChoice;
 use crate::update_stages::{UpdateStage, WatchedProcess, without_timeout};
-
-const ROUNDS: u64 = 20;
 
 /// A node with something like a mail server: a reload copies `default/a.conf` to a file outside, unless that says
 /// `refused`, and it is sick if that says so.
@@ -212,7 +210,7 @@ fn a_node_killed_at_any_moment_ends_on_one_revision_and_its_mail_server_with_it(
 
 #[test]
 fn so_does_one_that_is_killed_at_random_moments_while_its_mail_server_takes_its_time() {
-    let rounds = setting("ROUNDS").unwrap_or(ROUNDS);
+    let rounds = rounds(8, 20);
     let mut random = Random::new();
     let site = Site::new(1);
     site.healthy_if("sleep 0.02; ! grep -q sick $runs");

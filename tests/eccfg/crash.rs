@@ -14,13 +14,12 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::fixture::{Clone, Random, Server, setting, succeeds, text};
+use crate::fixture::{Clone, Random, Server, rounds, succeeds, text};
 use crate::machine::Machine;
 use crate::update_stages::{
     ATTEMPTS, StoppedProcess, UpdateStage, WatchedProcess, inodes, without_timeout,
 };
 
-const ROUNDS: u64 = 30;
 /// Number of files that a large revision changes, all of them.
 const MARKED: usize = 40;
 /// The file that a small revision changes.
@@ -32,7 +31,7 @@ const NEW: usize = 100;
 
 #[test]
 fn a_killed_pull_leaves_one_revision_and_all_local_edits() {
-    let rounds = setting("ROUNDS").unwrap_or(ROUNDS);
+    let rounds = rounds(8, 30);
     let mut random = Random::new();
     let site = Site::new();
     let (stop, reads) = (AtomicBool::new(false), AtomicUsize::new(0));
@@ -111,7 +110,7 @@ fn a_note_that_was_not_written_to_its_end_goes_with_the_next_command() {
 
 #[test]
 fn commands_that_were_killed_can_be_given_again() {
-    let rounds = setting("ROUNDS").unwrap_or(ROUNDS) / 3;
+    let rounds = rounds(4, 10);
     let mut random = Random::new();
     let site = Site::new();
     let machine = &site.machine;
@@ -144,7 +143,7 @@ fn commands_that_were_killed_can_be_given_again() {
 
 #[test]
 fn a_killed_resolve_can_be_given_again() {
-    let rounds = setting("ROUNDS").unwrap_or(ROUNDS) / 3;
+    let rounds = rounds(4, 10);
     let mut random = Random::new();
     let site = Site::new();
     let machine = &site.machine;
@@ -167,7 +166,7 @@ fn a_killed_resolve_can_be_given_again() {
 
 #[test]
 fn a_killed_bootstrap_can_be_given_again() {
-    let rounds = setting("ROUNDS").unwrap_or(ROUNDS) / 3;
+    let rounds = rounds(4, 10);
     let mut random = Random::new();
     let site = Site::new();
     let mut phases = BTreeMap::new();

@@ -101,6 +101,7 @@ fn edits_in_the_directory_that_goes_are_carried_over() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/extended"]
 fn a_pull_killed_at_any_step_leaves_one_revision_and_loses_no_edit() {
     let (_server, clone, machine) = site("default");
     for (verdict, code) in [("unjudged", 0), ("broken", 9)] {

@@ -5,7 +5,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::net::UnixDatagram;
 use std::process::Command;
 
-use crate::fixture::{Clone, Server, private_mounts, text};
+use crate::fixture::{Clone, Server, private_mounts, scaled, shortened, text};
 use crate::machine::{ECCFG, Machine};
 
 /// Sets a command that refuses configurations with the word `broken`, and further settings.
@@ -251,8 +251,12 @@ fn a_check_that_hangs_is_ended_and_has_accepted_nothing() {
     let (_server, clone, machine) = site();
     machine.write_etc("environment", "ECCFG_CHECK='sleep 50'\n");
     clone.push_file("x.conf", "2\n");
-    let printed = machine.fails(9, "pull");
-    assert!(printed.contains("sleep 50: it did not end within 30 s"), "{printed}");
+    let limit = shortened("CHECK_TIMEOUT", std::time::Duration::from_secs(2));
+    let output = machine.eccfg(&["pull"]).envs(limit).output().unwrap();
+    let printed = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(output.status.code(), Some(9), "{printed}");
+    let expected = format!("sleep 50: it did not end within {} s", scaled(2, 30));
+    assert!(printed.contains(&expected), "{printed}");
     assert_eq!(machine.read("x.conf"), "1\n");
 }
 

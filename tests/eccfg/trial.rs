@@ -31,12 +31,13 @@ fn files_that_were_not_judged_to_the_end_go_back_although_no_server_answers() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/extended"]
 fn a_pull_killed_at_any_step_of_a_trial_keeps_its_promises() {
     kill_at_each_step(&["global/c.conf", "default/a.conf", "default/b.conf"]);
 }
 
 #[test]
-fn so_does_one_that_changes_a_single_file() {
+fn a_single_file_pull_killed_at_any_step_of_a_trial_keeps_its_promises() {
     kill_at_each_step(&["default/a.conf"]);
 }
 

@@ -17,7 +17,7 @@ use crate::fixture::{
 
 #[test]
 fn a_new_account_works_as_soon_as_it_is_made() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     for name in ["jane", "joe", "x"] {
         assert_eq!(login(&server, name, "secret").status, 401);
         succeeds(passwd(&server, &[name], "secret\n"));
@@ -27,7 +27,7 @@ fn a_new_account_works_as_soon_as_it_is_made() {
 
 #[test]
 fn a_new_password_works_at_once_and_the_old_one_no_longer() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     let mut old = server.password("admin");
     for new in ["first", "second", "third"] {
         assert_eq!(login(&server, "admin", &old).status, 200);
@@ -40,7 +40,7 @@ fn a_new_password_works_at_once_and_the_old_one_no_longer() {
 
 #[test]
 fn the_first_line_of_the_standard_input_is_the_password() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     for (input, password) in [
         ("secret", "secret"),
         ("secret\n", "secret"),
@@ -57,7 +57,7 @@ fn the_first_line_of_the_standard_input_is_the_password() {
 
 #[test]
 fn on_a_terminal_it_asks_twice_and_shows_nothing_of_it() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     let (status, shown) = passwd_on_terminal(&server, ["secret\n", "secret\n"]);
     assert!(status.success() && shown.contains("The password of jane has been set."), "{shown}");
     assert!(!shown.contains("secret"), "{shown}");
@@ -70,7 +70,7 @@ fn on_a_terminal_it_asks_twice_and_shows_nothing_of_it() {
 
 #[test]
 fn a_mistyped_name_makes_no_account() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     let password = "four words of mine\n";
     let refused = server.ecconfigd(&["passwd", "admni"], password);
     assert_eq!(refused.status.code(), Some(64));
@@ -93,7 +93,7 @@ fn a_mistyped_name_makes_no_account() {
 
 #[test]
 fn accounts_are_added_and_removed_beside_their_list() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     succeeds(server.ecconfigd(&["users", "add", "jane"], "four words of mine\n"));
     assert_eq!(login(&server, "jane", "four words of mine").status, 200);
     let said = fails(server.ecconfigd(&["users", "add", "jane"], "four other words of mine\n"));
@@ -105,7 +105,7 @@ fn accounts_are_added_and_removed_beside_their_list() {
 
 #[test]
 fn a_password_that_is_easy_to_guess_needs_force() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     let refused = server.ecconfigd(&["passwd", "admin"], "password1\n");
     assert_eq!(refused.status.code(), Some(64));
     let said = fails(refused);
@@ -117,7 +117,7 @@ fn a_password_that_is_easy_to_guess_needs_force() {
 
 #[test]
 fn people_change_their_own_password_over_the_network() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     succeeds(passwd(&server, &["jane"], "secret"));
     let new = "four words of mine";
     let put = |name: &str, password: &str, new: &str| {
@@ -143,7 +143,7 @@ fn people_change_their_own_password_over_the_network() {
 
 #[test]
 fn names_and_passwords_that_cannot_be_are_refused_and_nothing_changes() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     let before = fs::read(server.state("accounts")).unwrap();
     let (long_name, long_password) = ("n".repeat(65), "p".repeat(1025));
     for (name, password, why) in [
@@ -167,7 +167,7 @@ fn names_and_passwords_that_cannot_be_are_refused_and_nothing_changes() {
 
 #[test]
 fn the_longest_name_and_password_work() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     let (name, password) = ("n".repeat(64), "p".repeat(1024));
     succeeds(passwd(&server, &[&name], &password));
     assert_eq!(login(&server, &name, &password).status, 200);
@@ -176,7 +176,7 @@ fn the_longest_name_and_password_work() {
 
 #[test]
 fn users_lists_names_roles_and_last_logins() {
-    let mut server = Server::start();
+    let mut server = Server::start_with_real_accounts();
     succeeds(passwd(&server, &["jane"], "secret"));
     succeeds(passwd(&server, &["zoe", "--role", "administrator"], "secret"));
     assert_eq!(login(&server, "jane", "secret").status, 200);
@@ -196,7 +196,7 @@ fn users_lists_names_roles_and_last_logins() {
 
 #[test]
 fn a_deleted_account_is_refused_at_once() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     succeeds(passwd(&server, &["jane"], "secret"));
     assert_eq!(login(&server, "jane", "secret").status, 200);
     succeeds(server.ecconfigd(&["users", "--delete", "jane"], ""));
@@ -210,7 +210,7 @@ fn a_deleted_account_is_refused_at_once() {
 
 #[test]
 fn a_request_that_had_begun_before_ends_with_the_account() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     for request in [
         "POST /subclusters/default/rollout HTTP/1.1\r\nContent-Type: application/json\r\n",
         "PUT /config/default/running/mta1/running.conf HTTP/1.1\r\n",
@@ -233,7 +233,7 @@ fn a_request_that_had_begun_before_ends_with_the_account() {
 
 #[test]
 fn the_last_administrator_cannot_be_deleted() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     let refused = server.ecconfigd(&["users", "--delete", "admin"], "");
     assert_eq!(refused.status.code(), Some(64));
     assert!(text(&refused).contains("admin is the only administrator, and nothing was changed"));
@@ -243,7 +243,7 @@ fn the_last_administrator_cannot_be_deleted() {
 
 #[test]
 fn an_account_of_the_original_file_is_not_deleted_while_its_line_is_there() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     succeeds(passwd(&server, &["jane"], "secret"));
     let old = server.root.join("var/ecconfigd/repo/svn-auth.htdigest");
     fs::write(&old, format!("jane:ecconfigd repo:{}\n", "0".repeat(32))).unwrap();
@@ -255,7 +255,7 @@ fn an_account_of_the_original_file_is_not_deleted_while_its_line_is_there() {
 
 #[test]
 fn a_role_changes_with_the_password_or_stays() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     let jane = server.git().at(format!("https://jane:secret@{}/config", server.address));
     succeeds(passwd(&server, &["jane", "--role=administrator"], "secret"));
     let clone = jane.clone_of("default");
@@ -273,7 +273,7 @@ fn a_role_changes_with_the_password_or_stays() {
 
 #[test]
 fn a_reader_reads_all_and_writes_nothing() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     succeeds(passwd(&server, &["jane", "--role", "reader"], "secret"));
     let git = server.git().at(format!("https://jane:secret@{}/config", server.address));
     for subcluster in ["default", "global"] {
@@ -295,7 +295,7 @@ fn a_reader_reads_all_and_writes_nothing() {
 
 #[test]
 fn a_service_reads_all_and_writes_running_alone() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     let git = server.git().at(server.url_as("ecuser", "/config"));
     for subcluster in ["default", "global"] {
         let clone = git.clone_of(subcluster);
@@ -314,7 +314,7 @@ fn a_service_reads_all_and_writes_running_alone() {
 #[test]
 fn a_password_that_was_right_before_costs_no_hash() {
     const REQUESTS: u32 = 200;
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     assert_eq!(server.curl("/config/").send().status, 200);
     let path = format!("/config/?[1-{REQUESTS}]");
     let curl = server.curl(&path).args(["--no-include", "--write-out", "%{http_code}\n"]);
@@ -329,7 +329,7 @@ fn a_password_that_was_right_before_costs_no_hash() {
 
 #[test]
 fn a_wrong_password_is_not_let_in_by_a_right_one_before() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     assert_eq!(server.curl("/config/").send().status, 200);
     assert_eq!(login(&server, "admin", "wrong").status, 401);
     assert_eq!(login(&server, "ecuser", &server.password("admin")).status, 401);
@@ -339,7 +339,7 @@ fn a_wrong_password_is_not_let_in_by_a_right_one_before() {
 
 #[test]
 fn a_bad_line_keeps_the_accounts_that_were_known_and_is_told() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     let good = fs::read_to_string(server.state("accounts")).unwrap();
     fs::write(server.state("accounts"), format!("{good}jane:king:x\n")).unwrap();
     server.wait_for_log("accounts line 4: expected NAME:ROLE:HASH");
@@ -355,7 +355,7 @@ fn a_bad_line_keeps_the_accounts_that_were_known_and_is_told() {
 #[test]
 fn many_at_once_do_not_undo_each_others_work() {
     const PEOPLE: usize = 12;
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     std::thread::scope(|scope| {
         for number in 0..PEOPLE {
             let server = &server;
@@ -369,7 +369,7 @@ fn many_at_once_do_not_undo_each_others_work() {
 
 #[test]
 fn passwd_follows_no_link_that_the_service_may_have_laid() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     for name in ["accounts.lock", "accounts.new"] {
         let (link, target) = (server.state(name), server.root.join("precious"));
         fs::write(&target, "precious").unwrap();
@@ -423,7 +423,7 @@ fn time_of_a_hash() -> std::time::Duration {
 /// The body of a request may come long after its head.
 #[test]
 fn an_account_that_is_deleted_while_it_sends_changes_nothing() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     let git = "application/x-git-receive-pack-request";
     for (request, content_type, body) in [
         ("PUT /password", "application/json", "{\"password\": \"another long one of eve\"}"),

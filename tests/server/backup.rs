@@ -10,13 +10,12 @@ use std::thread;
 use tempfile::TempDir;
 
 use crate::fixture::{
-    Options, Random, Server, ecconfigd, fails, run_with_input, setting, succeeds, text,
+    Options, Random, Server, ecconfigd, fails, rounds, run_with_input, succeeds, text,
 };
 
 const EX_USAGE: i32 = 64;
 const EX_DATAERR: i32 = 65;
 const EX_TEMPFAIL: i32 = 75;
-const ROUNDS: u64 = 8;
 const WRITERS: usize = 3;
 
 fn on(root: &Path, arguments: &[&str]) -> Output {
@@ -83,7 +82,7 @@ fn a_backup_that_is_made_while_several_push_is_whole_and_new() {
                 }
             });
         }
-        for round in 0..setting("ROUNDS").unwrap_or(ROUNDS) {
+        for round in 0..rounds(3, 8) {
             let commit = newest.push_file("some.conf", format!("{round}\n"));
             let before = server.revision("default");
             let gc = (round % 4 == 1).then(|| {

@@ -5,14 +5,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Barrier, Mutex};
 use std::thread;
 
-use crate::fixture::{Clone, Server, succeeds};
+use crate::fixture::{Clone, Server, scaled, succeeds};
 
-/// Number of clients that push to one branch at the same time.
-const PUSHERS: usize = 200;
-/// As many of those who came too late fetch, rebase and push again, and so often.
-const TRYING_AGAIN: usize = 40;
+/// How often a client that came too late fetches, rebases and pushes again.
 const TRIES: usize = 3;
-/// As many of them at a time: if all tried at once, one of them would win again.
+/// How many of them try at a time: if all tried at once, one of them would win again.
 const AT_A_TIME: usize = 4;
 /// Number of clients that push to branches of their own, and of readers meanwhile.
 const BRANCHES: usize = 20;
@@ -20,21 +17,22 @@ const READERS: usize = 2;
 
 #[test]
 fn each_of_many_pushers_to_one_branch_is_acknowledged_or_refused() {
+    let pushers = scaled(60, 200);
     let server = Server::start();
     let late = Mutex::new(Vec::new());
-    let first = all_at_once(&server, PUSHERS, |clone, number| {
+    let first = all_at_once(&server, pushers, |clone, number| {
         let is_acknowledged = push(&clone, "boot");
         if !is_acknowledged {
             late.lock().unwrap().push((number, clone));
         }
         is_acknowledged
     });
-    let mut acknowledged: Vec<usize> = (0..PUSHERS).filter(|&number| first[number]).collect();
-    late.lock().unwrap().truncate(TRYING_AGAIN);
+    let mut acknowledged: Vec<usize> = (0..pushers).filter(|&number| first[number]).collect();
+    late.lock().unwrap().truncate(pushers / 5);
     acknowledged.extend(try_again(&late));
     acknowledged.sort_unstable();
     let races = server.log().matches("refused: fetch first").count();
-    println!("{} of {PUSHERS} pushers acknowledged, {races} lost a race", acknowledged.len());
+    println!("{} of {pushers} pushers acknowledged, {races} lost a race", acknowledged.len());
     assert!(acknowledged.len() > AT_A_TIME && races > 0);
 
     let mut committed = numbers(&server, "boot");

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::fixture::pack::Pack;
 use crate::fixture::post::{fetch_v2, post, push_of, request_type};
-use crate::fixture::{Options, Random, Reply, Server, eventually, fails, setting, succeeds};
+use crate::fixture::{Options, Random, Reply, Server, eventually, fails, rounds, succeeds};
 
 const SENTENCE: &str = "subcluster default is in CONFLICT: updates and commits are refused until an \
                         administrator runs eccfg subcluster resolve default";
@@ -292,7 +292,7 @@ fn orders_that_cannot_be_read_keep_the_subcluster_from_being_served() {
 fn a_server_that_is_killed_keeps_what_it_acknowledged() {
     let mut random = Random::new();
     let mut server = Server::start();
-    for _ in 0..setting("ROUNDS").unwrap_or(10) {
+    for _ in 0..rounds(5, 10) {
         let (sent, first) = std::sync::mpsc::channel();
         let url = ["PUT", "DELETE"].map(|method| {
             move |server: &Server| {

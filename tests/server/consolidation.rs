@@ -7,9 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use crate::fixture::{Clone, Options, Random, Server, eventually, setting, succeeds};
+use crate::fixture::{Clone, Options, Random, Server, eventually, rounds, succeeds};
 
-const ROUNDS: u64 = 12;
 /// More pushes than the number of packs that is tolerated.
 const PUSHES: usize = 40;
 
@@ -97,7 +96,7 @@ fn a_server_killed_while_packs_become_one_loses_nothing() {
     let mut clone = server.git().clone_of("default");
     push(&clone, 13);
     let mut left = 0;
-    for _ in 0..setting("ROUNDS").unwrap_or(ROUNDS) {
+    for _ in 0..rounds(5, 12) {
         let before = objects(&server);
         thread::scope(|scope| {
             let pushing = scope.spawn(|| {

@@ -11,9 +11,8 @@ use std::sync::mpsc::{self, Sender};
 use std::thread;
 use std::time::Duration;
 
-use crate::fixture::{Clone, Options, Random, Server, setting};
+use crate::fixture::{Clone, Options, Random, Server, rounds};
 
-const ROUNDS: u64 = 30;
 /// The latest moment for a kill after the first push that is acknowledged.
 const LATEST: Duration = Duration::from_millis(200);
 /// Number of clients that change several branches together, beside the one that writes `boot`.
@@ -21,7 +20,7 @@ const ATOMIC_PUSHERS: usize = 3;
 
 #[test]
 fn a_killed_server_keeps_what_it_acknowledged_and_nothing_half_done() {
-    let rounds = setting("ROUNDS").unwrap_or(ROUNDS);
+    let rounds = rounds(8, 30);
     let mut random = Random::new();
     let mut server = Server::start();
     let mut pushers: Vec<Pusher> =

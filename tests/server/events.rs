@@ -5,7 +5,7 @@ use std::process::{Child, ChildStdout, Stdio};
 
 use serde_json::Value;
 
-use crate::fixture::{Curl, Server, succeeds};
+use crate::fixture::{Curl, Options, Server, shortened, succeeds};
 
 #[test]
 fn each_change_is_one_event() {
@@ -96,7 +96,8 @@ fn a_stream_ends_when_its_account_is_gone() {
 
 #[test]
 fn a_stream_on_which_nothing_happens_says_so_now_and_then() {
-    let server = Server::start();
+    let environment = shortened("KEEP_ALIVE_INTERVAL", std::time::Duration::from_millis(500));
+    let server = Server::with(Options { environment, ..Options::default() });
     let mut events = Events::of(listen(&server, ""));
     events.next();
     assert_eq!(events.line_of(":"), "");

@@ -6,6 +6,7 @@ use std::io::{BufRead, BufReader, read_to_string};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::{LazyLock, Mutex};
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use crate::fixture::{
-    BINARY, Options, Server, ecconfigd, eventually, fails, private_mounts, succeeds,
+    BINARY, Options, Random, Server, ecconfigd, eventually, fails, private_mounts, rounds, succeeds,
 };
 
 const STATE: [&str; 8] =
@@ -49,7 +50,7 @@ fn modes_are_the_same_under_any_umask() {
 
 #[test]
 fn the_first_passwords_are_one_to_a_line_and_work() {
-    let server = Server::start_with_checks();
+    let server = first_start();
     let text = fs::read_to_string(server.state("initial-passwords")).unwrap();
     let lines: Vec<(&str, &str)> = text.lines().map(|line| line.split_once(' ').unwrap()).collect();
     let [("admin", admin), ("ecuser", service)] = lines[..] else { panic!("{text}") };
@@ -61,7 +62,7 @@ fn the_first_passwords_are_one_to_a_line_and_work() {
 
 #[test]
 fn the_templates_are_there_and_valid() {
-    let server = Server::start_with_checks();
+    let server = first_start();
     for (subcluster, directory, files) in [
         ("global", "", &["msgc_server.conf"][..]),
         (
@@ -89,7 +90,7 @@ fn the_templates_are_there_and_valid() {
 
 #[test]
 fn a_second_start_changes_nothing() {
-    let mut server = Server::start_with_checks();
+    let mut server = first_start();
     assert!(server.stop().success());
     let before = snapshot(&server.root);
     let server = server.start_again(Options::default());
@@ -98,7 +99,7 @@ fn a_second_start_changes_nothing() {
 
 #[test]
 fn what_is_missing_is_made_again_and_only_that() {
-    let mut server = Server::start_with_checks();
+    let mut server = first_start();
     let passwords = fs::read(server.state("initial-passwords")).unwrap();
     for missing in ["apache/server.crt", "repo/global", "repo/default", "accounts", "tmp"] {
         assert!(server.stop().success());
@@ -120,7 +121,7 @@ fn what_is_missing_is_made_again_and_only_that() {
 
 #[test]
 fn passwords_that_have_been_taken_note_of_are_not_written_again() {
-    let mut server = Server::start_with_checks();
+    let mut server = first_start();
     fs::remove_file(server.state("initial-passwords")).unwrap();
     assert!(server.stop().success());
     let server = server.start_again(Options::default());
@@ -140,7 +141,7 @@ fn two_starts_at_once_make_one_server_and_one_that_says_so() {
 
 #[test]
 fn a_start_beside_a_running_server_says_who_has_it_and_changes_nothing() {
-    let server = Server::start_with_checks();
+    let server = first_start();
     let before = snapshot(&server.root);
     let mut second = start(&server.root);
     assert_eq!(second.0.wait().unwrap().code(), Some(75));
@@ -151,9 +152,9 @@ fn a_start_beside_a_running_server_says_who_has_it_and_changes_nothing() {
 
 #[test]
 fn a_first_start_that_was_killed_is_made_good_by_the_next() {
-    for _ in 0..10 {
+    for _ in 0..rounds(4, 10) {
         let prepare: Option<fn(&Path)> = Some(start_and_kill);
-        let server = Server::with(Options { prepare, checks: true, ..Options::default() });
+        let server = Server::with(Options { prepare, checks: true, ..Options::real_accounts() });
         assert_is_complete(&server);
     }
 }
@@ -176,7 +177,11 @@ fn what_a_killed_start_left_half_made_is_cleared_away() {
         }
     }
     let prepare: Option<fn(&Path)> = Some(leave_things);
-    assert_is_complete(&Server::with(Options { prepare, checks: true, ..Options::default() }));
+    assert_is_complete(&Server::with(Options {
+        prepare,
+        checks: true,
+        ..Options::real_accounts()
+    }));
 }
 
 #[test]
@@ -200,7 +205,7 @@ fn passwords_that_systemd_hands_over_are_used_and_not_written_down() {
 fn passwords_that_systemd_hands_over_do_not_replace_those_in_use() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("admin-password"), "from systemd").unwrap();
-    let mut server = Server::start_with_checks();
+    let mut server = first_start();
     assert!(server.stop().success());
     let server = server.start_again(credentials(dir.path()));
     assert_eq!(server.curl("/config/").send().status, 200);
@@ -242,7 +247,7 @@ fn all_but_the_root_may_be_read_only() {
         return;
     };
     wrapper.extend(behind(READ_ONLY).wrapper);
-    let server = Server::with(Options { wrapper, checks: true, ..Options::default() });
+    let server = Server::with(Options { wrapper, checks: true, ..Options::real_accounts() });
     server.git().clone_of("default").push_file("default/large", vec![b'x'; 2 << 20]);
     assert_is_complete(&server);
 }
@@ -253,13 +258,13 @@ fn behind(script: &str) -> Options {
     Options {
         wrapper: ["sh", "-c", &script, "sh"].map(String::from).to_vec(),
         checks: true,
-        ..Options::default()
+        ..Options::real_accounts()
     }
 }
 
 fn credentials(dir: &Path) -> Options {
     let environment = vec![("CREDENTIALS_DIRECTORY".into(), dir.to_str().unwrap().into())];
-    Options { environment, ..Options::default() }
+    Options { environment, ..Options::real_accounts() }
 }
 
 /// Checks that everything has been made and works, and that there is nothing else.
@@ -340,13 +345,18 @@ impl Drop for Start {
     }
 }
 
+fn first_start() -> Server {
+    Server::with(Options { checks: true, ..Options::real_accounts() })
+}
+
 /// Kills a starting server at a random moment, two times.
 fn start_and_kill(root: &Path) {
+    // Shared, so that each round has other moments.
+    static RANDOM: LazyLock<Mutex<Random>> = LazyLock::new(|| Random::new().into());
+    let mut random = RANDOM.lock().unwrap();
     for _ in 0..2 {
-        let mut random = [0; 1];
-        getrandom::fill(&mut random).unwrap();
         let _killed_when_dropped = start(root);
-        sleep(Duration::from_millis(u64::from(random[0] % 160)));
+        sleep(Duration::from_millis(160).mul_f64(random.fraction()));
     }
 }
 
@@ -400,6 +410,6 @@ fn nobodys_gitconfig_has_a_say() {
     let home = tempfile::tempdir().unwrap();
     fs::write(home.path().join(".gitconfig"), "this is no configuration").unwrap();
     let environment = vec![("HOME".into(), home.path().to_str().unwrap().into())];
-    let server = Server::with(Options { environment, ..Options::default() });
+    let server = Server::with(Options { environment, ..Options::real_accounts() });
     server.git().clone_of("default").push_file("default/a.conf", "a\n");
 }

@@ -18,7 +18,7 @@ const MAX_DELAY: Duration = Duration::from_secs(8);
 
 #[test]
 fn each_failure_after_the_first_few_is_answered_later_than_the_one_before() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     for _ in 0..=FREE {
         assert_eq!(guess(&server).status, 401);
     }
@@ -31,7 +31,7 @@ fn each_failure_after_the_first_few_is_answered_later_than_the_one_before() {
 
 #[test]
 fn a_right_password_that_is_not_known_yet_waits_too() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     provoke(&server);
     let begun = Instant::now();
     assert_eq!(server.curl("/config/").send().status, 200);
@@ -40,7 +40,7 @@ fn a_right_password_that_is_not_known_yet_waits_too() {
 
 #[test]
 fn other_addresses_are_answered_at_once() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     provoke(&server);
     for user in ["admin:wrong", &format!("admin:{}", server.password("admin"))] {
         let curl = server.curl_anonymous("/config/").args(["--user", user]);
@@ -51,7 +51,7 @@ fn other_addresses_are_answered_at_once() {
 
 #[test]
 fn a_hundred_guesses_at_once_keep_no_other_address_waiting() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     let guesses: Vec<Child> = (0..100).map(|_| guess_in_background(&server)).collect();
     server.wait_for_log("refused: unknown name or wrong password");
     let user = format!("admin:{}", server.password("admin"));
@@ -69,7 +69,7 @@ fn a_hundred_guesses_at_once_keep_no_other_address_waiting() {
 
 #[test]
 fn who_was_let_in_from_there_before_is_answered_at_once() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     assert_eq!(server.curl("/config/").send().status, 200);
     provoke(&server);
     let reply = server.curl("/config/").args(["--max-time", "4"]).send();
@@ -81,7 +81,7 @@ fn who_was_let_in_from_there_before_is_answered_at_once() {
 
 #[test]
 fn only_so_many_wait_and_more_are_told_when_to_come_again() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     provoke(&server);
     let mut clients: Vec<Child> =
         (0..MAX_DELAYED + 8).map(|_| guess_in_background(&server)).collect();
@@ -106,7 +106,7 @@ const GUESSES: u32 = 14;
 
 #[test]
 fn guesses_over_http2_whose_streams_are_reset_count_like_others() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     let mut raw = Raw::connect_http2(&server);
     let streams: Vec<u32> = (0..GUESSES).map(|number| 2 * number + 1).collect();
     let guess = |stream: &u32| {
@@ -122,7 +122,7 @@ fn guesses_over_http2_whose_streams_are_reset_count_like_others() {
 
 #[test]
 fn guesses_whose_connections_are_closed_count_like_others() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     let mut connections: Vec<Raw> = (0..GUESSES).map(|_| Raw::connect(&server)).collect();
     for (number, raw) in connections.iter_mut().enumerate() {
         let password = authorization(&format!("cancelled{number}"));
@@ -143,7 +143,7 @@ fn assert_all_count(server: &Server) {
 
 #[test]
 fn many_who_bring_one_old_password_at_once_make_one_guess() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     provoke(&server);
     let old: Vec<Child> = (0..MAX_DELAYED + 8).map(|_| in_background(&server, "old")).collect();
     // The right password is still accepted.
@@ -157,7 +157,7 @@ fn many_who_bring_one_old_password_at_once_make_one_guess() {
 
 #[test]
 fn nodes_that_go_on_with_an_old_password_lock_nobody_of_their_address_out() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     for _ in 0..40 {
         let reply = server.curl_anonymous("/config/").args(["--user", "ecuser:old"]).send();
         assert_eq!(reply.status, 401);
@@ -169,7 +169,7 @@ fn nodes_that_go_on_with_an_old_password_lock_nobody_of_their_address_out() {
 
 #[test]
 fn health_is_told_to_anybody_at_any_time() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     provoke(&server);
     let reply = server.curl_anonymous("/readyz").args(["--max-time", "4"]).send();
     assert_eq!(reply.status, 200, "{reply:?}");

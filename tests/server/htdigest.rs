@@ -90,7 +90,7 @@ fn lines_of_other_realms_and_forms_are_passed_over() {
                 ),
             );
         }),
-        ..Options::default()
+        ..Options::real_accounts()
     });
     assert_eq!(login(&server, "admin", "secret").status, 401);
     assert_eq!(login(&server, "nonsense", "").status, 401);
@@ -131,7 +131,7 @@ fn who_can_do_less_here_is_told_at_the_start_and_the_digests_are_for_the_service
         write(root, &(line("ann", "another realm", "x") + &line("jane", REALM, "secret")));
         fs::write(root.join("var/ecconfigd/repo/svn-access"), "[/]\njane = rw\n").unwrap();
     };
-    let server = Server::with(Options { prepare: Some(prepare), ..Options::default() });
+    let server = Server::with(Options { prepare: Some(prepare), ..Options::real_accounts() });
     let log = server.log();
     assert!(
         log.contains("ann cannot log in: the line in ") && log.contains("\"another realm\""),
@@ -169,7 +169,7 @@ fn migrated() -> Server {
         let lines = ["admin", "ecuser", "jane"].map(|name| line(name, REALM, "secret"));
         write(root, &lines.concat());
     });
-    Server::with(Options { prepare, ..Options::default() })
+    Server::with(Options { prepare, ..Options::real_accounts() })
 }
 
 fn write(root: &Path, text: &str) {

@@ -24,6 +24,7 @@ fn one_large_file_is_pushed_and_cloned_in_little_memory() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/extended"]
 fn many_small_files_are_pushed_and_cloned_in_little_memory() {
     let server = Server::start();
     let clone = server.git().clone_of("default");

@@ -9,6 +9,7 @@ use std::time::Duration;
 use crate::fixture::{Clone, Server, fails, succeeds};
 
 #[test]
+#[ignore = "long: run by .ci/extended"]
 fn two_thousand_tags_come_with_one_push_and_one_that_is_refused_stops_no_other() {
     let server = Server::start();
     let (clone, other) = (server.git().clone_of("default"), server.git().clone_of("default"));

@@ -109,6 +109,7 @@ fn change(random: &mut Random, writer: &Clone, number: usize) {
 }
 
 #[test]
+#[ignore = "long: run by .ci/extended"]
 fn clones_and_updates_of_random_histories_hold_exactly_what_is_wanted() {
     follow(&mut Random::new());
 }

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use ecconfigd::server::limits::STREAM_BYTES;
 
-use crate::fixture::{Clone, Raw, Server, authorization, eventually, frame};
+use crate::fixture::{Clone, Options, Raw, Server, authorization, eventually, frame, shortened};
 use crate::memory::{anonymous_memory, peak_while};
 
 const LARGE: usize = 40_000_000;
@@ -81,8 +81,8 @@ fn what_answers_hold_is_bounded_and_others_are_told_to_come_again() {
 }
 
 #[test]
-fn who_takes_nothing_for_a_minute_is_given_up_also_if_pings_are_answered() {
-    let (server, _) = server_with("large", vec![0; MEDIUM]);
+fn who_takes_nothing_is_given_up_also_if_pings_are_answered() {
+    let (server, _) = server_with_short_write_timeout();
     let mut raw = ask(&server, PATH, 1);
     assert_eq!(next_frame(&mut raw, |_, _| false), None);
     server.wait_for_log("does not take its answers");
@@ -90,7 +90,7 @@ fn who_takes_nothing_for_a_minute_is_given_up_also_if_pings_are_answered() {
 
 #[test]
 fn a_stream_that_nobody_takes_is_reset_and_others_of_its_connection_go_on() {
-    let (server, clone) = server_with("large", vec![0; MEDIUM]);
+    let (server, clone) = server_with_short_write_timeout();
     let known = server.curl("/subclusters").send().header("etag").unwrap().to_owned();
     let mut raw = ask(&server, PATH, 1);
     // As a reverse proxy sends the question of somebody else.
@@ -146,6 +146,14 @@ fn next_frame(raw: &mut Raw, is_wanted: impl Fn(u8, u32) -> bool) -> Option<Vec<
         }
     }
     panic!("no such frame has come");
+}
+
+fn server_with_short_write_timeout() -> (Server, Clone) {
+    let environment = shortened("WRITE_TIMEOUT", Duration::from_secs(4));
+    let server = Server::with(Options { environment, ..Options::default() });
+    let clone = server.git().clone_of("default");
+    clone.push_file("large", vec![0; MEDIUM]);
+    (server, clone)
 }
 
 fn server_with(name: &str, content: Vec<u8>) -> (Server, Clone) {

@@ -19,7 +19,7 @@ const ATTACKER: u8 = 66;
 fn narrow_server() -> Server {
     let script = format!("ulimit -n {DESCRIPTORS}; exec \"$@\"");
     let wrapper = ["sh", "-c", &script, "sh"].map(str::to_owned).to_vec();
-    Server::with(Options { wrapper, ..Options::default() })
+    Server::with(Options { wrapper, ..Options::real_accounts() })
 }
 
 #[track_caller]
@@ -121,8 +121,9 @@ fn guess(account: &str, number: u32) -> String {
 }
 
 #[test]
+#[ignore = "long: run by .ci/extended"]
 fn heads_that_wait_for_their_password_take_little_memory() {
-    let server = Server::with(Options { level: Some(4), ..Options::default() });
+    let server = Server::with(Options { level: Some(4), ..Options::real_accounts() });
     let value = "x".repeat(1900);
     let names: Vec<String> = (0..15).map(|number| format!("x-{number}")).collect();
     let fields: Vec<(&str, &str)> = names.iter().map(|name| (&**name, &*value)).collect();
@@ -147,8 +148,8 @@ fn heads_that_wait_for_their_password_take_little_memory() {
 }
 
 #[test]
-fn so_do_bodies() {
-    let server = Server::with(Options { level: Some(4), ..Options::default() });
+fn bodies_that_wait_for_their_password_take_little_memory() {
+    let server = Server::with(Options { level: Some(4), ..Options::real_accounts() });
     let piece = frame::data(1, &[0; 16 << 10]);
     let each = memory_of_each(&server, |account| {
         let mut raw = Raw::connect_http2(&server);
@@ -165,7 +166,7 @@ fn so_do_bodies() {
 
 #[test]
 fn a_head_that_does_not_end_is_refused_before_it_takes_much() {
-    let server = Server::start();
+    let server = Server::start_with_real_accounts();
     let mut raw = Raw::connect(&server);
     let _ = raw.try_send(format!("GET /livez HTTP/1.1\r\nX: {}", "x".repeat(40_000)));
     let status = raw.reply().map(|reply| reply.status);

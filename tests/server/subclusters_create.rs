@@ -6,7 +6,7 @@ use std::thread;
 use nix::sys::signal::Signal;
 use serde_json::json;
 
-use crate::fixture::{Options, Random, Reply, Server, setting, succeeds};
+use crate::fixture::{Options, Random, Reply, Server, rounds, succeeds};
 
 #[test]
 fn a_new_one_has_the_templates_as_at_installation() {
@@ -145,7 +145,7 @@ fn a_server_that_is_killed_leaves_all_of_it_or_nothing() {
     (0..100).for_each(|n| large.write(&format!("default/{n}.conf"), format!("{n}\n").repeat(n)));
     large.push_file("default/last.conf", "last\n");
     let (mut made, mut lost) = (Vec::new(), 0);
-    for round in 0..setting("ROUNDS").unwrap_or(15) {
+    for round in 0..rounds(8, 15) {
         let names: Vec<String> = (0..100).map(|number| format!("r{round}n{number}")).collect();
         let acknowledged = make_until_it_fails(&mut server, &names, random.fraction());
         lost += unfinished(&server).len();

@@ -3,6 +3,7 @@
 use crate::fixture::{Server, Svn, fails, succeeds};
 
 #[test]
+#[ignore = "needs Subversion"]
 fn the_old_repository_gets_each_revision_and_its_working_copies_follow() {
     let (server, svn) =
         (Server::start(), Svn::new("default", "mkdir -p boot/{empty/below,other}; ci"));

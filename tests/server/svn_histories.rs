@@ -19,6 +19,7 @@ fn imports(script: &str) -> String {
 macro_rules! histories {
     ($($name:ident: $script:literal $(=> $told:literal)*;)*) => {$(
         #[test]
+        #[ignore = "needs Subversion"]
         fn $name() {
             let report = imports($script);
             assert!(["Verified: " $(, $told)*].iter().all(|told| report.contains(told)), "{report}");

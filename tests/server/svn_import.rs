@@ -12,6 +12,7 @@ fn import(server: &Server, arguments: &[&str]) -> Output {
 }
 
 #[test]
+#[ignore = "needs Subversion"]
 fn a_history_takes_the_place_of_the_templates_and_later_runs_add_what_is_new() {
     let (mut server, svn) = (Server::start(), Svn::new("default", SECOND));
     server.git().clone_of("default");
@@ -40,6 +41,7 @@ fn a_history_takes_the_place_of_the_templates_and_later_runs_add_what_is_new() {
 }
 
 #[test]
+#[ignore = "needs Subversion"]
 fn commits_that_were_made_here_are_replaced_only_on_request_and_are_kept() {
     let (server, svn) = (Server::start(), Svn::new("default", ""));
     server.git().clone_of("default").push_file("here", "1");
@@ -57,6 +59,7 @@ fn commits_that_were_made_here_are_replaced_only_on_request_and_are_kept() {
 }
 
 #[test]
+#[ignore = "needs Subversion"]
 fn compressed_dumps_are_read_and_authors_are_mapped() {
     let (server, svn) = (Server::start(), Svn::new("default", SECOND));
     svn.run("cd; svnadmin dump -q $REPO >d; gzip -k d; zstd -q d; echo 'operator = On Call <call@example.com>' >map");
@@ -71,6 +74,7 @@ fn compressed_dumps_are_read_and_authors_are_mapped() {
 }
 
 #[test]
+#[ignore = "needs Subversion"]
 fn of_a_damaged_source_nothing_is_imported_and_the_place_is_told() {
     let (server, svn) = (Server::start(), Svn::new("default", SECOND));
     svn.run("cd; svnadmin dump -q $REPO >d; head -c -4 d >cut; sed 's/^# 50/# 05/' d >flipped; gzip <d | head -c -3 >cut.gz
@@ -92,6 +96,7 @@ fn of_a_damaged_source_nothing_is_imported_and_the_place_is_told() {
 }
 
 #[test]
+#[ignore = "needs Subversion"]
 fn what_no_node_could_check_out_stops_an_import_only_while_it_is_live() {
     let script = "cd boot; mkdir .git global; echo >.git/x; echo >global/x; echo '* text' >.gitattributes; truncate -s 129M big; ci";
     let (server, svn) = (Server::start(), Svn::new("default", script));

@@ -26,6 +26,7 @@ fn takeover(root: &Path, options: &[&str]) -> Output {
 }
 
 #[test]
+#[ignore = "needs Subversion"]
 fn old_passwords_work_and_everybody_may_change_what_svn_access_allowed() {
     let prepare = |root: &Path| {
         old_site(root);
@@ -63,6 +64,7 @@ fn old_passwords_work_and_everybody_may_change_what_svn_access_allowed() {
 }
 
 #[test]
+#[ignore = "needs Subversion"]
 fn a_plan_a_failure_and_an_undo_leave_the_original_as_it_was() {
     let root = tempfile::tempdir().unwrap();
     let (svn, root) = (old_site(root.path()), root.path());
@@ -101,6 +103,7 @@ fn a_plan_a_failure_and_an_undo_leave_the_original_as_it_was() {
 }
 
 #[test]
+#[ignore = "needs Subversion"]
 fn nobody_gets_in_whom_apache_refused_and_files_that_it_names_must_be_there() {
     let root = tempfile::tempdir().unwrap();
     let (svn, root) = (old_site(root.path()), root.path());
@@ -114,6 +117,7 @@ fn nobody_gets_in_whom_apache_refused_and_files_that_it_names_must_be_there() {
 }
 
 #[test]
+#[ignore = "needs Subversion"]
 fn an_undo_needs_the_old_repositories_and_with_force_not_the_new_ones() {
     let root = tempfile::tempdir().unwrap();
     let (svn, root) = (old_site(root.path()), root.path());
@@ -127,6 +131,7 @@ fn an_undo_needs_the_old_repositories_and_with_force_not_the_new_ones() {
 }
 
 #[test]
+#[ignore = "needs Subversion"]
 fn a_subcluster_that_is_made_during_a_takeover_is_not_left_behind() {
     let root = tempfile::tempdir().unwrap();
     let (svn, root) = (old_site(root.path()), root.path());

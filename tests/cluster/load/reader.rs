@@ -2,9 +2,12 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
 
 use super::door::Connection;
 use super::{FILE, Shared};
+use crate::fixture::scaled;
 
 /// Reads the files that are committed to, again and again, at one member.
 pub(super) struct Reader {
@@ -30,6 +33,8 @@ impl Reader {
             if self.shared.is_over() {
                 break;
             }
+            // Reading without a pause takes all the CPU time that other tests leave.
+            thread::sleep(scaled(Duration::from_millis(10), Duration::ZERO));
             let turns = self.turns();
             match self.read(subcluster) {
                 Ok(lines) => self.compare(subcluster, lines),

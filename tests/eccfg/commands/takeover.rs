@@ -56,6 +56,7 @@ fn keeps_everything(client: &str) {
 }
 
 #[test]
+#[ignore = "needs Subversion"]
 fn a_working_copy_of_several_revisions_keeps_its_local_changes() {
     keeps_everything("svn");
 }
@@ -69,6 +70,7 @@ fn so_does_one_of_subversion_1_6() {
 }
 
 #[test]
+#[ignore = "needs Subversion"]
 fn another_history_an_older_one_and_conflicts_are_refused() {
     let (server, svn, machine) = site("svn");
     let (other, before) = (Svn::new("west", ""), machine.files());

@@ -18,10 +18,9 @@ use std::process::Command;
 use self::random::RandomChoice;
 use self::reference::{GitMerge, Reference};
 use self::tree::{File, PLAIN, Tree, edit, obstructs, on_disk};
-use crate::fixture::{Random, Server, setting, succeeds, text};
+use crate::fixture::{Random, Server, rounds, succeeds, text};
 use crate::machine::Machine;
 
-const ROUNDS: u64 = 25;
 /// Always the same seed, so that the test fails only for a change of the code. Other seeds try
 /// other histories.
 const SEED: u64 = 1;
@@ -36,7 +35,7 @@ fn a_pull_comes_to_the_same_as_a_merge_by_git() {
     let mut comparison =
         Comparison { machine: Machine::of(&server), reference, counts: Counts::default() };
     let mut failed = Vec::new();
-    for round in 0..setting("ROUNDS").unwrap_or(ROUNDS) {
+    for round in 0..rounds(12, 25) {
         let case = Case::random(&mut random, round);
         if let Err(why) = comparison.check(&case) {
             failed.push(format!("ROUND {round}: {why}\n{}", case.describe()));

@@ -7,11 +7,12 @@ use std::thread;
 
 use nix::sys::signal::Signal;
 
-use crate::fixture::{PATIENCE, Raw, Server, authorization, frame};
+use crate::fixture::{Options, PATIENCE, Raw, Server, authorization, frame, shortened};
 
 #[test]
 fn fault_11_who_does_not_finish_a_handshake_stops_nobody_and_is_let_go() {
-    let server = Server::start();
+    let environment = shortened("HANDSHAKE_TIMEOUT", std::time::Duration::from_secs(6));
+    let server = Server::with(Options { environment, ..Options::default() });
     // Nothing, a part of a handshake, and bytes that are no handshake.
     let beginnings: [&[u8]; 4] = [b"", b"\x16", b"\x16\x03\x01\x02\x00\x01\x00", b"\x16\x03\x01"];
     let silent: Vec<TcpStream> = (0..300)

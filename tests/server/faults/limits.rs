@@ -31,6 +31,7 @@ fn fault_9_packs_that_are_built_keep_nobody_else_waiting() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/extended"]
 fn fault_10_more_work_than_can_wait_is_told_to_come_again() {
     let server = Server::start();
     let head = laborious(&server);
@@ -89,6 +90,7 @@ fn fault_10_numbers_in_a_fetch_are_limited() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/extended"]
 fn fault_10_numbers_in_a_push_are_limited() {
     let server = Server::start();
     let head = server.git().clone_of("default").rev("HEAD");
