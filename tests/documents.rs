@@ -157,6 +157,74 @@ fn every_action_of_the_scripts_is_in_their_manual_page_and_no_other() {
     assert!(words.is_superset(&actions(script, "Usage: /etc/init.d/ecconfigd ")));
 }
 
+fn pages() -> Vec<PathBuf> {
+    let docs = sources(Path::new("docs")).into_iter();
+    let docs = docs.filter(|file| file.extension().is_some_and(|extension| extension == "md"));
+    docs.chain(["README.md", "CONTRIBUTING.md"].map(PathBuf::from)).collect()
+}
+
+#[test]
+fn the_index_lists_every_page() {
+    let index = include_str!("../docs/index.md");
+    for page in pages().iter().filter_map(|page| page.strip_prefix("docs").ok()) {
+        let link = format!("]({})", page.display());
+        assert!(page == "index.md" || index.contains(&link), "docs/index.md lacks {link}");
+    }
+}
+
+#[test]
+fn every_link_leads_to_a_file_and_a_heading() {
+    for page in pages() {
+        let text = fs::read_to_string(&page).unwrap();
+        let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
+        for link in links.filter(|link| !link.contains("://")) {
+            let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+            let file = if file.is_empty() { page.clone() } else { page.with_file_name(file) };
+            let exists = file.exists() && (anchor.is_empty() || anchors(&file).contains(anchor));
+            assert!(exists, "{}: broken link {link}", page.display());
+        }
+    }
+}
+
+/// The anchors that GitHub gives the headings of a page.
+fn anchors(page: &Path) -> BTreeSet<String> {
+    let text = fs::read_to_string(page).unwrap().to_lowercase();
+    let headings = text.lines().filter_map(|line| line.strip_prefix('#')?.split_once(' '));
+    let is_dropped = |c: char| !c.is_alphanumeric() && !" -_".contains(c);
+    headings.map(|(_, heading)| heading.replace(is_dropped, "").replace(' ', "-")).collect()
+}
+
+/// In an interactive bash, `!` starts a history expansion even inside double quotes.
+#[test]
+fn an_interactive_bash_accepts_every_documented_command_unchanged() {
+    for page in pages() {
+        let text = fs::read_to_string(&page).unwrap();
+        let blocks = text.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
+        for line in blocks.flat_map(str::lines).filter(|line| line.contains('!')) {
+            let mut bash = Command::new("bash");
+            bash.args(["--norc", "-c", r#"set -o history -H; history -p -- "$LINE""#]);
+            let output = bash.env("LINE", line).env("HISTFILE", "/dev/null").output().unwrap();
+            let expanded = String::from_utf8_lossy(&output.stdout);
+            assert_eq!(expanded.trim_end(), line.trim_end(), "{}", page.display());
+        }
+    }
+}
+
+#[test]
+fn the_tests_reuse_every_dependency_that_the_programs_have_built() {
+    let crates = |edges: &str| {
+        let mut cargo = Command::new(env!("CARGO"));
+        cargo.args(["tree", "--frozen", "--prefix=none", "--format={p} {f}", "--edges", edges]);
+        let output = cargo.output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        let tree = String::from_utf8(output.stdout).unwrap();
+        tree.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect::<BTreeSet<_>>()
+    };
+    let (programs, tests) = (crates("normal,build"), crates("normal,build,dev"));
+    let rebuilt: Vec<_> = programs.difference(&tests).collect();
+    assert!(rebuilt.is_empty(), "dev-dependencies enable more features of {rebuilt:#?}");
+}
+
 /// What may follow the program's name in a sentence.
 const PROSE: [&str; 27] = [
     "again",
@@ -260,12 +328,9 @@ fn every_document_that_the_manual_and_the_journal_point_to_is_in_the_packages() 
     let is_of_name = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '.';
     let words = texts.split(|c| !is_of_name(c));
     let named: BTreeSet<&str> = words.filter(|word| word.ends_with(".md")).collect();
-    assert!(named.contains("README.md") && named.contains("limits.md"), "{named:?}");
-    let manifest = include_str!("../Cargo.toml");
+    assert!(named.contains("cluster.md") && named.contains("limits.md"), "{named:?}");
     for name in named {
-        let is_packed = Path::new("docs").join(name).exists()
-            || manifest.contains(&format!("dest = \"/usr/share/doc/ecconfigd/{name}\""));
-        assert!(is_packed, "{name}");
+        assert!(Path::new("docs").join(name).exists(), "{name}");
     }
 }
 

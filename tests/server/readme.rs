@@ -1,112 +1,137 @@
-//! The commands in the README, as they are written there but for the port: a server that somebody has started
-//! as the README says goes on.
+//! The README's tour and the tutorial, typed into an interactive bash exactly as printed, except for the port.
+//!
+//! Every command in a `sh` block must succeed, unless it ends with `# fails`. Every line of a `text` block must
+//! be in the output of the `sh` block before it, in that order.
 
 use std::fs;
-use std::io::{BufRead, BufReader};
-use std::net::TcpListener;
-use std::os::unix::fs::symlink;
+use std::io::{BufRead, BufReader, Read, Write};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use crate::fixture::succeeds;
+use crate::fixture::{BINARY, on_terminal};
 
-const CONF: &str = "opt/msys/ecelerity/etc/conf";
 const README: &str = include_str!("../../README.md");
+const TUTORIAL: &str = include_str!("../../docs/tutorial.md");
 
-/// The lines of a section's blocks marked `sh`.
-fn blocks(title: &str) -> String {
-    let mut sections = README.split("\n## ");
-    let section = sections.find(|section| section.lines().next() == Some(title)).unwrap();
-    let blocks = section.split("```sh\n").skip(1);
-    let blocks: Vec<&str> = blocks.map(|rest| rest.split("```").next().unwrap()).collect();
-    assert!(blocks.len() >= 2, "the README has lost {title}");
-    blocks.concat()
+#[test]
+fn the_tour_works_as_printed() {
+    let screen = follow(README);
+    assert!(screen.contains("port 587 is in use"), "{screen}");
+    assert!(screen.contains("Committed revision 4."), "{screen}");
 }
 
-/// A port that nobody has.
-fn free_port() -> String {
-    let socket = TcpListener::bind("127.0.0.1:0").unwrap();
-    socket.local_addr().unwrap().port().to_string()
+#[test]
+fn the_tutorial_works_as_printed() {
+    let screen = follow(TUTORIAL);
+    assert!(screen.contains(r#""name":"ecelerity.conf","kind":"file""#), "{screen}");
+    // The server starts the first wave a moment after the commit, and `rollout` may ask before or after that.
+    let states = ["Revision 7 is about to go out.", "Revision 7 is in wave "];
+    assert!(states.iter().any(|state| screen.contains(state)), "{screen}");
 }
 
-/// The arguments of the README's `cargo run`.
-fn arguments() -> Vec<&'static str> {
-    let line = README.lines().find(|line| line.starts_with("cargo run")).unwrap();
-    line.split_once(" -- ").unwrap().1.split(' ').collect()
+#[test]
+fn the_readme_is_short() {
+    assert!(README.lines().count() <= 150);
 }
 
-struct Server(Child);
+/// Starts the page's server, types the page's commands, and returns all of their output.
+fn follow(page: &str) -> String {
+    let dir = tempfile::Builder::new().prefix("with space").tempdir().unwrap();
+    let (_server, port) = start_server(page, dir.path());
+    let mut terminal = Terminal::open(dir.path());
+    // Like the real one, this cargo provides eccfg only if the page builds it.
+    let eccfg = env!("CARGO_BIN_EXE_eccfg");
+    terminal.run(&format!(
+        r#"cargo() {{ [[ $* == build*'--bin eccfg' ]] && mkdir -p target/debug && ln -s '{eccfg}' target/debug; }}"#
+    ));
+    let (mut screen, mut output) = (String::new(), String::new());
+    for block in
+        page.replace("localhost:2027", &format!("localhost:{port}")).split("```").skip(1).step_by(2)
+    {
+        match block.split_once('\n').unwrap() {
+            ("sh", commands) => {
+                output = commands.lines().map(|line| terminal.run(line)).collect();
+                screen += &output;
+            }
+            ("text", expected) => {
+                // git pads the lines of the server.
+                let mut printed =
+                    output.lines().map(|line| line.trim_end_matches("\x1b[K").trim_end());
+                for line in expected.lines() {
+                    assert!(printed.any(|it| it.starts_with(line)), "no {line:?} in:\n{output}");
+                }
+            }
+            _ => {}
+        }
+    }
+    screen
+}
 
-impl Drop for Server {
+struct KillOnDrop(Child);
+
+impl Drop for KillOnDrop {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
-/// Starts the server as the README says and waits for the line that says it has started.
-fn start(dir: &Path, port: &str) -> Server {
-    let mut child = Command::new(env!("CARGO_BIN_EXE_ecconfigd"))
-        .args(arguments())
-        .args(["--listen", &format!("127.0.0.1:{port}")])
-        .current_dir(dir)
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let mut log = BufReader::new(child.stderr.take().unwrap()).lines();
-    let started = log.by_ref().map(Result::unwrap).find(|line| line.contains(" started: "));
-    // The output must be read, or the server would block.
-    std::thread::spawn(move || log.for_each(drop));
-    let server = Server(child);
-    started.expect("the server ended");
-    server
+/// Runs the page's `cargo run` line, and returns the server with the port that its banner shows.
+fn start_server(page: &str, dir: &Path) -> (KillOnDrop, String) {
+    let arguments = page.lines().find_map(|line| line.strip_prefix("cargo run -- ")).unwrap();
+    let log = dir.join("log");
+    let mut command = Command::new(BINARY);
+    command.args(arguments.split(' ')).args(["--listen", "127.0.0.1:0"]).current_dir(dir);
+    command.env_clear().stdout(Stdio::piped()).stderr(fs::File::create(&log).unwrap());
+    let mut server = KillOnDrop(command.spawn().unwrap());
+    let mut banner = BufReader::new(server.0.stdout.take().unwrap()).lines().map(Result::unwrap);
+    let console = banner.find(|line| line.contains("Console"));
+    assert_eq!(fs::read_to_string(log).unwrap(), "", "the banner must be all that a start prints");
+    let port = console.unwrap().rsplit(':').next().unwrap().trim_end_matches('/').to_owned();
+    (server, port)
 }
 
-#[test]
-fn the_tours_work_as_they_are_printed() {
-    let dir = tempfile::tempdir().unwrap();
-    let programs = dir.path().join("target/release");
-    fs::create_dir_all(&programs).unwrap();
-    symlink(env!("CARGO_BIN_EXE_eccfg"), programs.join("eccfg")).unwrap();
-    let port = free_port();
-    let _server = start(dir.path(), &port);
-    let script = ["A tour", "Two nodes", "A mistake", "A change in waves"]
-        .map(blocks)
-        .concat()
-        .replace("2027", &port);
-    // Without a host, the nodes would look at the usual port.
-    let bootstrap = "--fingerprint SHA256:${fingerprint#*=}";
-    assert!(script.contains(bootstrap));
-    let script = script.replace(bootstrap, &format!("{bootstrap} localhost:{port}"));
-    let script = format!("set -eu\nshopt -s expand_aliases\n{script}");
-    let output = Command::new("bash")
-        .args(["-c", &script])
-        .current_dir(dir.path())
-        .env_remove("CURL_CA_BUNDLE")
-        .env("HOME", dir.path())
-        .env("GIT_TERMINAL_PROMPT", "0")
-        .output()
-        .unwrap();
-    let (said, told) = (output.stderr.clone(), succeeds(output));
-    assert!(String::from_utf8_lossy(&said).contains("remote: Committed revision 2."));
-    assert!(told.contains("\"name\":\"ecelerity.conf\",\"kind\":\"file\""), "{told}");
-    assert!(told.contains("Revert \"Add a comment\""), "{told}");
-    assert!(told.contains("C    default/common.conf"), "{told}");
-    assert!(told.contains("Committed revision 7."), "{told}");
-    let (_, mistake) = README.split_once("```text\nerror[").unwrap();
-    let mistake = format!("error[{}", mistake.split("```").next().unwrap());
-    assert!(
-        String::from_utf8_lossy(&said).contains(&mistake),
-        "{}",
-        String::from_utf8_lossy(&said)
-    );
-    assert!(told.contains("No mistakes in 1 changed file.\n"), "{told}");
-    assert!(String::from_utf8_lossy(&said).contains("this node has gone back"));
-    assert!(told.contains("Revision 11 is in wave 1 of 2."), "{told}");
-    assert!(told.contains("Revision 11 is for all nodes.\n"), "{told}");
-    assert!(told.contains("Committed revision 8."), "{told}");
-    let [one, other] = ["mta1", "mta2"].map(|node| {
-        fs::read_to_string(dir.path().join(node).join(CONF).join("default/common.conf")).unwrap()
-    });
-    assert!(one == other && !one.contains("Changed on"), "{one}");
+/// An interactive bash, with history expansion and aliases, on a terminal of its own.
+struct Terminal(KillOnDrop);
+
+/// The end of both prompts. The first prompt has the exit code before it, the continuation prompt has `more`.
+const PROMPT: &str = "<<prompt>>";
+
+impl Terminal {
+    fn open(dir: &Path) -> Self {
+        let bash =
+            format!("PS1='\n$?{PROMPT}' PS2='\nmore{PROMPT}' exec bash --norc --noediting -i");
+        let mut command = on_terminal(&bash);
+        command.env_clear().env("PATH", std::env::var_os("PATH").unwrap()).env("HOME", dir);
+        command.env("TERM", "dumb").env("PAGER", "cat").env("HISTFILE", "/dev/null");
+        command.current_dir(dir).stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut terminal = Self(KillOnDrop(command.spawn().unwrap()));
+        terminal.read_to_prompt();
+        terminal
+    }
+
+    /// Types one line, checks its exit code, and returns its output.
+    fn run(&mut self, line: &str) -> String {
+        writeln!(self.0.0.stdin.as_mut().unwrap(), "{line}").unwrap();
+        let shown = self.read_to_prompt();
+        let (shown, code) = shown.rsplit_once('\n').unwrap();
+        let (_echo, output) = shown.split_once('\n').unwrap();
+        // A failed history expansion leaves the exit code as it was.
+        assert!(!output.contains("bash: "), "{line}\n{output}");
+        let is_expected = code == "more" || (code != "0") == line.ends_with("# fails");
+        assert!(is_expected, "exit code {code}: {line}\n{output}");
+        output.to_owned()
+    }
+
+    fn read_to_prompt(&mut self) -> String {
+        let (mut shown, mut buffer) = (Vec::new(), [0; 4096]);
+        while !shown.ends_with(PROMPT.as_bytes()) {
+            let length = self.0.0.stdout.as_mut().unwrap().read(&mut buffer).unwrap();
+            assert_ne!(length, 0, "no prompt after: {}", String::from_utf8_lossy(&shown));
+            shown.extend(&buffer[..length]);
+        }
+        let shown = String::from_utf8_lossy(&shown[..shown.len() - PROMPT.len()]);
+        // Progress displays overwrite their line.
+        shown.replace("\r\n", "\n").replace('\r', "\n")
+    }
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Three hosts become a cluster by the README's chapter, block by block; then one is lost, and another.
+# Three hosts become a cluster by docs/cluster.md, block by block; then one is lost, and another.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 . lib/package.sh
 . lib/members.sh
@@ -26,8 +26,8 @@ begin() {
     began=$(date +%s%N)
 }
 
-readme_blocks "A cluster of servers"
-check_equal 5 "$(find "$blocks" -type f | wc -l)" "the README has the blocks that are typed here"
+read_blocks cluster.md
+check_equal 5 "$(find "$blocks" -type f | wc -l)" "docs/cluster.md has the blocks that are typed here"
 begin
 hosts_boot "$(bare_layer)" cm1 cm2 cm3
 took "three hosts boot"

@@ -73,7 +73,7 @@ check "and has the key of cm3" at cm1 opens_with_stolen_key
 check "and commits" at cm1 change "of the intruder"
 
 blocks=$WORK/break-in-$$
-readme_blocks "After a break-in" ../../docs/security.md
+read_blocks security.md "After a break-in"
 check_equal 7 "$(find "$blocks" -type f | wc -l)" "docs/security.md has the blocks that are typed here"
 clients_go_on &
 clients=$!

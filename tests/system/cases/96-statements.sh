@@ -130,7 +130,7 @@ check_truth "after the loss" cm1 cm2 cm3
 
 # All of them get new addresses at once, which nobody has listed.
 blocks=$WORK/replication-$$
-readme_blocks "What to do when something fails" ../../docs/replication.md
+read_blocks replication.md "What to do when something fails"
 check_equal 3 "$(find "$blocks" -type f | wc -l)" "docs/replication.md has the blocks that are typed here"
 for number in 1 2 3; do
     ip -n "cm$number" address delete "192.0.2.$number/24" dev eth0

@@ -5,7 +5,7 @@
 . lib/hosts.sh
 . lib/old_site.sh
 . lib/package.sh
-. lib/readme.sh
+. lib/documentation.sh
 
 page=../../docs/coming-over.md
 conf=/opt/msys/ecelerity/etc/conf
@@ -15,7 +15,7 @@ typed_blocks=()
 section() { # TITLE [PATTERN OF THE BLOCKS]
     local block host
     rm -rf "$blocks"
-    readme_blocks "$1" "$page"
+    read_blocks coming-over.md "$1"
     for block in "$blocks"/${2:-*}; do
         host=$(sed -n '1s/^# on //p' "$block")
         sed -i "1c PATH=/usr/lib/ecconfigd:\$PATH" "$block"

@@ -1,11 +1,11 @@
-# Three hosts that become a cluster by the README's chapter, block by block.
+# Three hosts that become a cluster by docs/cluster.md, block by block.
 
 # shellcheck source=client.sh
 . lib/client.sh
 # shellcheck source=hosts.sh
 . lib/hosts.sh
-# shellcheck source=readme.sh
-. lib/readme.sh
+# shellcheck source=documentation.sh
+. lib/documentation.sh
 
 # The administrator's password, when the case has set it.
 # shellcheck disable=SC2034 # the cases use it
@@ -57,7 +57,7 @@ check_all_have() { # TEXT
 
 # Makes a cluster of cm1, cm2 and cm3.
 three_members() {
-    readme_blocks "A cluster of servers"
+    read_blocks cluster.md
     hosts_boot "$(bare_layer)" cm1 cm2 cm3
     for host in cm1 cm2 cm3; do
         at "$host" hand_over "$(package)"

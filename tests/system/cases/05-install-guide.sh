@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# The README's section for administrators, word for word: each block is typed on a terminal of a
+# docs/install.md, word for word: each block is typed on a terminal of a
 # machine that has just been booted.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 . lib/package.sh
-. lib/readme.sh
+. lib/documentation.sh
 
-readme_blocks "On a server"
+read_blocks install.md
 secret='correct horse battery staple'
 # What a block asks for.
 answers_of() { # BLOCK
@@ -30,9 +30,9 @@ for block in "$blocks"/*; do
     ! grep -q 'apt install' "$block" || [ ! -d "$host_root/var/ecconfigd" ] ||
         hand_over "$(package_of_version 99.0)"
     mapfile -t answers < <(answers_of "$block")
-    check "README: $(head -n 1 "$block")" typed "$block" "${answers[@]}"
+    check "install.md: $(head -n 1 "$block")" typed "$block" "${answers[@]}"
 done
-check "the README has not lost its blocks" [ "$(find "$blocks" -type f | wc -l)" -ge 9 ]
+check "the page has not lost its blocks" [ "$(find "$blocks" -type f | wc -l)" -ge 9 ]
 check_equal 99.0 "$(version)" "after all of them the next version is installed"
 check "it serves" live
 check "the password that was typed is the administrator's" reads
