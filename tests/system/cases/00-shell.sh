@@ -9,7 +9,7 @@ packaging() (
     cd "$top" && shellcheck -x packaging/{build,launcher,switch,third-party} packaging/lib/* packaging/{deb,rpm}/p*
 )
 check "packages: shellcheck finds nothing" packaging
-check "CI: shellcheck finds nothing" shellcheck "$top/.ci/run"
+check "CI: shellcheck finds nothing" shellcheck -x -P SCRIPTDIR "$top"/.ci/{run,extended}
 check "tests: shellcheck finds nothing" \
     shellcheck -S warning -s bash -x -P SCRIPTDIR run lib/*.sh cases/*.sh
 check "the init script is one for dash" dash -n "$top/compat/init.d/ecconfigd"

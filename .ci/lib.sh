@@ -1,0 +1,85 @@
+# shellcheck shell=bash
+# Shared by .ci/run and .ci/extended. Steps run one at a time, because many tests have deadlines.
+
+logs=target/ci
+mkdir -p "$logs"
+summary=()
+failed=()
+# The names of the steps to run, from the command line. Empty means all.
+selected=("$@")
+for name in "${selected[@]}"; do
+    grep -q "^step $name " "$0" || { echo "error: $0 has no step named $name" >&2 && exit 64; }
+done
+# Seconds after which a step counts as hung.
+step_timeout=3600
+
+# The process group of the running step. The terminal's Ctrl-C does not reach it.
+group=
+trap 'kill -TERM -- "-$group" 2>/dev/null; exit 130' INT TERM HUP
+
+# Programs that CI installs for itself.
+tools=${XDG_CACHE_HOME:-$HOME/.cache}/ecconfigd-ci
+export PATH=$PATH:$tools/bin:/usr/sbin:/sbin
+
+# Runs a command, records its time and result, and goes on if it fails.
+step() { # NAME COMMAND...
+    local name=$1 start=$SECONDS result=ok
+    shift
+    ((${#selected[@]} == 0)) || [[ " install build ${selected[*]} " == *" $name "* ]] || return 0
+    printf '\n==== %s: %s\n' "$name" "$*"
+    # Not a pipe: a process that a failed test leaves behind would keep it open.
+    : >"$logs/$name.log"
+    set -m
+    "$@" </dev/null >>"$logs/$name.log" 2>&1 &
+    group=$!
+    set +m
+    timeout --foreground "$step_timeout" \
+        tail --pid="$group" --sleep-interval=0.2 --lines=+1 --follow "$logs/$name.log"
+    if (($? == 124)); then
+        echo "error: killed after $step_timeout s" | tee --append "$logs/$name.log"
+        kill -KILL -- "-$group"
+    fi
+    wait "$group" || { result=FAILED && failed+=("$name"); }
+    summary+=("$(printf '%-16s %-6s %5d s' "$name" "$result" $((SECONDS - start)))")
+    echo "==== ${summary[-1]}"
+}
+
+# Prints the output of the failed tests and the time of each step, and exits.
+finish() {
+    local name
+    for name in "${failed[@]}"; do
+        printf '\n==== %s failed; its full output is in %s\n' "$name" "$logs/$name.log"
+        failures "$logs/$name.log"
+    done
+    printf '\n==== summary\n'
+    printf '%s\n' "${summary[@]}"
+    printf '%-23s %5d s\n' total "$SECONDS"
+    exit $((${#failed[@]} > 0))
+}
+
+# The first lines of each failure and each panic in a log, or else the end of the log. The patterns are those of Rust's test
+# harness, Python's unittest, tests/system and tests/history.
+failures() { # LOG
+    awk '/^(---- .* stdout ----|FAIL: |ERROR: |FAILED |WRONG: )/ { left = 50; found = 1 }
+         / panicked at / { left = 50 }
+         /^(failures:|test result: |== |ok )/ { left = 0 }
+         left-- > 0 { print }
+         END { exit !found }' "$1" || tail --lines=50 "$1"
+}
+
+# Installs the Debian packages that are missing.
+apt_install() { # PACKAGE...
+    local package missing=()
+    for package; do
+        dpkg-query --show --showformat='${db:Status-Status}' "$package" 2>/dev/null | grep -qx installed ||
+            missing+=("$package")
+    done
+    ((${#missing[@]})) || return 0
+    apt-get update -qq &&
+        DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends "${missing[@]}" >/dev/null
+}
+
+# What the README names, and what both scripts need besides. Each suite below tests/ installs its own tools.
+install_common() {
+    apt_install curl openssl openssh-client bsdutils subversion zstd iproute2 dpkg-dev python3-venv groff-base
+}
