@@ -38,10 +38,10 @@ fn said(output: &Output) -> String {
 
 /// Runs a script that ends with 0 if nothing was given away, and must not show root's secret.
 #[track_caller]
-fn nothing_is_given_away(script: &str) -> String {
-    let said = on_a_machine(script).unwrap_or_default();
+fn nothing_is_given_away(script: &str) -> Option<String> {
+    let said = on_a_machine(script)?;
     assert!(!said.contains(SECRET), "{said}");
-    said
+    Some(said)
 }
 
 mod certificates {
@@ -128,6 +128,7 @@ mod server {
             cmp /srv/before /srv/accounts
             test "$(stat -c %U:%a /srv/accounts)" = root:600"#,
         );
+        let Some(said) = said else { return };
         assert_eq!(said.matches("ecconfigd: ").count(), 3, "{said}");
     }
 
@@ -238,7 +239,8 @@ mod node {
             secret /srv/ca 'no certificate'
             fails "$bin/eccfg" --password-file /srv/password trust --ca-file /srv/ca mgr"#,
         );
-        assert!(said.is_empty() || said.contains("/srv/ca: no authority"), "{said}");
+        let Some(said) = said else { return };
+        assert!(said.contains("/srv/ca: no authority"), "{said}");
     }
 }
 
@@ -288,7 +290,8 @@ mod init_script {
             echo "TRY='$(printf '\033[2J')'" >"$etc/environment"
             fails init wait"#
         ));
-        assert!(said.is_empty() || said.contains("ecuser cannot read it: chmod a+r"), "{said}");
+        let Some(said) = said else { return };
+        assert!(said.contains("ecuser cannot read it: chmod a+r"), "{said}");
         assert!(!said.contains('\u{1b}'), "{said:?}");
     }
 

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::io::{Seek, SeekFrom, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use nix::sys::signal::Signal;
@@ -182,6 +183,7 @@ fn a_file_whose_bits_rot_is_never_served_and_is_there_again_soon() {
     // In place, as a disk does.
     let pack = newest(&repository(&machines, 1), "pack");
     let middle = fs::metadata(&pack).unwrap().len() / 2;
+    fs::set_permissions(&pack, fs::Permissions::from_mode(0o600)).unwrap();
     let mut file = fs::File::options().write(true).open(&pack).unwrap();
     file.seek(SeekFrom::Start(middle)).unwrap();
     file.write_all(&[0; 16]).unwrap();

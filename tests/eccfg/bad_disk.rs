@@ -68,7 +68,9 @@ fn a_disk_without_room_for_the_new_tree_is_told() {
 #[test]
 fn a_disk_that_became_read_only_is_told() {
     for before in BEFORE {
-        let (spoil, fix) = ("mount -o remount,ro \"$root\"", "mount -o remount,rw \"$root\"");
+        // A plain remount repeats the option uid=, which a user namespace rejects.
+        let (spoil, fix) =
+            ("mount -o remount,bind,ro \"$root\"", "mount -o remount,bind,rw \"$root\"");
         let Some(printed) = pull_on_a_bad_disk(before, spoil, fix) else { return };
         let expected = "the file system is read-only: mount it writable and try again";
         assert!(printed.contains(expected), "{printed}");

@@ -36,7 +36,7 @@ fn a_working_copy_of_an_image_is_refused_with_a_way_out() {
     clone.push_file("two.conf", "new\n");
     let script = r#"
         mount -t tmpfs none /mnt && mkdir /mnt/upper /mnt/work || exit 99
-        layers="lowerdir=$1,upperdir=/mnt/upper,workdir=/mnt/work,redirect_dir=off"
+        layers="lowerdir=$1,upperdir=/mnt/upper,workdir=/mnt/work,$3"
         mount -t overlay -o "$layers" none "$1" || exit 99
         said=$("$2" --root "$1" pull -u admin 2>&1) && exit 98
         echo "$said"
@@ -45,6 +45,8 @@ fn a_working_copy_of_an_image_is_refused_with_a_way_out() {
         .args(&wrapper[1..])
         .args(["sh", "-c", script, "sh"])
         .args([machine.root.as_path(), ECCFG.as_ref()])
+        // Both turn off directory redirects. Without the second, an overlay in a user namespace cannot remove a directory.
+        .arg(if nix::unistd::geteuid().is_root() { "redirect_dir=off" } else { "userxattr" })
         .env("ECCFG_PASSWORD", &machine.password)
         .env("ECCFG_RELOAD", "true")
         .output()

@@ -162,7 +162,7 @@ fn files_that_links_lead_to_are_taken_up_without_being_told() {
 #[test]
 fn a_host_that_got_another_name_is_told_that_the_certificate_lacks_it() {
     let Some(mut wrapper) = private_mounts() else { return };
-    let renamed = "echo mta-prod-7 >/proc/sys/kernel/hostname && exec \"$@\"";
+    let renamed = "hostname mta-prod-7 && exec \"$@\"";
     wrapper.extend(["--uts", "sh", "-c", renamed, "sh"].map(String::from));
     let mut server = Server::start();
     assert!(server.stop().success());
