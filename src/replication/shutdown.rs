@@ -13,6 +13,9 @@ use crate::repository::Error;
 const LAST_COMMITS_TIME: Duration = Duration::from_secs(3);
 /// Time limit for closing the log.
 const CLOSE_TIME: Duration = Duration::from_secs(2);
+/// How much of that time the entry that is being applied may take. One that is stuck must not prevent the
+/// last checkpoint.
+const LAST_ENTRY_TIME: Duration = Duration::from_millis(500);
 
 /// Until when to wait for the other members; there is no limit while the server runs.
 pub(super) struct ShutdownDeadline(watch::Sender<Stage>);
@@ -79,6 +82,9 @@ impl Member {
         let machine = self.machine.clone();
         let closed = async {
             let _ = self.raft.shutdown().await;
+            // A client gets its response just before its entry counts as applied. Without this wait, the
+            // checkpoint could miss an acknowledged entry, and the next start would replay it.
+            drop(timeout(LAST_ENTRY_TIME, machine.apply_lock.lock()).await);
             let _ = machine.checkpoint().await;
         };
         let _ = timeout(CLOSE_TIME, closed).await;
