@@ -84,7 +84,8 @@ fn a_client_that_wants_no_report_is_told_of_a_full_disk_by_the_status() {
         let command = format!("{} {} refs/heads/x", "0".repeat(40), "1".repeat(40));
         let without_report = [lines([command], "0000"), noise(400_000)].concat();
         let no_request = noise(400_000);
-        fill(&server, 0);
+        // On a shared disk, a checkpoint of the log could free enough space at any moment.
+        run("mount", &["-t", "tmpfs", "-o", "size=4k", "none", path(&server.state("tmp"))]);
         for (service, body) in [
             ("receive-pack", &without_report),
             ("receive-pack", &no_request),

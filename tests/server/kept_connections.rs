@@ -52,8 +52,10 @@ fn a_client_may_ask_once_more_after_a_long_answer() {
     server.signal(Signal::SIGTERM);
     server.wait_for("STOPPING=1");
     outlast_the_wait_for_a_last_request();
+    // Before reading on: afterwards, the test would race against that timeout.
+    client.send(GET_LIVEZ);
     client.take(LARGE).unwrap();
-    assert_eq!(ask(&mut client).header("connection"), Some("close"));
+    assert_eq!(client.reply().unwrap().header("connection"), Some("close"));
     assert!(server.wait().success());
 }
 
