@@ -146,6 +146,19 @@ fn a_server_starts_on_a_full_disk_and_serves() {
 }
 
 #[test]
+fn a_server_recovers_from_a_crash_on_a_full_disk() {
+    on_a_small_disk(|mut server| {
+        let commit = server.git().clone_of("default").push_file("default/a.conf", "a\n");
+        server.kill();
+        // Then every write needs a new block, as on a copy-on-write file system.
+        run("fallocate", &["--dig-holes", path(&server.state("cluster/log"))]);
+        fill(&server, 0);
+        let server = server.start_again(Options::default());
+        assert_eq!(server.git().clone_of("default").rev("HEAD"), commit);
+    });
+}
+
+#[test]
 fn a_start_on_a_disk_without_room_or_that_cannot_be_written_says_what_to_mend() {
     const EX_CANTCREAT: i32 = 73;
     on_a_small_disk(|mut server| {

@@ -298,7 +298,13 @@ impl Database {
     fn reopen(&self) {
         let mut open = self.open.write().unwrap_or_else(PoisonError::into_inner);
         *open = None;
-        match open::reopen(&self.path, self.written.load(Ordering::Relaxed)) {
+        let reopen = || open::reopen(&self.path, self.written.load(Ordering::Relaxed));
+        let mut reopened = reopen();
+        // Opening writes too, and the check for free space may just have filled the reserve again.
+        if reopened.as_ref().is_err_and(is_disk_full) && self.reserve.release() {
+            reopened = reopen();
+        }
+        match reopened {
             Ok(database) => *open = Some(database),
             Err(error) if open::is_damage(&error) => {
                 self.fail(format!("{} is damaged: {error}", self.path.display()));
@@ -308,7 +314,7 @@ impl Database {
     }
 }
 
-fn is_disk_full(error: &Error) -> bool {
+pub(super) fn is_disk_full(error: &Error) -> bool {
     matches!(error, Error::Io(error) if error.kind() == io::ErrorKind::StorageFull)
 }
 

@@ -6,7 +6,7 @@ use std::{fs, io};
 
 use redb::Error;
 
-use super::database::Database;
+use super::database::{Database, is_disk_full};
 use super::journal::{self, JournalContent};
 use super::replay::{number, record_loss, replay};
 use super::space_reserve::SpaceReserve;
@@ -42,6 +42,19 @@ pub(in crate::replication) fn open(path: &Path) -> io::Result<Database> {
 /// # Errors
 /// `InvalidData` if it is damaged and no other member has it.
 pub(in crate::replication) fn open_or(path: &Path, if_damaged: IfDamaged) -> io::Result<Database> {
+    let needs_space = |error: &io::Error| {
+        error.get_ref().and_then(|cause| cause.downcast_ref()).is_some_and(is_disk_full)
+    };
+    match try_open(path, if_damaged) {
+        // Recovering from a crash writes to the database.
+        Err(error) if needs_space(&error) && SpaceReserve::beside(path).release() => {
+            try_open(path, if_damaged)
+        }
+        opened => opened,
+    }
+}
+
+fn try_open(path: &Path, if_damaged: IfDamaged) -> io::Result<Database> {
     let found = JournalContent::read(path)?;
     match inspect(path, &found)? {
         LogFile::Intact(database) => {
