@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::OnceLock;
 
 use git2::{ConfigLevel, Error, Repository};
-use nix::sys::memfd::{MFdFlags, memfd_create};
+use rustix::fs::{MemfdFlags, memfd_create};
 
 /// Objects that libgit2 may keep parsed, in bytes, for all repositories together.
 const OBJECT_CACHE: isize = 16 << 20;
@@ -86,7 +86,7 @@ fn open_with(path: &Path, settings: &Option<File>, sync: bool) -> Result<Reposit
 }
 
 fn settings(sync: bool) -> Option<File> {
-    let mut file = File::from(memfd_create(c"libgit2", MFdFlags::MFD_CLOEXEC).ok()?);
+    let mut file = File::from(memfd_create(c"libgit2", MemfdFlags::CLOEXEC).ok()?);
     file.write_all(format!("{SETTINGS}[core]\n\tfsyncObjectFiles = {sync}\n").as_bytes()).ok()?;
     Some(file)
 }

@@ -9,7 +9,7 @@ use std::os::unix::fs::FileExt;
 use std::process::Stdio;
 
 use nix::fcntl::{FcntlArg, SealFlag, fcntl};
-use nix::sys::memfd::{MFdFlags, memfd_create};
+use rustix::fs::{MemfdFlags, memfd_create};
 
 /// A file that has no name and is gone when everybody has closed it.
 pub struct MemoryFile(File);
@@ -17,7 +17,7 @@ pub struct MemoryFile(File);
 impl MemoryFile {
     /// A file with this content, to be read from its beginning.
     pub fn new(content: &[u8]) -> io::Result<Self> {
-        let flags = MFdFlags::MFD_CLOEXEC | MFdFlags::MFD_ALLOW_SEALING;
+        let flags = MemfdFlags::CLOEXEC | MemfdFlags::ALLOW_SEALING;
         let mut file = File::from(memfd_create("eccfg", flags)?);
         file.write_all(content)?;
         file.rewind()?;

@@ -119,7 +119,9 @@ fn detached_shell() -> Command {
         return shell;
     }
     let mut shell = Command::new(SETSID);
-    shell.args(["--wait", SHELL]);
+    // setsid forks only if it leads a process group, which a new child does not. So `--wait` is not needed,
+    // which util-linux lacks before 2.24.
+    shell.arg(SHELL);
     shell
 }
 

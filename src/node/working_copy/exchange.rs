@@ -5,9 +5,9 @@ use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 
-use nix::errno::Errno;
-use nix::fcntl::{AT_FDCWD, RenameFlags, renameat2};
 use nix::unistd::syncfs;
+use rustix::fs::{CWD, RenameFlags, renameat_with};
+use rustix::io::Errno;
 
 use super::paths::WorkingCopyPaths;
 use crate::files::mount_points_below;
@@ -15,7 +15,7 @@ use crate::node::Error;
 
 /// Exchanges two files.
 pub fn exchange_files(one: &Path, other: &Path) -> io::Result<()> {
-    renameat2(AT_FDCWD, one, AT_FDCWD, other, RenameFlags::RENAME_EXCHANGE).map_err(io::Error::from)
+    renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE).map_err(io::Error::from)
 }
 
 /// Makes the new tree durable and exchanges it with the old one, or moves it into place if there is
@@ -23,12 +23,12 @@ pub fn exchange_files(one: &Path, other: &Path) -> io::Result<()> {
 pub fn exchange_trees(paths: &WorkingCopyPaths) -> Result<(), Error> {
     let (new, tree) = (&paths.other_tree, &paths.tree);
     sync_file_system(new)?;
-    match renameat2(AT_FDCWD, new, AT_FDCWD, tree, RenameFlags::RENAME_EXCHANGE) {
+    match renameat_with(CWD, new, CWD, tree, RenameFlags::EXCHANGE) {
         Ok(()) => Ok(()),
-        Err(Errno::ENOENT) => fs::rename(new, tree).map_err(Error::file(tree)),
-        Err(Errno::EBUSY) => Err(mount_point(tree)),
-        Err(Errno::EXDEV) => Err(of_lower_layer(tree)),
-        Err(errno @ (Errno::EINVAL | Errno::ENOSYS)) => Err(cannot_exchange(tree, errno)),
+        Err(Errno::NOENT) => fs::rename(new, tree).map_err(Error::file(tree)),
+        Err(Errno::BUSY) => Err(mount_point(tree)),
+        Err(Errno::XDEV) => Err(of_lower_layer(tree)),
+        Err(errno @ (Errno::INVAL | Errno::NOSYS)) => Err(cannot_exchange(tree, errno)),
         Err(errno) => Err(Error::file(tree)(errno.into())),
     }
 }
@@ -83,6 +83,6 @@ fn cannot_exchange(tree: &Path, errno: Errno) -> Error {
         "the file system of {} cannot exchange two directories ({}): put the working copy on another \
          one, such as ext4 or xfs",
         tree.display(),
-        errno.desc()
+        nix::errno::Errno::from_raw(errno.raw_os_error()).desc()
     ))
 }

@@ -14,8 +14,9 @@ use std::path::{Path, PathBuf};
 
 use git2::Oid;
 use nix::errno::Errno;
-use nix::fcntl::{AT_FDCWD, OFlag, RenameFlags, openat, renameat2};
+use nix::fcntl::{OFlag, openat};
 use nix::sys::stat::Mode;
+use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 use super::difference::Difference;
 use super::file_stat::FileStat;
@@ -114,7 +115,7 @@ impl WorkingCopy {
         let Some(directory) = self.open_directory(checkout, change)? else { return Ok(None) };
         let name = disk::join("".as_ref(), &change.path);
         let name = name.file_name().expect("a path of a file ends with a name");
-        renameat2(AT_FDCWD, &new, &directory, name, RenameFlags::RENAME_EXCHANGE)
+        renameat_with(CWD, &new, &directory, name, RenameFlags::EXCHANGE)
             .map_err(|errno| Error::file(&new)(errno.into()))?;
         Ok(Some(directory))
     }

@@ -3,8 +3,8 @@
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
 
-use nix::errno::Errno;
-use nix::fcntl::{AT_FDCWD, RenameFlags, renameat2};
+use rustix::fs::{CWD, RenameFlags, renameat_with};
+use rustix::io::Errno;
 
 use super::journal::{SingleFileChange, UpdateJournal};
 use super::{WorkingCopy, disk};
@@ -51,10 +51,10 @@ impl WorkingCopy {
         let Some(directory) = self.open_directory(checkout, change)? else { return Ok(()) };
         let old = self.waiting_file(change);
         let name = old.file_name().expect("a path of a file ends with a name");
-        let rename = |flags| renameat2(AT_FDCWD, &old, &directory, name, flags);
-        let renamed = match rename(RenameFlags::RENAME_EXCHANGE) {
+        let rename = |flags| renameat_with(CWD, &old, &directory, name, flags);
+        let renamed = match rename(RenameFlags::EXCHANGE) {
             // Somebody has deleted the new file.
-            Err(Errno::ENOENT) => rename(RenameFlags::RENAME_NOREPLACE),
+            Err(Errno::NOENT) => rename(RenameFlags::NOREPLACE),
             renamed => renamed,
         };
         renamed.map_err(|errno| Error::file(&old)(errno.into()))?;

@@ -8,7 +8,7 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use nix::fcntl::{AT_FDCWD, RenameFlags, renameat2};
+use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 use crate::repository::refs::ref_names;
 use crate::repository::{Error, RefUpdate};
@@ -38,9 +38,9 @@ impl LooseRefLock {
 
     /// Gives the reference its new value in one step.
     pub(super) fn commit(mut self) -> Result<(), Error> {
-        let exchange = RenameFlags::RENAME_EXCHANGE;
+        let exchange = RenameFlags::EXCHANGE;
         // Some file systems cannot exchange files.
-        if renameat2(AT_FDCWD, &self.lock, AT_FDCWD, &self.reference, exchange).is_err() {
+        if renameat_with(CWD, &self.lock, CWD, &self.reference, exchange).is_err() {
             fs::rename(&self.lock, &self.reference)?;
             self.is_held = false;
         }
