@@ -353,6 +353,24 @@ fn curl_and_git_trust_the_certificate_by_name_and_by_address() {
     }
 }
 
+/// tests/platforms tries this with those versions.
+#[test]
+fn the_certificate_is_no_authority_and_has_no_key_usage_for_old_openssl_to_reject() {
+    let dir = TempDir::new().unwrap();
+    let names = ["ecconfigd", "localhost"];
+    let mut create = Command::new(env!("CARGO_BIN_EXE_create_ssl_cert"));
+    let user = User::from_uid(geteuid()).unwrap().unwrap().name;
+    succeeded(&create.args(names).arg(dir.path()).arg(user).output().unwrap());
+    let mut show = Command::new("openssl");
+    show.args(["x509", "-noout", "-text", "-in"]).arg(dir.path().join("server.crt"));
+    let text = succeeded(&show.output().unwrap());
+    assert!(!text.contains("X509v3 Key Usage"), "{text}");
+    assert!(
+        text.contains("X509v3 Basic Constraints: critical") && !text.contains("CA:TRUE"),
+        "{text}"
+    );
+}
+
 #[test]
 fn curl_does_not_trust_another_certificate_of_the_same_name() {
     const CANNOT_AUTHENTICATE_PEER: i32 = 60;

@@ -3,9 +3,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use rcgen::{
-    CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, KeyUsagePurpose,
-};
+use rcgen::{CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa};
 
 use super::key::PrivateKey;
 use super::names::Names;
@@ -33,8 +31,11 @@ pub(super) fn issue(
     params.not_before = (now - CLOCK_SKEW).into();
     params.not_after = (now + VALIDITY).into();
     params.serial_number = Some(serial_number()?);
+    // There is no key usage extension: OpenSSL 1.0.2 and 1.1.1g accept a self-signed certificate only if it
+    // has none, or one that allows signing certificates. CA:FALSE keeps the key from vouching for other hosts,
+    // except in 1.0.2, which ignores it in a trusted certificate. A name constraint that excludes every subject
+    // would close that gap, but rustls would then reject this certificate itself.
     params.is_ca = IsCa::ExplicitNoCa;
-    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages =
         vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
     Ok(params.self_signed(&key.issuer()?)?.pem())
