@@ -14,7 +14,7 @@ use super::app::App;
 use super::connection::Connection;
 use super::connection_slots::ConnectionSlots;
 use super::drain::Drain;
-use super::limits::DRAIN_TIMEOUT;
+use super::limits::{ANONYMOUS_DRAIN_TIMEOUT, DRAIN_TIMEOUT};
 use crate::tls::ServerTls;
 
 /// How long to wait for a connection to end when the system has no descriptor for another one.
@@ -160,6 +160,15 @@ impl Acceptor {
 /// Serves a connection until it ends, or has to make room for another one.
 async fn serve(connection: Connection, stream: TcpStream) {
     let (slot, client) = (connection.slot.clone(), connection.client);
+    let mut drain = connection.drain.clone();
+    // Anybody can connect and stall in the handshake or in a request, and nobody is served during a restart.
+    let delays_stop = async {
+        drain.requested().await;
+        Box::pin(sleep(ANONYMOUS_DRAIN_TIMEOUT.get())).await;
+        if slot.client().is_authenticated() {
+            std::future::pending().await
+        }
+    };
     let served = async {
         match connection.slot.admitted().await {
             true => connection.run(stream).await,
@@ -170,6 +179,7 @@ async fn serve(connection: Connection, stream: TcpStream) {
     };
     tokio::select! {
         () = served => {}
+        () = delays_stop => tracing::debug!(%client, "closed the unauthenticated connection of {client} to stop the server"),
         () = slot.client().evicted() => tracing::debug!(%client, "the connection of {client} is closed to make room for others"),
     }
 }

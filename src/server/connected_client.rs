@@ -79,6 +79,10 @@ impl ConnectedClient {
         is_first
     }
 
+    pub(super) fn is_authenticated(&self) -> bool {
+        self.is_authenticated.load(Ordering::Relaxed)
+    }
+
     /// Notes that the client has sent something. Only that of unauthenticated clients matters.
     pub(super) fn is_active(&self) {
         if !self.is_authenticated.load(Ordering::Relaxed) {

@@ -27,6 +27,9 @@ pub const MAX_DISCARDED_BODY: usize = 16 << 20;
 pub const DISCARD_TIMEOUT: Duration = Duration::from_secs(10);
 /// Requests that are in flight when the server stops may go on for this long.
 pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
+/// When the server stops, a connection that has not authenticated is closed after this time.
+pub(crate) static ANONYMOUS_DRAIN_TIMEOUT: Tunable =
+    Tunable::new("ANONYMOUS_DRAIN_TIMEOUT", Duration::from_millis(1500));
 /// A connection that is idle when the server stops is closed after this time: a request may have
 /// been sent before the client could know.
 pub const LAST_REQUEST_TIMEOUT: Duration = Duration::from_millis(500);

@@ -13,7 +13,8 @@ use ecconfigd::server::limits::DRAIN_TIMEOUT;
 use nix::sys::signal::Signal;
 
 use crate::fixture::{
-    Curl, Http2Answer, Options, PATIENCE, Raw, Server, authorization, eventually, frame, succeeds,
+    ANONYMOUS_DRAIN_TIMEOUT, Curl, Http2Answer, Options, PATIENCE, Raw, Server, authorization,
+    eventually, frame, succeeds,
 };
 
 /// More bytes than the buffers of the system between two programs can take.
@@ -199,6 +200,35 @@ fn a_connection_on_which_nothing_is_asked_does_not_hold_the_end_up() {
     assert!(told.elapsed() < Duration::from_secs(15), "{:?}", told.elapsed());
     idle.kill().unwrap();
     idle.wait().unwrap();
+}
+
+#[test]
+fn incomplete_handshakes_and_requests_do_not_delay_the_stop() {
+    let environment = vec![(ANONYMOUS_DRAIN_TIMEOUT.into(), String::new())];
+    let mut server = Server::with(Options { environment, ..Options::default() });
+    let mut handshake = TcpStream::connect(server.address).unwrap();
+    handshake.write_all(b"\x16\x03\x01").unwrap();
+    let mut clients = [(); 3].map(|()| Raw::connect(&server));
+    let [head, body, after_long_poll] = &mut clients;
+    head.send("GET / HTTP/1.1\r\n");
+    body.send("POST /console/login HTTP/1.1\r\nhost: localhost\r\ncontent-length: 99\r\n\r\nname=");
+    // A long poll is followed by a new connection of hyper, which has seen no request yet.
+    let poll = |more: &str| {
+        let login = authorization(&server, "admin");
+        format!("GET /subclusters?wait=1 HTTP/1.1\r\nhost: localhost\r\n{login}{more}\r\n")
+    };
+    after_long_poll.send(poll(""));
+    let etag = after_long_poll.reply().unwrap().header("etag").unwrap().to_owned();
+    after_long_poll.send(poll(&format!("if-none-match: {etag}\r\n")));
+    assert_eq!(after_long_poll.reply().unwrap().status, 304);
+    after_long_poll.send("GET / HTTP/1.1\r\n");
+    let mut http2 = Raw::connect_http2(&server);
+    http2.send(&frame::preface()[..10]);
+
+    let start = Instant::now();
+    assert!(server.stop().success());
+    // Below every other timeout that could have ended them. tests/system measures the two seconds.
+    assert!(start.elapsed() < Duration::from_secs(7), "{:?}", start.elapsed());
 }
 
 /// Tells the server to stop while this command's bytes are on their way, and returns what came of

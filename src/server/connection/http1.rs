@@ -82,7 +82,11 @@ impl Connection {
                 () = all_answered(&requests, has_unsent) => {}
             }
             Pin::new(&mut connection).graceful_shutdown();
-            (&mut connection).await
+            // hyper goes on waiting for a request head that has begun.
+            tokio::select! {
+                result = &mut connection => result,
+                () = all_answered(&requests, has_unsent) => Ok(()),
+            }
         };
         let answer = tokio::select! {
             biased;

@@ -50,4 +50,17 @@ for version in --http1.1 --http2; do
     figure "restart beside an idle client with $version: $took ms"
     check "an idle client with $version does not hold up the others" [ "$took" -lt 5000 ]
 done
+
+beside_host python3 -c '
+import socket, ssl, time
+handshake = socket.create_connection(("localhost", 2027))
+request = ssl._create_unverified_context().wrap_socket(socket.create_connection(("localhost", 2027)))
+request.sendall(b"GET / HTTP/1.1\r\n")
+print("sent", flush=True)
+handshake.recv(1)' >"$WORK/half" 2>&1 &
+within 10 grep -q sent "$WORK/half"
+took=$(restart_ms)
+alone=$(restart_ms)
+figure "restart beside half a request: $took ms, without it: $alone ms"
+check "half a request delays a restart by 2 s at most" [ "$((took - alone))" -le 2000 ]
 check "the server answers" live
