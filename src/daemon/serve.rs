@@ -108,6 +108,7 @@ impl RunningServer {
         tokio::spawn(async move { app.note_revisions().await });
         tokio::spawn(self.status.app.clone().drive_rollouts());
         tokio::spawn(self.status.app.clone().follow_settings());
+        tokio::spawn(self.status.app.clone().follow_member_list());
         tokio::spawn(self.status.app.clone().notify());
         tokio::spawn(watchdog::run(self.status.app.clone(), pings, self.drain.clone()));
         let told = self.announce();

@@ -8,6 +8,7 @@ use super::logging::timed;
 use super::login::LoginAs;
 use super::password::load_service_credentials;
 use super::remote::{Remote, SubclusterHead};
+use super::server_addresses::Learned;
 use super::session::Session;
 use super::trust::TrustStore;
 use super::working_copy::{BOOT, Checkout, WorkingCopy};
@@ -47,7 +48,14 @@ impl Session {
     /// The servers of this node, in the order in which they are asked.
     pub fn servers(&self, working_copy: Option<&WorkingCopy>) -> Result<Vec<Address>, Error> {
         let origin = working_copy.map(WorkingCopy::origin).transpose()?;
-        Ok(server_addresses::addresses(self.cluster_boot()?.as_ref(), origin.as_ref()))
+        working_copy.inspect(|working_copy| self.learn_members_locally(working_copy));
+        let mut learned = Learned::default();
+        if let Some((known, origin)) = self.known_members()?.zip(origin.as_ref()) {
+            let known = known.for_origin(&origin.with_default_port());
+            learned.members = known.addresses();
+            learned.is_origin_removed = known.is_origin_removed(&TrustStore::load(&self.layout)?);
+        }
+        Ok(server_addresses::addresses(self.cluster_boot()?.as_ref(), origin.as_ref(), learned))
     }
 
     /// Calls `ask` with a connection to each of these servers in turn, until one can do what is asked.
@@ -77,6 +85,7 @@ impl Session {
                         remote.log_in(&stored);
                         answer = ask(&mut remote);
                     }
+                    self.learn_members(&mut remote);
                     match answer {
                         Ok(answer) => {
                             self.remember_login();
@@ -113,6 +122,9 @@ impl Session {
         let tls = self.tls(credentials)?;
         let mut remote = timed("connect", || Remote::connect(addresses, tls))?;
         tracing::debug!("{} answers", remote.address());
+        if let Some(known) = self.known_members()? {
+            remote.track_members(known.tag());
+        }
         match credentials.source == PasswordSource::NodeKey && !remote.shows_key() {
             // A server of an earlier version knows no keys.
             true => remote.log_in(&load_service_credentials(&self.layout)?),
@@ -125,7 +137,7 @@ impl Session {
     /// shown.
     pub fn tls(&self, credentials: &Credentials) -> Result<ClientConfig, Error> {
         let trust = TrustStore::load(&self.layout)?.with_own_server(&self.layout);
-        let mut tls = trust.client_config()?;
+        let mut tls = trust.client_config_with(&self.known_members()?.unwrap_or_default())?;
         let own = match credentials.source {
             PasswordSource::NodeKey => NodeIdentity::load(&self.layout)?.map(|own| own.key),
             _ => None,

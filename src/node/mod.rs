@@ -18,6 +18,7 @@
 //! | `subversion` | reads the working copies of the original, for `eccfg takeover` |
 //! | `remote` | talks to the server, and nothing else does |
 //! | `trust`, `login` | which servers this machine trusts, and who eccfg logs in as |
+//! | `failover` | learns the other members of the cluster |
 //! | `identity`, `registration` | the key by which servers know this node, and how it gets one |
 //! | `session`, `locking` | what every command needs: paths, settings, output, and the lock of the working copy |
 
@@ -43,6 +44,7 @@ mod current_directory;
 mod drift;
 mod editor;
 mod error;
+mod failover;
 mod fetch;
 mod file_owner;
 mod first_checkout;

@@ -2,20 +2,33 @@
 
 use crate::momentum::{Address, ClusterBoot, RepoSource};
 
+/// What `auto` has learned about the cluster.
+#[derive(Default)]
+pub struct Learned {
+    /// Tried after the servers that `repo` names.
+    pub members: Vec<Address>,
+    /// Whether the server of the working copy is no longer a member.
+    pub is_origin_removed: bool,
+}
+
 /// The servers to try, in this order and each once. `origin` is the server that the working copy
 /// was checked out from. Without a working copy, the server that `ecconfigd.1` in cluster.boot
 /// names is tried after all others. If no server is named, it is the one on this machine.
-pub fn addresses(boot: Option<&ClusterBoot>, origin: Option<&Address>) -> Vec<Address> {
+pub fn addresses(
+    boot: Option<&ClusterBoot>,
+    origin: Option<&Address>,
+    learned: Learned,
+) -> Vec<Address> {
     let sources = boot.map_or(&[RepoSource::Auto][..], |boot| &boot.repo);
     let named = sources.iter().filter_map(|source| match source {
-        RepoSource::Auto => origin.cloned(),
+        RepoSource::Auto => origin.filter(|_| !learned.is_origin_removed).cloned(),
         RepoSource::Local => Some(this_machine()),
         RepoSource::Server(address) => Some(address.clone()),
     });
     let is_new_node = origin.is_none() && sources.contains(&RepoSource::Auto);
     let installed = boot.filter(|_| is_new_node).and_then(installer_server);
     let mut found: Vec<Address> = Vec::new();
-    for address in named.chain(installed) {
+    for address in named.chain(learned.members).chain(installed) {
         let address = address.with_default_port();
         if !found.iter().any(|other| is_same_server(other, &address)) {
             found.push(address);
@@ -55,7 +68,10 @@ mod tests {
     fn tried(lines: &str, from: Option<&str>) -> Vec<String> {
         let boot = ClusterBoot::parse(&format!("cluster_name=default\n{lines}\n")).unwrap();
         let from = from.map(|text| text.parse().unwrap());
-        addresses(Some(&boot), from.as_ref()).iter().map(ToString::to_string).collect()
+        addresses(Some(&boot), from.as_ref(), Learned::default())
+            .iter()
+            .map(ToString::to_string)
+            .collect()
     }
 
     #[test]
@@ -78,6 +94,6 @@ mod tests {
         for lines in ["", "ecconfigd.1=a b"] {
             assert_eq!(tried(lines, None), ["localhost:2027"], "{lines}");
         }
-        assert_eq!(addresses(None, None), [this_machine()]);
+        assert_eq!(addresses(None, None, Learned::default()), [this_machine()]);
     }
 }

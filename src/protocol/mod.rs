@@ -18,6 +18,7 @@ mod filter;
 mod id;
 pub mod limits;
 mod ls_refs;
+mod member_list;
 mod negotiation;
 pub mod pkt;
 mod push;
@@ -36,6 +37,7 @@ pub use fetch_v2::{V2Command, parse as parse_v2};
 pub use filter::Filter;
 pub use id::Id;
 pub use ls_refs::LsRefs;
+pub use member_list::{KNOWN_MEMBERS_HEADER, MEMBERS_HEADER, member_list, member_list_tag};
 pub use negotiation::{Negotiated, ObjectLookup, ShallowUpdate, answer_v0, answer_v2};
 pub use pkt::{Pkt, PktReader};
 pub use push::{

@@ -21,7 +21,7 @@ use super::status::{LogStatus, MemberStatus, warning};
 use crate::accounts::ClusterAccounts;
 use crate::audit::{AuditNotes, AuditRecord};
 use crate::momentum::is_same_node;
-use crate::protocol::Id;
+use crate::protocol::{Id, member_list};
 use crate::repository::{Applied, Error, InlinePack, Quarantine, SubclusterChange};
 use crate::tls::KeyId;
 
@@ -324,6 +324,18 @@ impl Log {
             None => host_names::all(),
             Some(cluster) => cluster.members().into_values().map(|(m, _)| m.name).collect(),
         }
+    }
+
+    /// The [`member_list`] for nodes, voters first, because the others may be far away. `None` if this server's
+    /// view may be outdated.
+    pub fn member_list(&self) -> Option<String> {
+        let Some(cluster) = self.cluster() else { return Some(String::new()) };
+        if cluster.impairment().is_some() {
+            return None;
+        }
+        let mut members: Vec<_> = cluster.members().into_values().collect();
+        members.sort_by_key(|(_, votes)| !votes);
+        Some(member_list(members.iter().map(|(it, _)| (it.key.as_str(), it.address.as_str()))))
     }
 
     /// The member that a host name means, in its short form or in full.

@@ -89,6 +89,8 @@ pub struct App {
     pub(super) file_cache: FileCache,
     pub(super) large_files: LargeFiles,
     pub(super) drain: Drain,
+    /// Notified when the member list for nodes has changed.
+    pub(super) members_changed: tokio::sync::Notify,
     /// Locked while repositories that could not be read are opened again.
     pub(super) reopening: Arc<Mutex<()>>,
     /// What nodes have reported to this server.
@@ -162,6 +164,7 @@ impl App {
                 MAX_SMALL_ANSWERS_PER_ADDRESS,
             ),
             drain,
+            members_changed: tokio::sync::Notify::new(),
             reopening: Arc::default(),
             nodes,
             all_nodes: ReportCollector::default(),

@@ -42,6 +42,7 @@ mod large_files;
 pub mod limits;
 mod login_attempts;
 mod login_throttle;
+mod member_list;
 mod members;
 mod method;
 mod metrics;

@@ -15,6 +15,7 @@ use super::directory::{DirectoryIndex, IndexEntry};
 use super::error::Error;
 use super::file::{self, FileRequest, redirect};
 use super::in_flight::InFlight;
+use super::member_list::MemberListTag;
 use super::method::{require_get, require_known, require_post};
 use super::request_body::{RequestBody, request_bytes};
 use super::request_log::RequestLog;
@@ -24,7 +25,7 @@ use super::{
     console, cross_site, health, host, info_refs, members, metrics, node_identity, node_key, nodes,
     own_password, receive_pack, saved_files, subclusters, upload_pack,
 };
-use crate::protocol::Service;
+use crate::protocol::{MEMBERS_HEADER, Service};
 use crate::repository::{Subcluster, SubclusterName};
 
 /// The parameter by which a client asks to see everything that has been acknowledged anywhere in
@@ -42,6 +43,7 @@ pub(super) async fn serve(
     slot.client().is_active();
     let log = RequestLog::new(client, &request);
     let is_head = *request.method() == Method::HEAD;
+    let known_members = MemberListTag::of(request.headers());
     let mut progress = Progress::default();
     let result = respond(app, client, (slot, head), request, &mut progress).await;
     let recipient = Recipient { app, caller: progress.caller.as_ref(), client, in_flight };
@@ -54,6 +56,9 @@ pub(super) async fn serve(
         && let Some(head) = progress.subcluster.and_then(|subcluster| subcluster.snapshot().head)
     {
         response.headers_mut().insert(X_CONFIG_REVISION, head.revision.into());
+    }
+    if let Some(list) = progress.caller.and(known_members).and_then(|known| known.update(app)) {
+        response.headers_mut().insert(MEMBERS_HEADER, list);
     }
     log.answered(&response);
     if is_head { without_body(response) } else { response }

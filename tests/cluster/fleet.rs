@@ -34,25 +34,25 @@ impl Node {
             let certificate = machines.all[member].server.as_ref().unwrap().certificate();
             tls::fingerprint(certificate.parent().unwrap()).unwrap().to_string()
         };
-        // Each begins with another member, and knows the others.
-        let order = [number % 3, (number + 1) % 3, (number + 2) % 3];
-        let password = &machines.password;
-        let run = |arguments: &[&str]| {
-            let mut command = node.eccfg();
-            succeeds(
-                command.args(["-u", "admin", "-p", password]).args(arguments).output().unwrap(),
-            );
-        };
-        let first = order[0];
-        let place = ["--fingerprint", &fingerprint(first), &address(first)];
-        run(&[&["bootstrap", "--node-name", &node.name][..], &place].concat());
-        for &other in &order[1..] {
-            run(&["trust", "--fingerprint", &fingerprint(other), &address(other)]);
-        }
+        // Each begins with another member, and learns of the others.
+        let first = number % 3;
+        let mut bootstrap = node.eccfg();
+        bootstrap.args([
+            "-u",
+            "admin",
+            "-p",
+            &machines.password,
+            "bootstrap",
+            "--node-name",
+            &node.name,
+        ]);
+        succeeds(
+            bootstrap
+                .args(["--fingerprint", &fingerprint(first), &address(first)])
+                .output()
+                .unwrap(),
+        );
         let etc = node.etc();
-        let boot = fs::read_to_string(etc.join("cluster.boot")).unwrap();
-        let others = order[1..].iter().map(|&other| address(other)).collect::<Vec<_>>().join(",");
-        fs::write(etc.join("cluster.boot"), format!("{boot}repo=auto,{others}\n")).unwrap();
         let (conf, runs) = (etc.join("conf/a.conf"), node.runs());
         let reload = format!(
             "grep -q refused {0} && echo Reconfigure failed || cp {0} {1}",

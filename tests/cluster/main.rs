@@ -15,6 +15,7 @@ mod damaged_log;
 mod damaged_repository;
 mod deleted_subclusters;
 mod disks;
+mod failover;
 mod fleet;
 mod follow_only;
 mod forgotten_nodes;

@@ -46,6 +46,7 @@ pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) ->
     update_messages::print_checkout(session.output, &paths.tree, &created);
     warn_of_invalid_files(session, &working_copy)?;
     contact.register();
+    session.learn_members(&mut contact.remote);
     match options.singlenode || contact.has_token {
         true => Ok(()),
         false => join::after_bootstrap(session, &mut contact.remote),

@@ -38,6 +38,8 @@ impl<'a> FirstContact<'a> {
         session.caller().forget_password();
         let mut registration = registration(session, &session.paths()?, options)?;
         let mut remote = session.connect_to(&[server], LoginAs::Caller)?;
+        // What is known may be of another cluster, or for another origin. No list has this tag.
+        remote.track_members(0);
         let has_token = session.credentials(LoginAs::Caller)?.source == PasswordSource::Token;
         if let Some(registration) = registration.take_if(|_| has_token) {
             registration.submit(&mut remote)?;

@@ -103,6 +103,7 @@ fn convert(
         .collect::<Result<_, Error>>()?;
     contact.store_password()?;
     contact.register();
+    session.learn_members(&mut contact.remote);
     if !paths.is_named {
         update_cluster_boot(session, options, server)?;
     }

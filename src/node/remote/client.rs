@@ -22,7 +22,7 @@ use super::request_body::RequestStream;
 use super::response::HttpResponse;
 use crate::momentum::Address;
 use crate::node::Credentials;
-use crate::protocol::AGENT;
+use crate::protocol::{AGENT, KNOWN_MEMBERS_HEADER, MEMBERS_HEADER, member_list_tag};
 
 /// An HTTP client of one server.
 pub(super) struct HttpClient {
@@ -41,6 +41,10 @@ pub(super) struct HttpClient {
     connection: Option<HttpConnection>,
     /// Whether a busy server is asked again after a while.
     pub(super) waits_while_busy: bool,
+    /// The tag of the newest member list, if the server is to send other ones.
+    pub(super) known_members: Option<u64>,
+    /// A member list that the server has sent, until it is taken.
+    pub(super) new_members: Option<String>,
 }
 
 impl HttpClient {
@@ -67,6 +71,8 @@ impl HttpClient {
             credentials: None,
             connection,
             waits_while_busy: true,
+            known_members: None,
+            new_members: None,
         })
     }
 
@@ -100,6 +106,11 @@ impl HttpClient {
                 _ => break response,
             }
         };
+        let members = response.headers().get(MEMBERS_HEADER).and_then(|list| list.to_str().ok());
+        if let Some((list, known)) = members.zip(self.known_members.as_mut()) {
+            *known = member_list_tag(list);
+            self.new_members = Some(list.to_owned());
+        }
         Ok(HttpResponse::new(self.runtime(), &self.address, self.credentials.as_ref(), response))
     }
 
@@ -183,6 +194,9 @@ impl HttpClient {
         }
         if let Some(etag) = request.if_none_match.as_ref().and_then(|etag| etag.parse().ok()) {
             headers.insert(IF_NONE_MATCH, etag);
+        }
+        if let Some(tag) = self.known_members {
+            headers.insert(KNOWN_MEMBERS_HEADER, tag.into());
         }
         if self.shows_key
             && let Some(machine) = &self.machine

@@ -115,6 +115,16 @@ impl Remote {
         self.client.waits_while_busy = waits;
     }
 
+    /// Asks the server to send its member list with any response, unless that has this tag.
+    pub fn track_members(&mut self, known: u64) {
+        self.client.known_members = Some(known);
+    }
+
+    /// The member list, if the server has sent one since the last call.
+    pub fn take_members(&mut self) -> Option<String> {
+        self.client.new_members.take()
+    }
+
     /// The address of the server.
     pub fn address(&self) -> &Address {
         &self.client.address

@@ -1,12 +1,13 @@
-//! Which servers this machine trusts: those with a key that somebody has accepted, or those whose
-//! certificate an authority of the operator has signed. There is no other way, and no way around
-//! it.
+//! Which servers this machine trusts: those with a key that somebody has accepted and the other members of
+//! their cluster, or those whose certificate an authority of the operator has signed.
 
+mod members;
 mod storage;
 mod verification;
 
 use rustls::ClientConfig;
 
+pub use members::KnownMembers;
 pub use verification::ServerVerification;
 
 use super::remote::Error;
@@ -62,8 +63,18 @@ impl TrustStore {
     /// # Errors
     /// [`Error::Certificate`] if the authorities' certificates are of no use.
     pub fn client_config(&self) -> Result<ClientConfig, Error> {
+        self.client_config_with(&KnownMembers::default())
+    }
+
+    /// The same, and for these members. With authorities, their certificates are verified like any other.
+    ///
+    /// # Errors
+    /// As [`TrustStore::client_config`].
+    pub fn client_config_with(&self, members: &KnownMembers) -> Result<ClientConfig, Error> {
         let config = match self {
-            Self::Keys(pins) => tls::trust_keys(pins.iter().map(|pin| pin.key).collect()),
+            Self::Keys(pins) => {
+                tls::trust_keys(pins.iter().map(|pin| pin.key).chain(members.keys()).collect())
+            }
             Self::Authorities(text) => {
                 tls::authorities(text.as_bytes()).and_then(tls::trust_authorities)
             }

@@ -125,7 +125,9 @@ impl Watch<'_> {
         let answer = poll_heads(self.session, remote, &working_copy, state.etag.as_deref(), wait)?;
         drop(working_copy);
         self.print_recovery(remote);
-        let is_early = start.elapsed() < wait / 2;
+        // A new member list ends the long poll, too.
+        let has_new_members = self.session.learn_members(remote);
+        let is_early = start.elapsed() < wait / 2 && !has_new_members;
         let delay = match answer {
             HeadsAnswer::Unchanged { is_closing: true } => {
                 return Ok(Delay::up_to(RECONNECT_SPREAD));

@@ -17,6 +17,7 @@ use crate::server::caller::Caller;
 use crate::server::cross_site::is_no_browser;
 use crate::server::error::Error;
 use crate::server::limits::{MAX_LONG_POLL, MAX_QUERY_SUBCLUSTERS};
+use crate::server::member_list::{self, MemberListTag};
 use crate::server::node_identity;
 use crate::server::node_reports::NodeReport;
 use crate::server::query::{parameter, parameters};
@@ -98,6 +99,7 @@ impl StatusQuery {
         let share = app.long_polls.take(caller.client, 1)?;
         // Of all tags that the request may have named, the one that matched is enough.
         let known = status.tag().to_owned();
+        let known_members = MemberListTag::of(headers);
         request.body().in_flight().mark_waiting();
         // This frees the buffer that the request came in, and what there is of a body that nobody
         // reads.
@@ -106,6 +108,7 @@ impl StatusQuery {
         let answered = Box::pin(async {
             tokio::select! {
                 status = wait_for_change(app, (&names, node.as_deref()), &known, self.wait) => status,
+                () = member_list::outdated(app, known_members) => status_list(app, &names, node.as_deref()),
                 revoked = node_identity::revoked(app, caller) => Err(revoked),
             }
         });

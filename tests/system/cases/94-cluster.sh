@@ -73,6 +73,14 @@ for host in cm1 cm2 cm3; do
     check_within 10 "$host knows it" at "$host" logs_in ecuser 'of all of them'
 done
 
+# Nobody has run eccfg on cm1 since the others joined.
+at cm1 in_host systemctl stop ecconfigd.socket ecconfigd.service
+for host in cm1 cm2 cm3; do
+    check "$host: eccfg fails over while the first server is stopped" at "$host" in_host /opt/msys/ecelerity/bin/eccfg pull --auto
+done
+at cm1 in_host systemctl start ecconfigd
+check_within 60 "all of them answer again" at cm1 members_are 3 3
+
 # The first host's power fails.
 begin
 at cm1 host_halt

@@ -1,0 +1,118 @@
+//! Nodes learn the members of the cluster, and use another one while theirs is down.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+
+use crate::fixture::{eventually, fails, succeeds, text};
+use crate::machines::Machines;
+
+/// eccfg below a root, which may be that of a member.
+struct Node(PathBuf);
+
+impl Node {
+    /// Trusts the first member and no other.
+    fn bootstrap(machines: &Machines, root: &Path, name: &str) -> Self {
+        let (node, server) = (Self(root.to_owned()), machines.all[0].running());
+        let fingerprint = ecconfigd::tls::fingerprint(&server.state("apache")).unwrap().to_string();
+        let mut command = node.eccfg(&["-u", "admin", "-p", &machines.password, "bootstrap"]);
+        command.args(["--node-name", name, "--fingerprint", &fingerprint]);
+        succeeds(command.arg(server.address.to_string()).output().unwrap());
+        node
+    }
+
+    fn eccfg(&self, arguments: &[&str]) -> Command {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_eccfg"));
+        command.arg("--root").arg(&self.0).args(arguments).stdin(Stdio::null());
+        command.env("ECCFG_RELOAD", "true").env_remove("ECCFG_PASSWORD");
+        command
+    }
+
+    fn etc(&self, path: &str) -> PathBuf {
+        self.0.join("opt/msys/ecelerity/etc").join(path)
+    }
+
+    fn read(&self, path: &str) -> String {
+        fs::read_to_string(self.etc(path)).unwrap_or_default()
+    }
+
+    fn pull(&self) -> std::process::Output {
+        self.eccfg(&["pull", "--auto"]).output().unwrap()
+    }
+
+    fn trusts(&self, key: &str) -> bool {
+        let members: serde_json::Value =
+            serde_json::from_str(&self.read(".eccfg/members.json")).unwrap_or_default();
+        members["list"].to_string().contains(key) || self.read(".eccfg/trust").contains(key)
+    }
+}
+
+struct Watch(Child);
+
+impl Drop for Watch {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+fn key(machines: &Machines, number: usize) -> String {
+    ecconfigd::tls::key_of(&machines.all[number].running().state("apache")).unwrap().to_string()
+}
+
+#[test]
+fn members_and_nodes_fail_over_without_being_told_of_the_other_members() {
+    let mut machines = Machines::alone(3);
+    let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    // These two exist before the cluster, and nobody runs a command on them afterwards.
+    let member = Node::bootstrap(&machines, machines.all[0].root(), "m0");
+    let watcher = Node::bootstrap(&machines, dirs[0].path(), "watcher");
+    let _watch = Watch(watcher.eccfg(&["watch"]).stdout(Stdio::null()).spawn().unwrap());
+    machines.list(&[0, 1, 2]);
+    (1..3).for_each(|number| machines.join(number));
+    machines.wait_for_members(0..3);
+    let node = Node::bootstrap(&machines, dirs[1].path(), "node");
+    let explicit = Node::bootstrap(&machines, dirs[2].path(), "explicit");
+    let boot =
+        format!("{}repo={}\n", explicit.read("cluster.boot"), machines.all[0].running().address);
+    fs::write(explicit.etc("cluster.boot"), boot).unwrap();
+    eventually("the watcher knows the last member", || watcher.trusts(&key(&machines, 2)));
+    eventually("the first member has saved the list", || {
+        let saved = fs::read_to_string(machines.all[0].running().state("cluster-members"));
+        saved.unwrap().contains(&key(&machines, 2))
+    });
+    (1..3).for_each(|number| machines.catch_up(number));
+
+    machines.stop(0);
+    machines.leader();
+    fs::write(member.etc("conf/default/a.conf"), "# through another member\n").unwrap();
+    let commit =
+        ["-u", "admin", "-p", &machines.password, "commit", "--add-all", "-m", "Add a.conf"];
+    succeeds(member.eccfg(&commit).output().unwrap());
+    (1..3).for_each(|number| machines.catch_up(number));
+    succeeds(node.pull());
+    assert_eq!(node.read("conf/default/a.conf"), "# through another member\n");
+    eventually("the watcher has the commit", || watcher.etc("conf/default/a.conf").exists());
+    assert!(fails(explicit.pull()).contains("refuses the connection"));
+}
+
+#[test]
+fn a_removed_member_is_neither_trusted_nor_tried() {
+    let mut machines = Machines::cluster(3);
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::bootstrap(&machines, dir.path(), "node");
+    let (removed, address) = (key(&machines, 0), machines.all[0].running().address);
+    assert!(node.trusts(&removed));
+    (1..3).for_each(|number| machines.catch_up(number));
+    machines.stop(0);
+    machines.leader();
+    machines.list(&[1, 2]);
+    machines.wait_for_members(1..3);
+    eventually("the node has dropped its key", || {
+        succeeds(node.pull());
+        !node.trusts(&removed)
+    });
+    let output = node.eccfg(&["--debug", "pull", "--auto"]).output().unwrap();
+    assert!(output.status.success() && text(&output).contains("connected"), "{}", text(&output));
+    assert!(!text(&output).contains(&address.to_string()), "{}", text(&output));
+}
