@@ -142,7 +142,7 @@ fn check_empty(state: &Path) -> Result<(), Error> {
     found.sort();
     let state = state.display();
     Err(Error::Refused(format!(
-        "{state} has something already ({}), and nothing is written over it: move that away (mv {state} {state}.old) and keep it until you have looked at what is restored",
+        "{state} is not empty ({}), so nothing was restored. To move its content away, run `mkdir -m 700 {state}.old && find {state}/* -prune ! -name lost+found -exec mv -t {state}.old {{}} +`.",
         found.join(", "),
     )))
 }

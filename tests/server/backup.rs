@@ -343,7 +343,7 @@ fn nothing_is_restored_over_something_or_under_a_running_server() {
     server.stop();
     let output = on(&server.root, &words);
     assert_eq!(output.status.code(), Some(EX_USAGE), "{}", text(&output));
-    assert!(text(&output).contains("has something already (accounts, "), "{}", text(&output));
+    assert!(text(&output).contains("is not empty (accounts, "), "{}", text(&output));
     succeeds(verify(&server.state("")));
 }
 
@@ -372,7 +372,7 @@ fn a_link_in_the_place_of_a_directory_is_not_restored_over() {
     std::os::unix::fs::symlink(empty.path(), state.join("repo")).unwrap();
     let refused = on(root.path(), &["restore", file.to_str().unwrap()]);
     assert_eq!(refused.status.code(), Some(EX_USAGE));
-    assert!(text(&refused).contains("has something already (repo)"), "{refused:?}");
+    assert!(text(&refused).contains("is not empty (repo)"), "{refused:?}");
 }
 
 #[test]
