@@ -72,7 +72,7 @@ fn ask<T: Send + 'static>(
     let servers = session.servers(Some(working_copy)).ok()?;
     let tls = session.tls(&credentials).ok()?;
     let (sender, answer) = channel();
-    thread::spawn(move || {
+    let asking = thread::Builder::new().spawn(move || {
         let answer = Remote::connect(&servers, tls).and_then(|mut remote| {
             remote.log_in(&credentials);
             question(&mut remote)
@@ -80,6 +80,7 @@ fn ask<T: Send + 'static>(
         // Nobody may be waiting any more.
         let _ = sender.send(answer);
     });
+    asking.ok()?;
     let answer = answer.recv_timeout(PATIENCE).ok()?;
     answer.inspect_err(|error| tracing::debug!("the server was asked in vain: {error}")).ok()
 }

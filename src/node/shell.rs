@@ -99,7 +99,8 @@ fn run_in(
         let mut child = shell.spawn()?;
         let group = Pid::from_raw(child.id().cast_signed());
         let (sender, receiver) = channel();
-        thread::spawn(move || sender.send(child.wait()));
+        let waiter = thread::Builder::new().spawn(move || sender.send(child.wait()));
+        waiter.inspect_err(|_| _ = killpg(group, SIGKILL))?;
         let Ok(status) = receiver.recv_timeout(time_limit) else {
             // This fails if the command has just ended.
             let _ = killpg(group, SIGKILL);

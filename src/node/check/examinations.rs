@@ -52,10 +52,15 @@ fn examine_all(contents: Contents) -> HashMap<(Oid, Format), Arc<Examined>> {
             examined.collect::<Vec<_>>()
         };
         let shares = contents.chunks(share);
-        let threads: Vec<_> =
-            shares.map(|share| scope.spawn(move || examine_share(share))).collect();
-        let examined = threads.into_iter().map(|thread| thread.join());
-        examined.flat_map(|share| share.unwrap_or_else(|panic| resume_unwind(panic))).collect()
+        let start = |share| {
+            (share, thread::Builder::new().spawn_scoped(scope, move || examine_share(share)))
+        };
+        let threads: Vec<_> = shares.map(start).collect();
+        let examined = threads.into_iter().flat_map(|(share, thread)| match thread {
+            Ok(thread) => thread.join().unwrap_or_else(|panic| resume_unwind(panic)),
+            Err(_) => examine_share(share),
+        });
+        examined.collect()
     })
 }
 

@@ -1,13 +1,15 @@
 //! Connects to a server over TLS, by the first of its addresses that works.
 
 use std::io::{self, ErrorKind};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
+use std::thread;
 use std::time::Instant;
 
 use rustls::ClientConfig;
 use rustls::pki_types::{CertificateDer, ServerName};
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::TcpStream;
+use tokio::sync::oneshot;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -105,8 +107,8 @@ async fn resolve(address: &Address) -> Result<Vec<SocketAddr>, DialError> {
         // Without a look at /etc/hosts, which may have one family only (RFC 6761, section 6.3).
         return Ok(vec![(Ipv4Addr::LOCALHOST, port).into(), (Ipv6Addr::LOCALHOST, port).into()]);
     }
-    match timeout(RESOLVE_TIMEOUT, lookup_host((host, port))).await {
-        Ok(Ok(found)) => Ok(found.collect()),
+    match timeout(RESOLVE_TIMEOUT, look_up(host.to_owned(), port)).await {
+        Ok(Ok(found)) => Ok(found),
         Ok(Err(error)) => Err(DialError::permanent(format!(
             "the host name {host} cannot be resolved ({error}): check how it is written, and DNS or /etc/hosts"
         ))),
@@ -115,6 +117,13 @@ async fn resolve(address: &Address) -> Result<Vec<SocketAddr>, DialError> {
             RESOLVE_TIMEOUT.as_secs()
         ))),
     }
+}
+
+/// Like tokio's `lookup_host`, which panics if the system allows no thread.
+async fn look_up(host: String, port: u16) -> io::Result<Vec<SocketAddr>> {
+    let (sender, found) = oneshot::channel();
+    thread::Builder::new().spawn(move || sender.send((host, port).to_socket_addrs()))?;
+    Ok(found.await.map_err(io::Error::other)??.collect())
 }
 
 async fn connect(

@@ -2,7 +2,7 @@
 
 use std::sync::mpsc::{self, Receiver, Sender, SyncSender};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::thread::Scope;
+use std::thread::{Builder, Scope};
 
 use super::new_file::NewFile;
 use super::scan::ScannedFile;
@@ -30,15 +30,14 @@ impl ParallelWriter {
     pub fn start<'scope>(scope: &'scope Scope<'scope, '_>, files: usize) -> Self {
         let threads = (files / FILES_PER_THREAD).min(MAX_THREADS);
         let (result_sender, results) = mpsc::channel();
-        let jobs = (threads > 1).then(|| {
-            let (jobs, queue) = mpsc::sync_channel(MAX_QUEUED_FILES);
-            let queue = Arc::new(Mutex::new(queue));
-            for _ in 0..threads {
-                let (queue, result_sender) = (queue.clone(), result_sender.clone());
-                scope.spawn(move || write_queued(&queue, &result_sender));
-            }
-            jobs
-        });
+        let (jobs, queue) = mpsc::sync_channel(MAX_QUEUED_FILES);
+        let queue = Arc::new(Mutex::new(queue));
+        let start = |_: &usize| {
+            let (queue, result_sender) = (queue.clone(), result_sender.clone());
+            Builder::new().spawn_scoped(scope, move || write_queued(&queue, &result_sender)).is_ok()
+        };
+        // If the system allows no thread, this one writes the files.
+        let jobs = (threads > 1 && (0..threads).filter(start).count() > 0).then_some(jobs);
         Self { jobs, results, written: Vec::with_capacity(files) }
     }
 
