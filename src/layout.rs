@@ -110,6 +110,16 @@ impl Layout {
         self.root.join("var/ecconfigd-takeover")
     }
 
+    /// What one run of the service passes to the next until a reboot. systemd-tmpfiles creates it.
+    pub fn runtime(&self) -> PathBuf {
+        self.root.join("run/ecconfigd")
+    }
+
+    /// Where the administrator may put the initial passwords, as `NAME-password`.
+    pub fn credential_store(&self) -> PathBuf {
+        self.root.join("etc/credstore")
+    }
+
     /// What the administrator of a node edits: `/opt/msys/ecelerity/etc`.
     pub fn etc(&self) -> PathBuf {
         self.root.join("opt/msys/ecelerity/etc")

@@ -45,6 +45,7 @@ Next, clone the configuration in another terminal:
 ",
         version::FULL,
     );
+    super::logging::flush();
     // The server works without its banner.
     let _ = stdout().write_all(banner.as_bytes());
 }

@@ -13,7 +13,7 @@ use tokio::time::sleep;
 
 use super::failure::Failure;
 use crate::events;
-use crate::files::FileStamp;
+use crate::files::{self, FileStamp};
 use crate::layout::Layout;
 use crate::tls::{self, Maintenance, Names, Pair, ServerTls};
 
@@ -116,10 +116,15 @@ impl Certificate {
                     );
                 }
             }
-            Err(error) => tracing::error!(
-                "the certificate in {} cannot be used, and the one before goes on being served: {error}",
-                self.dir.display(),
-            ),
+            Err(error) => {
+                let hidden = |name| files::check_visible(&self.dir.join(name)).err();
+                let hidden = ["server.key", "server.crt"].into_iter().find_map(hidden);
+                tracing::error!(
+                    "the certificate in {} cannot be used, and the one before goes on being served: {}",
+                    self.dir.display(),
+                    hidden.map_or(error.to_string(), |hidden| hidden.to_string()),
+                );
+            }
         }
     }
 

@@ -7,8 +7,6 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use libsystemd::logging::connected_to_journal;
-
 use crate::accounts::SERVICE;
 use crate::layout::Layout;
 use crate::{accounts, backup, import, print, repository, takeover, tls};
@@ -28,9 +26,10 @@ const EX_CANTCREAT: u8 = 73;
 const EX_TEMPFAIL: u8 = 75;
 const EX_CONFIG: u8 = 78;
 
-/// What comes after fixing a service. Clients that have connected meanwhile may have made systemd
-/// close the port.
-const RESTART: &str = "; when that is fixed: systemctl reset-failed ecconfigd.socket ecconfigd.service; systemctl start ecconfigd.socket ecconfigd.service";
+/// Whether systemd does not restart the service after this exit code (`RestartPreventExitStatus=` in the unit).
+pub(super) fn is_permanent(code: ExitCode) -> bool {
+    [EX_USAGE, EX_CONFIG].map(ExitCode::from).contains(&code)
+}
 
 /// A failure that ends the program.
 #[derive(Debug)]
@@ -72,6 +71,13 @@ impl Failure {
     /// A call of the operating system failed.
     pub(super) fn system(message: impl Display) -> Self {
         Self::new(EX_OSERR, message)
+    }
+
+    /// The system does not allow another thread.
+    pub(super) fn no_thread(error: io::Error) -> Self {
+        Self::system(format!(
+            "cannot start a thread: {error}. Raise the limit on processes (`ulimit -u`, or TasksMax= of the service)."
+        ))
     }
 
     /// A file or directory cannot be created.
@@ -137,19 +143,16 @@ impl Failure {
     /// the exit code.
     pub(super) fn report(&self) -> ExitCode {
         let Self { code, message } = self;
-        let next_step = if self.stops_service() { RESTART } else { "" };
         if tracing::dispatcher::has_been_set() {
-            tracing::error!(target: TARGET, "{message}{next_step}");
+            tracing::error!(target: TARGET, "{message}");
         } else {
-            print::error(format_args!("ecconfigd: {message}{next_step}"));
+            print::error(format_args!("ecconfigd: {message}"));
         }
         ExitCode::from(*code)
     }
 
-    /// Whether this ends the service, and systemd does not start it again by itself
-    /// (RestartPreventExitStatus= in the unit).
-    fn stops_service(&self) -> bool {
-        matches!(self.code, EX_USAGE | EX_CANTCREAT | EX_CONFIG) && connected_to_journal()
+    pub(super) fn code(&self) -> u8 {
+        self.code
     }
 }
 

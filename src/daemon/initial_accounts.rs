@@ -29,7 +29,7 @@ pub(super) fn make_accounts(layout: &Layout) -> Result<bool, Failure> {
     let known = Accounts::load(&file, &layout.htdigest(), None)?;
     let mut is_generated = false;
     for name in [ADMIN, SERVICE].into_iter().filter(|name| !known.contains(name)) {
-        let password = match credential(name)? {
+        let password = match credential(layout, name)? {
             Some(password) => password,
             None => {
                 is_generated = true;
@@ -59,14 +59,28 @@ fn look_at_original(layout: &Layout, accounts: &Accounts) {
     accounts::differences(layout, accounts).iter().for_each(|line| tracing::warn!("{line}"));
 }
 
-/// The password that systemd passes with LoadCredential= or SetCredential= (systemd.exec(5)), if
-/// any.
-fn credential(name: &str) -> Result<Option<String>, Failure> {
-    let Some(dir) = std::env::var_os("CREDENTIALS_DIRECTORY") else { return Ok(None) };
-    let path = PathBuf::from(dir).join(format!("{name}-password"));
+/// The initial password that the administrator has supplied, if any. systemd passes it with `LoadCredential=`
+/// (systemd.exec(5)), but looks in `/etc/credstore` only since version 251, so the file is also read directly.
+fn credential(layout: &Layout, name: &str) -> Result<Option<String>, Failure> {
+    let file = format!("{name}-password");
+    let passed =
+        std::env::var_os("CREDENTIALS_DIRECTORY").map(|dir| PathBuf::from(dir).join(&file));
+    let is_passed_by_systemd = passed.is_some();
+    let path = passed.filter(|path| path.exists());
+    let path = path.unwrap_or_else(|| layout.credential_store().join(&file));
     let failed = |e| Failure::config(format!("cannot read the credential {}: {e}", path.display()));
     match fs::metadata(&path) {
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
+        // The directory may well be empty: systemd creates it with mode 700.
+        Err(e) if e.kind() == io::ErrorKind::PermissionDenied => {
+            if !is_passed_by_systemd {
+                tracing::warn!(
+                    "cannot look for {} ({e}), so the password of {name} is generated. To choose one, run `ecconfigd passwd {name}`.",
+                    path.display()
+                );
+            }
+            return Ok(None);
+        }
         Err(e) => return Err(failed(e)),
         Ok(metadata) if metadata.len() > MAX_CREDENTIAL => {
             return Err(failed(io::ErrorKind::FileTooLarge.into()));

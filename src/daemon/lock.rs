@@ -4,6 +4,7 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
 use std::process;
 
 use nix::errno::Errno;
@@ -11,6 +12,7 @@ use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc::{self, F_UNLCK, F_WRLCK, O_NOFOLLOW, SEEK_SET};
 
 use super::failure::Failure;
+use super::socket_unit;
 use crate::layout::Layout;
 
 /// The lock. The system releases it when the process ends, however that happens.
@@ -45,8 +47,15 @@ pub(super) fn take(layout: &Layout) -> Result<ServerLock, Failure> {
     let mut file = options.open(&path).map_err(failed)?;
     while !try_lock(&file).map_err(|e| failed(e.into()))? {
         if let Some(holder) = holder(&file).map_err(|e| failed(e.into()))? {
+            let is_beside_service = layout.root() == Path::new("/")
+                && std::env::var_os("NOTIFY_SOCKET").is_none()
+                && socket_unit::is_active();
+            let hint = match is_beside_service {
+                true => socket_unit::STOP_HINT,
+                false => "Stop it first, or use --root.",
+            };
             return Err(Failure::temporary(format!(
-                "another ecconfigd (process {holder}) serves {} already: stop it first, or give --root",
+                "another ecconfigd (process {holder}) serves {} already. {hint}",
                 layout.state().display(),
             )));
         }

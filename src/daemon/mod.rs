@@ -2,6 +2,7 @@
 
 mod args;
 mod audit;
+mod backoff;
 mod backup;
 mod backup_file;
 mod banner;
@@ -26,7 +27,9 @@ mod reload;
 mod restore;
 mod serve;
 mod signals;
+mod socket_unit;
 mod sockets;
+mod state_directory;
 mod status;
 mod system_limits;
 mod takeover;
@@ -43,6 +46,7 @@ use std::process::ExitCode;
 use args::{Args, Command, NotifyCommand, UsersCommand};
 use clap::CommandFactory;
 use failure::Failure;
+use sockets::PassedSockets;
 
 use crate::process;
 
@@ -55,6 +59,19 @@ pub fn command() -> clap::Command {
 pub fn main() -> ExitCode {
     process::harden();
     crate::audit::remember_operator();
+    let mut passed = match PassedSockets::take() {
+        Ok(passed) => passed,
+        Err(failure) => return failure.report(),
+    };
+    let code = run(&mut passed);
+    logging::flush();
+    if failure::is_permanent(code) {
+        passed.reject_waiting_clients();
+    }
+    code
+}
+
+fn run(passed: &mut PassedSockets) -> ExitCode {
     let args = match arguments() {
         Ok(args) => args,
         Err(code) => return code,
@@ -69,8 +86,14 @@ pub fn main() -> ExitCode {
     {
         return failure.report();
     }
+    // The server checks this after its log has started, and `ping` only asks the server.
+    if !matches!(args.command, None | Some(Command::Ping { .. }))
+        && let Err(failure) = state_directory::check_available(&args.layout())
+    {
+        return failure.report();
+    }
     let result = match &args.command {
-        None => serve::serve(&args),
+        None => serve::serve(&args, passed),
         Some(Command::Passwd(options)) => passwd::passwd(&args.layout(), options),
         Some(Command::Users { command: Some(UsersCommand::Add(account)), .. }) => {
             passwd::add(&args.layout(), account)

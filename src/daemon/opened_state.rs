@@ -11,7 +11,7 @@ use super::certificate::Certificate;
 use super::cluster_name::cluster_name;
 use super::failure::Failure;
 use super::lock::{self, ServerLock};
-use super::{first_start, initial_accounts};
+use super::{first_start, initial_accounts, system_limits};
 use crate::replication::{Log, Setting};
 use crate::repository::Store;
 use crate::{accounts, backup};
@@ -32,6 +32,7 @@ impl OpenedState {
     /// # Errors
     /// If another process has the files, or they cannot be used.
     pub(super) fn open(args: &Args) -> Result<Self, Failure> {
+        system_limits::check_threads().map_err(Failure::no_thread)?;
         let layout = args.layout();
         first_start::make_state(&layout)?;
         let lock = lock::take(&layout)?;
@@ -47,10 +48,8 @@ impl OpenedState {
         let store = open(layout.repositories())
             .map_err(|e| Failure::repositories(&layout.repositories(), e))?;
         let store = Arc::new(store);
-        let runtime = runtime::Builder::new_multi_thread()
-            .enable_all()
-            .build()
-            .map_err(|e| Failure::system(format!("cannot start threads: {e}")))?;
+        let runtime = runtime::Builder::new_multi_thread().enable_all().build();
+        let runtime = runtime.map_err(Failure::no_thread)?;
         initial_accounts::make_accounts(&layout)?;
         let setting = Setting {
             layout: layout.clone(),

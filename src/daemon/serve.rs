@@ -11,14 +11,17 @@ use tokio::task::{self, JoinSet};
 use tokio::time::timeout;
 
 use super::args::Args;
+use super::backoff::FailureCount;
 use super::certificate;
-use super::failure::Failure;
+use super::failure::{self, Failure};
 use super::opened_state::OpenedState;
 use super::reload::Reload;
 use super::signals::{SignalRequest, Signals};
 use super::sockets::{self, PassedSockets};
 use super::status::Status;
-use super::{banner, first_start, logging, notify, system_limits, watch, watchdog};
+use super::{
+    banner, first_start, logging, notify, state_directory, system_limits, watch, watchdog,
+};
 use crate::events;
 use crate::layout::Layout;
 use crate::libgit2;
@@ -28,17 +31,34 @@ use crate::server::{Acceptor, App, ConnectionSlots, Drain, Listener, Ping};
 ///
 /// # Errors
 /// If the server cannot be started, or the cluster's log fails.
-pub(super) fn serve(args: &Args) -> Result<(), Failure> {
-    // First, as nothing may have opened a descriptor or started a thread before.
-    let passed = PassedSockets::take()?;
-    logging::start(args.level());
-    args.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+pub(super) fn serve(args: &Args, passed: &mut PassedSockets) -> Result<(), Failure> {
+    // These must come before the first thread.
     system_limits::set_umask();
     system_limits::return_freed_memory();
-    let slots = ConnectionSlots::new(system_limits::raise_descriptors());
     libgit2::configure().map_err(Failure::system)?;
+    logging::start(args.level()).map_err(Failure::no_thread)?;
+    args.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
 
+    let failures = FailureCount::of(&args.layout());
+    failures.wait_and_count(passed);
+    let result = start_and_run(args, passed, failures.clone());
+    let is_restarted = |failure: &Failure| !failure::is_permanent(failure.code().into());
+    if !result.as_ref().is_err_and(is_restarted) {
+        failures.reset();
+    }
+    result
+}
+
+fn start_and_run(
+    args: &Args,
+    passed: &mut PassedSockets,
+    failures: FailureCount,
+) -> Result<(), Failure> {
+    let slots = ConnectionSlots::new(system_limits::raise_descriptors());
     let layout = args.layout();
+    state_directory::check_available(&layout)?;
+    first_start::make_state(&layout)?;
+    state_directory::guard(&layout)?;
     let OpenedState { mut lock, certificate, store, runtime, port, log } = OpenedState::open(args)?;
     first_start::make_repositories(&store, &log)?;
     if args.vote_only && !log.is_member() {
@@ -58,9 +78,8 @@ pub(super) fn serve(args: &Args) -> Result<(), Failure> {
     let reload = Arc::new(Reload { app: app.clone(), certificate: certificate.clone() });
     let reloading = reload.clone();
     watch::start(&layout, move || reloading.accounts());
-    store
-        .start_upkeep(layout.spool())
-        .map_err(|e| Failure::system(format!("cannot start threads: {e}")))?;
+    store.start_upkeep(layout.spool()).map_err(Failure::no_thread)?;
+    runtime.spawn(failures.reset_when_stable());
     let status = Arc::new(Status { addresses, app, certificate });
     let running = RunningServer { layout, status, reload, slots, stop, drain };
     let result = runtime.block_on(running.run(listeners));

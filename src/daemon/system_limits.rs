@@ -1,6 +1,8 @@
-//! What the operating system allows the process: modes of new files, descriptors, and memory.
+//! What the operating system allows the process: modes of new files, descriptors, threads and memory.
 
+use std::sync::RwLock;
 use std::time::Duration;
+use std::{io, thread};
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::stat::{Mode, umask};
@@ -26,6 +28,28 @@ pub(super) fn raise_descriptors() -> u64 {
     }
 }
 
+/// Threads that an idle server needs besides one worker per core: about six permanent ones, and some for
+/// blocking work.
+const MIN_OTHER_THREADS: usize = 12;
+
+/// Checks that the server can have the threads that it needs. tokio panics if it gets none, and queues work
+/// forever if it gets too few.
+///
+/// # Errors
+/// The error of the first thread that cannot be started.
+pub(super) fn check_threads() -> io::Result<()> {
+    let needed = thread::available_parallelism().map_or(1, usize::from) + MIN_OTHER_THREADS;
+    let gate = RwLock::new(());
+    thread::scope(|scope| {
+        let closed = gate.write();
+        let start = |_| thread::Builder::new().spawn_scoped(scope, || drop(gate.read()));
+        let started: io::Result<Vec<_>> = (0..needed).map(start).collect();
+        drop(closed);
+        // Unlike the end of the scope, a join waits until the system has ended the thread.
+        started.map(|threads| threads.into_iter().for_each(|thread| _ = thread.join()))
+    })
+}
+
 /// Allocations of this size and above return to the system when they are freed.
 const MMAP_THRESHOLD: std::ffi::c_int = 4 << 20;
 
@@ -47,9 +71,8 @@ pub(super) fn return_freed_memory() {
         for (option, value) in [(libc::M_MMAP_THRESHOLD, MMAP_THRESHOLD)].into_iter().chain(arenas)
         {
             // SAFETY: mallopt takes two numbers, and there is no second thread yet.
-            if unsafe { libc::mallopt(option, value) } != 1 {
-                tracing::debug!("the allocator keeps more free memory than it should");
-            }
+            // If it fails, the allocator only keeps more free memory.
+            unsafe { libc::mallopt(option, value) };
         }
     }
 }

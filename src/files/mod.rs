@@ -7,12 +7,14 @@ mod file_stamp;
 mod mounts;
 mod owner;
 mod path_control;
+mod replacement;
 mod sync;
 
 pub use act_as_owner::{ActingAsOwner, act_as_owner, act_as_owner_of};
 pub use atomic::{AtomicFile, replace, replace_private};
 pub use file_stamp::FileStamp;
-pub use mounts::{mount_id, mount_points_below};
+pub use mounts::{Unavailable, check_available, check_visible, mount_id, mount_points_below};
 pub use owner::{Owner, OwnerError, become_account, become_user};
 pub use path_control::{first_of_other_user, is_controlled_by_root};
+pub use replacement::on_replacement;
 pub use sync::{remove_durably, sync_dir, sync_tree};

@@ -1,5 +1,5 @@
-//! What is mounted within a directory tree. The device number does not tell: a bind mount has that of
-//! the file system that it shows.
+//! What is mounted, and what should be. Device numbers are not enough for this: a bind mount has that of the
+//! file system that it shows.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -8,17 +8,141 @@ use std::os::fd::AsRawFd;
 use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 
-/// The mount points below a directory, whose path must be canonical (proc_pid_mountinfo(5)).
+/// The directories that `ProtectHome=true` hides (systemd.exec(5)).
+const HOMES: [&str; 3] = ["/home", "/root", "/run/user"];
+/// The kernel's limit for symbolic links in one path (path_resolution(7)).
+const MAX_LINKS: usize = 40;
+
+/// Why a path does not lead to the files that the administrator has put there.
+#[derive(Debug, thiserror::Error)]
+pub enum Unavailable {
+    /// Anything created at the path now would be hidden by the mount later.
+    #[error(
+        "{0} is not mounted, although {1} lists it. Run `mount {0}`, or remove the entry if it is obsolete."
+    )]
+    NotMounted(String, String),
+    /// The service's sandbox hides the path.
+    #[error(
+        "{0} is hidden from this service by ProtectHome=true. Move it out of {1}, or set ProtectHome=no with `systemctl edit`."
+    )]
+    ProtectHome(String, &'static str),
+}
+
+/// A line of `/proc/self/mountinfo` (proc_pid_mountinfo(5)).
+struct Mount {
+    device: PathBuf,
+    /// The directory of the file system that is visible at `point`.
+    root: PathBuf,
+    point: PathBuf,
+}
+
+fn mounts() -> io::Result<Vec<Mount>> {
+    Ok(parse_mounts(&fs::read("/proc/self/mountinfo")?))
+}
+
+fn parse_mounts(table: &[u8]) -> Vec<Mount> {
+    let mount = |line| {
+        let mut fields = fields(line).skip(2);
+        Some(Mount { device: fields.next()?, root: fields.next()?, point: fields.next()? })
+    };
+    table.split(|&byte| byte == b'\n').filter_map(mount).collect()
+}
+
+/// The fields of a line of mountinfo or fstab.
+fn fields(line: &[u8]) -> impl Iterator<Item = PathBuf> {
+    let fields = line.split(u8::is_ascii_whitespace).filter(|field| !field.is_empty());
+    fields.map(|field| OsString::from_vec(unescape(field)).into())
+}
+
+/// The mount points below a directory, whose path must be canonical.
 ///
 /// # Errors
 /// If `/proc` is not mounted.
 pub fn mount_points_below(directory: &Path) -> io::Result<Vec<PathBuf>> {
-    const MOUNT_POINT: usize = 4;
-    let table = fs::read("/proc/self/mountinfo")?;
-    let lines = table.split(|&byte| byte == b'\n');
-    let mount_points = lines.filter_map(|line| line.split(|&b| b == b' ').nth(MOUNT_POINT));
-    let mount_points = mount_points.map(|point| PathBuf::from(OsString::from_vec(unescape(point))));
-    Ok(mount_points.filter(|point| point != directory && point.starts_with(directory)).collect())
+    let points = mounts()?.into_iter().map(|mount| mount.point);
+    Ok(points.filter(|point| point != directory && point.starts_with(directory)).collect())
+}
+
+/// Checks that an absolute path, which need not exist, is on the file system that it is configured to be on.
+///
+/// # Errors
+/// If `/etc/fstab` or a mount unit in `/etc/systemd/system` lists it or one of its parents and that is not
+/// mounted, or like [`check_visible`].
+pub fn check_available(path: &Path) -> Result<(), Unavailable> {
+    const FSTAB: &str = "/etc/fstab";
+    check_visible(path)?;
+    let listed = fstab_points(&fs::read(FSTAB).unwrap_or_default());
+    let resolved = resolve(path);
+    for point in path.ancestors().chain(resolved.ancestors()).filter(|it| it.parent().is_some()) {
+        let name = libsystemd::unit::escape_path(&point.to_string_lossy());
+        let unit = format!("/etc/systemd/system/{name}.mount");
+        let source = match listed.iter().any(|listed| listed == point) {
+            true => FSTAB.to_owned(),
+            false if Path::new(&unit).is_file() => unit,
+            false => continue,
+        };
+        if mounts().is_ok_and(|mounts| !is_mounted(&mounts, &resolve(point))) {
+            return Err(Unavailable::NotMounted(point.display().to_string(), source));
+        }
+    }
+    Ok(())
+}
+
+/// Checks that systemd does not hide an absolute path from this process.
+///
+/// # Errors
+/// If the path, or a symbolic link in it, leads into a directory that `ProtectHome=true` hides.
+pub fn check_visible(path: &Path) -> Result<(), Unavailable> {
+    let resolved = resolve(path);
+    let Some(home) = HOMES.into_iter().find(|home| resolved.starts_with(home)) else {
+        return Ok(());
+    };
+    // systemd mounts an empty directory of this name over it.
+    let hides = |mount: &Mount| {
+        mount.point == Path::new(home) && mount.root.iter().any(|part| part == "inaccessible")
+    };
+    match mounts().is_ok_and(|mounts| mounts.iter().any(hides)) {
+        true => Err(Unavailable::ProtectHome(resolved.display().to_string(), home)),
+        false => Ok(()),
+    }
+}
+
+fn fstab_points(fstab: &[u8]) -> Vec<PathBuf> {
+    let lines = fstab.split(|&byte| byte == b'\n');
+    let entries = lines.filter(|line| !line.trim_ascii_start().starts_with(b"#"));
+    entries.filter_map(|line| fields(line).nth(1)).collect()
+}
+
+/// A directory that is bound onto itself does not count: `ReadWritePaths=` does that in the service's sandbox.
+fn is_mounted(mounts: &[Mount], point: &Path) -> bool {
+    let above = mounts.iter().filter(|mount| mount.point != point);
+    let above = above.filter_map(|mount| Some((mount, point.strip_prefix(&mount.point).ok()?)));
+    let parent = above.max_by_key(|(mount, _)| mount.point.iter().count());
+    let shows_parent = |mount: &Mount| {
+        parent.is_some_and(|(parent, below)| {
+            parent.device == mount.device && parent.root.join(below) == mount.root
+        })
+    };
+    mounts.iter().any(|mount| mount.point == point && !shows_parent(mount))
+}
+
+/// Follows symbolic links like [`fs::canonicalize`], but keeps the part that is missing or inaccessible.
+fn resolve(path: &Path) -> PathBuf {
+    let reversed = |path: &Path| path.iter().rev().map(OsString::from).collect::<Vec<_>>();
+    let (mut resolved, mut rest, mut links) = (PathBuf::new(), reversed(path), 0);
+    while let Some(part) = rest.pop() {
+        if part == ".." {
+            resolved.pop();
+        } else if part != "." {
+            resolved.push(part);
+            if let Some(target) = fs::read_link(&resolved).ok().filter(|_| links < MAX_LINKS) {
+                links += 1;
+                resolved.pop();
+                rest.extend(reversed(&target));
+            }
+        }
+    }
+    resolved
 }
 
 /// The number of the mount that an opened file or directory lies on (proc_pid_fdinfo(5)).
@@ -57,6 +181,38 @@ mod tests {
     #[test]
     fn names_with_blanks_are_read_as_they_are() {
         assert_eq!(unescape(br"/a\040b\134\011c\9"), b"/a b\\\tc\\9");
+    }
+
+    #[test]
+    fn fstab_comments_and_empty_lines_list_nothing() {
+        let fstab =
+            b"# /dev/a /old xfs\n\n  #/dev/b /older xfs\nUUID=1\t/var/a\\040b/  xfs nofail 0 0\n";
+        assert_eq!(fstab_points(fstab), [Path::new("/var/a b")]);
+    }
+
+    #[test]
+    fn a_directory_that_the_sandbox_binds_onto_itself_is_not_mounted() {
+        let is_mounted_with = |line: &str| {
+            let table = format!("1 0 8:1 / / rw\n2 1 8:2 /volume /var rw\n{line}\n");
+            is_mounted(&parse_mounts(table.as_bytes()), Path::new("/var/ecconfigd"))
+        };
+        assert!(!is_mounted_with(""));
+        assert!(!is_mounted_with("3 2 8:2 /volume/ecconfigd /var/ecconfigd rw"));
+        assert!(!is_mounted_with("3 2 8:3 / /var/ecconfigd-old rw"));
+        assert!(is_mounted_with("3 2 8:3 / /var/ecconfigd rw"));
+        assert!(is_mounted_with("3 2 8:2 /volume/disk /var/ecconfigd rw"));
+        assert!(is_mounted_with("3 2 8:1 /volume/ecconfigd /var/ecconfigd rw"));
+    }
+
+    #[test]
+    fn links_are_resolved_even_if_they_dangle_or_loop() {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path().canonicalize().unwrap();
+        for (link, target) in [("a", "./x/../b"), ("b", "/missing/disk"), ("loop", "loop")] {
+            std::os::unix::fs::symlink(target, dir.join(link)).unwrap();
+        }
+        assert_eq!(resolve(&dir.join("a/repo")), Path::new("/missing/disk/repo"));
+        assert_eq!(resolve(&dir.join("loop/repo")), dir.join("loop/repo"));
     }
 
     #[test]

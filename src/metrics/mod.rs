@@ -31,6 +31,7 @@ pub(crate) struct Metrics {
     pub(crate) snapshots_sent: Counter,
     pub(crate) snapshot_install: Histogram,
     pub(crate) auth_failures: Counter,
+    pub(crate) log_messages_dropped: Counter,
     pub(crate) upload_pack_bytes: Counter,
     pub(crate) receive_pack_bytes: Counter,
     pub(crate) propagation: Histogram,
@@ -86,6 +87,11 @@ impl Metrics {
                 durations(),
             ),
             auth_failures: counter(all, "auth_failures", "Wrong passwords and tokens"),
+            log_messages_dropped: counter(
+                all,
+                "log_messages_dropped",
+                "Log messages lost because the journal was stalled",
+            ),
             upload_pack_bytes: counter(all, "upload_pack_bytes", "Packs for fetches"),
             receive_pack_bytes: counter(all, "receive_pack_bytes", "Bodies of pushes"),
             propagation: add(

@@ -16,6 +16,7 @@ use super::Error;
 use super::memory_file::MemoryFile;
 use super::password::PASSWORD_VARIABLE;
 use super::session::Session;
+use crate::files::check_visible;
 
 /// A command that runs longer than this is killed, with all that it has started and not detached.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -109,7 +110,22 @@ fn run_in(
         Ok(Some(Output { status: status?, stdout: stdout.finish()?, stderr: stderr.finish()? }))
     };
     let output = run().map_err(|error| error.to_string())?;
-    output.ok_or_else(|| format!("it did not end within {} s", time_limit.as_secs()))
+    let output =
+        output.ok_or_else(|| format!("it did not end within {} s", time_limit.as_secs()))?;
+    Ok(with_sandbox_hint(command, output))
+}
+
+/// Explains a failure if the command names a file that the unit's sandbox hides: the shell only reports
+/// "Permission denied".
+fn with_sandbox_hint(command: &str, mut output: Output) -> Output {
+    if !output.status.success() {
+        let words = shlex::split(command).unwrap_or_default();
+        let mut paths = words.iter().map(Path::new).filter(|path| path.is_absolute());
+        if let Some(hidden) = paths.find_map(|path| check_visible(path).err()) {
+            output.stderr = [format!("{hidden}\n").as_bytes(), &output.stderr].concat();
+        }
+    }
+    output
 }
 
 /// A shell in a session of its own, whose process group has the id of the process.

@@ -23,7 +23,7 @@ fn a_survivor_goes_on_alone_when_an_administrator_says_so() {
     succeeds(machines.push(0, "default", "some.conf", "kept\n"));
     machines.read(0, "default/boot/some.conf");
     let said = fails(machines.ecconfigd(0, &["recover", "--force-new-cluster"]));
-    assert!(said.contains("stop it first"), "{said}");
+    assert!(said.contains("Stop it first"), "{said}");
     (0..3).for_each(|number| machines.kill(number));
     assert!(fails(machines.ecconfigd(0, &["recover"])).contains("--force-new-cluster"));
     let said = succeeds(machines.ecconfigd(0, &["recover", "--force-new-cluster"]));

@@ -43,6 +43,21 @@ fn the_journal_gets_fields_to_search_by() {
 }
 
 #[test]
+fn a_journal_that_is_stalled_from_the_start_stops_neither_serving_nor_the_exit() {
+    let Some(mut wrapper) = private_mounts() else { return };
+    wrapper.extend(["sh", "-c", JOURNAL, "sh"].map(String::from));
+    let dir = tempdir().unwrap();
+    let path = dir.path().join("socket");
+    let (_journal, filler) = (UnixDatagram::bind(&path).unwrap(), UnixDatagram::unbound().unwrap());
+    filler.set_nonblocking(true).unwrap();
+    while filler.send_to(b"", &path).is_ok() {}
+    let environment = vec![("JOURNAL".into(), dir.path().to_str().unwrap().to_owned())];
+    let mut server = Server::with(Options { wrapper, environment, ..Options::default() });
+    server.git().clone_of("default").push_file("default/a.conf", "a\n");
+    assert!(server.stop().success());
+}
+
+#[test]
 fn without_a_journal_to_be_reached_the_log_goes_to_stderr() {
     let Some(mut wrapper) = private_mounts() else { return };
     wrapper.extend(["sh", "-c", NO_JOURNAL, "sh"].map(String::from));

@@ -30,6 +30,7 @@ mod files;
 mod first_start;
 mod guessing;
 mod health;
+mod host_failures;
 mod htdigest;
 mod incremental_backup;
 mod journal;

@@ -1,23 +1,44 @@
 //! The log. It goes to the journal with all fields if the standard error is connected to the
 //! journal, else to the standard error as text.
+//!
+//! Both can stall, so messages go through a bounded queue. Only a regular file is written directly.
+
+mod journal;
+mod queue;
 
 use std::fmt::{self, Debug};
-use std::io::{IsTerminal, stderr};
+use std::io::{self, IsTerminal, Write, stderr};
+use std::sync::{Arc, OnceLock};
 
-use tracing::Metadata;
+use nix::sys::stat::{SFlag, fstat};
 use tracing::field::Field;
 use tracing::level_filters::LevelFilter;
+use tracing::{Level, Metadata};
 use tracing_subscriber::filter::filter_fn;
+use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::fmt::format::{self, Writer};
-use tracing_subscriber::layer::{Layer, SubscriberExt};
+use tracing_subscriber::fmt::writer::BoxMakeWriter;
+use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
+use self::journal::QueuedJournal;
+use self::queue::{Backlog, Queue};
 use super::failure;
+use crate::metrics::METRICS;
+
+/// The target of the report of dropped messages.
+const DROPPED: &str = module_path!();
+
+/// Set if messages are queued.
+static BACKLOG: OnceLock<Arc<Backlog>> = OnceLock::new();
 
 /// Starts logging at a syslog level from 0 to 7. The reason why the program ends is logged at all
 /// levels. The levels of tracing are one step higher than those of syslog: its `info` is a notice,
 /// and its `debug` is info. tracing-journald maps them in the same way.
-pub(super) fn start(level: u8) {
+///
+/// # Errors
+/// If the thread that writes the log cannot be started.
+pub(super) fn start(level: u8) -> io::Result<()> {
     let max = match level {
         0..=2 => LevelFilter::OFF,
         3 => LevelFilter::ERROR,
@@ -27,23 +48,71 @@ pub(super) fn start(level: u8) {
         _ => LevelFilter::TRACE,
     };
     let is_logged = move |metadata: &Metadata<'_>| match metadata.target() {
-        failure::TARGET => true,
+        failure::TARGET | DROPPED => true,
         target => target.starts_with("ecconfigd") && *metadata.level() <= max,
     };
-    let registry = tracing_subscriber::registry();
-    match journal() {
-        Some(journal) => registry.with(journal.with_filter(filter_fn(is_logged))).init(),
-        None => {
-            let terminal = stderr().is_terminal();
-            let layer = tracing_subscriber::fmt::layer()
-                .with_writer(stderr)
-                .with_ansi(terminal)
-                .with_target(false)
-                // It would panic where nobody reads the standard error any more.
-                .log_internal_errors(false)
-                .fmt_fields(format::debug_fn(write_field));
-            registry.with(layer.with_filter(filter_fn(is_logged))).init();
-        }
+    let registry = move || tracing_subscriber::registry().with(filter_fn(is_logged));
+    if journal::is_available() {
+        registry().with(QueuedJournal(start_queue(journal::writer(registry))?)).init();
+        return Ok(());
+    }
+    let is_file = fstat(stderr()).is_ok_and(|stat| {
+        SFlag::from_bits_truncate(stat.st_mode) & SFlag::S_IFMT == SFlag::S_IFREG
+    });
+    let writer = match is_file {
+        true => BoxMakeWriter::new(stderr),
+        false => BoxMakeWriter::new(start_queue(|line: Vec<u8>| _ = stderr().write_all(&line))?),
+    };
+    let layer = tracing_subscriber::fmt::layer()
+        .with_writer(writer)
+        .with_ansi(stderr().is_terminal())
+        .with_target(false)
+        // It would panic where nobody reads the standard error any more.
+        .log_internal_errors(false)
+        .fmt_fields(format::debug_fn(write_field));
+    registry().with(layer).init();
+    Ok(())
+}
+
+/// Waits until the queued messages are written, for a second at most. Blocks.
+pub(super) fn flush() {
+    if let Some(backlog) = BACKLOG.get() {
+        backlog.wait_until_empty();
+    }
+}
+
+fn start_queue<T: Send + 'static>(write: impl FnMut(T) + Send + 'static) -> io::Result<Queue<T>> {
+    let report = |count| {
+        tracing::warn!(target: DROPPED, "dropped {count} log messages because the log was not accepting them");
+    };
+    let queue = Queue::start(write, METRICS.log_messages_dropped.clone(), report)?;
+    BACKLOG.get_or_init(|| queue.backlog());
+    Ok(queue)
+}
+
+/// Queues one formatted message. The fmt layer writes each in one call.
+struct LineWriter<'a>(&'a Queue<Vec<u8>>, Level);
+
+impl<'a> MakeWriter<'a> for Queue<Vec<u8>> {
+    type Writer = LineWriter<'a>;
+
+    fn make_writer(&'a self) -> LineWriter<'a> {
+        LineWriter(self, Level::ERROR)
+    }
+
+    fn make_writer_for(&'a self, metadata: &Metadata<'_>) -> LineWriter<'a> {
+        LineWriter(self, *metadata.level())
+    }
+}
+
+impl Write for LineWriter<'_> {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        self.0.push(self.1, line.to_vec());
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }
 
@@ -55,13 +124,4 @@ fn write_field(line: &mut Writer<'_>, field: &Field, value: &dyn Debug) -> fmt::
         "message_id" => Ok(()),
         name => write!(line, " {name}={value:?}"),
     }
-}
-
-/// The journal, if the standard error is connected to it. If its socket cannot be used, the lines
-/// still get there through the standard error.
-fn journal() -> Option<tracing_journald::Layer> {
-    libsystemd::logging::connected_to_journal()
-        .then(|| tracing_journald::layer().ok())
-        .flatten()
-        .map(|layer| layer.with_field_prefix(None).with_syslog_identifier("ecconfigd".into()))
 }

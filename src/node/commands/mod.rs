@@ -62,6 +62,9 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
     {
         return check::run_in_clone(session, options, &files, &clone);
     }
+    let tree = session.options.working_copy.clone().unwrap_or(session.layout.working_copy());
+    let tree = std::path::absolute(&tree).map_err(Error::file(&tree))?;
+    crate::files::check_available(&tree).map_err(|error| Error::Refused(error.to_string()))?;
     if command.commits() {
         session.signer.replace(Signer::start(session.options.signing_key.as_deref())?);
     }

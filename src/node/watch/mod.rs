@@ -8,6 +8,7 @@ mod jitter;
 mod shutdown;
 
 use std::time::{Duration, Instant};
+use std::{io, process};
 
 use self::jitter::{Delay, RetryDelays, at_least_half};
 use self::shutdown::Shutdown;
@@ -20,6 +21,7 @@ use super::server_heads::poll_heads;
 use super::session::Session;
 use super::update::{UpdateMode, UpdateResult, update_to};
 use super::working_copy::MergeStrategy;
+use crate::{files, print};
 
 /// How long the server may keep a request open. It would allow a little more.
 const MAX_WAIT: Duration = Duration::from_secs(290);
@@ -43,6 +45,7 @@ const MODE: UpdateMode = UpdateMode {
 /// Runs until a signal ends the process, or until an error that does not go away by itself.
 pub fn run(session: &Session) -> Result<(), Error> {
     let mut watch = Watch { session, shutdown: Shutdown::listen()?, current_error: None };
+    exit_on_replacement(session)?;
     let mut retry_delays = RetryDelays::default();
     loop {
         let error = match watch.follow_server(&mut retry_delays) {
@@ -57,6 +60,24 @@ pub fn run(session: &Session) -> Result<(), Error> {
             Err(error) => return Err(error),
         }
         retry_delays.next().sleep();
+    }
+}
+
+/// Exits if the directory with the working copy is replaced, for example by a late mount. The server would not
+/// report revisions again that this process has installed in the other one.
+fn exit_on_replacement(session: &Session) -> Result<(), Error> {
+    let directory = session.layout.etc();
+    let cause = "moved, unmounted or covered by a mount while eccfg watch was running";
+    let error = Error::file(&directory)(io::Error::other(cause));
+    let (message, code) = (format!("eccfg: {error}"), error.exit_code());
+    let exit = move || {
+        print::error(message);
+        process::exit(code.into());
+    };
+    match files::on_replacement(directory.clone(), exit) {
+        // The node has not been bootstrapped yet.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        watched => watched.map_err(Error::file(&directory)),
     }
 }
 

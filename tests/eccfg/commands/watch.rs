@@ -73,6 +73,23 @@ fn it_stops_with_success_when_it_is_told_to() {
 }
 
 #[test]
+fn it_exits_when_its_directory_is_replaced() {
+    let server = Server::start();
+    let machine = machine(&server);
+    let mut watch = Watch::start(&machine);
+    server.wait_for_log("waits for news");
+    let etc = machine.root.join("opt/msys/ecelerity/etc");
+    fs::rename(&etc, etc.with_extension("old")).unwrap();
+    fs::create_dir(&etc).unwrap();
+    eventually("it exits", || !watch.is_running());
+    assert!(
+        watch.trouble().contains("moved, unmounted or covered by a mount"),
+        "{}",
+        watch.trouble()
+    );
+}
+
+#[test]
 fn what_has_begun_is_finished_first() {
     let server = Server::start();
     let machine = machine(&server);

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# A server that hangs or dies is started again, one that dies at once time and again is not.
+# A server that hangs or dies is restarted, with backoff. No failure closes the port permanently.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 host_make
 drop_in ecconfigd.service <<'END'
@@ -47,24 +47,42 @@ remember
 in_host kill -ABRT "$pid"
 check_within 10 "a server that crashed is started again" another_serves
 
-in_host systemctl restart ecconfigd.service
-for _ in 1 2 3 4 5; do
-    remember
-    in_host kill -KILL "$pid"
-    within 5 another_serves || break
-done
-check_equal failed "$(unit ActiveState)" "after five quick crashes it stays down"
-check_output 'Start request repeated too quickly' "the journal says plainly why" log_of_systemd
-check_code 1 "/etc/init.d/ecconfigd status says that it died" in_host /etc/init.d/ecconfigd status
-check_output 'has failed.*journalctl -u ecconfigd' "and where to look" in_host /etc/init.d/ecconfigd status
-check_code 7 "connections are refused, and not kept waiting for nothing" live
+check_output 'waiting 2 s before starting' "after the third failure it backed off" journal --since "$since"
 
-check "/etc/init.d/ecconfigd start brings it back at once" in_host /etc/init.d/ecconfigd start
-check "it serves again" live
-restarts() {
-    for _ in 1 2 3 4 5 6 7 8; do
-        in_host systemctl restart ecconfigd || return
+# For longer than any start limit, while clients keep connecting.
+starts_during() { # SECONDS
+    local since end=$((SECONDS + $1))
+    since=$(now)
+    while [ "$SECONDS" -lt "$end" ]; do
+        beside_host curl --silent --insecure --max-time 1 "$server/livez" || sleep 0.05
+    done >/dev/null
+    in_host journalctl --quiet --output cat --since "$since" -u ecconfigd.service _PID=1 | grep -c '^Starting' || true
+}
+in_host systemctl stop ecconfigd.service 2>/dev/null
+in_host chown root: /var/ecconfigd/lock
+in_host systemctl --no-block start ecconfigd.service
+starts=$(starts_during 16)
+figure "starts in 16 s of a failure that systemd retries: $starts"
+check "a failure that lasts is retried with backoff" [ "$starts" -ge 3 -a "$starts" -le 7 ]
+check "the port stays open" is_active ecconfigd.socket
+in_host chown ecuser: /var/ecconfigd/lock
+check_within 25 "when its cause is gone, the server recovers by itself" live
+
+echo ECCONFIGD_ARGS=--no-such-option >"$host_root/opt/msys/ecelerity/etc/environment"
+check_code 1 "a configuration error fails the restart" in_host systemctl restart ecconfigd
+starts=$(starts_during 8)
+figure "starts in 8 s of a configuration error, with clients: $starts"
+check "clients do not start it in a tight loop" [ "$starts" -ge 1 -a "$starts" -le 10 ]
+check "the port stays open" is_active ecconfigd.socket
+rm "$host_root/opt/msys/ecelerity/etc/environment"
+check_within 10 "when it is fixed, the next client starts the server" live
+
+restarts() { # UNIT
+    for _ in {1..12}; do
+        in_host systemctl restart "$1" || return
     done
 }
-check "eight restarts by hand are no crashes" restarts
+since=$(now)
+check "twelve restarts of the service succeed" restarts ecconfigd.service
 check "it serves after them" live
+check_equal "" "$(journal --since "$since" | grep 'before starting' || true)" "and none was delayed"

@@ -32,18 +32,6 @@ rm "$host_root/opt/msys/ecelerity/etc/environment"
 in_host chown ecuser: /var/ecconfigd/apache/server.key
 check "fixed, it starts" in_host systemctl start ecconfigd
 
-own_args '--no-such-thing'
-in_host systemctl restart ecconfigd 2>/dev/null || true
-for _ in {1..12}; do
-    live 2>/dev/null || true
-done
-check_output 'when that is fixed: systemctl reset-failed' "the journal says how to open the port again" \
-    journal --output cat --lines 1
-rm "$host_root/opt/msys/ecelerity/etc/environment"
-check "that opens it, whoever has connected meanwhile" \
-    sh_in_host "$(journal --output cat --lines 1 | sed 's/.*when that is fixed: //')"
-check_within 10 "it answers" live
-
 own_args '--log-level loud'
 refuses 64 "loud.*log-level|log-level.*loud" "bad ECCONFIGD_ARGS"
 own_args "\"--log-level 'x\""
@@ -56,10 +44,24 @@ rm "$host_root/opt/msys/ecelerity/etc/environment"
 
 in_host chown root: /var/ecconfigd
 in_host mv /var/ecconfigd/apache /var/ecconfigd/apache.away
-refuses 73 'cannot make the directory /var/ecconfigd/apache' "a directory that cannot be made"
+check_code 1 "a directory that cannot be created: systemctl restart fails" in_host systemctl restart ecconfigd
+check_output 'cannot make the directory /var/ecconfigd/apache' "the journal says so" journal --output cat --lines 3
+check_equal activating "$(unit ActiveState)" "and systemd retries, because a full disk has the same exit code"
 in_host mv /var/ecconfigd/apache.away /var/ecconfigd/apache
 in_host chown ecuser: /var/ecconfigd
 check "fixed, it starts" in_host systemctl start ecconfigd
+
+in_host mv /var/ecconfigd/apache/server.key /home/
+in_host ln -s /home/server.key /var/ecconfigd/apache/
+refuses 78 '/home/server.key is hidden .* ProtectHome' "a key below /home"
+drop_in ecconfigd.service <<<$'[Service]\nProtectHome=no'
+check "the hint helps" in_host systemctl start ecconfigd
+
+stop_hint='systemctl stop ecconfigd.socket ecconfigd.service'
+check_output "$stop_hint" "--debug beside the service names the units" in_host /opt/msys/ecelerity/sbin/ecconfigd --debug
+in_host systemctl stop ecconfigd.service 2>/dev/null
+check_output "holds the port for ecconfigd.socket.*$stop_hint" "so it does beside the socket alone" \
+    in_host /opt/msys/ecelerity/sbin/ecconfigd --debug
 
 in_host systemctl stop ecconfigd.socket ecconfigd.service
 in_host systemd-run --quiet --unit taker systemd-socket-activate --listen 2027 /bin/false

@@ -61,7 +61,7 @@ child_named() { # PATTERN
 }
 
 host_has_booted() {
-    case $(in_host systemctl is-system-running) in
+    case $(in_host systemctl is-system-running || true) in
         running | degraded) ;;
         *) return 1 ;;
     esac
@@ -120,7 +120,7 @@ beside_host() {
 
 # A property of the service, or of another unit.
 unit() { # PROPERTY [UNIT]
-    in_host systemctl show --property="$1" --value "${2:-ecconfigd.service}"
+    in_host systemctl show --property="$1" "${2:-ecconfigd.service}" | sed "s/^$1=//"
 }
 
 is_active() { # UNIT

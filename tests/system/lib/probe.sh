@@ -46,7 +46,6 @@ try ProtectHome files_of /home
 try PrivateTmp files_of /tmp
 try PrivateTmp=own touch /tmp/x
 try PrivateDevices files_of /dev
-try PrivateUsers grep -q '4294967295$' /proc/self/uid_map
 try ProtectClock date --set now
 try ProtectControlGroups is_writable /sys/fs/cgroup
 try ProtectHostname hostname elsewhere

@@ -1,0 +1,74 @@
+//! Sends events to the journal from the queue's thread. tracing-journald writes to a blocking socket and cannot
+//! be given another writer, so each event is copied and replayed to it.
+
+use std::fmt::Debug;
+use std::os::unix::net::UnixDatagram;
+
+use tracing::field::{Field, Value, Visit};
+use tracing::{Dispatch, Event, Metadata, Subscriber};
+use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
+use tracing_subscriber::registry::LookupSpan;
+
+use super::queue::Queue;
+
+/// Whether the standard error is connected to the journal, and its socket can be used. Without the socket,
+/// lines still get there through the standard error.
+pub(super) fn is_available() -> bool {
+    let connect = |socket: UnixDatagram| socket.connect("/run/systemd/journal/socket");
+    libsystemd::logging::connected_to_journal() && UnixDatagram::unbound().and_then(connect).is_ok()
+}
+
+/// An event that has outlived its call site.
+pub(super) struct OwnedEvent {
+    metadata: &'static Metadata<'static>,
+    /// By the index of the field.
+    values: Vec<Option<String>>,
+}
+
+impl Visit for OwnedEvent {
+    fn record_str(&mut self, field: &Field, value: &str) {
+        self.record_debug(field, &format_args!("{value}"));
+    }
+
+    fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
+        if let Some(slot) = self.values.get_mut(field.index()) {
+            *slot = Some(format!("{value:?}"));
+        }
+    }
+}
+
+/// The layer that queues events for [`writer`].
+pub(super) struct QueuedJournal(pub(super) Queue<OwnedEvent>);
+
+impl<S: Subscriber> Layer<S> for QueuedJournal {
+    fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
+        let metadata = event.metadata();
+        let mut owned = OwnedEvent { metadata, values: vec![None; metadata.fields().len()] };
+        event.record(&mut owned);
+        self.0.push(*metadata.level(), owned);
+    }
+}
+
+/// A function that writes an event to the journal, and blocks while that is stalled.
+///
+/// `registry` must filter as the global subscriber does: tracing disables a call site only if all subscribers
+/// agree.
+pub(super) fn writer<S>(registry: impl Fn() -> S) -> impl FnMut(OwnedEvent)
+where
+    S: Subscriber + for<'a> LookupSpan<'a> + Send + Sync,
+{
+    let mut journal = None;
+    move |OwnedEvent { metadata, values }| {
+        // Not earlier, because creating the layer writes to the socket.
+        if journal.is_none() {
+            journal = tracing_journald::layer().ok().map(|layer| {
+                let layer =
+                    layer.with_field_prefix(None).with_syslog_identifier("ecconfigd".into());
+                Dispatch::new(registry().with(layer))
+            });
+        }
+        let Some(journal) = &journal else { return };
+        let values: Vec<_> = values.iter().map(|it| Some(it.as_ref()? as &dyn Value)).collect();
+        journal.event(&Event::new(metadata, &metadata.fields().value_set_all(&values)));
+    }
+}

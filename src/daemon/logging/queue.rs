@@ -1,0 +1,109 @@
+//! A bounded queue between the threads that log and the one that writes.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::mpsc::{Sender, channel};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use prometheus_client::metrics::counter::Counter;
+use tracing::Level;
+
+/// Maximum number of queued messages.
+const CAPACITY: usize = 4096;
+/// Request logs and debug output may fill this much. The rest is for errors, warnings and the audit trail.
+const VERBOSE_CAPACITY: usize = CAPACITY * 3 / 4;
+/// A stalled log must not delay the exit for longer than this.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The number of messages that are queued or being written.
+#[derive(Default)]
+pub(super) struct Backlog(AtomicUsize);
+
+impl Backlog {
+    /// Gives up after [`FLUSH_TIMEOUT`]. Blocks.
+    pub(super) fn wait_until_empty(&self) {
+        let start = Instant::now();
+        while self.len() > 0 && start.elapsed() < FLUSH_TIMEOUT {
+            thread::sleep(Duration::from_millis(1));
+        }
+    }
+
+    fn len(&self) -> usize {
+        self.0.load(Ordering::Acquire)
+    }
+}
+
+/// The sending side, which never blocks.
+pub(super) struct Queue<T> {
+    /// Bounded by `backlog`.
+    sender: Sender<T>,
+    backlog: Arc<Backlog>,
+    dropped: Counter,
+}
+
+impl<T: Send + 'static> Queue<T> {
+    /// Starts the thread that calls `write` for each message. `dropped` counts those that found no room. Once
+    /// there is room again, `report` is called with their number.
+    ///
+    /// # Errors
+    /// If the thread cannot be started.
+    pub(super) fn start(
+        mut write: impl FnMut(T) + Send + 'static,
+        dropped: Counter,
+        report: impl Fn(u64) + Send + 'static,
+    ) -> io::Result<Self> {
+        let (sender, messages) = channel();
+        let queue = Self { sender, backlog: Arc::default(), dropped: dropped.clone() };
+        let backlog = queue.backlog();
+        thread::Builder::new().name("logging".into()).spawn(move || {
+            let mut reported = 0;
+            for message in messages {
+                write(message);
+                let total = dropped.get();
+                if total > reported && backlog.len() <= CAPACITY / 2 {
+                    report(total - std::mem::replace(&mut reported, total));
+                }
+                backlog.0.fetch_sub(1, Ordering::Release);
+            }
+        })?;
+        Ok(queue)
+    }
+
+    pub(super) fn push(&self, level: Level, message: T) {
+        let limit = if level <= Level::INFO { CAPACITY } else { VERBOSE_CAPACITY };
+        let reserve = |length| (length < limit).then_some(length + 1);
+        let has_room = self.backlog.0.fetch_update(Ordering::AcqRel, Ordering::Acquire, reserve);
+        if has_room.is_err() || self.sender.send(message).is_err() {
+            self.dropped.inc();
+        }
+    }
+
+    pub(super) fn backlog(&self) -> Arc<Backlog> {
+        self.backlog.clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc::sync_channel;
+
+    use super::*;
+
+    #[test]
+    fn a_stalled_writer_loses_verbose_messages_first_and_reports_the_loss_once() {
+        let ((write, written), (report, reports)) = (sync_channel(0), channel());
+        let write = move |level| write.send(level).unwrap();
+        let report = move |count| report.send(count).unwrap();
+        let queue = Queue::start(write, Counter::default(), report).unwrap();
+        for level in [Level::DEBUG, Level::INFO] {
+            (0..CAPACITY).for_each(|_| queue.push(level, level));
+        }
+        drop(queue);
+        let written: Vec<Level> = written.iter().collect();
+        assert_eq!(written.len(), CAPACITY);
+        assert_eq!(written.iter().position(|level| *level == Level::INFO), Some(VERBOSE_CAPACITY));
+        assert_eq!(reports.iter().collect::<Vec<_>>(), [CAPACITY as u64]);
+    }
+}

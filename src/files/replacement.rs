@@ -1,0 +1,41 @@
+//! Notices that a path has stopped leading to the same directory.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::path::PathBuf;
+use std::thread;
+use std::time::Duration;
+
+use nix::libc::O_PATH;
+
+/// This polls, because inotify reports no mount on the directory or on one of its parents.
+const INTERVAL: Duration = Duration::from_millis(250);
+
+/// Starts a thread that calls `replaced` once the directory has been moved, deleted, unmounted or covered by
+/// a mount.
+///
+/// # Errors
+/// If the directory cannot be opened, or the thread cannot be started.
+pub fn on_replacement(
+    directory: PathBuf,
+    replaced: impl FnOnce() + Send + 'static,
+) -> io::Result<()> {
+    // While it is open, no other directory can get its inode number.
+    let original = File::options().read(true).custom_flags(O_PATH).open(&directory)?;
+    let identity = |metadata: fs::Metadata| (metadata.dev(), metadata.ino());
+    let expected = identity(original.metadata()?);
+    let is_same = move || match fs::metadata(&directory) {
+        Ok(metadata) => identity(metadata) == expected,
+        // An I/O error is no replacement. Those who use the files report it.
+        Err(error) => error.kind() != ErrorKind::NotFound,
+    };
+    let watch = move || {
+        let _original = original;
+        while is_same() {
+            thread::sleep(INTERVAL);
+        }
+        replaced();
+    };
+    thread::Builder::new().name("replacement".into()).spawn(watch).map(drop)
+}

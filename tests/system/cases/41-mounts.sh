@@ -1,0 +1,47 @@
+#!/usr/bin/env bash
+# File systems that are mounted late, or under a running service.
+. "${BASH_SOURCE[0]%/*}/../lib/case.sh"
+. lib/node.sh
+
+host_make
+install -d "$host_root/srv/state" "$host_root/srv/empty"
+chown --reference="$(state_dir)" "$host_root"/srv/{state,empty}
+# The disk is missing until this file exists.
+printf '[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/usr/bin/test -e /srv/ready\n' \
+    >"$host_root/etc/systemd/system/disk.service"
+echo '/srv/state /var/ecconfigd none bind,nofail,_netdev,x-systemd.requires=disk.service 0 0' >"$host_root/etc/fstab"
+host_boot
+check_code 1 "without its file system the server does not start" in_host systemctl start ecconfigd
+check_output '/var/ecconfigd is not mounted' "and says why" journal
+in_host touch /srv/ready
+check_within 40 "it starts by itself when the mount works" answers
+check "the site is on that file system" test -e "$host_root/srv/state/accounts"
+check_equal repo "$(ls "$(state_dir)")" "and nothing was created underneath"
+
+pid=$(unit MainPID)
+in_host mount --bind /srv/empty /var/ecconfigd
+check_within 5 "a mount over the state directory ends the server" not in_host test -d "/proc/$pid"
+check_output 'covered by a mount' "which says why" journal
+check_within 10 "it does not start on the empty directory" sh_in_host 'journalctl -u ecconfigd | grep -q "holds no site"'
+check_equal "" "$(ls "$host_root/srv/empty")" "and has written nothing there"
+in_host umount /var/ecconfigd
+check_within 40 "it recovers when that mount is gone" answers
+host_remove
+
+host_make
+host_boot
+check_within 10 "the server answers" live
+check "a node is bootstrapped" eccfg bootstrap
+in_host cp -a "$etc" /srv/etc
+in_host systemctl start eccfg-watch
+check_within 10 "it watches" sh_in_host 'ss --no-header -tn state established "( dport = :2027 )" | grep -q .'
+in_host mount --bind /srv/etc "$etc"
+check_within 5 "a mount over the working copy ends eccfg watch" sh_in_host 'journalctl -u eccfg-watch | grep -q "covered by a mount"'
+check_equal auto-restart "$(unit SubState eccfg-watch.service)" "and systemd will restart it"
+
+install -D -m 0755 /bin/true "$host_root/home/postmaster/reload"
+echo ECCFG_RELOAD=/home/postmaster/reload >"$host_root/srv/etc/environment"
+git_admin clone --quiet "$(repository)" "$WORK/clone-mounts"
+commit "$WORK/clone-mounts" default/a.conf '# new' 2>/dev/null
+in_host systemctl restart eccfg-watch
+check_within 20 "a command below /home fails with a hint" sh_in_host 'journalctl -u eccfg-watch | grep -q ProtectHome'
