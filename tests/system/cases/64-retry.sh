@@ -1,0 +1,75 @@
+#!/usr/bin/env bash
+# With a cluster.boot, the init script retries a start that fails for a temporary reason.
+. "${BASH_SOURCE[0]%/*}/../lib/case.sh"
+init=/etc/init.d/ecconfigd
+etc=/opt/msys/ecelerity/etc
+
+# Both return once they have it.
+hold_port() { # SECONDS
+    hold "$1" 's = socket.create_server(("::", 2027), family=socket.AF_INET6, dualstack_ipv6=True)'
+}
+hold_lock() { # SECONDS
+    hold "$1" "f = open('$(state_dir)/lock', 'a'); fcntl.lockf(f, fcntl.LOCK_EX)"
+}
+hold() { # SECONDS PYTHON
+    rm -f "$WORK/held"
+    nsenter --net="/run/netns/$host_network" timeout "$1" python3 -c "import fcntl, socket, time; $2; open('$WORK/held', 'w'); time.sleep(99)" ||
+        true &
+    holder=$!
+    within 10 test -e "$WORK/held"
+}
+release() {
+    pkill --parent "$holder" || true
+    wait "$holder" || true
+}
+stop() {
+    in_host $init stop >/dev/null
+}
+
+retries() { # MANAGER
+    check "$1: a first start" in_host $init start
+    within 20 live
+    stop
+    hold_port 30
+    check_code 1 "$1: without cluster.boot, a port in use fails the start" in_host timeout 20 $init start
+    echo cluster_name=default >"$host_root$etc/cluster.boot"
+    echo TRY=1 >"$host_root$etc/environment"
+    check_code 1 "$1: with it, when the time is over" in_host timeout 20 $init start
+    cp "$WORK/output" "$WORK/words"
+    check_output 'Address already in use' "$1: with the reason" cat "$WORK/words"
+    check_code 1 "$1: and no server runs" in_host pgrep -x ecconfigd
+    rm "$host_root$etc/environment"
+    release
+
+    hold_port 3
+    check "$1: start waits for the port" in_host $init start
+    check "$1: and the server answers" live
+    stop
+    hold_lock 3
+    check "$1: restart waits for the lock" in_host $init restart
+    cp "$WORK/output" "$WORK/words"
+    check_output 'retrying the start, 55 s at most .*another ecconfigd' "$1: and says so" cat "$WORK/words"
+    check "$1: and the server answers" live
+
+    check_code 6 "$1: a usage error is not retried" in_host env EXTRA_ARGS=--no-such-option timeout 15 $init restart
+    check_code 1 "$1: and no server runs" in_host pgrep -x ecconfigd
+    in_host chmod 0 /var/ecconfigd/apache/server.key
+    check_code 6 "$1: nor is a configuration error" in_host timeout 15 $init start
+    in_host chmod 0600 /var/ecconfigd/apache/server.key
+    check "$1: it starts when that is fixed" in_host $init start
+    check_output 'is running: ' "$1: status" in_host $init status
+}
+
+host_make
+host_boot
+retries systemd
+stop
+hold_lock 30
+check_output 'systemd keeps retrying' "systemd: when the time is over, it says what happens next" in_host env TRY=1 $init start
+release
+check_within 20 "systemd: and that is true" is_active ecconfigd.service
+host_remove
+
+host_make
+host_start_plain
+retries plain
