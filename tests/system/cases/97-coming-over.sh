@@ -70,6 +70,12 @@ check_within 30 "nodes get what Subversion took last" has mta2 second
 check_output '^r4 \| admin ' "with its number and author" eccfg_at mta2 log
 check_equal "?    default/mine.txt" "$(eccfg_at mta1 status)" "an unversioned file has stayed"
 check "the other cron job goes on" at mta1 in_host grep ec_rotate /etc/cron.d/msys-ecelerity-others
+check_equal "0 1 * * * root /opt/msys/ecelerity/bin/ec_rotate" \
+    "$(at manager sh_in_host 'cat /etc/cron.d/msys-ecelerity-cluster-mgr*')" "of the manager's cron jobs, only the other one is left"
+check_equal stop "$(at mta1 in_host cat /run/eccfg-action)" "the original's eccfg service was stopped"
+check_code 1 "and is retired" at mta1 sh_in_host 'test -e /etc/init.d/eccfg || test -L /etc/rc3.d/S86eccfg'
+at mta1 host_reboot
+check_code 7 "a node opens no port, after a boot either" at mta1 answers
 check_output 'Committed revision 5' "the old password commits the next revision" new_commit manager third
 check_within 30 "which comes to the nodes" has mta1 third
 check_code 64 "that is not given up unasked" at manager in_host /usr/lib/ecconfigd/ecconfigd takeover --undo

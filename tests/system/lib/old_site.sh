@@ -35,6 +35,11 @@ old_host() {
     original_programs
     original_cron
     echo '0 0 * * * root /opt/msys/ecelerity/bin/ec_rotate' >>"$host_root/etc/cron.d/msys-ecelerity"
+    printf '%s\n' '* * * * * root /opt/msys/ecelerity/bin/eccfg pull --auto' '0 1 * * * root /opt/msys/ecelerity/bin/ec_rotate' |
+        original_file 0644 /etc/cron.d/msys-ecelerity-cluster-mgr
+    printf '#!/bin/sh\n### BEGIN INIT INFO\n# Provides: eccfg\n### END INIT INFO\necho "$1" >/run/eccfg-action\n' |
+        original_file 0755 /etc/init.d/eccfg
+    in_host ln -s ../init.d/eccfg /etc/rc3.d/S86eccfg
     echo cluster_name=default | original_file 0644 /opt/msys/ecelerity/etc/cluster.boot
     in_host install -d -o ecuser -g ecuser /opt/msys/ecelerity/etc/conf
 }
