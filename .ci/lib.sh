@@ -8,7 +8,7 @@ failed=()
 # The names of the steps to run, from the command line. Empty means all.
 selected=("$@")
 for name in "${selected[@]}"; do
-    grep -q "^step $name " "$0" || { echo "error: $0 has no step named $name" >&2 && exit 64; }
+    grep -q "^step $name " ".ci/${0##*/}" || { echo "error: $0 has no step named $name" >&2 && exit 64; }
 done
 # Seconds after which a step counts as hung.
 step_timeout=3600
@@ -81,5 +81,5 @@ apt_install() { # PACKAGE...
 
 # What the README names, and what both scripts need besides. Each suite below tests/ installs its own tools.
 install_common() {
-    apt_install curl openssl openssh-client bsdutils subversion zstd iproute2 dpkg-dev python3-venv groff-base
+    apt_install curl openssl openssh-client bsdutils subversion zstd iproute2 rpm python3-venv groff-base
 }

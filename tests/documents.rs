@@ -298,15 +298,6 @@ fn commands_in(line: &str) -> Vec<String> {
 }
 
 #[test]
-fn both_packages_hold_the_same_files() {
-    let manifest = include_str!("../Cargo.toml");
-    let (deb, rpm) = manifest.split_once("[package.metadata.generate-rpm]").unwrap();
-    let own = ["packaging/deb/", "packaging/rpm/", "LICENSE"];
-    assert!(!assets(deb, &own).is_empty());
-    assert_eq!(assets(deb, &own), assets(rpm, &own));
-}
-
-#[test]
 fn groff_has_nothing_to_say_about_the_manual_pages() {
     if Command::new("groff").arg("--version").output().is_err() {
         return eprintln!("not tested: there is no groff");
@@ -386,16 +377,6 @@ fn actions<'a>(script: &'a str, start: &str) -> BTreeSet<&'a str> {
 
 fn is_of_action(c: char) -> bool {
     c.is_ascii_lowercase() || c == '-'
-}
-
-/// Source and mode of what a package holds, but for its own.
-fn assets<'a>(metadata: &'a str, own: &[&str]) -> BTreeSet<(&'a str, &'a str)> {
-    let lines = metadata.lines().filter_map(|line| line.trim().strip_prefix("{ source = \""));
-    let fields = lines.map(|line| line.split('"').collect::<Vec<_>>());
-    // dpkg compares what it has brought before: see packaging/lib/kept.
-    let fields = fields.filter(|fields| !fields[2].starts_with("/usr/share/ecconfigd/"));
-    let assets = fields.map(|fields| (fields[0], fields[4]));
-    assets.filter(|(source, _)| !own.iter().any(|own| source.starts_with(own))).collect()
 }
 
 /// What stands in the first cell of the tables' rows.

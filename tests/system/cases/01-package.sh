@@ -7,12 +7,14 @@
 listing_of_deb() {
     dpkg-deb --contents "$(package)" | awk '$1 !~ /^d/ { sub(/^\./, "", $6); print $1, $2, $6 }' | sort -k 3
 }
+query_rpm() { # OPTIONS…
+    rpm --query --dbpath "$WORK/rpm" --nosignature --package "$PACKAGES"/*.rpm "$@"
+}
 listing_of_rpm() {
-    rpm --query --dbpath "$WORK/rpm" --nosignature --package "$PACKAGES"/*.rpm --queryformat \
-        '[%{FILEMODES:perms} %{FILEUSERNAME}/%{FILEGROUPNAME} %{FILENAMES}\n]' | grep -v ^d |
+    query_rpm --queryformat '[%{FILEMODES:perms} %{FILEUSERNAME}/%{FILEGROUPNAME} %{FILENAMES}\n]' | grep -v ^d |
         sed 's,/usr/lib/ecconfigd/files,,' | sort -k 3
 }
-documented=$(sed 's/^-\([rwx-]*\)/-\1 0\/0/' <<'END_OF_LIST' | sort -k 3
+documented=$(sed 's/^-\([rwx-]*\)/-\1 root\/root/' <<'END_OF_LIST' | sort -k 3
 -rw-r--r-- /etc/cron.d/msys-ecelerity
 -rwxr-xr-x /etc/init.d/ecconfigd
 -rwxr-xr-x /opt/msys/ecelerity/bin/create_ssl_cert
@@ -98,20 +100,28 @@ in_places_of_others() {
 }
 check_equal "$(in_places_of_others)" "$(looked_at)" "an installation looks for files of others in their places"
 
-if [ -e "$(echo "$PACKAGES"/*.rpm)" ]; then
-    # What each distribution has at a place of its own.
-    there=$(sed -e 's# 0/0 # root/root #' -e 's#/zsh/vendor-completions/#/zsh/site-functions/#' \
-        -e 's#doc/ecconfigd/copyright#licenses/ecconfigd/LICENSE#' \
-        -e 's#lintian/overrides/ecconfigd#../lib/systemd/system-preset/50-ecconfigd.preset#' \
-        -e 's#share/\.\./##' -e '\#/usr/share/ecconfigd/etc/#d' <<<"$documented" | sort -k 3)
-    check_equal "$there" "$(listing_of_rpm)" "so does the .rpm"
-    scriptlets() {
-        rpm --query --dbpath "$WORK/rpm" --nosignature --package "$PACKAGES"/*.rpm --scripts | grep -c 'scriptlet:$'
-    }
-    check_equal 5 "$(scriptlets)" "the .rpm has its scripts"
-else
-    echo "       not checked: there is no .rpm"
-fi
+# What each distribution has at a place of its own.
+there=$(sed -e 's#/zsh/vendor-completions/#/zsh/site-functions/#' \
+    -e 's#doc/ecconfigd/copyright#licenses/ecconfigd/LICENSE#' \
+    -e 's#lintian/overrides/ecconfigd#../lib/systemd/system-preset/50-ecconfigd.preset#' \
+    -e 's#share/\.\./##' -e '\#/usr/share/ecconfigd/etc/#d' <<<"$documented" | sort -k 3)
+check_equal "$there" "$(listing_of_rpm)" "so does the .rpm"
+check_equal 5 "$(query_rpm --scripts | grep -c ' scriptlet (using /bin/sh):$')" "the .rpm has its scripts"
+check_equal "CompressedFileNames FileDigests PayloadFilesHavePrefix" \
+    "$(query_rpm --requires | sed -n 's/^rpmlib(\(.*\)).*/\1/p' | sort | xargs)" \
+    "the .rpm needs only features that rpm 4.11 has"
+check_equal "gzip 8" "$(query_rpm --queryformat '%{PAYLOADCOMPRESSOR} %{FILEDIGESTALGO}')" \
+    "its payload is gzip, and its file digests are SHA-256"
+digests() {
+    rpmkeys --dbpath "$WORK/rpm" --checksig --verbose "$PACKAGES"/*.rpm | sed -n 's/^ *\(.*\) digest: OK$/\1/p' | sort | paste -sd ,
+}
+check_equal "Header SHA1,Header SHA256,MD5,Payload SHA256" "$(digests)" \
+    "it has package digests for rpm 4.11 and for FIPS mode"
+check "the checksums match" env --chdir "$PACKAGES" sha256sum --check --strict SHA256SUMS
+check_equal 3 "$(wc -l <"$PACKAGES/SHA256SUMS")" "and cover all three files"
+check_code 1 "a program that needs a newer glibc fails the build" ../../packaging/check-portable 2.17 /bin/true
+check_code 1 "so does one that needs another library" ../../packaging/check-portable 9.99 /usr/bin/git
+check "but not one that needs neither" ../../packaging/check-portable 9.99 /bin/true
 
 unpacked=$WORK/unpacked
 dpkg-deb --extract "$(package)" "$unpacked"

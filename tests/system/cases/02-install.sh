@@ -12,17 +12,22 @@ enabled() { # UNIT
 
 host_make "$(bare_layer)"
 host_boot
-check "dpkg installs it" dpkg_install "$(package)"
+check_output 'systemctl enable --now ecconfigd' "dpkg installs it, and prints the next step" dpkg_install "$(package)"
 check_equal "" "$(in_host dpkg --audit)" "dpkg finds nothing half done"
 check_equal "" "$(in_host dpkg --verify ecconfigd)" "every file is as it was packed"
-check_equal "enabled disabled disabled disabled disabled" \
+check_equal "disabled disabled disabled disabled disabled" \
     "$(for unit in ecconfigd.socket ecconfigd.service eccfg-pull.timer eccfg-watch.service \
         eccfg-put-running.timer; do
         enabled "$unit"
-    done | paste -sd ' ')" "the socket is enabled, and nothing else"
-check "the socket listens" is_active ecconfigd.socket
-check_code 3 "the service waits for the first connection" is_active ecconfigd.service
-check "the first connection is answered" answers
+    done | paste -sd ' ')" "nothing is enabled"
+check_code 7 "the port is closed" answers
+check "the vendor's installation can write its password file" in_host runuser -u ecuser -- test -w /var/ecconfigd/repo
+check "an upgrade" dpkg_install "$(package_of_version 50.0)"
+host_reboot
+check_code 7 "the port is still closed after that and a boot" answers
+check_equal repo "$(in_host ls /var/ecconfigd)" "and no server has run"
+check "the administrator enables the server" in_host systemctl enable --now ecconfigd
+check "it answers" answers
 check_equal "ecuser:ecuser 755" "$(owner_and_mode /var/ecconfigd)" "/var/ecconfigd is ecuser's"
 check_equal "ecuser:ecuser 600" "$(owner_and_mode /var/ecconfigd/initial-passwords)" \
     "the first passwords are for ecuser and root to read"
@@ -36,33 +41,6 @@ check "it listens after the next boot" is_active ecconfigd.socket
 check "and answers" live
 host_remove
 
-# A machine on which another program has the port.
-host_make "$(bare_layer)"
-host_boot
-in_host systemd-run --quiet --unit taker systemd-socket-activate --listen 2027 /bin/false
-taken() {
-    in_host ss --no-header --listening --tcp --numeric '( sport = :2027 )' | grep -q .
-}
-within 10 taken
-check "port taken: dpkg installs it" dpkg_install "$(package)"
-cp "$WORK/output" "$WORK/words"
-check_output 'its port could not be opened' "port taken: it says that the server does not run" cat "$WORK/words"
-check_output 'systemd-socket-' "port taken: and who has the port" cat "$WORK/words"
-in_host systemctl stop taker
-check "port taken: what it says helps" sh_in_host "$(sed -n 's/^Then: //p' "$WORK/words")"
-check "port taken: the server answers then" answers
-host_remove
-
-# A machine whose administrator lets packages start nothing.
-host_make "$(bare_layer)"
-printf '#!/bin/sh\nexit 101\n' >"$host_root/usr/sbin/policy-rc.d"
-chmod 0755 "$host_root/usr/sbin/policy-rc.d"
-host_boot
-check "with a policy-rc.d: dpkg installs it" dpkg_install "$(package)"
-check_code 3 "with a policy-rc.d: nothing was started" is_active ecconfigd.socket
-check_equal enabled "$(enabled ecconfigd.socket)" "with a policy-rc.d: the socket is enabled all the same"
-host_remove
-
 # sysvinit tells its runlevel, and then packages start things.
 host_make "$(bare_layer)"
 rm "$host_root/sbin/runlevel"
@@ -70,7 +48,8 @@ printf '#!/bin/sh\necho N 2\n' >"$host_root/sbin/runlevel"
 chmod 0755 "$host_root/sbin/runlevel"
 host_start_plain
 check "without systemd: dpkg installs it" dpkg_install "$(package)"
-check_code 0 "without systemd: it was started" in_host /etc/init.d/ecconfigd status
+check_code 3 "without systemd: it was not started" in_host /etc/init.d/ecconfigd status
+check "without systemd: the administrator enables it" sh_in_host 'update-rc.d ecconfigd enable && /etc/init.d/ecconfigd start'
 check "without systemd: it answers" live
 pid=$(in_host cat /run/ecconfigd.pid)
 check "without systemd: dpkg installs another version" dpkg_install "$(package_of_version 99.0)"

@@ -21,6 +21,7 @@ new_version=$(dpkg-deb --field "$(package)" Version)
 host_make "$(bare_layer)"
 host_boot
 check "an older version is installed" dpkg_install "$older"
+enable_socket
 check_within 10 "the server answers" live
 password=$(password admin)
 identity=$(in_host sha256sum /var/ecconfigd/apache/server.key)

@@ -16,6 +16,7 @@ host_make "$(bare_layer)"
 host_boot
 check_equal "" "$(remains)" "there is nothing before"
 check "install" dpkg_install "$(package)"
+enable_socket
 check_within 10 "the server answers" live
 git_admin clone --quiet "$(repository)" "$WORK/clone-kept"
 check "a commit" commit "$WORK/clone-kept" default/kept.conf "this is kept"
@@ -42,5 +43,6 @@ check_equal "" "$(remains)" "nothing remains, the data neither"
 check_equal "" "$(in_host systemctl list-units --all --no-legend --plain 'ecc*')" "systemd has forgotten the units"
 
 check "install after the purge" dpkg_install "$(package)"
+enable_socket
 check_within 10 "the server answers" live
 check "with new passwords" [ "$(password admin)" != "$password" ]

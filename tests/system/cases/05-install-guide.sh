@@ -6,6 +6,8 @@
 . lib/documentation.sh
 
 read_blocks install.md
+tarball=$WORK/tarball-block
+mv "$(grep -l 'tar --extract' "$blocks"/*)" "$tarball"
 secret='correct horse battery staple'
 # What a block asks for.
 answers_of() { # BLOCK
@@ -23,11 +25,14 @@ levels() {
 }
 
 host_make "$(bare_layer)"
+# The restore steps must work there, too.
+mount -t tmpfs -o mode=0755 tmpfs "$(mkdir "$(state_dir)" && state_dir)"
+mkdir -m 0700 "$(state_dir)/lost+found"
 host_boot
 hand_over "$(package)"
 for block in "$blocks"/*; do
     # The package's next version has come.
-    ! grep -q 'apt install' "$block" || [ ! -d "$host_root/var/ecconfigd" ] ||
+    ! grep -q 'apt install' "$block" || [ ! -e "$host_root/var/ecconfigd/accounts" ] ||
         hand_over "$(package_of_version 99.0)"
     mapfile -t answers < <(answers_of "$block")
     check "install.md: $(head -n 1 "$block")" typed "$block" "${answers[@]}"
@@ -41,3 +46,11 @@ check_within 60 "and the service looks after them" \
     sh_in_host 'systemctl --quiet is-active eccfg-watch && grep -q "\"node\"" /var/ecconfigd/nodes'
 check_equal "ECCONFIGD_ARGS='--log-level 6'" "$(levels)" "the log level is set for good"
 check_output 'started' "and the start is told at it" journal --priority notice --lines 20
+host_remove
+
+host_make "$(bare_layer)"
+host_boot
+cp "$PACKAGES"/{*.tar.gz,SHA256SUMS} "$host_root/root/"
+check "install.md: the tarball" typed "$tarball"
+check "its server starts" in_host systemctl enable --now ecconfigd
+check "and answers" live

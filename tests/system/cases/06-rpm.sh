@@ -8,18 +8,22 @@ rpm_in_host() {
     rpm --root "$host_root" --nodeps --ignoreos --nosignature "$@" "$PACKAGES"/*.rpm
 }
 
-if [ ! -e "$(echo "$PACKAGES"/*.rpm)" ]; then
-    echo "       not checked: there is no .rpm"
-    exit
-fi
 host_make "$(bare_layer)"
+# As on RHEL 7, and on RHEL 9 without chkconfig.
+mv "$host_root/usr/bin/systemd-sysusers" "$host_root/root/"
+rm -r "$host_root/etc/init.d"
 check "rpm installs it" rpm_in_host --install
+check_equal rc.d/init.d "$(readlink "$host_root/etc/init.d")" "/etc/init.d is the link that chkconfig has"
+check "the init script is behind it" test -x "$host_root/etc/rc.d/init.d/ecconfigd"
+check_output '^ecuser:.*:/opt/msys/ecelerity:/usr/sbin/nologin$' "ecuser is created without sysusers" cat "$host_root/etc/passwd"
 host_boot
 enabled() {
     in_host systemctl is-enabled ecconfigd.socket ecconfigd.service eccfg-pull.timer \
         eccfg-watch.service eccfg-put-running.timer | paste -sd ' '
 }
-check_equal "enabled disabled disabled disabled disabled" "$(enabled)" "the socket is enabled, and nothing else"
+check_equal "disabled disabled disabled disabled disabled" "$(enabled)" "nothing is enabled"
+check_code 7 "the port is closed" answers
+enable_socket
 check "the first connection is answered" answers
 check_within 10 "it runs as ecuser" in_host pgrep -x -u ecuser ecconfigd
 

@@ -108,6 +108,7 @@ check_equal "/etc/cron.d/msys-ecelerity
 block 2 >"$host_root/root/away"
 check "the commands that it prints move that away" in_host bash -e /root/away
 check "then it is installed" apt_install
+enable_socket
 check_within 10 "and answers" answers
 host_remove
 

@@ -38,6 +38,7 @@ older=$(package_of_version 0.9)
 host_make "$(bare_layer)"
 host_boot
 check "an older version is installed" dpkg_install "$older"
+enable_socket
 check_within 10 "the server answers" answers
 in_host systemctl stop ecconfigd.socket ecconfigd.service
 others_make

@@ -3,6 +3,8 @@
 
 # shellcheck source=host.sh
 . lib/host.sh
+# shellcheck source=old_systemd.sh
+. lib/old_systemd.sh
 
 package() {
     ls "$PACKAGES"/*.deb
@@ -19,11 +21,13 @@ package_of_version() { # VERSION
     echo "$deb"
 }
 
-# An overlay with the package installed above the root file system. Hosts take it as a lower layer.
+# An overlay with the package installed and the socket enabled, above the root file system. Hosts take it as a lower layer.
 install_layer() { # DIRECTORY
     mkdir -p "$1"/{upper,work,root}
     mount -t overlay overlay -o "lowerdir=$ROOTFS,upperdir=$1/upper,workdir=$1/work" "$1/root"
     install_into "$1/root" || { umount "$1/root" && return 1; }
+    systemctl --quiet --root "$1/root" enable ecconfigd.socket
+    [ -z "${ECCONFIGD_SYSTEMD-}" ] || imitate_systemd "$ECCONFIGD_SYSTEMD" "$1/root"
     umount "$1/root"
 }
 
@@ -56,4 +60,9 @@ hand_over() { # PACKAGE
 dpkg_install() { # PACKAGE
     hand_over "$1"
     sh_in_host 'DEBIAN_FRONTEND=noninteractive dpkg --install /root/*.deb'
+}
+
+# What the administrator of a server does after the installation.
+enable_socket() {
+    in_host systemctl --quiet enable --now ecconfigd.socket
 }

@@ -1,7 +1,7 @@
 # The root file system of the test hosts: a small Debian with systemd. Made once; never written to
 # again, for each host has a layer of its own above it.
 
-suite=bookworm
+suite=${ECCONFIGD_DEBIAN:-bookworm}
 suite_packages=systemd,systemd-sysv,dbus,iproute2,procps,ca-certificates
 test_hostname=manager
 
