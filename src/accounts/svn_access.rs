@@ -120,7 +120,7 @@ impl SvnAccess {
 /// The lines with their numbers, without comments. An indented line continues the value before.
 fn joined_lines(text: &str) -> Vec<(usize, String)> {
     let mut lines: Vec<(usize, String)> = Vec::new();
-    for (number, line) in (1..).zip(text.lines()) {
+    for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').lines()) {
         match lines.last_mut() {
             _ if line.trim().is_empty() || line.trim().starts_with('#') => {}
             Some((_, last)) if line.starts_with([' ', '\t']) && !line.contains('=') => {
@@ -140,7 +140,7 @@ mod tests {
     #[test]
     fn the_innermost_section_that_names_a_user_decides() {
         let access = SvnAccess::parse(
-            "[aliases]\nb = two\n[groups]\nops = one,\n  @more\nmore = &b, @ops\n[/]\n* = r\n@ops = rw\n\
+            "\u{feff}[aliases]\nb = two\n[groups]\nops = one,\n  @more\nmore = &b, @ops\n[/]\n* = r\n@ops = rw\n\
              [/boot/a]\ntwo = rw\n~@ops =\n[west:/boot/a]\ntwo = r\n[:glob:/**/x]\none =\n",
         );
         let rights = |repository, path| {

@@ -119,7 +119,7 @@ impl Drop for Place {
 /// Reads the file of authors, if one is named.
 pub(super) fn authors(options: &ConversionOptions) -> Result<AuthorMap, Failure> {
     let read = |path: &Path| {
-        fs::read_to_string(path)
+        fs::read(path)
             .map_err(|error| Failure::usage(format!("{} cannot be read: {error}", path.display())))
     };
     Ok(AuthorMap::parse(&options.authors.as_deref().map(read).transpose()?.unwrap_or_default())?)

@@ -15,11 +15,21 @@ const MAX_MESSAGE: usize = 250_000;
 pub struct AuthorMap(BTreeMap<String, String>);
 
 impl AuthorMap {
-    /// Reads lines `ACCOUNT = NAME <ADDRESS>`, as git-svn(1) does.
+    /// Reads lines `ACCOUNT = NAME <ADDRESS>`, as git-svn(1) does. The file is UTF-8, unless a
+    /// byte order mark says UTF-16.
     ///
     /// # Errors
-    /// [`Error::Refused`] with the number of a line of another form.
-    pub fn parse(text: &str) -> Result<Self, Error> {
+    /// [`Error::Refused`] with the number of a line of another form, or for another encoding.
+    pub fn parse(content: &[u8]) -> Result<Self, Error> {
+        let (text, encoding, is_malformed) = encoding_rs::UTF_8.decode(content);
+        if is_malformed {
+            return Err(Error::Refused(format!(
+                "the authors file is not valid {}\nhint: save it as UTF-8",
+                encoding.name()
+            )));
+        }
+        // Files that were concatenated have further marks.
+        let text = text.replace('\u{feff}', "");
         let author = |line: &str| {
             let (account, rest) = line.split_once('=')?;
             let (name, address) = rest.strip_suffix('>')?.split_once('<')?;
@@ -80,4 +90,22 @@ fn seconds(text: &str) -> Option<i64> {
     let mut next = || parts.next()?.parse::<u8>().ok();
     let date = Date::from_calendar_date(year, Month::try_from(next()?).ok()?, next()?).ok()?;
     Some(date.with_hms(next()?, next()?, next()?).ok()?.assume_utc().unix_timestamp())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn byte_order_marks_are_not_part_of_account_names() {
+        let text = "\u{feff}one = Ö <1@example.com>\r\n\u{feff}two = T <2@example.com>\r\n";
+        let utf16 = |bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect();
+        for content in [text.as_bytes().to_vec(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)]
+        {
+            let AuthorMap(authors) = AuthorMap::parse(&content).unwrap();
+            assert_eq!(authors["one"], "Ö <1@example.com>");
+            assert_eq!(authors["two"], "T <2@example.com>");
+        }
+        assert!(AuthorMap::parse(b"one = \xd6 <1@example.com>").is_err());
+    }
 }
