@@ -8,6 +8,7 @@ use md5::{Digest, Md5};
 use super::Error;
 use super::dump::properties::{self, Properties};
 use super::text_store::{TextId, TextStore};
+use crate::momentum::LineEnding;
 
 /// One version of a file or directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -39,6 +40,14 @@ impl SvnNode {
             TextId::EMPTY => Ok(Properties::new()),
             block => properties::apply(Properties::new(), &texts.get(block)?),
         }
+    }
+
+    /// The line ending that a checkout on Linux gives this file, if it converts it.
+    pub fn line_ending(self, texts: &TextStore) -> Result<Option<LineEnding>, Error> {
+        let properties = self.properties(texts)?;
+        let style =
+            properties.get("svn:eol-style").filter(|_| !properties.contains_key("svn:special"));
+        Ok(style.and_then(|style| LineEnding::of_style(style)))
     }
 
     /// What is in a directory. Nothing is in a file.

@@ -10,9 +10,10 @@ use md5::{Digest, Md5};
 
 use super::Error;
 use super::directory::{hex, join};
-use super::dump::properties::{self, Properties};
+use super::dump::properties;
 use super::import_tag::ImportTag;
 use super::trees::LINK_PREFIX;
+use crate::momentum::LineEnding;
 use crate::print;
 use crate::repository::BOOT;
 
@@ -35,7 +36,7 @@ pub fn export(
             "Subversion's repository must be at a revision from {first} to {newest}, and not at {after}"
         )));
     }
-    to.write_all(b"SVN-fs-dump-format-version: 2\n\n")?;
+    to.write_all(b"SVN-fs-dump-format-version: 3\n\n")?;
     let mut empty = tag.map(|tag| tag.empty_directories).unwrap_or_default();
     for (number, commit) in (first + 1..).zip(commits) {
         // Earlier revisions tell which directories are still empty.
@@ -83,10 +84,8 @@ impl Writer<'_> {
             ("svn:log", text(commit.message_bytes())),
         ];
         writeln!(self.to, "Revision-number: {number}")?;
-        self.content(
-            Some(values.map(|(name, value)| (name.to_owned(), value.into_bytes())).into()),
-            b"",
-        )?;
+        let values = values.map(|(name, value)| (name.to_owned(), value.into_bytes()));
+        self.content(&properties::encode(&values.into()), b"")?;
         let tree = |commit: &Commit<'_>| (FileMode::Tree.into(), commit.tree_id());
         self.change("", commit.parents().next().as_ref().map(tree), Some(tree(commit)))
     }
@@ -104,7 +103,7 @@ impl Writer<'_> {
         }
         let Some((mode, id)) = new else { return Ok(()) };
         if mode != directory {
-            return self.file(path, (mode, id), stays);
+            return self.file(path, (mode, id), old.filter(|_| stays));
         }
         if !stays {
             self.node(path, "Node-kind: dir\nNode-action: add\n\n")?;
@@ -126,29 +125,44 @@ impl Writer<'_> {
             .collect())
     }
 
-    fn file(&mut self, path: &str, (mode, id): Entry, exists: bool) -> Result<(), Error> {
+    fn file(&mut self, path: &str, (mode, id): Entry, old: Option<Entry>) -> Result<(), Error> {
         let prefix = if mode == i32::from(FileMode::Link) { LINK_PREFIX } else { b"" };
         let text = [prefix, self.repository.find_blob(id)?.content()].concat();
-        let (action, length, md5) =
-            (if exists { "change" } else { "add" }, text.len(), hex(Md5::digest(&text).into()));
+        let (action, length, md5) = (
+            if old.is_some() { "change" } else { "add" },
+            text.len(),
+            hex(Md5::digest(&text).into()),
+        );
         self.node(path, &format!("Node-kind: file\nNode-action: {action}\nText-content-length: {length}\nText-content-md5: {md5}\n"))?;
+        if let Some((_, old)) = old {
+            if fits_same_styles(self.repository.find_blob(old)?.content(), &text) {
+                return Ok(self.content(b"", &text)?);
+            }
+            // Old nodes would convert the line endings back, and get other bytes than new nodes.
+            writeln!(self.to, "Prop-delta: true")?;
+            return Ok(self.content(b"D 13\nsvn:eol-style\nPROPS-END\n", &text)?);
+        }
         let flags = [(FileMode::Link, "svn:special"), (FileMode::BlobExecutable, "svn:executable")];
         let flags = flags.into_iter().filter(|(of, _)| i32::from(*of) == mode);
         let properties = flags.map(|(_, name)| (name.to_owned(), b"*".to_vec())).collect();
-        Ok(self.content((!exists).then_some(properties), &text)?)
+        Ok(self.content(&properties::encode(&properties), &text)?)
     }
 
     fn node(&mut self, path: &str, headers: &str) -> io::Result<()> {
         write!(self.to, "Node-path: {}\n{headers}", join("boot", path).trim_end_matches('/'))
     }
 
-    /// Ends the headers of a record, and writes the rest of it.
-    fn content(&mut self, properties: Option<Properties>, text: &[u8]) -> io::Result<()> {
-        let block = properties.as_ref().map(properties::encode).unwrap_or_default();
-        if properties.is_some() {
+    /// Ends the headers of a record, and writes its block of properties and its text.
+    fn content(&mut self, block: &[u8], text: &[u8]) -> io::Result<()> {
+        if !block.is_empty() {
             writeln!(self.to, "Prop-content-length: {}", block.len())?;
         }
         writeln!(self.to, "Content-length: {}\n", block.len() + text.len())?;
-        [&block[..], text, b"\n"].iter().try_for_each(|part| self.to.write_all(part))
+        [block, text, b"\n"].iter().try_for_each(|part| self.to.write_all(part))
     }
+}
+
+/// Whether every `svn:eol-style` that leaves the old text unchanged leaves the new one unchanged too.
+fn fits_same_styles(old: &[u8], new: &[u8]) -> bool {
+    LineEnding::ALL.iter().all(|ending| ending.apply(old) != old || ending.apply(new) == new)
 }

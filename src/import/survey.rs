@@ -130,9 +130,7 @@ fn fate_of(property: &str) -> &'static str {
     match property {
         "svn:executable" => "is the mode of the file now",
         "svn:special" => "is a symbolic link now",
-        "svn:eol-style" => {
-            "is not kept; lines end as they do on Linux today, and are no longer converted"
-        }
+        "svn:eol-style" => "was applied as in a checkout on Linux; later commits are not converted",
         "svn:keywords" => "is not kept; words such as $Id$ are no longer expanded",
         "svn:externals" => {
             "is not kept; nodes get global by themselves, anything else has to be committed"

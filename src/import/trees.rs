@@ -6,6 +6,7 @@ use git2::{FileMode, ObjectType, Oid};
 
 use super::Error;
 use super::directory::{SvnNode, join};
+use super::dump::MAX_TEXT;
 use super::pack_writer::DeltaPackWriter;
 use super::text_store::{TextId, TextStore};
 use crate::repository::refuse_entry;
@@ -54,6 +55,9 @@ impl Trees {
             true if !node.is_directory() => git_file(texts, node)?,
             _ => (FileMode::Blob, Vec::new()),
         };
+        if content.len() > MAX_TEXT {
+            return Ok(Some("has more than 128 MiB with its line endings converted".into()));
+        }
         Ok(refuse_entry(&self.subcluster, path, mode, &content))
     }
 
@@ -106,7 +110,10 @@ impl Trees {
 
 /// The mode and the content of a file in git.
 fn git_file(texts: &TextStore, file: SvnNode) -> Result<(FileMode, Vec<u8>), Error> {
-    let (properties, text) = (file.properties(texts)?, texts.get(file.text)?);
+    let (properties, mut text) = (file.properties(texts)?, texts.get(file.text)?);
+    if let Some(ending) = file.line_ending(texts)? {
+        text = ending.apply(&text);
+    }
     Ok(match text.strip_prefix(LINK_PREFIX) {
         Some(target) if properties.contains_key("svn:special") => (FileMode::Link, target.to_vec()),
         _ if properties.contains_key("svn:executable") => (FileMode::BlobExecutable, text),

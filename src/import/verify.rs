@@ -57,6 +57,17 @@ impl Verification<'_> {
         Ok(self.seen.iter().filter(|(node, _)| !node.is_directory()).count())
     }
 
+    /// The checksum of a file in a checkout. The dump has that of the text before its line endings
+    /// are converted.
+    fn expected_checksum(&self, file: SvnNode) -> Result<Option<[u8; 16]>, Error> {
+        let Some(ending) = file.line_ending(self.texts)? else { return Ok(file.md5) };
+        let stored = self.texts.get(file.text)?;
+        if file.md5 != Some(Md5::digest(&stored).into()) {
+            return Err(Error::damaged("a temporary file of the import is corrupt"));
+        }
+        Ok(Some(Md5::digest(ending.apply(&stored)).into()))
+    }
+
     /// The first path that differs. `found` is the mode and the id that git has for `node`.
     fn difference(
         &mut self,
@@ -72,7 +83,7 @@ impl Verification<'_> {
         }
         if !node.is_directory() {
             let md5 = found.map(|(mode, id)| checksum(repository, mode, id)).transpose()?;
-            return Ok((md5 != node.md5).then(|| path.to_owned()));
+            return Ok((md5 != self.expected_checksum(node)?).then(|| path.to_owned()));
         }
         let tree = found.map(|(_, id)| repository.find_tree(id)).transpose()?;
         let mut unmatched = tree.as_ref().map_or(0, git2::Tree::len);

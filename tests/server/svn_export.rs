@@ -26,3 +26,21 @@ fn the_old_repository_gets_each_revision_and_its_working_copies_follow() {
             .contains("from 2 to 6")
     );
 }
+
+#[test]
+#[ignore = "needs Subversion"]
+fn old_nodes_get_the_committed_line_endings() {
+    let script = "cd boot; for n in kept changed; do echo 1 >$n; svn add $n; svn ps svn:eol-style CRLF $n; svn ps owner x $n; done; ci";
+    let (server, svn) = (Server::start(), Svn::new("default", script));
+    succeeds(server.ecconfigd(&["import-svn", svn.path(), "default"], ""));
+    let clone = server.git().clone_of("default");
+    clone.write("default/a.conf", "no property\r\n");
+    clone.write("kept", "2\r\n");
+    clone.push_file("changed", "2\n");
+    svn.run(&format!(
+        "$ECCONFIGD --root {:?} export-svn default | svnadmin load -q $REPO; svn update -q",
+        server.root
+    ));
+    svn.assert_same_as(&server.repository("default"));
+    assert_eq!(svn.run("svn pg svn:eol-style boot/kept; svn pg owner boot/changed"), "CRLF\nx\n");
+}

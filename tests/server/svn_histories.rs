@@ -48,6 +48,10 @@ histories! {
     mixed_line_ends:
         r"printf 'a\r\nb\nc\r' >mixed; for s in native CRLF LF; do printf 'a\r\nb\r\n' >$s; svn add $s; svn ps svn:eol-style $s $s; done; ci"
         => "svn:eol-style";
+    line_endings_that_are_stored_unconverted:
+        r"printf 'a\r\nb\nc\r' >~/text; for s in native CRLF CR LF; do svnmucc -m Add put /dev/null $URL/boot/$s propset svn:eol-style $s $URL/boot/$s
+        svnmucc -m Edit put ~/text $URL/boot/$s; done
+        svn cp -m Copy $URL/boot/CRLF $URL/boot/copy; svnmucc -m Unset propdel svn:eol-style $URL/boot/CRLF";
     keywords: "echo '$Id$' >k; svn add k; svn ps svn:keywords Id k; ci; echo more >>k; ci" => "svn:keywords";
     externals_and_ignored_files: "svn ps svn:externals 'global https://example.com/g' .; svn ps svn:ignore '*.key' .; ci"
         => "svn:externals" => "boot/default (*.key)";

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Output;
 
-use crate::fixture::{Options, Server, Svn, fails, succeeds};
+use crate::fixture::{Options, Server, Svn, SvnDump, fails, succeeds};
 
 const SECOND: &str = "echo '# 2' >boot/default/a.conf; ci Second";
 
@@ -111,4 +111,29 @@ fn what_no_node_could_check_out_stops_an_import_only_while_it_is_live() {
         assert!(told.contains(left_out), "{told}");
     }
     server.fsck("west");
+}
+
+#[test]
+fn line_endings_are_those_of_a_checkout_on_linux() {
+    const MIXED: &str = "a\r\nb\nc\r";
+    let styles = [
+        ("native", "a\nb\nc\n"),
+        ("LF", "a\nb\nc\n"),
+        ("CRLF", "a\r\nb\r\nc\r\n"),
+        ("CR", "a\rb\rc\r"),
+        ("unknown", MIXED),
+    ];
+    let dump = styles.iter().fold(SvnDump::new(&["boot"]), |dump, (style, _)| {
+        dump.add(&format!("boot/{style}"), MIXED, &[("svn:eol-style", style)])
+    });
+    let dump = dump.add("boot/later", MIXED, &[]).revision();
+    let dump = dump.set("boot/later", &[("svn:eol-style", "native")]).set("boot/LF", &[]);
+    let server = Server::start();
+    succeeds(dump.edit("boot/CRLF", "d\n").import(&server, &["west"]));
+    let show = |file: &str| server.bare("west", &["show", file]);
+    for (style, text) in styles {
+        assert_eq!(show(&format!("boot~:{style}")), text, "{style}");
+    }
+    let later = ["boot~:later", "boot:later", "boot:LF", "boot:CRLF"].map(show);
+    assert_eq!(later, [MIXED, "a\nb\nc\n", MIXED, "d\r\n"]);
 }

@@ -1,10 +1,13 @@
 //! Finds what Subversion has checked out in the imported history: by its number, and confirmed by its content.
 
+use std::fs;
+
 use git2::{Oid, Repository, Signature};
 use md5::{Digest, Md5};
 use sha1::Sha1;
 
-use super::SvnCheckout;
+use super::{BaseFile, Pristine, SvnCheckout};
+use crate::momentum::LineEnding;
 use crate::node::Error;
 use crate::node::history::revisions;
 use crate::node::working_copy::{Checkout, FileVersion, TreeFiles, write_tree};
@@ -25,13 +28,13 @@ impl SvnCheckout {
         })
         };
         let mut files = TreeFiles::new();
-        for (path, (number, checksum)) in &self.files {
-            let version = matching(repository, commit(*number)?, path, checksum.as_deref())?.ok_or_else(|| {
+        for (path, BaseFile { revision: number, pristine }) in &self.files {
+            let version = matching(repository, commit(*number)?, path, pristine.as_ref())?.ok_or_else(|| {
                 Error::Refused(format!("revision {number} of {subcluster} at the server has not the {path:?} that Subversion has checked out here: it is another history; nothing was changed"))
             })?;
             files.insert(path.clone().into_bytes(), version);
         }
-        let numbers = self.files.values().map(|(number, _)| *number).chain([self.revision]);
+        let numbers = self.files.values().map(|file| file.revision).chain([self.revision]);
         let (oldest, newest) =
             (commit(numbers.clone().min().unwrap_or(0))?, commit(numbers.max().unwrap_or(0))?);
         if checkout.files(Some(newest))? == files {
@@ -52,12 +55,12 @@ impl SvnCheckout {
     }
 }
 
-/// A file of a commit, if it is there and has this checksum.
+/// A file of a commit, if it is there and was imported from this text.
 fn matching(
     repository: &Repository,
     commit: Oid,
     path: &str,
-    checksum: Option<&str>,
+    pristine: Option<&Pristine>,
 ) -> Result<Option<FileVersion>, Error> {
     let Ok(entry) = repository.find_commit(commit)?.tree()?.get_path(path.as_ref()) else {
         return Ok(None);
@@ -65,8 +68,22 @@ fn matching(
     let Ok(blob) = repository.find_blob(entry.id()) else { return Ok(None) };
     let version = FileVersion { id: entry.id(), mode: entry.filemode() as u32 };
     let text = [if version.is_link() { &b"link "[..] } else { b"" }, blob.content()].concat();
-    let hex = |sum: &[u8]| sum.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
-    Ok(checksum
-        .is_none_or(|it| it == hex(&Sha1::digest(&text)) || it == hex(&Md5::digest(&text)))
-        .then_some(version))
+    Ok(pristine.is_none_or(|it| it.is_source_of(&text)).then_some(version))
+}
+
+impl Pristine {
+    /// Whether an import can have produced `imported` from this text.
+    fn is_source_of(&self, imported: &[u8]) -> bool {
+        let is_converted =
+            |text: Vec<u8>| LineEnding::ALL.iter().any(|ending| ending.apply(&text) == imported);
+        self.is_checksum_of(imported)
+            || LineEnding::ALL.iter().any(|ending| self.is_checksum_of(&ending.apply(imported)))
+            // Mixed line endings cannot be reconstructed from the imported text.
+            || fs::read(&self.copy).is_ok_and(|text| self.is_checksum_of(&text) && is_converted(text))
+    }
+
+    fn is_checksum_of(&self, text: &[u8]) -> bool {
+        let hex = |sum: &[u8]| sum.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+        self.checksum == hex(&Sha1::digest(text)) || self.checksum == hex(&Md5::digest(text))
+    }
 }

@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::Path;
 
-use super::{SVN, SvnCheckout};
+use super::{BaseFile, Pristine, SVN, SvnCheckout};
 
 const NAME: usize = 0;
 const KIND: usize = 1;
@@ -43,11 +43,11 @@ fn read_directory(checkout: &mut SvnCheckout, root: &Path, prefix: &str) -> Resu
     for entry in entries.split_terminator("\x0c\n") {
         let has =
             |numbers: &[usize]| numbers.iter().any(|number| !field(entry, *number).is_empty());
-        let (name, schedule) = (field(entry, NAME), field(entry, SCHEDULE));
-        let path = format!("{prefix}{}", name.replace("\\x5c", "\\"));
+        let (name, schedule) = (field(entry, NAME).replace("\\x5c", "\\"), field(entry, SCHEDULE));
+        let path = format!("{prefix}{name}");
         checkout.conflicts.extend(has(&CONFLICTS).then(|| path.clone()));
         match field(entry, KIND) {
-            _ if matches!(name, "" | "." | "..") || has(&NOT_THERE) && schedule != "add" => {}
+            _ if matches!(&*name, "" | "." | "..") || has(&NOT_THERE) && schedule != "add" => {}
             // What is missing comes back with the next update, as with Subversion.
             "dir" if !root.join(&path).exists() => {}
             "dir" => read_directory(checkout, root, &format!("{path}/"))?,
@@ -55,12 +55,13 @@ fn read_directory(checkout: &mut SvnCheckout, root: &Path, prefix: &str) -> Resu
                 _ = checkout.added.insert(path)
             }
             _ => {
-                let checksum = (has(&[CHECKSUM]) && schedule != "replace")
-                    .then(|| field(entry, CHECKSUM).to_owned());
+                let pristine = (has(&[CHECKSUM]) && schedule != "replace").then(|| Pristine {
+                    checksum: field(entry, CHECKSUM).to_owned(),
+                    copy: own.join(format!("text-base/{name}.svn-base")),
+                });
                 checkout.deleted.extend((schedule == "delete").then(|| path.clone()));
-                checkout
-                    .files
-                    .insert(path, (field(entry, REVISION).parse().unwrap_or(inherited), checksum));
+                let revision = field(entry, REVISION).parse().unwrap_or(inherited);
+                checkout.files.insert(path, BaseFile { revision, pristine });
             }
         }
     }

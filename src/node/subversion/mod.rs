@@ -6,7 +6,7 @@ mod entries;
 mod wc_db;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::Error;
 use super::printable::printable_list;
@@ -21,13 +21,28 @@ pub struct SvnCheckout {
     pub url: String,
     /// The revision of its root. Files that were committed or updated by themselves have another.
     pub revision: usize,
-    /// The revision of each file, and its MD5 or SHA-1 if that is known.
-    files: BTreeMap<String, (usize, Option<String>)>,
+    files: BTreeMap<String, BaseFile>,
     /// What the next commit would have added.
     pub added: BTreeSet<String>,
     /// What it would have deleted.
     pub deleted: BTreeSet<String>,
     conflicts: Vec<String>,
+}
+
+/// A file as it was checked out.
+#[derive(Debug)]
+struct BaseFile {
+    revision: usize,
+    pristine: Option<Pristine>,
+}
+
+/// The text of a file as the repository stores it, before line endings are converted.
+#[derive(Debug)]
+struct Pristine {
+    /// MD5 or SHA-1.
+    checksum: String,
+    /// Subversion's copy of the text, which may be missing.
+    copy: PathBuf,
 }
 
 impl SvnCheckout {
@@ -40,7 +55,8 @@ impl SvnCheckout {
             return Ok(None);
         }
         let database = root.join(SVN).join("wc.db");
-        let read = if database.exists() { wc_db::read(&database) } else { entries::read(root) };
+        let read =
+            if database.exists() { wc_db::read(&root.join(SVN)) } else { entries::read(root) };
         let checkout = read.map_err(|why| Error::Refused(format!("Subversion's working copy {} cannot be read ({why}): run svn cleanup there, and try again", root.display())))?;
         if checkout.conflicts.is_empty() {
             return Ok(Some(checkout));

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use rusqlite::{Connection, OpenFlags, Row};
 
-use super::SvnCheckout;
+use super::{BaseFile, Pristine, SvnCheckout};
 
 /// Those of Subversion 1.7 to 1.15.
 const FORMATS: RangeInclusive<u32> = 29..=32;
@@ -19,21 +19,22 @@ const FILES: &str = "SELECT local_relpath, op_depth, presence, revision, checksu
 const CONFLICTS: &str = "SELECT local_relpath FROM actual_node
     WHERE coalesce(conflict_data, conflict_new, prop_reject, tree_conflict_data) IS NOT NULL";
 
-pub(super) fn read(file: &Path) -> Result<SvnCheckout, String> {
+pub(super) fn read(metadata: &Path) -> Result<SvnCheckout, String> {
     let text = |error: rusqlite::Error| error.to_string();
     let database =
-        Connection::open_with_flags(file, OpenFlags::SQLITE_OPEN_READ_ONLY).map_err(text)?;
+        Connection::open_with_flags(metadata.join("wc.db"), OpenFlags::SQLITE_OPEN_READ_ONLY)
+            .map_err(text)?;
     let number = |query| database.query_row(query, [], |row| row.get::<_, u32>(0)).map_err(text);
     match number("PRAGMA user_version")? {
         format if !FORMATS.contains(&format) => Err(format!("its format {format} is unknown")),
         _ if number("SELECT count(*) FROM work_queue")? > 0 => {
             Err("a command is at work, or was interrupted".into())
         }
-        _ => checkout(&database).map_err(text),
+        _ => checkout(&database, metadata).map_err(text),
     }
 }
 
-fn checkout(database: &Connection) -> rusqlite::Result<SvnCheckout> {
+fn checkout(database: &Connection, metadata: &Path) -> rusqlite::Result<SvnCheckout> {
     let (url, revision): (_, u32) = database.query_row(ROOT, [], |row| row.try_into())?;
     let conflicts =
         database.prepare(CONFLICTS)?.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?;
@@ -41,17 +42,23 @@ fn checkout(database: &Connection) -> rusqlite::Result<SvnCheckout> {
         SvnCheckout { url, revision: revision as usize, conflicts, ..SvnCheckout::default() };
     database
         .prepare(FILES)?
-        .query_map([], |row| add_file(&mut checkout, row))?
+        .query_map([], |row| add_file(&mut checkout, row, metadata))?
         .collect::<Result<(), _>>()?;
     Ok(checkout)
 }
 
-fn add_file(checkout: &mut SvnCheckout, row: &Row<'_>) -> rusqlite::Result<()> {
+fn add_file(checkout: &mut SvnCheckout, row: &Row<'_>, metadata: &Path) -> rusqlite::Result<()> {
     let (path, layer, presence): (String, u32, String) = row.try_into()?;
     match (layer, presence == "normal") {
         (0, true) => {
             let checksum = row.get::<_, Option<String>>(4)?.map(|it| it.replace("$sha1$", ""));
-            checkout.files.insert(path, (row.get::<_, u32>(3)? as usize, checksum));
+            let pristine = checksum.map(|checksum| Pristine {
+                copy: metadata.join(format!("pristine/{checksum:.2}/{checksum}.svn-base")),
+                checksum,
+            });
+            checkout
+                .files
+                .insert(path, BaseFile { revision: row.get::<_, u32>(3)? as usize, pristine });
         }
         (0, false) => {}
         (_, true) => {
