@@ -13,7 +13,7 @@ use super::directory::{hex, join};
 use super::dump::properties;
 use super::import_tag::ImportTag;
 use super::trees::LINK_PREFIX;
-use crate::momentum::LineEnding;
+use crate::momentum::{LineEnding, is_subversion_metadata};
 use crate::print;
 use crate::repository::BOOT;
 
@@ -117,7 +117,7 @@ impl Writer<'_> {
 
     fn entries(&self, directory: Option<Entry>) -> Result<BTreeMap<String, Entry>, Error> {
         let tree = directory.map(|(_, id)| self.repository.find_tree(id)).transpose()?;
-        let entries = tree.iter().flatten();
+        let entries = tree.iter().flatten().filter(|it| !is_subversion_metadata(it.name_bytes()));
         Ok(entries
             .map(|it| {
                 (String::from_utf8_lossy(it.name_bytes()).into_owned(), (it.filemode(), it.id()))

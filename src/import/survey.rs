@@ -8,6 +8,7 @@ use super::directory::{SvnNode, join};
 use super::file_system::FileSystem;
 use super::text_store::TextStore;
 use super::trees::Trees;
+use crate::momentum::is_subversion_metadata;
 use crate::print::harmless;
 
 /// Maximum number of paths that are listed for one finding.
@@ -38,10 +39,11 @@ impl Survey {
             );
         }
         for (path, why) in &trees.left_out {
-            survey.note(
-                "Left out of earlier revisions or of other branches",
-                format!("{path} {why}"),
-            );
+            let heading = match is_subversion_metadata(path.as_bytes()) {
+                true => "Left out of all revisions",
+                false => "Left out of earlier revisions or of other branches",
+            };
+            survey.note(heading, format!("{path} {why}"));
         }
         survey.note_loose_files(&files.texts, files.root(), "")?;
         Ok(survey)
@@ -89,7 +91,7 @@ impl Survey {
             let is_empty = below.is_directory() && below.entries(texts)?.is_empty();
             match trees.obstacle(texts, below, &path)? {
                 None => has_files |= self.visit(texts, trees, below, &path)?,
-                Some(_) if is_empty => {}
+                Some(_) if is_empty || is_subversion_metadata(name.as_bytes()) => {}
                 Some(why) => {
                     return Err(Error::Refused(format!(
                         "{:?} in the newest revision {why}; delete or rename it in Subversion, and import again",

@@ -9,6 +9,7 @@ use super::directory::{SvnNode, join};
 use super::dump::MAX_TEXT;
 use super::pack_writer::DeltaPackWriter;
 use super::text_store::{TextId, TextStore};
+use crate::momentum::is_subversion_metadata;
 use crate::repository::refuse_entry;
 
 /// What stands before the target of a link in a file with the property `svn:special`.
@@ -47,6 +48,9 @@ impl Trees {
         node: SvnNode,
         path: &str,
     ) -> Result<Option<String>, Error> {
+        if is_subversion_metadata(path.as_bytes()) {
+            return Ok(Some("is Subversion metadata".into()));
+        }
         if node.text == TextId::TOO_LARGE {
             return Ok(Some("has more than 128 MiB, or is a delta of such a file".into()));
         }

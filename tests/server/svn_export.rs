@@ -44,3 +44,18 @@ fn old_nodes_get_the_committed_line_endings() {
     svn.assert_same_as(&server.repository("default"));
     assert_eq!(svn.run("svn pg svn:eol-style boot/kept; svn pg owner boot/changed"), "CRLF\nx\n");
 }
+
+#[test]
+fn subversion_metadata_cannot_go_live_and_is_not_exported_from_history() {
+    let server = Server::start();
+    let clone = server.git().clone_of("default");
+    for path in ["default/policy/.svn/entries", ".SVN"] {
+        clone.write(path, "10\n");
+        clone.commit("Add");
+        assert!(fails(clone.git(&["push"])).contains("is Subversion metadata"));
+        succeeds(clone.git(&["rm", path]));
+    }
+    clone.push_file("default/policy/rules.lua", "return {}\n");
+    let dump = succeeds(server.ecconfigd(&["export-svn", "default"], ""));
+    assert!(dump.contains("policy/rules.lua") && !dump.to_lowercase().contains(".svn"), "{dump}");
+}

@@ -137,3 +137,13 @@ fn line_endings_are_those_of_a_checkout_on_linux() {
     let later = ["boot~:later", "boot:later", "boot:LF", "boot:CRLF"].map(show);
     assert_eq!(later, [MIXED, "a\nb\nc\n", MIXED, "d\r\n"]);
 }
+
+#[test]
+fn subversion_metadata_is_not_imported() {
+    let dump =
+        SvnDump::new(&["boot", "boot/a", "boot/a/.svn"]).add("boot/a/.svn/entries", "10\n", &[]);
+    let server = Server::start();
+    let report = succeeds(dump.add("boot/a/b", "", &[]).import(&server, &["west"]));
+    assert!(report.contains("a/.svn is Subversion metadata"), "{report}");
+    assert_eq!(server.bare("west", &["ls-tree", "-r", "--name-only", "boot"]), "a/b\n");
+}

@@ -1,5 +1,6 @@
 //! `eccfg clone` and `eccfg overlay`: copy a directory within the repository, in one commit.
 
+use crate::momentum::is_subversion_metadata;
 use crate::node::Error;
 use crate::node::args::CopyDirectoryOptions;
 use crate::node::commit_and_push::{NewCommit, PushedCommit, commit_and_push, print_result};
@@ -89,7 +90,8 @@ fn copy_directory(
 ) -> Result<TreeFiles, Error> {
     let (from_prefix, to_prefix) = ([from, b"/"].concat(), [to, b"/"].concat());
     let copy = |(path, version): (&Vec<u8>, &FileVersion)| {
-        let rest = path.strip_prefix(&from_prefix[..])?;
+        let rest =
+            path.strip_prefix(&from_prefix[..]).filter(|rest| !is_subversion_metadata(rest))?;
         Some(([&to_prefix[..], rest].concat(), *version))
     };
     let copies: TreeFiles = files.iter().filter_map(copy).collect();

@@ -7,6 +7,7 @@ use super::merge::index_conflicts;
 use super::scan::ScannedTree;
 use super::tree_files::{FileVersion, TreeFiles, is_git_internal};
 use super::{Checkout, FileStatus, WorkingCopy, disk};
+use crate::momentum::is_subversion_metadata;
 use crate::node::Error;
 
 /// A file that is not as it was checked out.
@@ -115,7 +116,8 @@ impl WorkingCopy {
         let root = checkout.root_in(&self.paths.tree);
         let mut rules = IgnoreRules::new(&root, checkout.repository.path())?;
         let mut found = Vec::new();
-        for path in scanned.untracked.keys().filter(|path| !is_git_internal(path)) {
+        let is_metadata = |path: &[u8]| is_git_internal(path) || is_subversion_metadata(path);
+        for path in scanned.untracked.keys().filter(|path| !is_metadata(path)) {
             let metadata = disk::metadata(&disk::join(&root, path))?;
             let can_be_kept = metadata.is_some_and(|metadata| disk::git_mode(&metadata).is_some());
             if can_be_kept && rules.is_ignored(path)? == is_ignored {

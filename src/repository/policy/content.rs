@@ -10,7 +10,7 @@ use git2::{ObjectType, Odb, Oid, Repository, Tag, Tree, TreeEntry};
 
 use super::tree_rules::{LINK, TreeRules, refuse_path};
 use super::{attributes, headers};
-use crate::momentum::{GLOBAL, checkout_obstacle};
+use crate::momentum::{GLOBAL, checkout_obstacle, is_subversion_metadata};
 use crate::protocol::RefCommand;
 use crate::repository::objects::tree_walk::{self, TreeVisitor};
 use crate::repository::{Error, Snapshot};
@@ -87,12 +87,19 @@ impl PushedContent<'_> {
     }
 
     /// Checks that nodes can check `tip` out beside the files of `global`, although its files may have
-    /// come with another branch before.
+    /// come with another branch before, and that it adds or changes nothing in a `.svn`. One that an
+    /// earlier revision has can stay or be deleted.
     ///
     /// # Errors
     /// Like [`PushedContent::check`].
-    pub(super) fn check_live(&self, tip: Oid) -> Result<(), Error> {
-        for entry in self.repository.find_commit(tip)?.tree()?.iter() {
+    pub(super) fn check_live(&self, tip: Oid, changed: &[String]) -> Result<(), Error> {
+        let tree = self.repository.find_commit(tip)?.tree()?;
+        let mut metadata = changed.iter().filter(|path| is_subversion_metadata(path.as_bytes()));
+        if let Some(path) = metadata.find(|path| tree.get_path(path.as_ref()).is_ok()) {
+            let what = "is Subversion metadata (remove .svn from the commit)";
+            return Err(refuse_path(path.as_bytes(), what));
+        }
+        for entry in tree.iter() {
             let name = entry.name_bytes();
             if let Some(what) = checkout_obstacle(self.subcluster, name, None) {
                 return Err(refuse_path(name, what));

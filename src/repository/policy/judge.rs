@@ -225,7 +225,7 @@ impl Judge<'_> {
             false => Vec::new(),
         };
         if is_for_live(command) {
-            self.content.check_live(tip)?;
+            self.content.check_live(tip, &paths)?;
             if let Some(reason) = self.check_rules(command, &paths)? {
                 return refused(reason);
             }

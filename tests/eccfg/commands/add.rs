@@ -20,3 +20,17 @@ fn the_next_commit_takes_the_file_without_a_question() {
     assert_eq!(server.curl("/config/default/boot/n1/a.conf").send().text(), "a\n");
     assert!(machine.fails(1, "add nowhere.conf").contains("there is no nowhere.conf"));
 }
+
+#[test]
+fn subversion_metadata_is_never_added() {
+    let server = Server::start();
+    let machine = Machine::of(&server);
+    machine.write(".gitignore", "!.svn\n");
+    machine.write("default/policy/.svn/entries", "10\n");
+    machine.write("default/policy/rules.lua", "return {}\n");
+    assert!(machine.ok("add default/policy/.svn/entries").contains("nothing new"));
+    machine.ok("commit --add-all -m Policy");
+    let files = server.bare("default", &["ls-tree", "-r", "--name-only", "boot", "default/policy"]);
+    assert_eq!(files, "default/policy/rules.lua\n");
+    assert_eq!(machine.ok("status"), "");
+}
