@@ -14,7 +14,9 @@ use crate::node::printable::printable;
 use crate::node::remote::{Remote, SaveResult};
 use crate::node::session::Session;
 use crate::node::shell::{command_output, console_command};
-use crate::node::working_copy::{BOOT, FILE, FileVersion, LINK, TreeFiles, blocking_file};
+use crate::node::working_copy::{
+    BOOT, FILE, FileVersion, LINK, TreeFiles, blocking_file, parent_directories,
+};
 use crate::validation::RUNNING_FILE;
 
 /// What the mail server's console is asked, so that it prints the running configuration. `config show`
@@ -115,7 +117,12 @@ fn put(
 ) -> Result<(), Error> {
     let id = new.checkout.repository.blob(content)?;
     let pushed = commit_and_push(session, remote, new, |files| {
-        if let Some(other) = blocking_file(files, path) {
+        let mut files: TreeFiles = files.clone();
+        if new.branch == RUNNING {
+            // An imported history may have a running configuration in the file `NODE`.
+            parent_directories(path).for_each(|node| _ = files.remove(node));
+        }
+        if let Some(other) = blocking_file(&files, path) {
             return Err(Error::Refused(format!(
                 "{} cannot be made, for {} is there",
                 printable(path),
@@ -124,7 +131,6 @@ fn put(
         }
         let current_mode = files.get(path).map(|version| version.mode);
         let mode = current_mode.filter(|&mode| mode != LINK).unwrap_or(FILE);
-        let mut files: TreeFiles = files.clone();
         files.insert(path.to_owned(), FileVersion { id, mode });
         Ok(files)
     })?;

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use git2::build::TreeUpdateBuilder;
-use git2::{FileMode, Oid, Repository};
+use git2::{FileMode, ObjectType, Oid, Repository, Tree};
 
 use super::new_objects::{MEMORY_PRIORITY, pack_of};
 use crate::protocol::Id;
@@ -65,7 +65,8 @@ fn commit(
     for file in files {
         update.upsert(&*file.path, repository.blob(&file.content)?, FileMode::Blob);
     }
-    let tree = update.create_updated(repository, &before).map_err(|error| {
+    let base = without_node_files(repository, &before, files)?;
+    let tree = update.create_updated(repository, &base).map_err(|error| {
         Error::BadRef(format!("a file cannot be saved where a directory is: {}", error.message()))
     })?;
     if tree == before.id() {
@@ -74,6 +75,26 @@ fn commit(
     let (who, tree) = (author.signature()?, repository.find_tree(tree)?);
     let parents = Vec::from_iter(&parent);
     Ok(Some(repository.commit(None, &who, &who, &message(files), &tree, &parents)?))
+}
+
+/// Removes files that are where these nodes need their directories. An imported history may have a
+/// running configuration in the file `NODE`.
+fn without_node_files<'r>(
+    repository: &'r Repository,
+    tree: &Tree<'r>,
+    files: &[Arc<SavedFile>],
+) -> Result<Tree<'r>, Error> {
+    let is_file =
+        |name: &str| tree.get_name(name).is_some_and(|it| it.kind() == Some(ObjectType::Blob));
+    if !files.iter().any(|file| is_file(&file.node)) {
+        return Ok(tree.clone());
+    }
+    let mut builder = repository.treebuilder(Some(tree))?;
+    builder.filter(|entry| {
+        let mut nodes = files.iter().map(|file| &file.node);
+        !nodes.any(|node| node.as_bytes() == entry.name_bytes() && is_file(node))
+    })?;
+    Ok(repository.find_tree(builder.write()?)?)
 }
 
 fn message(files: &[Arc<SavedFile>]) -> String {

@@ -289,7 +289,7 @@ impl Judge<'_> {
     }
 }
 
-/// Whether a file is in the directory of a node, whose name is in lower case.
+/// Whether a file is in the directory of a node, or in the place of that directory.
 fn is_of_node(path: &str, node: &str) -> bool {
-    path.split_once('/').is_some_and(|(directory, _)| directory.eq_ignore_ascii_case(node))
+    path.split('/').next().is_some_and(|directory| directory.eq_ignore_ascii_case(node))
 }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::fixture::{Server, succeeds, text};
+use crate::fixture::{Server, SvnDump, succeeds, text};
 use crate::machine::Machine;
 
 #[test]
@@ -165,4 +165,22 @@ fn who_gives_a_reason_finds_it_in_the_history() {
     machine.ok("put running -u admin --running-command 'echo y'");
     let log = server.bare("default", &["log", "-1", "--format=%an %s", "running"]);
     assert_eq!(log, "admin Running configuration of mta1\n");
+}
+
+#[test]
+fn a_running_configuration_replaces_an_imported_file_with_the_name_of_the_node() {
+    let server = Server::start();
+    let dump = SvnDump::new(&["boot", "running"]).add("boot/a.conf", "", &[]);
+    let dump = ["mta1", "mta2", "mta3"]
+        .iter()
+        .fold(dump, |dump, node| dump.add(&format!("running/{node}"), "# old\n", &[]));
+    succeeds(dump.import(&server, &["default"]));
+    // Without a message the server creates the commit, and with one the node does.
+    for (node, options) in [("mta1", ""), ("mta2", "-m Saved")] {
+        let mut machine = Machine::named(&server, node);
+        machine.password.clear();
+        machine.ok(&format!("put running --running-command 'echo \"# new\"' {options}"));
+    }
+    let files = server.bare("default", &["ls-tree", "-r", "--name-only", "running"]);
+    assert_eq!(files, "mta1/running.conf\nmta2/running.conf\nmta3\n");
 }
