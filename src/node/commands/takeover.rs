@@ -72,10 +72,11 @@ fn convert(
                 paths.tree.display()
             ))
         };
-        Ok([
-            SvnCheckout::read(&paths.tree)?.ok_or_else(missing)?,
-            SvnCheckout::read(&paths.tree.join(GLOBAL))?.unwrap_or_default(),
-        ])
+        let root = SvnCheckout::read(&paths.tree)?.ok_or_else(missing)?;
+        // Before Subversion 1.7, an empty directory of the subcluster has a `.svn` too.
+        let is_separate = |global: &SvnCheckout| global.url != format!("{}/{GLOBAL}", root.url);
+        let global = SvnCheckout::read(&paths.tree.join(GLOBAL))?.filter(is_separate);
+        Ok([root, global.unwrap_or_default()])
     };
     let [root, _] = read()?;
     let (old_server, subcluster) = root.origin()?;

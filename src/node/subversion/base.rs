@@ -34,6 +34,10 @@ impl SvnCheckout {
             })?;
             files.insert(path.clone().into_bytes(), version);
         }
+        for (directory, number) in &self.replaced {
+            let all = checkout.files(Some(commit(*number)?))?.into_iter();
+            files.extend(all.filter(|(path, _)| path.starts_with(directory.as_bytes())));
+        }
         let numbers = self.files.values().map(|file| file.revision).chain([self.revision]);
         let (oldest, newest) =
             (commit(numbers.clone().min().unwrap_or(0))?, commit(numbers.max().unwrap_or(0))?);

@@ -4,12 +4,14 @@
 use std::fs;
 use std::path::Path;
 
-use super::{BaseFile, Pristine, SVN, SvnCheckout};
+use super::{BaseFile, Pristine, SVN, SvnCheckout, url_path};
+use crate::momentum::GLOBAL;
 
 const NAME: usize = 0;
 const KIND: usize = 1;
 /// Empty if it is that of the directory, which is the first entry.
 const REVISION: usize = 2;
+/// Empty for a file that is at its usual place in the repository.
 const URL: usize = 3;
 const SCHEDULE: usize = 5;
 const CHECKSUM: usize = 7;
@@ -18,49 +20,78 @@ const CONFLICTS: [usize; 3] = [15, 17, 34];
 const COPIED: usize = 19;
 /// Such entries are only remembered: they were deleted by a commit, or may not be read.
 const NOT_THERE: [usize; 2] = [22, 23];
+const FILE_EXTERNAL: usize = 35;
 
 pub(super) fn read(root: &Path) -> Result<SvnCheckout, String> {
     let mut checkout = SvnCheckout::default();
-    read_directory(&mut checkout, root, "").map(|()| checkout)
+    read_directory(&mut checkout, root, "", Directory::default()).map(|()| checkout)
+}
+
+/// What the entries of a directory inherit from it.
+#[derive(Clone, Copy, Default)]
+struct Directory {
+    revision: usize,
+    /// Whether it, or a directory above it, is scheduled as an addition or a copy. Whatever their own
+    /// schedule is, its entries then do not describe the checked-out revision.
+    is_new: bool,
 }
 
 /// `prefix` is empty, or ends in a slash.
-fn read_directory(checkout: &mut SvnCheckout, root: &Path, prefix: &str) -> Result<(), String> {
-    let own = root.join(prefix).join(SVN);
-    let text =
-        fs::read(own.join("entries")).map_err(|error| format!("{prefix}{SVN}/entries: {error}"))?;
+fn read_directory(
+    checkout: &mut SvnCheckout,
+    root: &Path,
+    prefix: &str,
+    parent: Directory,
+) -> Result<(), String> {
+    let metadata = root.join(prefix).join(SVN);
+    let text = fs::read(metadata.join("entries"))
+        .map_err(|error| format!("{prefix}{SVN}/entries: {error}"))?;
     let text = String::from_utf8_lossy(&text);
     let Some(("8" | "9" | "10", entries)) = text.split_once('\n') else {
         return Err("its format is none of Subversion 1.4 to 1.6".into());
     };
-    if own.join("log").exists() {
+    if metadata.join("log").exists() {
         return Err("a command is at work, or was interrupted".into());
     }
-    let inherited = field(entries, REVISION).parse().unwrap_or(0);
+    let entries: Vec<Entry<'_>> = entries.split_terminator("\x0c\n").map(Entry).collect();
+    let own = entries.first().ok_or_else(|| format!("{prefix}{SVN}/entries is empty"))?;
+    let directory = Directory {
+        revision: own.field(REVISION).parse().unwrap_or(0),
+        is_new: parent.is_new || own.field(SCHEDULE) == "add" || own.has(&[COPIED]),
+    };
+    let own_path = prefix.trim_end_matches('/');
     if prefix.is_empty() {
-        (checkout.url, checkout.revision) = (field(entries, URL).to_owned(), inherited);
+        (checkout.url, checkout.revision) = (own.field(URL).to_owned(), directory.revision);
+    } else if !directory.is_new && own.is_switched(&checkout.url, own_path) {
+        // A checkout of the repository `global` is read separately.
+        checkout.switched.extend((own_path != GLOBAL).then(|| own_path.to_owned()));
+        return Ok(());
+    } else if !parent.is_new && directory.is_new && own.field(SCHEDULE) == "replace" {
+        checkout.replaced.insert(prefix.to_owned(), parent.revision);
     }
-    for entry in entries.split_terminator("\x0c\n") {
-        let has =
-            |numbers: &[usize]| numbers.iter().any(|number| !field(entry, *number).is_empty());
-        let (name, schedule) = (field(entry, NAME).replace("\\x5c", "\\"), field(entry, SCHEDULE));
-        let path = format!("{prefix}{name}");
-        checkout.conflicts.extend(has(&CONFLICTS).then(|| path.clone()));
-        match field(entry, KIND) {
-            _ if matches!(&*name, "" | "." | "..") || has(&NOT_THERE) && schedule != "add" => {}
+    for entry in &entries {
+        let name = entry.field(NAME).replace("\\x5c", "\\");
+        let (path, schedule) = (format!("{prefix}{name}"), entry.field(SCHEDULE));
+        checkout.conflicts.extend(entry.has(&CONFLICTS).then(|| path.clone()));
+        let is_added = schedule == "add" || entry.has(&[COPIED]) && schedule != "replace";
+        match entry.field(KIND) {
+            _ if matches!(&*name, "" | "." | "..") || entry.has(&[FILE_EXTERNAL]) => {}
+            _ if entry.has(&NOT_THERE) && schedule != "add" => {}
             // What is missing comes back with the next update, as with Subversion.
             "dir" if !root.join(&path).exists() => {}
-            "dir" => read_directory(checkout, root, &format!("{path}/"))?,
-            _ if schedule == "add" || has(&[COPIED]) && schedule != "replace" => {
-                _ = checkout.added.insert(path)
+            "dir" => read_directory(checkout, root, &format!("{path}/"), directory)?,
+            _ if directory.is_new || is_added => {
+                checkout.added.extend((schedule != "delete").then_some(path));
             }
+            _ if entry.is_switched(&checkout.url, &path) => checkout.switched.push(path),
             _ => {
-                let pristine = (has(&[CHECKSUM]) && schedule != "replace").then(|| Pristine {
-                    checksum: field(entry, CHECKSUM).to_owned(),
-                    copy: own.join(format!("text-base/{name}.svn-base")),
+                let has_pristine = entry.has(&[CHECKSUM]) && schedule != "replace";
+                let pristine = has_pristine.then(|| Pristine {
+                    checksum: entry.field(CHECKSUM).to_owned(),
+                    copy: metadata.join(format!("text-base/{name}.svn-base")),
                 });
                 checkout.deleted.extend((schedule == "delete").then(|| path.clone()));
-                let revision = field(entry, REVISION).parse().unwrap_or(inherited);
+                let revision = entry.field(REVISION).parse().unwrap_or(directory.revision);
                 checkout.files.insert(path, BaseFile { revision, pristine });
             }
         }
@@ -68,7 +99,19 @@ fn read_directory(checkout: &mut SvnCheckout, root: &Path, prefix: &str) -> Resu
     Ok(())
 }
 
-/// Empty fields at the end of an entry are left out.
-fn field(entry: &str, number: usize) -> &str {
-    entry.split('\n').nth(number).unwrap_or_default()
+struct Entry<'a>(&'a str);
+
+impl Entry<'_> {
+    /// Empty fields at the end of an entry are left out.
+    fn field(&self, number: usize) -> &str {
+        self.0.split('\n').nth(number).unwrap_or_default()
+    }
+
+    fn has(&self, numbers: &[usize]) -> bool {
+        numbers.iter().any(|number| !self.field(*number).is_empty())
+    }
+
+    fn is_switched(&self, root_url: &str, path: &str) -> bool {
+        self.has(&[URL]) && url_path(self.field(URL)) != format!("{}/{path}", url_path(root_url))
+    }
 }

@@ -8,8 +8,10 @@ mod wc_db;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use percent_encoding::percent_decode_str;
+
 use super::Error;
-use super::printable::printable_list;
+use super::printable::{printable, printable_list};
 
 /// The name of Subversion's own directories.
 pub const SVN: &str = ".svn";
@@ -25,7 +27,12 @@ pub struct SvnCheckout {
     /// What the next commit would have added.
     pub added: BTreeSet<String>,
     /// What it would have deleted.
-    pub deleted: BTreeSet<String>,
+    deleted: BTreeSet<String>,
+    /// Directories that a copy replaces, each with a final slash and its revision. Subversion 1.6 does
+    /// not record which files they had.
+    replaced: BTreeMap<String, usize>,
+    /// Paths that `svn switch` has pointed to another URL.
+    switched: Vec<String>,
     conflicts: Vec<String>,
 }
 
@@ -49,7 +56,7 @@ impl SvnCheckout {
     /// `None` if the directory is no working copy of Subversion.
     ///
     /// # Errors
-    /// [`Error::Refused`] if it cannot be read, or has conflicts.
+    /// [`Error::Refused`] if it cannot be read, or has conflicts or switched paths.
     pub fn read(root: &Path) -> Result<Option<Self>, Error> {
         if !root.join(SVN).exists() {
             return Ok(None);
@@ -58,6 +65,15 @@ impl SvnCheckout {
         let read =
             if database.exists() { wc_db::read(&root.join(SVN)) } else { entries::read(root) };
         let checkout = read.map_err(|why| Error::Refused(format!("Subversion's working copy {} cannot be read ({why}): run svn cleanup there, and try again", root.display())))?;
+        if let Some(path) = checkout.switched.first() {
+            return Err(Error::Refused(format!(
+                "the working copy has switched paths: {}\nhint: to switch the first one back, run `svn switch '{}/{path}' '{}/{path}'`",
+                printable_list(checkout.switched.iter().map(String::as_bytes)),
+                checkout.url,
+                root.display(),
+                path = printable(path.as_bytes()),
+            )));
+        }
         if checkout.conflicts.is_empty() {
             return Ok(Some(checkout));
         }
@@ -66,6 +82,13 @@ impl SvnCheckout {
             "files in {} are in conflict: {paths}; resolve that with Subversion first",
             root.display()
         )))
+    }
+
+    /// Whether the next commit would have deleted a file of the checked-out revision.
+    pub fn is_deleted(&self, path: &[u8]) -> bool {
+        let path = String::from_utf8_lossy(path);
+        self.deleted.contains(&*path)
+            || self.replaced.keys().any(|it| path.starts_with(it.as_str()))
     }
 
     /// The server, which a URL of a file has not, and the subcluster.
@@ -84,4 +107,10 @@ impl SvnCheckout {
             ))),
         }
     }
+}
+
+/// The decoded path of a URL, without the slashes at its ends.
+fn url_path(url: &str) -> String {
+    let path = url.splitn(4, '/').nth(3).unwrap_or_default();
+    percent_decode_str(path.trim_matches('/')).decode_utf8_lossy().into_owned()
 }

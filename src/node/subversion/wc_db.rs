@@ -16,6 +16,10 @@ const ROOT: &str =
 /// The layer 0 is what was checked out, and the highest one what would be committed.
 const FILES: &str = "SELECT local_relpath, op_depth, presence, revision, checksum FROM nodes
     WHERE kind IN ('file', 'symlink') AND file_external IS NULL ORDER BY op_depth";
+const SWITCHED: &str = "SELECT node.local_relpath FROM nodes AS node, nodes AS root
+    WHERE root.local_relpath = '' AND root.op_depth = 0 AND node.op_depth = 0
+    AND node.presence = 'normal' AND node.file_external IS NULL
+    AND node.repos_path != trim(root.repos_path || '/' || node.local_relpath, '/') ORDER BY 1";
 const CONFLICTS: &str = "SELECT local_relpath FROM actual_node
     WHERE coalesce(conflict_data, conflict_new, prop_reject, tree_conflict_data) IS NOT NULL";
 
@@ -36,10 +40,17 @@ pub(super) fn read(metadata: &Path) -> Result<SvnCheckout, String> {
 
 fn checkout(database: &Connection, metadata: &Path) -> rusqlite::Result<SvnCheckout> {
     let (url, revision): (_, u32) = database.query_row(ROOT, [], |row| row.try_into())?;
-    let conflicts =
-        database.prepare(CONFLICTS)?.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?;
-    let mut checkout =
-        SvnCheckout { url, revision: revision as usize, conflicts, ..SvnCheckout::default() };
+    let paths = |query| -> rusqlite::Result<Vec<String>> {
+        database.prepare(query)?.query_map([], |row| row.get(0))?.collect()
+    };
+    let (conflicts, switched) = (paths(CONFLICTS)?, paths(SWITCHED)?);
+    let mut checkout = SvnCheckout {
+        url,
+        revision: revision as usize,
+        conflicts,
+        switched,
+        ..SvnCheckout::default()
+    };
     database
         .prepare(FILES)?
         .query_map([], |row| add_file(&mut checkout, row, metadata))?

@@ -56,7 +56,7 @@ impl WorkingCopy {
         let mut files = checkout.files(Some(base))?;
         // What no update could work with is refused while the tree is still Subversion's.
         checkout.scan(&self.paths.tree, &files, &index)?;
-        svn.deleted.iter().for_each(|path| _ = files.remove(path.as_bytes()));
+        files.retain(|path, _| !svn.is_deleted(path));
         for path in svn.added.iter().map(String::as_bytes) {
             files.extend(
                 store_file(&checkout.repository, &root, path)?

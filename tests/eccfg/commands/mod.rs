@@ -41,6 +41,7 @@ mod status;
 mod store_password;
 mod subcluster;
 mod takeover;
+mod takeover_1_6;
 mod trust;
 mod two_nodes;
 mod watch;

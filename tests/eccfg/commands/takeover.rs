@@ -85,6 +85,10 @@ fn another_history_an_older_one_and_conflicts_are_refused() {
     for command in ["pull", "bootstrap"] {
         assert!(machine.fails(1, command).contains("eccfg takeover"));
     }
+    let switch = "svn switch -q --ignore-ancestry";
+    svn.run_in(&machine.conf, &format!("{switch} $URL/boot/default/c.conf default/b.conf"));
+    assert!(machine.fails(1, &takeover(&machine)).contains("switched paths: default/b.conf"));
+    svn.run_in(&machine.conf, &format!("{switch} $URL/boot/default/b.conf default/b.conf"));
     svn.run("echo theirs >boot/default/b.conf; ci");
     svn.run_in(&machine.conf, "echo mine >default/b.conf; svn update --accept postpone");
     assert!(machine.fails(1, &takeover(&machine)).contains("in conflict: default/b.conf"));

@@ -1,0 +1,137 @@
+//! `eccfg takeover` of working copies in the format of Subversion 1.6, without Subversion. The entries
+//! have the fields that SVNKit writes in that format, except those that eccfg does not read.
+
+use md5::{Digest, Md5};
+
+use crate::fixture::{Server, SvnDump, succeeds};
+use crate::machine::Machine;
+
+const URL: &str = "https://manager:2027/config/west/boot";
+
+/// A server that has imported `west` and an empty `global`, and a machine without a working copy.
+fn site(west: SvnDump) -> (Server, Machine) {
+    let server = Server::start_with_checks();
+    succeeds(west.import(&server, &["west"]));
+    succeeds(SvnDump::new(&["boot"]).import(&server, &["global"]));
+    let machine = Machine::new(&server);
+    (server, machine)
+}
+
+/// Writes the `.svn/entries` of a directory. Each entry is given as `NUMBER=VALUE` for its fields: 0 name,
+/// 1 kind, 2 revision, 3 URL, 5 schedule, 7 checksum, 19 copied, 35 file external.
+fn write_entries(machine: &Machine, directory: &str, own: &str, entries: &[&str]) {
+    let own = format!("1=dir 2=1 3={URL}/{directory} {own}");
+    let mut text = "10\n".to_owned();
+    for entry in [&*own].iter().chain(entries) {
+        let mut fields = Vec::new();
+        for (number, value) in entry.split(' ').filter_map(|field| field.split_once('=')) {
+            let number: usize = number.parse().unwrap();
+            fields.resize(fields.len().max(number + 1), "");
+            fields[number] = value.trim_end_matches('/');
+        }
+        text += &format!("{}\n\x0c\n", fields.join("\n"));
+    }
+    machine.write(&format!("./{directory}/.svn/entries"), text);
+}
+
+/// The entry of a file that the repository stores with this text.
+fn file(name: &str, text: &str, more: &str) -> String {
+    let checksum: String = Md5::digest(text).iter().map(|byte| format!("{byte:02x}")).collect();
+    format!("0={name} 1=file 7={checksum} {more}")
+}
+
+fn takeover(machine: &Machine) -> String {
+    format!("takeover --fingerprint {} {}", machine.fingerprint, machine.server)
+}
+
+#[test]
+fn file_externals_and_changes_inside_scheduled_copies_are_kept() {
+    let dump = SvnDump::new(&["boot", "boot/default", "boot/global", "boot/old"]);
+    let dump = ["default/a", "default/b", "old/a", "old/b"]
+        .iter()
+        .fold(dump, |dump, path| dump.add(&format!("boot/{path}"), "1\n", &[]));
+    let (_server, machine) = site(dump);
+    let copy = "5=add 19=copied";
+    let replacement = "5=replace 19=copied";
+    let external = "35=HEAD:HEAD:/boot/default/a";
+    write_entries(
+        &machine,
+        "",
+        "",
+        &[
+            "0=default 1=dir",
+            "0=global 1=dir",
+            &format!("0=new 1=dir {copy}"),
+            &format!("0=old 1=dir {replacement}"),
+        ],
+    );
+    write_entries(&machine, "global", "", &[]);
+    write_entries(
+        &machine,
+        "default",
+        "",
+        &[
+            &file("a", "1\n", ""),
+            &file("b", "other\n", replacement),
+            &file("external", "1\n", &format!("3={URL}/default/a {external}")),
+        ],
+    );
+    write_entries(
+        &machine,
+        "new",
+        copy,
+        &[
+            &file("copied", "1\n", "19=copied"),
+            &file("deleted", "1\n", "5=delete"),
+            &file("external", "1\n", &format!("19=copied {external}")),
+            &file("recopied", "1\n", replacement),
+            "0=replaced 1=file 5=replace",
+            "0=sub 1=dir 5=delete",
+        ],
+    );
+    write_entries(&machine, "new/sub", "5=delete", &[&file("a", "1\n", "5=delete")]);
+    write_entries(
+        &machine,
+        "old",
+        replacement,
+        &[&file("a", "other\n", "19=copied"), &file("c", "1\n", "5=delete")],
+    );
+    machine.write("default/a", "1\n");
+    for path in [
+        "default/b",
+        "default/external",
+        "new/copied",
+        "new/external",
+        "new/recopied",
+        "new/replaced",
+        "old/a",
+    ] {
+        machine.write(path, "other\n");
+    }
+    machine.ok(&takeover(&machine));
+    assert_eq!(
+        machine.ok("status").lines().collect::<Vec<_>>(),
+        [
+            "M    default/b",
+            "?    default/external",
+            "A    new/copied",
+            "?    new/external",
+            "A    new/recopied",
+            "A    new/replaced",
+            "M    old/a",
+            "D    old/b"
+        ]
+    );
+    assert!(!machine.files().iter().any(|path| path.contains(".svn")));
+}
+
+#[test]
+fn a_switched_path_and_another_history_are_refused_as_such() {
+    let (_server, machine) = site(SvnDump::new(&["boot"]).add("boot/a", "1\n", &[]));
+    machine.write("a", "2\n");
+    for (more, why) in [(&*format!("3={URL}/b"), "has switched paths: a"), ("", "another history")]
+    {
+        write_entries(&machine, "", "", &[&file("a", "2\n", more)]);
+        assert!(machine.fails(1, &takeover(&machine)).contains(why), "{why}");
+    }
+}
