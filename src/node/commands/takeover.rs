@@ -6,6 +6,7 @@ use crate::node::args::NodeTakeoverOptions;
 use crate::node::caller_files::CallerFiles;
 use crate::node::fetch::fetch_newest;
 use crate::node::history::History;
+use crate::node::printable::printable_beginning;
 use crate::node::session::Session;
 use crate::node::subversion::{SVN, SvnCheckout};
 use crate::node::working_copy::{
@@ -13,6 +14,9 @@ use crate::node::working_copy::{
 };
 use crate::node::{Error, cluster_boot_file, update_messages};
 use crate::package_switch::{self, SwitchStep};
+
+/// Maximum number of files that a warning lists.
+const MAX_LISTED: usize = 50;
 
 /// Prepares what root has to do afterwards, unless another working copy than the node's is meant.
 pub fn prepare_switch(
@@ -108,7 +112,14 @@ fn convert(
     if !paths.is_named {
         update_cluster_boot(session, options, server)?;
     }
-    working_copy.take_over(&lock, &bases)
+    let changed_modes = working_copy.take_over(&lock, &bases)?;
+    if !changed_modes.is_empty() {
+        session.output.warn(format_args!(
+            "changed the executable bit of these files to match the repository: {}\nhint: to keep the previous mode of a file, restore it with chmod and run `eccfg commit FILE`",
+            printable_beginning(&changed_modes, MAX_LISTED)
+        ));
+    }
+    Ok(())
 }
 
 fn update_cluster_boot(

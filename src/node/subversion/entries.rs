@@ -2,9 +2,10 @@
 //! describes it: the number of the format, then entries that end in a form feed, with a field on each line.
 
 use std::fs;
+use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use super::{BaseFile, Pristine, SVN, SvnCheckout, url_path};
+use super::{BaseFile, FileProperties, Pristine, SVN, SvnCheckout, url_path};
 use crate::momentum::GLOBAL;
 
 const NAME: usize = 0;
@@ -81,9 +82,9 @@ fn read_directory(
             "dir" if !root.join(&path).exists() => {}
             "dir" => read_directory(checkout, root, &format!("{path}/"), directory)?,
             _ if directory.is_new || is_added => {
-                checkout.added.extend((schedule != "delete").then_some(path));
+                checkout.added.extend((schedule != "delete").then(|| path.clone()));
             }
-            _ if entry.is_switched(&checkout.url, &path) => checkout.switched.push(path),
+            _ if entry.is_switched(&checkout.url, &path) => checkout.switched.push(path.clone()),
             _ => {
                 let has_pristine = entry.has(&[CHECKSUM]) && schedule != "replace";
                 let pristine = has_pristine.then(|| Pristine {
@@ -92,11 +93,29 @@ fn read_directory(
                 });
                 checkout.deleted.extend((schedule == "delete").then(|| path.clone()));
                 let revision = entry.field(REVISION).parse().unwrap_or(directory.revision);
-                checkout.files.insert(path, BaseFile { revision, pristine });
+                checkout.files.insert(path.clone(), BaseFile { revision, pristine });
             }
+        }
+        if schedule != "delete"
+            && (checkout.files.contains_key(&path) || checkout.added.contains(&path))
+        {
+            let properties = read_properties(&metadata, &name)
+                .map_err(|error| format!("properties of {path}: {error}"))?;
+            checkout.properties.insert(path, properties);
         }
     }
     Ok(())
+}
+
+/// The first of the two files exists only if properties were changed, and the second only if there are any.
+fn read_properties(metadata: &Path, name: &str) -> io::Result<FileProperties> {
+    for file in [format!("props/{name}.svn-work"), format!("prop-base/{name}.svn-base")] {
+        match fs::read(metadata.join(file)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => {}
+            content => return Ok(FileProperties::from_hash_file(&content?)),
+        }
+    }
+    Ok(FileProperties::default())
 }
 
 struct Entry<'a>(&'a str);

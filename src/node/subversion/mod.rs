@@ -3,6 +3,8 @@
 
 mod base;
 mod entries;
+mod keywords;
+mod properties;
 mod wc_db;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,6 +12,7 @@ use std::path::{Path, PathBuf};
 
 use percent_encoding::percent_decode_str;
 
+use self::properties::FileProperties;
 use super::Error;
 use super::printable::{printable, printable_list};
 
@@ -24,6 +27,8 @@ pub struct SvnCheckout {
     /// The revision of its root. Files that were committed or updated by themselves have another.
     pub revision: usize,
     files: BTreeMap<String, BaseFile>,
+    /// The properties of each versioned file that is not scheduled for deletion.
+    pub properties: BTreeMap<String, FileProperties>,
     /// What the next commit would have added.
     pub added: BTreeSet<String>,
     /// What it would have deleted.

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use rusqlite::{Connection, OpenFlags, Row};
 
-use super::{BaseFile, Pristine, SvnCheckout};
+use super::{BaseFile, FileProperties, Pristine, SvnCheckout};
 
 /// Those of Subversion 1.7 to 1.15.
 const FORMATS: RangeInclusive<u32> = 29..=32;
@@ -14,7 +14,9 @@ const ROOT: &str =
     "SELECT root || '/' || repos_path, revision FROM nodes JOIN repository ON id = repos_id
     WHERE local_relpath = '' AND op_depth = 0";
 /// The layer 0 is what was checked out, and the highest one what would be committed.
-const FILES: &str = "SELECT local_relpath, op_depth, presence, revision, checksum FROM nodes
+const FILES: &str = "SELECT local_relpath, op_depth, presence, revision, checksum,
+    CAST(coalesce(actual_node.properties, nodes.properties) AS BLOB)
+    FROM nodes LEFT JOIN actual_node USING (wc_id, local_relpath)
     WHERE kind IN ('file', 'symlink') AND file_external IS NULL ORDER BY op_depth";
 const SWITCHED: &str = "SELECT node.local_relpath FROM nodes AS node, nodes AS root
     WHERE root.local_relpath = '' AND root.op_depth = 0 AND node.op_depth = 0
@@ -60,6 +62,12 @@ fn checkout(database: &Connection, metadata: &Path) -> rusqlite::Result<SvnCheck
 
 fn add_file(checkout: &mut SvnCheckout, row: &Row<'_>, metadata: &Path) -> rusqlite::Result<()> {
     let (path, layer, presence): (String, u32, String) = row.try_into()?;
+    if presence == "normal" {
+        let skel = row.get::<_, Option<Vec<u8>>>(5)?.unwrap_or_default();
+        checkout.properties.insert(path.clone(), FileProperties::from_skel(&skel));
+    } else {
+        checkout.properties.remove(&path);
+    }
     match (layer, presence == "normal") {
         (0, true) => {
             let checksum = row.get::<_, Option<String>>(4)?.map(|it| it.replace("$sha1$", ""));

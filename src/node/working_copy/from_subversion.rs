@@ -4,12 +4,11 @@
 use std::fs::{self, File};
 use std::path::Path;
 
-use git2::Oid;
+use git2::{Index, Oid};
 
 use super::generation::Generation;
-use super::keywords::differ_in_keywords_only;
 use super::remove_tree::remove_tree;
-use super::tree_files::index_entry;
+use super::tree_files::{EXECUTABLE, FILE, FileVersion, TreeFiles, index_entry};
 use super::walk::walk;
 use super::{
     Checkout, GLOBAL, WorkingCopy, WorkingCopyLock, WorkingCopyPaths, disk, remove_file, store_file,
@@ -21,7 +20,8 @@ use crate::node::subversion::{SVN, SvnCheckout};
 const COMMITS: &str = ".commits";
 
 impl WorkingCopy {
-    /// Records that the files on disk were checked out of these commits, one for each checkout.
+    /// Records that the files on disk were checked out of these commits, one for each checkout. Returns
+    /// the files whose mode was changed to match `svn:executable`.
     ///
     /// # Errors
     /// [`Error::File`] or [`Error::Git`]. The tree is still Subversion's then.
@@ -29,7 +29,18 @@ impl WorkingCopy {
         &mut self,
         _lock: &WorkingCopyLock,
         bases: &[(Oid, &SvnCheckout)],
-    ) -> Result<(), Error> {
+    ) -> Result<Vec<Vec<u8>>, Error> {
+        let mut trees = Vec::new();
+        for (checkout, (base, svn)) in self.checkouts.iter().zip(bases) {
+            let files = checkout.files(Some(*base))?;
+            // What no update could work with is refused before anything is changed.
+            checkout.scan(&self.paths.tree, &files, &Index::new()?)?;
+            trees.push((checkout, files, svn));
+        }
+        let mut changed_modes = Vec::new();
+        for (checkout, files, svn) in trees {
+            changed_modes.extend(self.normalize(checkout, &files, svn)?);
+        }
         let aside = self.paths.subversion();
         remove_tree(&aside)?;
         fs::create_dir(&aside).map_err(Error::file(&aside))?;
@@ -40,7 +51,40 @@ impl WorkingCopy {
             self.record(checkout, *base, svn)?;
         }
         self.generation = Some(Generation::A);
-        Ok(())
+        Ok(changed_modes)
+    }
+
+    /// Removes the differences that Subversion ignores, which would count as local changes and cause
+    /// conflicts. Subversion sees no change, so this is safe while the tree is still its own. Returns
+    /// the files whose mode was changed.
+    fn normalize(
+        &self,
+        checkout: &Checkout,
+        base: &TreeFiles,
+        svn: &SvnCheckout,
+    ) -> Result<Vec<Vec<u8>>, Error> {
+        let (repository, root) = (&checkout.repository, checkout.root_in(&self.paths.tree));
+        let mut changed_modes = Vec::new();
+        for (path, properties) in &svn.properties {
+            let path = path.as_bytes();
+            let Some(current) = store_file(repository, &root, path)?.filter(|it| !it.is_link())
+            else {
+                continue;
+            };
+            let normalized =
+                |id: Oid| repository.find_blob(id).map(|it| properties.normalize(it.content()));
+            let text = normalized(current.id)?;
+            let id = match base.get(path) {
+                Some(base) if base.id == current.id || normalized(base.id)? == text => base.id,
+                _ => repository.blob(&text)?,
+            };
+            let mode = if properties.is_executable { EXECUTABLE } else { FILE };
+            if (id, mode) != (current.id, current.mode) {
+                self.restore(checkout, path, FileVersion { id, mode })?;
+            }
+            changed_modes.extend((mode != current.mode).then(|| checkout.tree_path(path)));
+        }
+        Ok(changed_modes)
     }
 
     fn record(&self, checkout: &Checkout, base: Oid, svn: &SvnCheckout) -> Result<(), Error> {
@@ -54,8 +98,6 @@ impl WorkingCopy {
             &checkout.subcluster,
         )?;
         let mut files = checkout.files(Some(base))?;
-        // What no update could work with is refused while the tree is still Subversion's.
-        checkout.scan(&self.paths.tree, &files, &index)?;
         files.retain(|path, _| !svn.is_deleted(path));
         for path in svn.added.iter().map(String::as_bytes) {
             files.extend(
@@ -85,24 +127,11 @@ impl WorkingCopy {
         Ok(text.lines().map(Oid::from_str).collect::<Result<_, _>>()?)
     }
 
-    /// Moves Subversion's directories aside, and takes the values of keywords out of files that are otherwise
-    /// unchanged, which would count as edited for ever. Can be repeated.
+    /// Moves Subversion's directories aside. Can be repeated.
     ///
     /// # Errors
-    /// [`Error::File`] or [`Error::Git`] if the tree cannot be changed.
+    /// [`Error::File`] if the tree cannot be changed.
     pub fn set_subversion_aside(&self, _lock: &WorkingCopyLock) -> Result<(), Error> {
-        for change in self.changes()? {
-            let (checkout, Some(before)) = (&self.checkouts[change.checkout], change.before) else {
-                continue;
-            };
-            let committed = checkout.repository.find_blob(before.id)?;
-            let is_expanded = |now: Vec<u8>| {
-                now != committed.content() && differ_in_keywords_only(&now, committed.content())
-            };
-            if self.content(&change)?.is_some_and(is_expanded) {
-                self.restore(checkout, &change.path, before)?;
-            }
-        }
         move_directories(&self.paths.tree, &self.paths.subversion())
     }
 }

@@ -28,7 +28,6 @@ mod ignore;
 mod index_patch;
 mod journal;
 mod judged_copy;
-mod keywords;
 mod last_directory;
 mod local_files;
 mod lock;

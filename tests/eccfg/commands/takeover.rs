@@ -61,12 +61,40 @@ fn a_working_copy_of_several_revisions_keeps_its_local_changes() {
     keeps_everything("svn");
 }
 
+fn agrees_on_what_is_modified(client: &str) {
+    let (server, svn, machine) = site(client);
+    svn.run(r"cd boot/default; svn ps svn:executable x b.conf; svn ps svn:externals '^/boot/default/c.conf external' .
+        printf '# $Rev::    $\n#\n#\n' >edited; svn add edited; svn ps svn:keywords 'rev Id' edited; ci
+        printf '# 1\r\n# 2\n' >~/text; mixed=$URL/boot/default/mixed
+        svnmucc -m Add put /dev/null $mixed propset svn:eol-style native $mixed; svnmucc -m Edit put ~/text $mixed");
+    svn.run_in(&machine.conf.join("default"), &format!(
+        "{client} update ..; chmod -x b.conf; chmod +x c.conf edited; {client} ps svn:executable x d.conf
+        echo '# mine' >>edited; {client} cp k.conf copy"));
+    svn.run("svn update --ignore-externals; sed -i '1s/$/ theirs/' boot/default/edited; ci");
+    succeeds(server.ecconfigd(&["import-svn", svn.path(), "west"], ""));
+    machine.warns(&takeover(&machine));
+    assert_eq!(
+        machine.ok("status"),
+        "A    default/copy\nM    default/d.conf\nM    default/edited\n?    default/external\n"
+    );
+    machine.ok("pull");
+    assert_eq!(machine.read("default/edited"), "# $Rev::    $ theirs\n#\n#\n# mine\n");
+    assert_eq!(machine.read("default/copy"), "# $Id$\n");
+}
+
+#[test]
+#[ignore = "needs Subversion"]
+fn modes_keywords_and_line_endings_are_not_local_changes() {
+    agrees_on_what_is_modified("svn");
+}
+
 #[test]
 #[ignore = "needs the packages svnkit and liblz4-java"]
 fn so_does_one_of_subversion_1_6() {
     let client = "java -Dsvnkit.wc.17=false -cp '/usr/share/svnkit/*:/usr/share/java/svnkit.jar:/usr/share/java/lz4-java.jar' org.tmatesoft.svn.cli.SVN";
     assert!(site(client).2.read("default/.svn/entries").starts_with("10\n"));
     keeps_everything(client);
+    agrees_on_what_is_modified(client);
 }
 
 #[test]

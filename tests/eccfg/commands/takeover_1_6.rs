@@ -135,3 +135,44 @@ fn a_switched_path_and_another_history_are_refused_as_such() {
         assert!(machine.fails(1, &takeover(&machine)).contains(why), "{why}");
     }
 }
+
+#[test]
+fn only_what_subversion_shows_as_modified_is_modified() {
+    let (executable, id) = (("svn:executable", "*"), ("svn:keywords", "Id"));
+    let native = ("svn:eol-style", "native");
+    // The name, the properties, the text in the repository and the text on disk.
+    let files: [(&str, &[_], &str, &str); 9] = [
+        ("chmod-minus", &[executable], "1\n", "1\n"),
+        ("chmod-plus", &[], "1\n", "1\n"),
+        ("propset", &[], "1\n", "1\n"),
+        ("converted", &[native], "1\r\n2\n", "1\n2\n"),
+        ("saved-on-windows", &[native], "1\n", "1\r\n"),
+        ("keyword", &[id], "$Id$\n", "$Id: keyword 1 $\n"),
+        ("stored-expanded", &[id], "$Id: old $\n", "$Id: stored-expanded 1 $\n"),
+        ("not-a-keyword", &[], "$Id$\n", "$Id: mine $\n"),
+        ("edited", &[id, native], "$Id$\n1\n2\n", "$Id: edited 1 $\r\n1\r\nmine\r\n"),
+    ];
+    let dump = files.iter().fold(SvnDump::new(&["boot"]), |dump, (name, properties, stored, _)| {
+        dump.add(&format!("boot/{name}"), stored, properties)
+    });
+    let (_server, machine) = site(dump.revision().edit("boot/edited", "# $Id$\n1\n2\n"));
+    let entries = files.map(|(name, properties, stored, on_disk)| {
+        machine.write(name, on_disk);
+        machine.write(&format!(".svn/text-base/{name}.svn-base"), stored);
+        machine.write(
+            &format!(".svn/prop-base/{name}.svn-base"),
+            SvnDump::properties(properties) + "END\n",
+        );
+        file(name, stored, "")
+    });
+    write_entries(&machine, "", "", &entries.each_ref().map(String::as_str));
+    machine.write(".svn/props/propset.svn-work", SvnDump::properties(&[executable]) + "END\n");
+    for (name, mode) in [("chmod-minus", 0o640), ("chmod-plus", 0o770), ("propset", 0o755)] {
+        machine.chmod(name, mode);
+    }
+    assert!(machine.warns(&takeover(&machine)).contains(": chmod-minus, chmod-plus\n"));
+    assert_eq!(machine.ok("status"), "M    edited\nM    not-a-keyword\nM    propset\n");
+    assert_eq!(["chmod-minus", "chmod-plus"].map(|name| machine.mode(name)), [0o750, 0o660]);
+    machine.ok("pull");
+    assert_eq!(machine.read("edited"), "# $Id$\n1\nmine\n");
+}
