@@ -88,3 +88,14 @@ fn an_empty_file_that_became_a_link_is_not_taken_for_another_empty_file() {
     machine.assert_clean();
     assert!(machine.has("empty"));
 }
+
+#[test]
+fn changes_to_adjacent_lines_are_merged() {
+    for option in ["", "--theirs"] {
+        let (_server, machine, clone) = begin("a", LINES);
+        machine.write("a", LINES.replace('4', "mine"));
+        clone.push_file("a", LINES.replace('5', "theirs"));
+        machine.ok(&format!("pull {option}"));
+        assert_eq!(machine.read("a"), LINES.replace("4\n5", "mine\ntheirs"));
+    }
+}

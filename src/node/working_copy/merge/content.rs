@@ -3,6 +3,7 @@
 use git2::{FileFavor, MergeFileOptions, Oid, Repository};
 
 use super::super::tree_files::{FILE, FileVersion, index_entry};
+use super::adjacent::merge_adjacent;
 use super::strategy::MergeStrategy;
 use crate::node::Error;
 
@@ -76,15 +77,26 @@ fn merge_lines(
         .their_label("upstream")
         .marker_size(marker_size)
         .style_diff3(base.is_some());
-    match strategy {
-        MergeStrategy::Mine => _ = options.favor(FileFavor::Ours),
-        MergeStrategy::Theirs => _ = options.favor(FileFavor::Theirs),
-        MergeStrategy::Refuse | MergeStrategy::Manual => {}
-    }
     let empty = FileVersion { id: repository.blob(b"")?, mode: FILE };
-    let entry = |version| index_entry(b"file".to_vec(), version, 0);
-    let (base, ours, theirs) = (entry(base.unwrap_or(empty)), entry(local), entry(upstream));
-    let merged = repository.merge_file_from_index(&base, &ours, &theirs, Some(&mut options))?;
+    let versions = [base.unwrap_or(empty), local, upstream];
+    let [base, ours, theirs] = versions.map(|version| index_entry(b"file".to_vec(), version, 0));
+    let merge = |options: &mut MergeFileOptions| {
+        repository.merge_file_from_index(&base, &ours, &theirs, Some(options))
+    };
+    let mut merged = merge(&mut options)?;
+    if !merged.is_automergeable() {
+        let [base, local, upstream] = versions.map(|version| repository.find_blob(version.id));
+        if let Some(text) =
+            merge_adjacent([base?.content(), local?.content(), upstream?.content()])?
+        {
+            return Ok((repository.blob(&text)?, true));
+        }
+        match strategy {
+            MergeStrategy::Mine => merged = merge(options.favor(FileFavor::Ours))?,
+            MergeStrategy::Theirs => merged = merge(options.favor(FileFavor::Theirs))?,
+            MergeStrategy::Refuse | MergeStrategy::Manual => {}
+        }
+    }
     Ok((repository.blob(merged.content())?, merged.is_automergeable()))
 }
 

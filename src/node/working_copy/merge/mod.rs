@@ -1,5 +1,6 @@
 //! Merges local changes with a new revision.
 
+mod adjacent;
 mod conflict;
 mod content;
 mod markers;
@@ -39,7 +40,8 @@ impl MergeResult {
 
 /// Merges two trees with their common ancestor; `trees` are the ancestor, the local side and the
 /// new revision. Does what git's merge strategy `ort` does, except that renamed directories are not
-/// followed. Conflicts are settled as `strategy` says, unless a person has to decide.
+/// followed and changes to adjacent lines are merged. Conflicts are settled as `strategy` says,
+/// unless a person has to decide.
 pub fn merge(
     repository: &Repository,
     trees: [Oid; 3],
