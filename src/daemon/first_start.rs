@@ -10,7 +10,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use nix::sys::stat::{Mode, umask};
 
 use super::failure::Failure;
+use crate::import::IMPORT_TAG;
 use crate::layout::Layout;
+use crate::momentum::GLOBAL;
 use crate::replication::{self, Log};
 use crate::repository::{
     Author, Operation, PreparedChange, Store, SubclusterChange, SubclusterName,
@@ -124,6 +126,7 @@ pub(super) fn make_repositories(store: &Store, log: &Log) -> Result<(), Failure>
     if log.is_member() {
         return Ok(());
     }
+    let is_migrated = || store.snapshots().iter().any(|(_, it)| it.get(IMPORT_TAG).is_some());
     for name in REPOSITORIES {
         let name = SubclusterName::new(name).expect("the names above are lower-case words");
         if store.is_taken(&name) {
@@ -131,8 +134,11 @@ pub(super) fn make_repositories(store: &Store, log: &Log) -> Result<(), Failure>
         }
         let author = this_program();
         let failed = |e| Failure::repositories(store.dir(), e);
-        let PreparedChange { change, quarantine } =
-            store.from_templates(&name, &author).map_err(failed)?;
+        let first = match name.as_str() == GLOBAL && is_migrated() {
+            true => store.without_files(&name, &author),
+            false => store.from_templates(&name, &author),
+        };
+        let PreparedChange { change, quarantine } = first.map_err(failed)?;
         let (subcluster, change) = (name.to_string(), Operation::Create(change));
         log.propose(&SubclusterChange { subcluster, change, author }, Some(&quarantine))
             .map_err(failed)?;

@@ -36,6 +36,7 @@ pub use authors::AuthorMap;
 pub use conversion::{Conversion, ImportSettings};
 pub use error::Error;
 pub use export::export;
+pub use import_tag::IMPORT_TAG;
 pub use source::DumpSource;
 
 /// Reads any bytes as a dump, and builds the files of its revisions.

@@ -1,9 +1,10 @@
 //! `ecconfigd import-svn`: sources, second runs, and what it refuses.
 
 use std::fs;
+use std::path::Path;
 use std::process::Output;
 
-use crate::fixture::{Options, Server, Svn, SvnDump, fails, succeeds};
+use crate::fixture::{Options, Server, Svn, SvnDump, ecconfigd, fails, run_with_input, succeeds};
 
 const SECOND: &str = "echo '# 2' >boot/default/a.conf; ci Second";
 
@@ -146,4 +147,17 @@ fn subversion_metadata_is_not_imported() {
     let report = succeeds(dump.add("boot/a/b", "", &[]).import(&server, &["west"]));
     assert!(report.contains("a/.svn is Subversion metadata"), "{report}");
     assert_eq!(server.bare("west", &["ls-tree", "-r", "--name-only", "boot"]), "a/b\n");
+}
+
+#[test]
+fn a_migrated_site_gets_no_sample_files_in_global() {
+    let prepare = |root: &Path| {
+        let mut import = ecconfigd();
+        import.arg("--root").arg(root).args(["import-svn", "-", "west"]);
+        succeeds(run_with_input(&mut import, SvnDump::new(&["boot"]).text));
+    };
+    let server =
+        Server::with(Options { prepare: Some(prepare), checks: true, ..Options::default() });
+    assert_eq!(server.bare("global", &["ls-tree", "boot"]), "");
+    succeeds(SvnDump::new(&["boot"]).add("boot/a.conf", "", &[]).import(&server, &["global"]));
 }

@@ -44,6 +44,8 @@ fn old_passwords_work_and_everybody_may_change_what_svn_access_allowed() {
         clone.commit("A change");
         clone.git(&["push"])
     };
+    let sample = server.curl_anonymous("/config/global/boot/msgc_server.conf");
+    assert_eq!(sample.args(["--user", "admin:secret"]).send().status, 404);
     succeeds(push("lists", "west", "lists/a.conf"));
     succeeds(push("admin", "west", "default/a.conf"));
     for (subcluster, path) in

@@ -189,7 +189,7 @@ impl<'a> Prepared<'a> {
         let (name, author) =
             (SubclusterName::new(GLOBAL).expect("it is a lower-case word"), Author::of_server());
         if !self.store.is_taken(&name) {
-            let first = self.store.from_templates(&name, &author)?;
+            let first = self.store.without_files(&name, &author)?;
             let change = SubclusterChange {
                 subcluster: GLOBAL.into(),
                 change: Operation::Create(first.change),

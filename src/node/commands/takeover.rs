@@ -1,5 +1,7 @@
 //! `eccfg takeover`: makes a working copy of Subversion one of ours.
 
+use git2::Oid;
+
 use super::first_contact::FirstContact;
 use crate::momentum::{Address, AddressError, GLOBAL, RepoSource, subversion_repositories};
 use crate::node::args::NodeTakeoverOptions;
@@ -10,10 +12,11 @@ use crate::node::printable::printable_beginning;
 use crate::node::session::Session;
 use crate::node::subversion::{SVN, SvnCheckout};
 use crate::node::working_copy::{
-    Judges, MergeStrategy, UpdateOutcome, WorkingCopy, WorkingCopyLock, WorkingCopyPaths,
+    Checkout, Judges, MergeStrategy, UpdateOutcome, WorkingCopy, WorkingCopyLock, WorkingCopyPaths,
 };
 use crate::node::{Error, cluster_boot_file, update_messages};
 use crate::package_switch::{self, SwitchStep};
+use crate::validation::SETTINGS_FILE;
 
 /// Maximum number of files that a warning lists.
 const MAX_LISTED: usize = 50;
@@ -102,6 +105,11 @@ fn convert(
     session.remember_login();
     // The original's cron job may have updated the tree while a person was asked.
     let now = read()?;
+    if let (Some(global), Some(commit)) = (working_copy.checkouts.get(1), newest.get(1))
+        && now[1].url.is_empty()
+    {
+        warn_of_new_global_files(session, global, *commit)?;
+    }
     let bases = now.iter().zip(&working_copy.checkouts).zip(newest);
     let bases: Vec<_> = bases
         .map(|((svn, checkout), newest)| Ok((svn.base_commit(checkout, newest)?, svn)))
@@ -117,6 +125,26 @@ fn convert(
         session.output.warn(format_args!(
             "changed the executable bit of these files to match the repository: {}\nhint: to keep the previous mode of a file, restore it with chmod and run `eccfg commit FILE`",
             printable_beginning(&changed_modes, MAX_LISTED)
+        ));
+    }
+    Ok(())
+}
+
+/// A server that was started before the import has the sample files in `global`.
+fn warn_of_new_global_files(
+    session: &Session,
+    global: &Checkout,
+    newest: Oid,
+) -> Result<(), Error> {
+    let files = global.files(Some(newest))?.into_keys();
+    let paths: Vec<_> = files
+        .map(|path| global.tree_path(&path))
+        .filter(|path| path != SETTINGS_FILE.as_bytes())
+        .collect();
+    if !paths.is_empty() {
+        session.output.warn(format_args!(
+            "this node had no checkout of global, so the next pull adds {}\nnote: files in global take precedence over files of the same name in the subcluster",
+            printable_beginning(&paths, MAX_LISTED)
         ));
     }
     Ok(())

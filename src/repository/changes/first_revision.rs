@@ -27,10 +27,13 @@ const DEFAULT_FILES: &[(&str, &[u8])] = &[
 
 /// The end of the message of such a revision.
 const FROM_TEMPLATES: &str = ", from the templates\n";
+/// The same for an empty one.
+const WITHOUT_FILES: &str = ", without files\n";
 
 /// Whether this is a first revision that a server has made.
 pub fn is_from_templates(commit: &Commit<'_>) -> bool {
-    commit.parent_count() == 0 && commit.message_bytes().ends_with(FROM_TEMPLATES.as_bytes())
+    let ends_with = |end: &&str| commit.message_bytes().ends_with(end.as_bytes());
+    commit.parent_count() == 0 && [FROM_TEMPLATES, WITHOUT_FILES].iter().any(ends_with)
 }
 
 impl Store {
@@ -43,10 +46,33 @@ impl Store {
         name: &SubclusterName,
         author: &Author,
     ) -> Result<PreparedChange, Error> {
+        let files = if name.as_str() == GLOBAL { GLOBAL_FILES } else { DEFAULT_FILES };
+        self.with_files(name, author, files)
+    }
+
+    /// Prepares a new subcluster whose revision 1 is empty. A migrated site gets such a `global`,
+    /// because nodes would read a sample file there instead of their own.
+    ///
+    /// # Errors
+    /// If the objects cannot be written.
+    pub fn without_files(
+        &self,
+        name: &SubclusterName,
+        author: &Author,
+    ) -> Result<PreparedChange, Error> {
+        self.with_files(name, author, &[])
+    }
+
+    fn with_files(
+        &self,
+        name: &SubclusterName,
+        author: &Author,
+        files: &[(&str, &[u8])],
+    ) -> Result<PreparedChange, Error> {
         let repository = Repository::from_odb(git2::Odb::new()?)?;
         let odb = repository.odb()?;
         let objects = odb.add_new_mempack_backend(1)?;
-        let commit = first_revision(&repository, name, author)?;
+        let commit = first_revision(&repository, name, author, files)?;
         let mut pack = Buf::new();
         objects.dump(&repository, &mut pack)?;
         let quarantine = Quarantine::receive_standalone(self.dir(), &*pack)?;
@@ -59,21 +85,21 @@ fn first_revision(
     repository: &Repository,
     name: &SubclusterName,
     author: &Author,
+    files: &[(&str, &[u8])],
 ) -> Result<Oid, Error> {
-    let is_global = name.as_str() == GLOBAL;
-    let files = if is_global { GLOBAL_FILES } else { DEFAULT_FILES };
     let mut tree = repository.treebuilder(None)?;
     for (file, content) in files {
         tree.insert(file, repository.blob(content)?, 0o100644)?;
     }
     let mut root = tree.write()?;
-    if !is_global {
+    if name.as_str() != GLOBAL && !files.is_empty() {
         let mut tree = repository.treebuilder(None)?;
         tree.insert("default", root, 0o040000)?;
         root = tree.write()?;
     }
     let who = author.signature()?;
-    let message = format!("The first configuration of subcluster {name}{FROM_TEMPLATES}");
+    let end = if files.is_empty() { WITHOUT_FILES } else { FROM_TEMPLATES };
+    let message = format!("The first configuration of subcluster {name}{end}");
     let tree = repository.find_tree(root)?;
     Ok(repository.commit(None, &who, &who, &message, &tree, &[])?)
 }

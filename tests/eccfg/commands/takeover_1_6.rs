@@ -176,3 +176,12 @@ fn only_what_subversion_shows_as_modified_is_modified() {
     machine.ok("pull");
     assert_eq!(machine.read("edited"), "# $Id$\n1\nmine\n");
 }
+
+#[test]
+fn a_node_without_global_is_warned_of_the_files_that_it_will_get() {
+    let server = Server::start();
+    succeeds(SvnDump::new(&["boot"]).import(&server, &["west"]));
+    let machine = Machine::new(&server);
+    write_entries(&machine, "", "", &[]);
+    assert!(machine.warns(&takeover(&machine)).contains("adds global/msgc_server.conf"));
+}
