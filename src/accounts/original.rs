@@ -22,7 +22,7 @@ pub fn differences(layout: &Layout, accounts: &Accounts) -> Vec<String> {
     });
     let path = layout.svn_access();
     let text = fs::read(&path).unwrap_or_default();
-    let access = SvnAccess::parse(&String::from_utf8_lossy(&text));
+    let access = SvnAccess::parse(&String::from_utf8_lossy(&text), &[]);
     let demoted =
         known.keys().filter(|name| known[*name] == Role::Reader && access.lets_write(name));
     let demoted = demoted.map(|name| {

@@ -20,7 +20,7 @@ pub struct SvnAccess {
     /// The members of each `@group`, and the name behind each `&alias`.
     groups: BTreeMap<String, String>,
     rules: Vec<Rule>,
-    /// Lines, with their numbers, that say nothing about accounts and directories of `boot`, or cannot be read.
+    /// Lines, with their numbers, that say nothing about accounts and live directories, or cannot be read.
     pub other_lines: Vec<(usize, String)>,
 }
 
@@ -33,15 +33,15 @@ struct Rule {
 }
 
 impl SvnAccess {
-    /// Reads it.
-    pub fn parse(text: &str) -> Self {
+    /// Reads it. `live` are the directories that nodes check out, such as `/boot`.
+    pub fn parse(text: &str, live: &[&Path]) -> Self {
         let (mut access, mut section) = (Self::default(), String::new());
         for (number, line) in joined_lines(text) {
             if let Some((name, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
                 section = name.to_owned();
             } else if !line
                 .split_once(['=', ':'])
-                .is_some_and(|(name, value)| access.add(&section, name.trim(), value))
+                .is_some_and(|(name, value)| access.add(&section, name.trim(), value, live))
             {
                 access.other_lines.push((number, format!("[{section}] {line}")));
             }
@@ -49,7 +49,7 @@ impl SvnAccess {
         access
     }
 
-    fn add(&mut self, section: &str, name: &str, value: &str) -> bool {
+    fn add(&mut self, section: &str, name: &str, value: &str, live: &[&Path]) -> bool {
         if let Some((_, sign)) =
             [("groups", '@'), ("aliases", '&')].iter().find(|(it, _)| *it == section)
         {
@@ -67,25 +67,27 @@ impl SvnAccess {
             _ => SvnRight::Nothing,
         };
         self.rules.push(Rule { repository, path: path.to_owned(), who: name.to_owned(), right });
-        name != "$anonymous" && (path == "/" || Path::new(path).starts_with("/boot"))
+        let is_related = |live: &&Path| live.starts_with(path) || Path::new(path).starts_with(live);
+        name != "$anonymous" && live.iter().any(is_related)
     }
 
     /// The right of a user. The innermost section that names the user decides, that of the repository before the
     /// general one, and within a section rights add up.
-    pub fn right(&self, user: &str, repository: &str, path: &str) -> SvnRight {
+    pub fn right(&self, user: &str, repository: &str, path: impl AsRef<Path>) -> SvnRight {
         let rules = self
             .rules_of(repository)
-            .filter(|rule| Path::new(path).starts_with(&rule.path) && self.names(&rule.who, user));
+            .filter(|rule| path.as_ref().starts_with(&rule.path) && self.names(&rule.who, user));
         let ranked = rules.map(|rule| {
             (Path::new(&rule.path).components().count(), rule.repository.is_some(), rule.right)
         });
         ranked.max().map_or(SvnRight::Nothing, |(.., right)| right)
     }
 
-    /// `/boot`, and the paths below it at which rights may change in a repository; each before those below it.
-    pub fn boundaries(&self, repository: &str) -> BTreeSet<&str> {
-        let paths = self.rules_of(repository).map(|rule| rule.path.trim_end_matches('/'));
-        paths.filter(|path| path.starts_with("/boot/")).chain(["/boot"]).collect()
+    /// The live directory, and the paths below it at which rights may change in a repository; each before those below it.
+    pub fn boundaries<'a>(&'a self, repository: &str, live: &'a Path) -> BTreeSet<&'a Path> {
+        let paths =
+            self.rules_of(repository).map(|rule| Path::new(&rule.path).components().as_path());
+        paths.filter(|path| path.starts_with(live)).chain([live]).collect()
     }
 
     /// Whether any rule lets this user commit.
@@ -142,8 +144,9 @@ mod tests {
         let access = SvnAccess::parse(
             "\u{feff}[aliases]\nb = two\n[groups]\nops = one,\n  @more\nmore = &b, @ops\n[/]\n* = r\n@ops = rw\n\
              [/boot/a]\ntwo = rw\n~@ops =\n[west:/boot/a]\ntwo = r\n[:glob:/**/x]\none =\n",
+            &[Path::new("/boot")],
         );
-        let rights = |repository, path| {
+        let rights = |repository, path: &str| {
             ["one", "two", "three"].map(|user| access.right(user, repository, path))
         };
         assert_eq!(rights("west", "/boot/ab"), [Write, Write, Read]);

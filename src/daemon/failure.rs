@@ -211,7 +211,7 @@ impl From<import::Error> for Failure {
     fn from(error: import::Error) -> Self {
         match &error {
             import::Error::Damaged(_) => Self::data(error),
-            import::Error::Refused(_) => Self::usage(error),
+            import::Error::Refused(_) | import::Error::NoLiveDirectory { .. } => Self::usage(error),
             import::Error::Io(cause) => Self::cannot_create(format!("{error}{}", advice(cause))),
             import::Error::Git(_) => Self::system(error),
         }
@@ -220,7 +220,10 @@ impl From<import::Error> for Failure {
 
 impl From<takeover::Error> for Failure {
     fn from(error: takeover::Error) -> Self {
-        Self::system(error)
+        match error {
+            takeover::Error::UnknownName { .. } => Self::usage(error),
+            _ => Self::system(error),
+        }
     }
 }
 

@@ -55,11 +55,12 @@ pub(super) fn import(args: &Args, options: &ImportOptions) -> Result<(), Failure
         repository: &repositories.join(name),
         temporary: temporary.path(),
         authors: &authors,
+        live: &options.live_dir,
         running: &options.conversion.running,
         replaces: options.replace,
         verifies: options.verify,
     };
-    let conversion = convert(source, &settings)?;
+    let conversion = convert(source, &settings, "--live-dir DIR")?;
     if let Some((place, history)) = place.as_ref().zip(history_of(name, &conversion)) {
         place.import(args, history)?;
         audit::note(
@@ -125,10 +126,12 @@ pub(super) fn authors(options: &ConversionOptions) -> Result<AuthorMap, Failure>
     Ok(AuthorMap::parse(&options.authors.as_deref().map(read).transpose()?.unwrap_or_default())?)
 }
 
-/// Converts a dump, with a progress bar on a terminal.
+/// Converts a dump, with a progress bar on a terminal. `live_option` is how this command names another
+/// live directory.
 pub(super) fn convert(
     source: DumpSource,
     settings: &ImportSettings<'_>,
+    live_option: &str,
 ) -> Result<Conversion, Failure> {
     let (bar, template) = match source.revisions {
         Some(count) => (ProgressBar::new(count), "{msg}: revision {pos} of {len} {wide_bar} {eta}"),
@@ -140,9 +143,13 @@ pub(super) fn convert(
         .with_finish(ProgressFinish::AndClear)
         .with_message(settings.subcluster.to_owned());
     Conversion::of(source.dump, settings, &|revision| bar.set_position(revision)).map_err(|error| {
+        let hint = match error {
+            import::Error::NoLiveDirectory { .. } => format!("\nhint: to name the directory that nodes check out, add `{live_option}` (/ is the root)"),
+            _ => String::new(),
+        };
         let mut failure = Failure::from(error);
         failure.message =
-            format!("nothing was imported into {}: {}", settings.subcluster, failure.message);
+            format!("nothing was imported into {}: {}{hint}", settings.subcluster, failure.message);
         failure
     })
 }

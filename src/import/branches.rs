@@ -11,10 +11,9 @@ use super::file_system::FileSystem;
 use super::import_tag::IMPORT_TAG;
 use super::trees::Trees;
 use super::{Error, ImportSettings, authors};
+use crate::momentum::LiveDirectory;
 use crate::repository::{BOOT, RUNNING, is_ordinary_ref};
 
-/// The directory of the live configuration.
-pub const BOOT_PATH: &str = "boot";
 /// By Subversion's convention, each directory in one of these is a branch or a tag.
 pub const CONTAINERS: [&str; 2] = ["branches", "tags"];
 
@@ -39,14 +38,19 @@ impl SvnBranch {
     }
 }
 
-#[derive(Default)]
 pub struct SvnBranches {
+    /// The directory that becomes the branch `boot`.
+    pub live: LiveDirectory,
     pub by_path: BTreeMap<String, SvnBranch>,
     /// The entries of the root in the revision before.
     top: SvnDirectory,
 }
 
 impl SvnBranches {
+    pub fn new(live: LiveDirectory) -> Self {
+        Self { live, by_path: BTreeMap::new(), top: SvnDirectory::new() }
+    }
+
     /// Makes the commits of the newest revision.
     pub fn commit(
         &mut self,
@@ -95,20 +99,28 @@ impl SvnBranches {
             }
         }
         let last = |path: &str| Some(self.by_path.get(path)?.commits.last()?.directory);
-        changed.retain(|path, node| node.is_directory() && last(path) != Some(*node));
-        changed.insert(BOOT_PATH.into(), self.boot().unwrap_or(SvnNode::EMPTY_DIRECTORY));
+        let has_branches = !self.live.as_str().is_empty();
+        changed
+            .retain(|path, node| has_branches && node.is_directory() && last(path) != Some(*node));
+        let live = self.live_directory(files)?.unwrap_or(SvnNode::EMPTY_DIRECTORY);
+        changed.insert(self.live.as_str().into(), live);
         Ok(changed)
     }
 
     /// The live configuration in the newest revision.
-    pub fn boot(&self) -> Option<SvnNode> {
-        self.top.get(BOOT_PATH).copied().filter(|node| node.is_directory())
+    pub fn live_directory(&self, files: &FileSystem) -> Result<Option<SvnNode>, Error> {
+        Ok(files.find(files.root(), self.live.as_str())?.filter(|node| node.is_directory()))
+    }
+
+    /// The commit of `boot` for a revision.
+    pub fn boot_at(&self, revision: u64) -> Option<Oid> {
+        self.by_path.get(self.live.as_str())?.at(revision)
     }
 
     /// A name that git does not take, or that has a meaning here or is taken, is spelt out below `svn/`.
     fn name_for(&self, path: &str, running: &str) -> String {
         let (kind, name) = match path.split_once('/') {
-            _ if path == BOOT_PATH => return BOOT.into(),
+            _ if path == self.live.as_str() => return BOOT.into(),
             _ if path == running => return RUNNING.into(),
             Some(("tags", name)) => ("tags", name),
             Some((_, name)) => ("heads", name),

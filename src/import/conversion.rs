@@ -6,7 +6,7 @@ use std::path::Path;
 use git2::ObjectType;
 use tempfile::NamedTempFile;
 
-use super::branches::{BOOT_PATH, SvnBranches};
+use super::branches::SvnBranches;
 use super::destination::Destination;
 use super::dump::DumpReader;
 use super::file_system::FileSystem;
@@ -16,6 +16,7 @@ use super::survey::Survey;
 use super::trees::Trees;
 use super::verify::Verification;
 use super::{AuthorMap, Error};
+use crate::momentum::LiveDirectory;
 use crate::repository::RefUpdate;
 
 /// How a dump is converted, and for which subcluster.
@@ -28,6 +29,8 @@ pub struct ImportSettings<'a> {
     pub temporary: &'a Path,
     /// Who the accounts are.
     pub authors: &'a AuthorMap,
+    /// The directory in Subversion that nodes check out.
+    pub live: &'a LiveDirectory,
     /// The directory in Subversion that has the running configurations.
     pub running: &'a str,
     /// Whether the history takes the place of another one.
@@ -65,7 +68,7 @@ impl Conversion {
         let known = destination.known();
         let (mut dump, mut files) = (DumpReader::new(dump)?, FileSystem::new(settings.temporary)?);
         let mut trees = Trees::new(DeltaPackWriter::new(settings.temporary)?, settings.subcluster);
-        let (mut branches, mut last) = (SvnBranches::default(), None);
+        let (mut branches, mut last) = (SvnBranches::new(settings.live.clone()), None);
         while let Some(revision) =
             files.read_revision(&mut dump).map_err(|error| dump.locate(error))?
         {
@@ -77,10 +80,13 @@ impl Conversion {
         let last = last.ok_or_else(|| Error::Refused("there is no revision in it".into()))?;
         let survey = Survey::of(&files, &branches, &trees)?;
         let (mut report, newest) = (survey.lines(), last.number);
-        let commit =
-            branches.by_path[BOOT_PATH].at(newest).expect("each revision has a commit of boot");
-        let tag =
-            ImportTag { revision: newest, commit, empty_directories: survey.empty_directories };
+        let commit = branches.boot_at(newest).expect("each revision has a commit of boot");
+        let tag = ImportTag {
+            revision: newest,
+            commit,
+            live: settings.live.clone(),
+            empty_directories: survey.empty_directories,
+        };
         let tag = trees.pack.add(
             ObjectType::Tag,
             tag.encode(&settings.authors.signature(&last)).as_bytes(),

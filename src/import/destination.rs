@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use git2::{Oid, Repository};
 
-use super::branches::{BOOT_PATH, SvnBranches};
+use super::branches::SvnBranches;
 use super::import_tag::{IMPORT_TAG, ImportTag};
 use super::{Error, ImportSettings};
 use crate::protocol::Id;
@@ -56,7 +56,7 @@ impl Destination {
         report: &mut Vec<String>,
     ) -> Result<Vec<RefUpdate>, Error> {
         let known = self.known();
-        if branches.by_path[BOOT_PATH].at(known) != self.earlier.as_ref().map(|tag| tag.commit) {
+        if branches.boot_at(known) != self.earlier.as_ref().map(|tag| tag.commit) {
             return Err(other_history(&format!(
                 "the {known} revisions that were imported before are not the first ones of this source: it is older or another one, or authors or messages differ"
             )));

@@ -2,6 +2,8 @@
 
 use std::io;
 
+use crate::momentum::LiveDirectory;
+
 /// Why a history cannot be converted.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -11,6 +13,9 @@ pub enum Error {
     /// The administrator has to do something first.
     #[error("{0}")]
     Refused(String),
+    /// The newest revision lacks the directory that nodes check out.
+    #[error("the newest revision has no directory {directory}\n  top-level entries: {found:?}")]
+    NoLiveDirectory { directory: LiveDirectory, found: Vec<String> },
     /// A file on this host failed.
     #[error("a file cannot be written or read: {0}")]
     Io(#[from] io::Error),

@@ -13,7 +13,7 @@ use super::directory::{hex, join};
 use super::dump::properties;
 use super::import_tag::ImportTag;
 use super::trees::LINK_PREFIX;
-use crate::momentum::{LineEnding, is_subversion_metadata};
+use crate::momentum::{LineEnding, LiveDirectory, is_subversion_metadata};
 use crate::print;
 use crate::repository::BOOT;
 
@@ -37,11 +37,11 @@ pub fn export(
         )));
     }
     to.write_all(b"SVN-fs-dump-format-version: 3\n\n")?;
-    let mut empty = tag.map(|tag| tag.empty_directories).unwrap_or_default();
+    let (live, mut empty) = tag.map(|tag| (tag.live, tag.empty_directories)).unwrap_or_default();
     for (number, commit) in (first + 1..).zip(commits) {
         // Earlier revisions tell which directories are still empty.
         let to: &mut dyn Write = if number > after { to } else { &mut io::sink() };
-        Writer { repository: &repository, empty: &mut empty, to }
+        Writer { repository: &repository, live: &live, empty: &mut empty, to }
             .revision(number, &repository.find_commit(commit)?)?;
     }
     Ok(after + 1..=newest)
@@ -63,6 +63,7 @@ fn commits_since(repository: &Repository, last: Option<Oid>) -> Result<Vec<Oid>,
 
 struct Writer<'a> {
     repository: &'a Repository,
+    live: &'a LiveDirectory,
     /// The directories that only Subversion has.
     empty: &'a mut BTreeSet<String>,
     to: &'a mut dyn Write,
@@ -149,7 +150,11 @@ impl Writer<'_> {
     }
 
     fn node(&mut self, path: &str, headers: &str) -> io::Result<()> {
-        write!(self.to, "Node-path: {}\n{headers}", join("boot", path).trim_end_matches('/'))
+        write!(
+            self.to,
+            "Node-path: {}\n{headers}",
+            join(self.live.as_str(), path).trim_end_matches('/')
+        )
     }
 
     /// Ends the headers of a record, and writes its block of properties and its text.

@@ -45,6 +45,15 @@ impl FileSystem {
         self.roots[self.roots.len() - 1]
     }
 
+    /// The file or directory at a path below `node`.
+    pub fn find(&self, mut node: SvnNode, path: &str) -> io::Result<Option<SvnNode>> {
+        for name in names_of(path) {
+            let Some(below) = node.entries(&self.texts)?.remove(name) else { return Ok(None) };
+            node = below;
+        }
+        Ok(Some(node))
+    }
+
     /// Reads and applies the next revision. Revision 0, which is always empty, is skipped.
     pub fn read_revision(
         &mut self,
@@ -125,10 +134,8 @@ impl FileSystem {
                 "it is a copy of {source:?} in revision {revision}, but {MISSING}"
             ))
         };
-        let mut node = *self.roots.get(revision as usize).ok_or_else(missing)?;
-        for name in names_of(source) {
-            node = *node.entries(&self.texts)?.get(name).ok_or_else(missing)?;
-        }
+        let root = *self.roots.get(revision as usize).ok_or_else(missing)?;
+        let node = self.find(root, source)?.ok_or_else(missing)?;
         if node.is_directory() {
             self.copies.insert(path.to_owned(), (source.to_owned(), revision));
         }

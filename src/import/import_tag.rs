@@ -6,14 +6,17 @@ use std::collections::BTreeSet;
 use git2::{ErrorCode, Oid, Repository};
 
 use super::Error;
+use crate::momentum::LiveDirectory;
 
 pub const IMPORT_TAG: &str = "refs/tags/svn-import";
 const REVISION: &str = "Imported from Subversion up to revision ";
+const LIVE_DIRECTORY: &str = "Live directory: ";
 const EMPTY_DIRECTORY: &str = "Empty directory: ";
 
 pub struct ImportTag {
     pub revision: u64,
     pub commit: Oid,
+    pub live: LiveDirectory,
     pub empty_directories: BTreeSet<String>,
 }
 
@@ -28,15 +31,24 @@ impl ImportTag {
         let message = String::from_utf8_lossy(tag.message_bytes().unwrap_or_default());
         let values = |start| message.lines().filter_map(move |line| line.strip_prefix(start));
         let revision = values(REVISION).find_map(|number| number.parse().ok());
+        let live = values(LIVE_DIRECTORY).find_map(|path| path.parse().ok()).unwrap_or_default();
         let empty_directories = values(EMPTY_DIRECTORY).map(str::to_owned).collect();
-        Ok(revision.map(|revision| Self { revision, commit: tag.target_id(), empty_directories }))
+        Ok(revision.map(|revision| Self {
+            revision,
+            commit: tag.target_id(),
+            live,
+            empty_directories,
+        }))
     }
 
     /// The content of the object.
     pub fn encode(&self, tagger: &str) -> String {
-        let Self { revision, commit, empty_directories } = self;
-        let lines: String =
-            empty_directories.iter().map(|path| format!("{EMPTY_DIRECTORY}{path}\n")).collect();
+        let Self { revision, commit, live, empty_directories } = self;
+        let live = (*live != LiveDirectory::default()).then(|| format!("{LIVE_DIRECTORY}{live}\n"));
+        let lines: String = live
+            .into_iter()
+            .chain(empty_directories.iter().map(|path| format!("{EMPTY_DIRECTORY}{path}\n")))
+            .collect();
         format!(
             "object {commit}\ntype commit\ntag svn-import\ntagger {tagger}\n\n{REVISION}{revision}\n\n{lines}"
         )

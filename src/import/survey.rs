@@ -18,6 +18,8 @@ const MAX_NODES: usize = 500_000;
 
 #[derive(Default)]
 pub struct Survey {
+    /// The path of the live directory.
+    live: String,
     /// Paths, by what became of them.
     findings: BTreeMap<String, Vec<String>>,
     pub empty_directories: BTreeSet<String>,
@@ -27,15 +29,16 @@ pub struct Survey {
 impl Survey {
     /// Fails if the live configuration would lack a file.
     pub fn of(files: &FileSystem, branches: &SvnBranches, trees: &Trees) -> Result<Self, Error> {
-        let boot = branches.boot().ok_or_else(|| {
-            Error::Refused("the newest revision has no directory boot, which is what nodes check out: name the whole repository of a subcluster".into())
-        })?;
-        let mut survey = Self::default();
+        let Some(boot) = branches.live_directory(files)? else {
+            let found = files.root().entries(&files.texts)?.into_keys().take(MAX_LISTED).collect();
+            return Err(Error::NoLiveDirectory { directory: branches.live.clone(), found });
+        };
+        let mut survey = Self { live: branches.live.as_str().to_owned(), ..Self::default() };
         survey.visit(&files.texts, trees, boot, "")?;
         for (path, branch) in &branches.by_path {
             survey.note(
                 "Directories that are branches and tags now",
-                format!("{path} -> {}", branch.reference),
+                format!("{} -> {}", if path.is_empty() { "/" } else { path }, branch.reference),
             );
         }
         for (path, why) in &trees.left_out {
@@ -45,7 +48,9 @@ impl Survey {
             };
             survey.note(heading, format!("{path} {why}"));
         }
-        survey.note_loose_files(&files.texts, files.root(), "")?;
+        if !survey.live.is_empty() {
+            survey.note_loose_files(&files.texts, files.root(), "")?;
+        }
         Ok(survey)
     }
 
@@ -83,7 +88,10 @@ impl Survey {
         }
         for (name, value) in node.properties(texts)? {
             let value = String::from_utf8_lossy(&value).trim().replace('\n', ", ");
-            self.note(&format!("{name} {}", fate_of(&name)), format!("boot/{path} ({value:.200})"));
+            self.note(
+                &format!("{name} {}", fate_of(&name)),
+                format!("{} ({value:.200})", join(&self.live, path)),
+            );
         }
         let mut has_files = !node.is_directory();
         for (name, below) in node.entries(texts)? {
@@ -95,7 +103,7 @@ impl Survey {
                 Some(why) => {
                     return Err(Error::Refused(format!(
                         "{:?} in the newest revision {why}; delete or rename it in Subversion, and import again",
-                        join("boot", &path)
+                        join(&self.live, &path)
                     )));
                 }
             }
@@ -104,7 +112,7 @@ impl Survey {
             self.empty_directories.insert(path.to_owned());
             self.note(
                 "Empty directories are not kept; commit a file .keep in one that new nodes need",
-                format!("boot/{path}"),
+                join(&self.live, path),
             );
         }
         Ok(has_files)

@@ -23,4 +23,6 @@ pub use effective::{EffectiveOptions, IncludeTarget};
 pub use environment::{BadLine, Environment};
 pub use line_endings::LineEnding;
 pub use node_name::{is_node_name, is_same_node};
-pub use subversion::{is_subversion_metadata, is_subversion_repository, subversion_repositories};
+pub use subversion::{
+    LiveDirectory, is_subversion_metadata, is_subversion_repository, subversion_repositories,
+};

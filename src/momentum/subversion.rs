@@ -1,7 +1,44 @@
 //! The repositories of the original server.
 
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::str::FromStr;
+use std::{fmt, fs};
+
+/// The directory of a repository that nodes check out. The vendor documents `boot` for subclusters,
+/// and nothing for `global`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LiveDirectory(String);
+
+impl LiveDirectory {
+    /// The path without slashes at its ends. That of the root is empty.
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+impl Default for LiveDirectory {
+    fn default() -> Self {
+        Self("boot".into())
+    }
+}
+
+impl FromStr for LiveDirectory {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let names: Vec<&str> = text.split('/').filter(|name| !matches!(*name, "" | ".")).collect();
+        match text.is_empty() || names.contains(&"..") || text.contains(char::is_control) {
+            true => Err("expected a directory in the repository, such as trunk, or / for its root"),
+            false => Ok(Self(names.join("/"))),
+        }
+    }
+}
+
+impl fmt::Display for LiveDirectory {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(if self.0.is_empty() { "/" } else { &self.0 })
+    }
+}
 
 /// Whether a path is, or lies in, the `.svn` of a working copy. No Subversion client can update past a
 /// revision that has one.

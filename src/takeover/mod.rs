@@ -13,7 +13,7 @@ mod staging;
 use std::io;
 use std::path::{Path, PathBuf};
 
-pub use original_site::{OriginalRepository, OriginalSite, is_original_in_place};
+pub use original_site::{OriginalRepository, OriginalSite, SiteOptions, is_original_in_place};
 pub use record::TakeoverRecord;
 pub use rights::CarriedRights;
 pub use staging::Staging;
@@ -24,6 +24,9 @@ pub enum Error {
     /// A file cannot be read, written or moved.
     #[error("{}: {}", .0.display(), .1)]
     File(PathBuf, io::Error),
+    /// An option names a repository or an account that the original does not have.
+    #[error("unknown {kind} {name:?}\n  the original has: {known:?}")]
+    UnknownName { kind: &'static str, name: String, known: Vec<String> },
     /// The accounts cannot be written.
     #[error(transparent)]
     Accounts(#[from] crate::accounts::Error),
@@ -36,6 +39,18 @@ pub enum Error {
 }
 
 impl Error {
+    /// Fails if one of `names` is not among those that are `known`.
+    fn check_names<'a>(
+        kind: &'static str,
+        mut names: impl Iterator<Item = &'a String>,
+        known: Vec<String>,
+    ) -> Result<(), Self> {
+        match names.find(|name| !known.contains(name)) {
+            Some(name) => Err(Self::UnknownName { kind, name: name.clone(), known }),
+            None => Ok(()),
+        }
+    }
+
     fn file(path: &Path) -> impl FnOnce(io::Error) -> Self {
         move |source| Self::File(path.to_owned(), source)
     }

@@ -1,5 +1,6 @@
 //! Finds the original's repositories, users and certificate. Nothing is changed here.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
@@ -11,12 +12,20 @@ use crate::accounts::SvnAccess;
 use crate::files;
 use crate::import::DumpSource;
 use crate::layout::Layout;
-use crate::momentum::subversion_repositories;
+use crate::momentum::{LiveDirectory, subversion_repositories};
 use crate::repository::SubclusterName;
 
 /// Whether the directory of the server has the original's repositories, and this server has never run there.
 pub fn is_original_in_place(layout: &Layout) -> bool {
     !layout.accounts().exists() && !subversion_repositories(&layout.repositories()).is_empty()
+}
+
+/// What the administrator states about a site, because its files do not.
+pub struct SiteOptions {
+    /// The repositories that are not imported.
+    pub skipped: Vec<String>,
+    /// The live directories other than `boot`, by repository.
+    pub live_directories: BTreeMap<String, LiveDirectory>,
 }
 
 /// What the original has.
@@ -40,6 +49,8 @@ pub struct OriginalRepository {
     pub name: SubclusterName,
     /// Its directory.
     pub path: PathBuf,
+    /// What nodes check out of it.
+    pub live: LiveDirectory,
 }
 
 impl OriginalRepository {
@@ -53,8 +64,8 @@ impl OriginalSite {
     /// Looks where `ecconfigd.conf` says, or else where the manual does.
     ///
     /// # Errors
-    /// If that file, the passwords or the rights cannot be read.
-    pub fn find(layout: &Layout) -> Result<Self, Error> {
+    /// If that file, the passwords or the rights cannot be read, or an option names something unknown.
+    pub fn find(layout: &Layout, options: &SiteOptions) -> Result<Self, Error> {
         let conf_path = layout.etc().join("ecconfigd.conf");
         let conf = ApacheConf::parse(&read(&conf_path, &conf_path)?.unwrap_or_default());
         let place = |names: &[&str], usual: PathBuf| {
@@ -74,11 +85,16 @@ impl OriginalSite {
             }
         }
         let mut not_carried: Vec<String> = conf.not_carried().collect();
-        let repositories = repositories(&parent, &mut not_carried);
+        let repositories = repositories(&parent, options, &mut not_carried)?;
+        let subclusters: Vec<_> = repositories
+            .iter()
+            .map(|it| (it.name.as_str(), Path::new("/").join(it.live.as_str())))
+            .collect();
+        let live: Vec<&Path> = subclusters.iter().map(|(_, live)| live.as_path()).collect();
         let rights = CarriedRights::new(
             (&read(&passwords, &conf_path)?.unwrap_or_default(), conf.get(&["AuthName"])),
-            read(&access, &conf_path)?.map(|text| SvnAccess::parse(&text)).as_ref(),
-            &repositories.iter().map(|it| it.name.as_str()).collect::<Vec<_>>(),
+            read(&access, &conf_path)?.map(|text| SvnAccess::parse(&text, &live)).as_ref(),
+            &subclusters,
             &mut not_carried,
         );
         let pair =
@@ -104,26 +120,41 @@ impl OriginalSite {
     }
 }
 
-fn repositories(parent: &Path, not_carried: &mut Vec<String>) -> Vec<OriginalRepository> {
+fn repositories(
+    parent: &Path,
+    options: &SiteOptions,
+    not_carried: &mut Vec<String>,
+) -> Result<Vec<OriginalRepository>, Error> {
+    let paths = subversion_repositories(parent);
+    let name_of =
+        |path: &PathBuf| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+    let named = options.skipped.iter().chain(options.live_directories.keys());
+    Error::check_names("repository", named, paths.iter().map(name_of).collect())?;
     let mut found = Vec::new();
-    for path in subversion_repositories(parent) {
+    for path in paths {
+        let name = name_of(&path);
+        if options.skipped.contains(&name) {
+            not_carried.push(format!("{}: skipped with --skip", path.display()));
+            continue;
+        }
+        let live = options.live_directories.get(&name).cloned().unwrap_or_default();
         let hooks =
             fs::read_dir(path.join("hooks")).into_iter().flatten().flatten().map(|it| it.path());
         not_carried.extend(hooks.filter(|it| it.extension().is_none()).map(|hook| {
             format!("{}: hooks are not run; see approvals.md and notifications.md", hook.display())
         }));
-        match SubclusterName::new(&path.file_name().unwrap_or_default().to_string_lossy()) {
+        match SubclusterName::new(&name) {
             _ if DumpSource::newest_revision(&path) == Some(0) => {
                 not_carried.push(format!("{}: it has no revision", path.display()))
             }
-            Some(name) => found.push(OriginalRepository { name, path }),
+            Some(name) => found.push(OriginalRepository { name, path, live }),
             None => not_carried.push(format!(
                 "{}: no subcluster can have this name; ecconfigd import-svn can give it another",
                 path.display()
             )),
         }
     }
-    found
+    Ok(found)
 }
 
 /// Reads a file with the rights of whoever could have chosen another one, by a link or in `conf`.

@@ -1,5 +1,8 @@
 //! What the original's users and their rights become: accounts with roles, and `writers` for directories.
 
+use std::fmt;
+use std::path::{Path, PathBuf};
+
 use crate::accounts::{
     ADMIN, HtDigestLine, REALM, Role, SERVICE, SvnAccess, SvnRight, check_name, htdigest_lines,
 };
@@ -15,14 +18,38 @@ pub struct CarriedRights {
 }
 
 /// A subcluster, and a path in its Subversion repository at which rights may change.
-type Place<'a> = (&'a str, &'a str);
+struct Place<'a> {
+    subcluster: &'a str,
+    /// The live directory, which `path` is in.
+    live: &'a Path,
+    path: &'a Path,
+}
+
+impl Place<'_> {
+    fn right(&self, user: &str, access: &SvnAccess) -> SvnRight {
+        access.right(user, self.subcluster, self.path)
+    }
+
+    /// The pattern for `writers`.
+    fn pattern(&self) -> String {
+        let below = self.path.strip_prefix(self.live).ok().filter(|it| !it.as_os_str().is_empty());
+        Path::new(self.subcluster).join(below.unwrap_or("*".as_ref())).display().to_string()
+    }
+}
+
+impl fmt::Display for Place<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.subcluster, self.path.display())
+    }
+}
 
 impl CarriedRights {
-    /// `realm` is that of Apache, if it is known. What has no counterpart is added to `not_carried`.
+    /// `realm` is that of Apache, if it is known. Each subcluster comes with its live directory.
+    /// What has no counterpart is added to `not_carried`.
     pub(super) fn new(
         (passwords, realm): (&str, Option<&str>),
         access: Option<&SvnAccess>,
-        subclusters: &[&str],
+        subclusters: &[(&str, PathBuf)],
         not_carried: &mut Vec<String>,
     ) -> Self {
         let users = users(passwords, realm, not_carried).into_iter();
@@ -40,14 +67,23 @@ impl CarriedRights {
                 .map(|(number, line)| format!("svn-access, line {number}: {line}")),
         );
         // The rules are in `global`, so it needs one itself, also where the original had no such repository.
-        let global = (!subclusters.contains(&GLOBAL)).then_some(&GLOBAL);
-        let places = subclusters
+        let global = subclusters
             .iter()
-            .chain(global)
-            .flat_map(|name| access.boundaries(name).into_iter().map(move |path| (*name, path)));
+            .all(|(name, _)| *name != GLOBAL)
+            .then_some((GLOBAL, Path::new("/boot")));
+        let places =
+            subclusters.iter().map(|(name, live)| (*name, live.as_path())).chain(global).flat_map(
+                |(subcluster, live)| {
+                    access.boundaries(subcluster, live).into_iter().map(move |path| Place {
+                        subcluster,
+                        live,
+                        path,
+                    })
+                },
+            );
         let mut places: Vec<Place<'_>> = places.collect();
         // The last pattern that fits counts, and `default` is a directory of every other subcluster, too.
-        places.sort_by_key(|(name, _)| *name != "default");
+        places.sort_by_key(|place| place.subcluster != "default");
         let accounts: Vec<_> = users
             .filter_map(|line| {
                 role(&line.user, access, &places, not_carried).map(|role| (line, role))
@@ -56,12 +92,12 @@ impl CarriedRights {
         let administrators = accounts.iter().filter(|(_, role)| *role == Role::Administrator);
         let administrators: Vec<&str> =
             administrators.map(|(line, _)| line.user.as_str()).collect();
-        let closed = places.iter().filter(|(name, path)| {
-            administrators.iter().all(|user| access.right(user, name, path) != SvnRight::Write)
+        let closed = places.iter().filter(|place| {
+            administrators.iter().all(|user| place.right(user, access) != SvnRight::Write)
         });
-        not_carried.extend(closed.map(|(name, path)| {
-            format!("that no administrator may change {name}:{path}: {ADMIN} may")
-        }));
+        not_carried.extend(
+            closed.map(|place| format!("that no administrator may change {place}: {ADMIN} may")),
+        );
         Self { writers: writers(&administrators, access, &places), accounts }
     }
 }
@@ -89,8 +125,7 @@ fn role(
     places: &[Place<'_>],
     not_carried: &mut Vec<String>,
 ) -> Option<Role> {
-    let rights: Vec<SvnRight> =
-        places.iter().map(|(name, path)| access.right(user, name, path)).collect();
+    let rights: Vec<SvnRight> = places.iter().map(|place| place.right(user, access)).collect();
     let role = match rights.iter().max()? {
         SvnRight::Nothing => {
             not_carried.push(format!("the account {user}: svn-access gives it no right"));
@@ -101,8 +136,8 @@ fn role(
         SvnRight::Write => Role::Administrator,
     };
     let hidden = places.iter().zip(&rights).filter(|(_, right)| **right == SvnRight::Nothing);
-    not_carried.extend(hidden.map(|((name, path), _)| {
-        format!("that {user} may not read {name}:{path}: every account reads everything")
+    not_carried.extend(hidden.map(|(place, _)| {
+        format!("that {user} may not read {place}: every account reads everything")
     }));
     if role == Role::Administrator && rights.iter().any(|right| *right != SvnRight::Write) {
         not_carried.push(format!("that {user} may only commit: whoever may is an administrator, and can also manage subclusters, nodes and servers"));
@@ -111,17 +146,16 @@ fn role(
 }
 
 fn writers(administrators: &[&str], access: &SvnAccess, places: &[Place<'_>]) -> Vec<String> {
-    let allowed = |(name, path): &Place<'_>| -> Vec<String> {
+    let allowed = |place: &Place<'_>| -> Vec<String> {
         let allowed =
-            administrators.iter().filter(|user| access.right(user, name, path) == SvnRight::Write);
+            administrators.iter().filter(|user| place.right(user, access) == SvnRight::Write);
         allowed.map(|user| format!("{user:?}")).collect()
     };
     if places.iter().all(|place| allowed(place).len() == administrators.len()) {
         return Vec::new();
     }
     let stanza = |place: &Place<'_>| {
-        let pattern = format!("{}/{}", place.0, place.1.strip_prefix("/boot/").unwrap_or("*"));
-        let pattern = pattern.trim_start_matches('/');
+        let pattern = place.pattern();
         // A rule has to name somebody.
         let accounts = Some(allowed(place).join(" "))
             .filter(|it| !it.is_empty())
@@ -129,5 +163,9 @@ fn writers(administrators: &[&str], access: &SvnAccess, places: &[Place<'_>]) ->
         format!("writers {pattern:?} {{ accounts = ( {accounts} ) }}")
     };
     // The first is for subclusters that are made later.
-    [("", "/boot")].iter().chain(places).map(stanza).collect()
+    [Place { subcluster: "", live: "/boot".as_ref(), path: "/boot".as_ref() }]
+        .iter()
+        .chain(places)
+        .map(stanza)
+        .collect()
 }

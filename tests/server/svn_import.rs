@@ -161,3 +161,25 @@ fn a_migrated_site_gets_no_sample_files_in_global() {
     assert_eq!(server.bare("global", &["ls-tree", "boot"]), "");
     succeeds(SvnDump::new(&["boot"]).add("boot/a.conf", "", &[]).import(&server, &["global"]));
 }
+
+#[test]
+fn another_live_directory_is_imported_and_exported() {
+    let server = Server::start();
+    let dump = SvnDump::new(&["trunk", "trunk/conf"]).add("trunk/conf/a", "", &[]);
+    let error = fails(dump.import(&server, &["west"]));
+    assert!(
+        error.contains("no directory boot")
+            && error.contains("\"trunk\"")
+            && error.contains("--live-dir DIR"),
+        "{error}"
+    );
+    for (name, live, file, exported) in
+        [("nested", "trunk/conf/", "a\n", "trunk/conf/b"), ("root", "/", "trunk/conf/a\n", "b")]
+    {
+        succeeds(dump.import(&server, &["--live-dir", live, name]));
+        assert_eq!(server.bare(name, &["ls-tree", "-r", "--name-only", "boot"]), file);
+        server.git().clone_of(name).push_file("b", "");
+        let dump = succeeds(server.ecconfigd(&["export-svn", name], ""));
+        assert!(dump.contains(&format!("Node-path: {exported}\n")), "{dump}");
+    }
+}

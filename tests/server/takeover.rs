@@ -146,3 +146,24 @@ fn a_subcluster_that_is_made_during_a_takeover_is_not_left_behind() {
     assert!(told.contains("have changed meanwhile"), "{told}");
     assert!(succeeds(takeover(root, &[])).contains("late: revisions 1 to 1"));
 }
+
+#[test]
+#[ignore = "needs Subversion"]
+fn repositories_of_another_layout_are_skipped_or_imported_from_their_live_directory() {
+    let root = tempfile::tempdir().unwrap();
+    let (svn, root) = (old_site(root.path()), root.path());
+    svn.run_in(root, r"cd var/ecconfigd/repo; printf '[global:/lists]\nlists = rw\n' >>svn-access
+        for name in global scripts; do svnadmin create $name; svnmucc -m Add put <(echo) file://$PWD/$name/a.conf; done");
+    assert!(fails(takeover(root, &["--skip", "script"])).contains("unknown repository \"script\""));
+    let printed = succeeds(takeover(root, &["--skip", "scripts", "--live-dir", "global=/"]));
+    assert!(printed.contains("scripts: skipped"), "{printed}");
+    assert!(
+        printed.contains(r#"writers "global/lists" { accounts = ( "admin" "lists" ) }"#),
+        "{printed}"
+    );
+    let files = svn.run_in(
+        root,
+        "cd var/ecconfigd; ! test -e repo/scripts && git -C repo/global ls-tree --name-only boot",
+    );
+    assert_eq!(files, "a.conf\necconfigd.conf\n");
+}

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use crate::momentum::LiveDirectory;
 use crate::repository::SubclusterName;
 
 #[derive(Debug, clap::Args)]
@@ -15,6 +16,9 @@ pub struct ImportOptions {
     /// If the subcluster has another history, have this one go live in its place. The other is kept in a tag.
     #[arg(long)]
     pub replace: bool,
+    /// The directory of the repository that nodes check out, or / for its root.
+    #[arg(long, value_name = "DIR", default_value_t)]
+    pub live_dir: LiveDirectory,
     #[command(flatten)]
     pub conversion: ConversionOptions,
     /// An option for svnrdump or svnadmin, such as the one for the name of the user. May be repeated.
@@ -54,8 +58,20 @@ pub struct TakeoverOptions {
     /// Give up --undo. The original's files stay until you delete them.
     #[arg(long, group = "step")]
     pub finish: bool,
+    /// Do not import this repository. May be repeated.
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["undo", "finish"])]
+    pub skip: Vec<String>,
+    /// Nodes check out DIR of the repository NAME instead of boot; / is its root. May be repeated.
+    #[arg(long, value_name = "NAME=DIR", value_parser = live_directory, conflicts_with_all = ["undo", "finish"])]
+    pub live_dir: Vec<(String, LiveDirectory)>,
     #[command(flatten)]
     pub conversion: ConversionOptions,
+}
+
+fn live_directory(text: &str) -> Result<(String, LiveDirectory), &'static str> {
+    let (name, directory) =
+        text.split_once('=').ok_or("expected NAME=DIR, such as global=trunk")?;
+    Ok((name.to_owned(), directory.parse()?))
 }
 
 pub fn subcluster_name(text: &str) -> Result<SubclusterName, &'static str> {

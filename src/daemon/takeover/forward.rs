@@ -67,7 +67,7 @@ pub(super) fn take_over(
 fn exchange(plan: &TakeoverPlan<'_>, prepared: Option<Prepared<'_>>) -> Result<(), Failure> {
     TakeoverRecord::begin(plan.layout)?;
     switch(plan.layout, "stop-original")?;
-    if !OriginalSite::find(plan.layout)?.is_same_as(&plan.site) {
+    if !OriginalSite::find(plan.layout, &plan.options)?.is_same_as(&plan.site) {
         return Err(Failure::temporary(
             "subclusters, accounts or rights have changed meanwhile: run the takeover again",
         ));
@@ -80,8 +80,10 @@ fn exchange(plan: &TakeoverPlan<'_>, prepared: Option<Prepared<'_>>) -> Result<(
     Ok(TakeoverRecord::complete(plan.layout)?)
 }
 
+/// Adds the consequence to the first line, before any details and hints.
 fn with(mut failure: Failure, consequence: &str) -> Failure {
-    failure.message = format!("{}; {consequence}", failure.message);
+    let end = failure.message.find('\n').unwrap_or(failure.message.len());
+    failure.message.insert_str(end, &format!("; {consequence}"));
     failure
 }
 
@@ -153,11 +155,17 @@ impl<'a> Prepared<'a> {
             repository: &self.store.dir().join(name),
             temporary: &self.staging.layout.spool(),
             authors: &self.authors,
+            live: &repository.live,
             running: self.running,
             replaces: false,
             verifies: true,
         };
-        let conversion = import_svn::convert(source, &settings)?;
+        let conversion = import_svn::convert(source, &settings, &format!("--live-dir {name}=DIR"))
+            .map_err(|mut failure| {
+                failure.message +=
+                    &format!("\nhint: to leave this repository out, add `--skip {name}`");
+                failure
+            })?;
         if let Some(history) = import_svn::history_of(name, &conversion) {
             let applied = self
                 .store

@@ -52,7 +52,7 @@ pub(super) fn run(args: &Args, options: &TakeoverOptions) -> Result<(), Failure>
             Err(Failure::usage("there is no takeover on this host, or it is finished"))
         }
         None => {
-            let plan = plan::TakeoverPlan::new(&layout)?;
+            let plan = plan::TakeoverPlan::new(&layout, options)?;
             if options.plan {
                 plan.print();
             }

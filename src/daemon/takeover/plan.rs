@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 
 use nix::sys::statvfs::statvfs;
 
+use crate::daemon::args::TakeoverOptions;
 use crate::daemon::failure::Failure;
 use crate::layout::Layout;
-use crate::takeover::{OriginalRepository, OriginalSite, TakeoverRecord};
+use crate::takeover::{OriginalRepository, OriginalSite, SiteOptions, TakeoverRecord};
 use crate::{package_switch, print};
 
 /// A cautious speed of an import with its verification: see docs/performance.md.
@@ -20,15 +21,23 @@ const ROOM_FOR_LOG: u64 = 100 << 20;
 
 pub(super) struct TakeoverPlan<'a> {
     pub(super) layout: &'a Layout,
+    pub(super) options: SiteOptions,
     pub(super) site: OriginalSite,
     bytes: u64,
 }
 
 impl<'a> TakeoverPlan<'a> {
-    pub(super) fn new(layout: &'a Layout) -> Result<Self, Failure> {
-        let site = OriginalSite::find(layout)?;
+    pub(super) fn new(layout: &'a Layout, options: &TakeoverOptions) -> Result<Self, Failure> {
+        let options = SiteOptions {
+            skipped: options.skip.clone(),
+            live_directories: options.live_dir.iter().cloned().collect(),
+        };
+        let site = OriginalSite::find(layout, &options)?;
         let state = layout.state();
         match site.repositories.is_empty() {
+            true if !options.skipped.is_empty() => {
+                Err(Failure::usage("--skip leaves no repository to import"))
+            }
             true if layout.working_copy().join(".svn").exists() => Err(Failure::usage(
                 "this host has no repositories of Subversion, and is a node: eccfg takeover is for nodes",
             )),
@@ -40,7 +49,7 @@ impl<'a> TakeoverPlan<'a> {
                 "this server has run in {} already: move the repositories of Subversion out of it, and import each with ecconfigd import-svn",
                 state.display()
             ))),
-            _ => Ok(Self { layout, bytes: site.bytes(), site }),
+            _ => Ok(Self { layout, options, bytes: site.bytes(), site }),
         }
     }
 
@@ -64,7 +73,13 @@ impl<'a> TakeoverPlan<'a> {
         let revisions =
             |it: &OriginalRepository| it.newest().map_or("all".into(), |count| count.to_string());
         list(self.site.repositories.iter().map(|it| {
-            format!("{}: {} revisions of {}", it.name, revisions(it), it.path.display())
+            format!(
+                "{}: {} revisions of {}, live directory {}",
+                it.name,
+                revisions(it),
+                it.path.display(),
+                it.live
+            )
         }));
         print::line("3. Carry over accounts with their passwords, rights, key and certificate:");
         self.print_rights();

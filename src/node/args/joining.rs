@@ -79,6 +79,9 @@ pub struct NodeTakeoverOptions {
     /// The original server on this node has only copies of the repositories: stop it for good.
     #[arg(long)]
     pub retire_server: bool,
+    /// The directory of the subcluster's repository that this node has checked out, or / for its root.
+    #[arg(long, value_name = "DIR", default_value_t)]
+    pub live_dir: crate::momentum::LiveDirectory,
     #[command(flatten)]
     pub contact: FirstContactOptions,
     /// The server [default: the one that Subversion has checked out from].

@@ -86,7 +86,7 @@ fn convert(
         Ok([root, global.unwrap_or_default()])
     };
     let [root, _] = read()?;
-    let (old_server, subcluster) = root.origin()?;
+    let (old_server, subcluster) = root.origin(&options.live_dir)?;
     let server = options.server.as_deref().or(old_server).unwrap_or("localhost");
     let server: Address =
         server.parse().map_err(|error: AddressError| Error::Usage(error.to_string()))?;
@@ -98,7 +98,7 @@ fn convert(
     let mut working_copy = WorkingCopy::create(
         &lock,
         paths,
-        subcluster,
+        &subcluster,
         &format!("https://{}", contact.remote.address()),
     )?;
     let newest = fetch_newest(session, &mut contact.remote, &working_copy)?;

@@ -15,6 +15,7 @@ use percent_encoding::percent_decode_str;
 use self::properties::FileProperties;
 use super::Error;
 use super::printable::{printable, printable_list};
+use crate::momentum::LiveDirectory;
 
 /// The name of Subversion's own directories.
 pub const SVN: &str = ".svn";
@@ -100,14 +101,15 @@ impl SvnCheckout {
     ///
     /// # Errors
     /// [`Error::Refused`] if this is no checkout of a live configuration.
-    pub fn origin(&self) -> Result<(Option<&str>, &str), Error> {
-        let parts: Vec<&str> = self.url.trim_end_matches('/').split('/').collect();
-        match parts[..] {
-            [_, "", authority, .., name, "boot"] => {
-                Ok((authority.rsplit('@').next().filter(|it| !it.is_empty()), name))
-            }
-            _ => Err(Error::Refused(format!(
-                "the working copy is of {:?}, and not of the directory boot of a subcluster",
+    pub fn origin(&self, live: &LiveDirectory) -> Result<(Option<&str>, String), Error> {
+        let authority = self.url.split('/').nth(2).and_then(|it| it.rsplit('@').next());
+        let path = url_path(&self.url);
+        let mut names = path.rsplit('/');
+        let is_live = live.as_str().rsplit_terminator('/').all(|name| names.next() == Some(name));
+        match names.next().filter(|name| is_live && !name.is_empty()) {
+            Some(name) => Ok((authority.filter(|it| !it.is_empty()), name.to_owned())),
+            None => Err(Error::Refused(format!(
+                "the working copy is a checkout of {:?}, not of the directory {live} of a subcluster\nhint: if the server imported another live directory, add `--live-dir DIR`",
                 self.url
             ))),
         }

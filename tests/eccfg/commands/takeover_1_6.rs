@@ -185,3 +185,12 @@ fn a_node_without_global_is_warned_of_the_files_that_it_will_get() {
     write_entries(&machine, "", "", &[]);
     assert!(machine.warns(&takeover(&machine)).contains("adds global/msgc_server.conf"));
 }
+
+#[test]
+fn a_checkout_of_another_live_directory_needs_the_option() {
+    let (_server, machine) = site(SvnDump::new(&["boot"]));
+    write_entries(&machine, "", "3=https://manager/config/west/my%20site/conf", &[]);
+    assert!(machine.fails(1, &takeover(&machine)).contains("--live-dir DIR"));
+    let printed = machine.ok(&format!("{} --live-dir 'my site/conf'", takeover(&machine)));
+    assert!(printed.contains("west is taken over"), "{printed}");
+}
