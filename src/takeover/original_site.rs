@@ -26,6 +26,8 @@ pub struct SiteOptions {
     pub skipped: Vec<String>,
     /// The live directories other than `boot`, by repository.
     pub live_directories: BTreeMap<String, LiveDirectory>,
+    /// The accounts that become administrators. If empty, `svn-access` decides.
+    pub administrators: Vec<String>,
 }
 
 /// What the original has.
@@ -95,8 +97,9 @@ impl OriginalSite {
             (&read(&passwords, &conf_path)?.unwrap_or_default(), conf.get(&["AuthName"])),
             read(&access, &conf_path)?.map(|text| SvnAccess::parse(&text, &live)).as_ref(),
             &subclusters,
+            &options.administrators,
             &mut not_carried,
-        );
+        )?;
         let pair =
             read(&key, &conf_path).and_then(|key| Ok(key.zip(read(&certificate, &conf_path)?)));
         let pair =

@@ -1,8 +1,10 @@
 //! What the original's users and their rights become: accounts with roles, and `writers` for directories.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use super::Error;
 use crate::accounts::{
     ADMIN, HtDigestLine, REALM, Role, SERVICE, SvnAccess, SvnRight, check_name, htdigest_lines,
 };
@@ -15,6 +17,19 @@ pub struct CarriedRights {
     pub accounts: Vec<(HtDigestLine, Role)>,
     /// Lines for the settings in `global`; none if every administrator could change everything.
     pub writers: Vec<String>,
+    /// What has decided who is an administrator.
+    pub source: RoleSource,
+}
+
+/// What decides who is an administrator.
+#[derive(Clone, Copy, PartialEq)]
+pub enum RoleSource {
+    /// The command line.
+    Named,
+    /// Who may commit according to `svn-access`.
+    SvnAccess,
+    /// Neither, so `admin` is the only one.
+    Default,
 }
 
 /// A subcluster, and a path in its Subversion repository at which rights may change.
@@ -45,20 +60,38 @@ impl fmt::Display for Place<'_> {
 
 impl CarriedRights {
     /// `realm` is that of Apache, if it is known. Each subcluster comes with its live directory.
-    /// What has no counterpart is added to `not_carried`.
+    /// If any accounts are `named`, exactly those become administrators. What has no counterpart is
+    /// added to `not_carried`.
     pub(super) fn new(
         (passwords, realm): (&str, Option<&str>),
         access: Option<&SvnAccess>,
         subclusters: &[(&str, PathBuf)],
+        named: &[String],
         not_carried: &mut Vec<String>,
-    ) -> Self {
-        let users = users(passwords, realm, not_carried).into_iter();
+    ) -> Result<Self, Error> {
+        let users = users(passwords, realm, not_carried);
+        let known: BTreeSet<&str> = users.iter().map(|line| &*line.user).chain([ADMIN]).collect();
+        Error::check_names(
+            "account",
+            named.iter(),
+            known.into_iter().map(str::to_owned).collect(),
+        )?;
+        let users = users.into_iter();
+        let source = match (named, access) {
+            ([_, ..], _) => RoleSource::Named,
+            ([], Some(_)) => RoleSource::SvnAccess,
+            ([], None) => RoleSource::Default,
+        };
         let Some(access) = access else {
             let with_role = |line: HtDigestLine| {
-                let role = Role::default_for(&line.user);
+                let role = chosen_role(&line.user, Role::default_for(&line.user), named);
                 (line, role)
             };
-            return Self { accounts: users.map(with_role).collect(), writers: Vec::new() };
+            return Ok(Self {
+                accounts: users.map(with_role).collect(),
+                writers: Vec::new(),
+                source,
+            });
         };
         not_carried.extend(
             access
@@ -86,19 +119,43 @@ impl CarriedRights {
         places.sort_by_key(|place| place.subcluster != "default");
         let accounts: Vec<_> = users
             .filter_map(|line| {
-                role(&line.user, access, &places, not_carried).map(|role| (line, role))
+                role(&line.user, access, &places, named, not_carried).map(|role| (line, role))
             })
             .collect();
-        let administrators = accounts.iter().filter(|(_, role)| *role == Role::Administrator);
-        let administrators: Vec<&str> =
-            administrators.map(|(line, _)| line.user.as_str()).collect();
-        let closed = places.iter().filter(|place| {
-            administrators.iter().all(|user| place.right(user, access) != SvnRight::Write)
-        });
+        let mut rights = Self { accounts, writers: Vec::new(), source };
+        let administrators: Vec<&str> = rights.with_role(Role::Administrator).collect();
+        // A rule has to name somebody.
+        let fallback = match rights.lacks_admin() || administrators.contains(&ADMIN) {
+            true => ADMIN,
+            false => administrators.first().copied().unwrap_or(ADMIN),
+        };
+        let closed = places
+            .iter()
+            .filter(|place| allowed(&administrators, access, &places, place).is_empty());
         not_carried.extend(
-            closed.map(|place| format!("that no administrator may change {place}: {ADMIN} may")),
+            closed.map(|place| format!("that no administrator may change {place}: {fallback} may")),
         );
-        Self { writers: writers(&administrators, access, &places), accounts }
+        rights.writers = writers(&administrators, fallback, access, &places);
+        Ok(rights)
+    }
+
+    /// The names of the accounts that get this role.
+    pub fn with_role(&self, role: Role) -> impl Iterator<Item = &str> {
+        self.accounts.iter().filter(move |(_, it)| *it == role).map(|(line, _)| &*line.user)
+    }
+
+    /// Whether the first start will create the administrator `admin`.
+    pub fn lacks_admin(&self) -> bool {
+        self.accounts.iter().all(|(line, _)| line.user != ADMIN)
+    }
+}
+
+/// The role of an account that would get `role` if no administrators were named.
+fn chosen_role(user: &str, role: Role, named: &[String]) -> Role {
+    match role {
+        _ if named.iter().any(|name| name == user) => Role::Administrator,
+        Role::Administrator if !named.is_empty() => Role::Reader,
+        role => role,
     }
 }
 
@@ -123,49 +180,112 @@ fn role(
     user: &str,
     access: &SvnAccess,
     places: &[Place<'_>],
+    named: &[String],
     not_carried: &mut Vec<String>,
 ) -> Option<Role> {
     let rights: Vec<SvnRight> = places.iter().map(|place| place.right(user, access)).collect();
     let role = match rights.iter().max()? {
-        SvnRight::Nothing => {
+        SvnRight::Nothing if !named.iter().any(|name| name == user) => {
             not_carried.push(format!("the account {user}: svn-access gives it no right"));
             return None;
         }
         _ if user == SERVICE => Role::Service,
-        SvnRight::Read => Role::Reader,
+        SvnRight::Nothing | SvnRight::Read => Role::Reader,
         SvnRight::Write => Role::Administrator,
     };
+    let role = chosen_role(user, role, named);
     let hidden = places.iter().zip(&rights).filter(|(_, right)| **right == SvnRight::Nothing);
     not_carried.extend(hidden.map(|(place, _)| {
         format!("that {user} may not read {place}: every account reads everything")
     }));
-    if role == Role::Administrator && rights.iter().any(|right| *right != SvnRight::Write) {
+    if named.is_empty()
+        && role == Role::Administrator
+        && rights.iter().any(|right| *right != SvnRight::Write)
+    {
         not_carried.push(format!("that {user} may only commit: whoever may is an administrator, and can also manage subclusters, nodes and servers"));
     }
     Some(role)
 }
 
-fn writers(administrators: &[&str], access: &SvnAccess, places: &[Place<'_>]) -> Vec<String> {
-    let allowed = |place: &Place<'_>| -> Vec<String> {
-        let allowed =
-            administrators.iter().filter(|user| place.right(user, access) == SvnRight::Write);
-        allowed.map(|user| format!("{user:?}")).collect()
-    };
+/// The administrators who may change `place`. One whom svn-access lets write nowhere was named on the
+/// command line, and may change everything.
+fn allowed<'a>(
+    administrators: &[&'a str],
+    access: &SvnAccess,
+    all: &[Place<'_>],
+    place: &Place<'_>,
+) -> Vec<&'a str> {
+    let may_write = |user: &str, place: &Place<'_>| place.right(user, access) == SvnRight::Write;
+    let is_allowed =
+        |user: &&str| may_write(user, place) || !all.iter().any(|it| may_write(user, it));
+    administrators.iter().copied().filter(is_allowed).collect()
+}
+
+fn writers(
+    administrators: &[&str],
+    fallback: &str,
+    access: &SvnAccess,
+    places: &[Place<'_>],
+) -> Vec<String> {
+    let allowed = |place: &Place<'_>| allowed(administrators, access, places, place);
     if places.iter().all(|place| allowed(place).len() == administrators.len()) {
         return Vec::new();
     }
     let stanza = |place: &Place<'_>| {
-        let pattern = place.pattern();
-        // A rule has to name somebody.
-        let accounts = Some(allowed(place).join(" "))
-            .filter(|it| !it.is_empty())
-            .unwrap_or_else(|| format!("{ADMIN:?}"));
-        format!("writers {pattern:?} {{ accounts = ( {accounts} ) }}")
+        let users = Some(allowed(place)).filter(|it| !it.is_empty()).unwrap_or(vec![fallback]);
+        let accounts: Vec<String> = users.iter().map(|user| format!("{user:?}")).collect();
+        format!("writers {:?} {{ accounts = ( {} ) }}", place.pattern(), accounts.join(" "))
     };
     // The first is for subclusters that are made later.
-    [Place { subcluster: "", live: "/boot".as_ref(), path: "/boot".as_ref() }]
-        .iter()
-        .chain(places)
-        .map(stanza)
-        .collect()
+    let later = Place { subcluster: "", live: "/boot".as_ref(), path: "/boot".as_ref() };
+    [later].iter().chain(places).map(stanza).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rights(access: Option<&str>, named: &[&str]) -> Result<CarriedRights, Error> {
+        let line = |user| format!("{user}:realm:{:032}\n", 0);
+        let passwords = ["admin", "ecuser", "lists", "ops"].map(line).concat();
+        let access = access.map(|text| SvnAccess::parse(text, &[]));
+        let named: Vec<String> = named.iter().map(|name| (*name).to_owned()).collect();
+        let subclusters = [("west", "/trunk".into())];
+        CarriedRights::new(
+            (&passwords, None),
+            access.as_ref(),
+            &subclusters,
+            &named,
+            &mut Vec::new(),
+        )
+    }
+
+    #[test]
+    fn named_accounts_are_the_only_administrators() {
+        let access = Some("[/]\nadmin = rw\necuser = rw\n");
+        for (access, named, expected) in [
+            (None, &[][..], &["admin"][..]),
+            (None, &["lists", "ops"], &["lists", "ops"]),
+            (access, &[], &["admin"]),
+            (access, &["ops"], &["ops"]),
+        ] {
+            let rights = rights(access, named).unwrap();
+            assert_eq!(Vec::from_iter(rights.with_role(Role::Administrator)), expected);
+            assert_eq!(Vec::from_iter(rights.with_role(Role::Service)), ["ecuser"]);
+            assert!(rights.writers.is_empty());
+        }
+        assert!(matches!(rights(None, &["nobody"]), Err(Error::UnknownName { .. })));
+    }
+
+    #[test]
+    fn a_named_administrator_keeps_the_limits_of_svn_access_if_it_lets_them_write() {
+        let rights = rights(Some("[west:/trunk/lists/]\nlists = rw\n"), &["lists", "ops"]).unwrap();
+        assert_eq!(
+            rights.writers[1..3],
+            [
+                r#"writers "west/*" { accounts = ( "ops" ) }"#,
+                r#"writers "west/lists" { accounts = ( "lists" "ops" ) }"#
+            ]
+        );
+    }
 }

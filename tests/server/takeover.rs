@@ -81,6 +81,7 @@ fn a_plan_a_failure_and_an_undo_leave_the_original_as_it_was() {
     for told in [
         "west: 1 revisions",
         "viewer: reader",
+        "Administrators after the takeover: admin, lists (svn-access",
         "line 1: users of LDAP",
         "the account gone",
         "MiB are free",
@@ -155,10 +156,13 @@ fn repositories_of_another_layout_are_skipped_or_imported_from_their_live_direct
     svn.run_in(root, r"cd var/ecconfigd/repo; printf '[global:/lists]\nlists = rw\n' >>svn-access
         for name in global scripts; do svnadmin create $name; svnmucc -m Add put <(echo) file://$PWD/$name/a.conf; done");
     assert!(fails(takeover(root, &["--skip", "script"])).contains("unknown repository \"script\""));
-    let printed = succeeds(takeover(root, &["--skip", "scripts", "--live-dir", "global=/"]));
+    let printed = succeeds(takeover(
+        root,
+        &["--skip", "scripts", "--live-dir", "global=/", "--admin", "admin,lists,viewer"],
+    ));
     assert!(printed.contains("scripts: skipped"), "{printed}");
     assert!(
-        printed.contains(r#"writers "global/lists" { accounts = ( "admin" "lists" ) }"#),
+        printed.contains(r#"writers "global/lists" { accounts = ( "admin" "lists" "viewer" ) }"#),
         "{printed}"
     );
     let files = svn.run_in(

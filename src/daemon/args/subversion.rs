@@ -64,6 +64,9 @@ pub struct TakeoverOptions {
     /// Nodes check out DIR of the repository NAME instead of boot; / is its root. May be repeated.
     #[arg(long, value_name = "NAME=DIR", value_parser = live_directory, conflicts_with_all = ["undo", "finish"])]
     pub live_dir: Vec<(String, LiveDirectory)>,
+    /// Make these accounts the administrators, and no others [default: those that svn-access lets commit, or admin].
+    #[arg(long, value_name = "NAME,...", value_delimiter = ',', conflicts_with_all = ["undo", "finish"])]
+    pub admin: Vec<String>,
     #[command(flatten)]
     pub conversion: ConversionOptions,
 }

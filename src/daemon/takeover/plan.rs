@@ -5,10 +5,11 @@ use std::path::{Path, PathBuf};
 
 use nix::sys::statvfs::statvfs;
 
+use crate::accounts::{ADMIN, Role};
 use crate::daemon::args::TakeoverOptions;
 use crate::daemon::failure::Failure;
 use crate::layout::Layout;
-use crate::takeover::{OriginalRepository, OriginalSite, SiteOptions, TakeoverRecord};
+use crate::takeover::{OriginalRepository, OriginalSite, RoleSource, SiteOptions, TakeoverRecord};
 use crate::{package_switch, print};
 
 /// A cautious speed of an import with its verification: see docs/performance.md.
@@ -31,6 +32,7 @@ impl<'a> TakeoverPlan<'a> {
         let options = SiteOptions {
             skipped: options.skip.clone(),
             live_directories: options.live_dir.iter().cloned().collect(),
+            administrators: options.admin.clone(),
         };
         let site = OriginalSite::find(layout, &options)?;
         let state = layout.state();
@@ -83,6 +85,9 @@ impl<'a> TakeoverPlan<'a> {
         }));
         print::line("3. Carry over accounts with their passwords, rights, key and certificate:");
         self.print_rights();
+        if self.options.administrators.is_empty() {
+            print::line("     hint: to choose the administrators, add `--admin NAME,NAME`");
+        }
         print::line(
             "4. Stop the original with /etc/init.d/ecconfigd, and import what was committed meanwhile.",
         );
@@ -117,6 +122,30 @@ impl<'a> TakeoverPlan<'a> {
                 .map(|(line, role)| format!("{}: {role} (realm {:?})", line.user, line.realm)),
         );
         list(rights.writers.iter().map(|rule| format!("in global/ecconfigd.conf: {rule}")));
+        let created = rights.lacks_admin().then_some(ADMIN);
+        let names =
+            |names: Vec<&str>| if names.is_empty() { "none".into() } else { names.join(", ") };
+        let reason = match rights.source {
+            RoleSource::Named => "named with --admin",
+            RoleSource::SvnAccess => "svn-access lets them commit",
+            RoleSource::Default => "no svn-access file was found",
+        };
+        let administrators = names(rights.with_role(Role::Administrator).chain(created).collect());
+        let lines = [
+            format!("Administrators after the takeover: {administrators} ({reason})"),
+            format!(
+                "Read-only accounts, which cannot commit: {}",
+                names(rights.with_role(Role::Reader).collect())
+            ),
+        ];
+        let passwords = self.layout.initial_passwords();
+        let note = created.map(|name| {
+            format!(
+                "note: the first start creates {name}, with a password in {}",
+                passwords.display()
+            )
+        });
+        list(lines.into_iter().chain(note));
     }
 
     pub(super) fn print_not_carried(&self) {
