@@ -23,6 +23,8 @@ pub struct Survey {
     /// Paths, by what became of them.
     findings: BTreeMap<String, Vec<String>>,
     pub empty_directories: BTreeSet<String>,
+    /// The files that stop the import, each with the reason.
+    obstacles: Vec<String>,
     nodes: usize,
 }
 
@@ -35,6 +37,12 @@ impl Survey {
         };
         let mut survey = Self { live: branches.live.as_str().to_owned(), ..Self::default() };
         survey.visit(&files.texts, trees, boot, "")?;
+        if !survey.obstacles.is_empty() {
+            return Err(Error::Refused(format!(
+                "some files cannot be imported; delete or rename them in Subversion\n  {}",
+                survey.obstacles.join("\n  ")
+            )));
+        }
         for (path, branch) in &branches.by_path {
             survey.note(
                 "Directories that are branches and tags now",
@@ -100,12 +108,9 @@ impl Survey {
             match trees.obstacle(texts, below, &path)? {
                 None => has_files |= self.visit(texts, trees, below, &path)?,
                 Some(_) if is_empty || is_subversion_metadata(name.as_bytes()) => {}
-                Some(why) => {
-                    return Err(Error::Refused(format!(
-                        "{:?} in the newest revision {why}; delete or rename it in Subversion, and import again",
-                        join(&self.live, &path)
-                    )));
-                }
+                Some(why) => self
+                    .obstacles
+                    .push(format!("{:?} in the newest revision {why}", join(&self.live, &path))),
             }
         }
         if !has_files && !path.is_empty() {

@@ -47,21 +47,25 @@ impl TakeoverRecord {
         }
     }
 
-    /// Why the directories could not be exchanged.
-    pub fn obstacle(layout: &Layout) -> Option<String> {
-        let state = layout.state().canonicalize().ok()?;
+    /// Every reason why the directories could not be exchanged.
+    pub fn obstacles(layout: &Layout) -> Vec<String> {
+        let Ok(state) = layout.state().canonicalize() else { return Vec::new() };
         let mounts = files::mount_points_below(&state).unwrap_or_default();
-        SHARED.iter().find_map(|name| match aside(&state, name) {
-            aside if aside.symlink_metadata().is_ok() => {
-                Some(format!("{} is in the way: move it away", aside.display()))
-            }
-            _ => mounts.contains(&state.join(name)).then(|| {
-                format!(
-                    "{} is a mount point: mount that disk elsewhere, and put a link in its place",
-                    state.join(name).display()
-                )
-            }),
-        })
+        let in_the_way = SHARED
+            .iter()
+            .map(|name| aside(&state, name))
+            .filter(|aside| aside.symlink_metadata().is_ok());
+        let in_the_way =
+            in_the_way.map(|aside| format!("{} is in the way: move it away", aside.display()));
+        let mounted =
+            SHARED.iter().map(|name| state.join(name)).filter(|path| mounts.contains(path));
+        let mounted = mounted.map(|path| {
+            format!(
+                "{} is a mount point: mount that disk elsewhere, and put a link in its place",
+                path.display()
+            )
+        });
+        in_the_way.chain(mounted).collect()
     }
 
     /// Writes the record, and puts the staged files in place. No server may run.

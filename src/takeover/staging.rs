@@ -27,12 +27,12 @@ pub struct Staging {
 }
 
 impl Staging {
-    /// Makes it, in place of one that a killed command has left.
+    /// Makes it in `parent`, in place of one that a killed command has left.
     ///
     /// # Errors
     /// If it cannot be made or given to `owner`.
-    pub fn create(layout: &Layout, owner: Option<Owner>) -> Result<Self, Error> {
-        let root = layout.state().join(".takeover");
+    pub fn create(parent: &Path, owner: Option<Owner>) -> Result<Self, Error> {
+        let root = parent.join(".takeover");
         let create = || {
             remove_if_there(&root)?;
             let directory = create_private(&root)?;

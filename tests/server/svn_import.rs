@@ -101,10 +101,10 @@ fn of_a_damaged_source_nothing_is_imported_and_the_place_is_told() {
 fn what_no_node_could_check_out_stops_an_import_only_while_it_is_live() {
     let script = "cd boot; mkdir .git global; echo >.git/x; echo >global/x; echo '* text' >.gitattributes; truncate -s 129M big; ci";
     let (server, svn) = (Server::start(), Svn::new("default", script));
-    assert!(
-        fails(import(&server, &[svn.path(), "west"]))
-            .contains("\"boot/.git\" in the newest revision")
-    );
+    let error = fails(import(&server, &[svn.path(), "west"]));
+    for name in [".git", ".gitattributes", "big", "global"] {
+        assert!(error.contains(&format!("\"boot/{name}\" in the newest revision")), "{error}");
+    }
     svn.run("cd boot; svn rm .git global .gitattributes big; ci");
     let told = succeeds(import(&server, &["--verify", svn.path(), "west"]));
     for left_out in [".git has", "global stands", ".gitattributes has", "big has more than 128 MiB"]

@@ -171,3 +171,32 @@ fn repositories_of_another_layout_are_skipped_or_imported_from_their_live_direct
     );
     assert_eq!(files, "a.conf\necconfigd.conf\n");
 }
+
+#[test]
+#[ignore = "needs Subversion"]
+fn a_plan_reports_everything_that_would_stop_the_takeover() {
+    let root = tempfile::tempdir().unwrap();
+    let (svn, root) = (old_site(root.path()), root.path());
+    svn.run_in(root, "echo 'EXTRA_ARGS=--log-level=loud' >opt/msys/ecelerity/etc/environment
+        echo nonsense >authors; ln -s unmounted var/ecconfigd-takeover; cd var/ecconfigd; mkdir repo.original apache.original
+        cd repo; rm west/db/revs/0/1; svnmucc -m Add put <(echo) file://$PWD/default/boot/.git
+        svnadmin create scripts; svnmucc -m Add mkdir file://$PWD/scripts/trunk");
+    let files = || svn.run_in(root, "find . -printf '%p %T@\\n' | sort");
+    let before = files();
+    let errors =
+        fails(takeover(root, &["--plan", "--authors", root.join("authors").to_str().unwrap()]));
+    for error in [
+        "repo.original is in the way",
+        "apache.original is in the way",
+        "ecconfigd-takeover: No such file",
+        "line 1 of the file of authors",
+        "would not start with EXTRA_ARGS",
+        "\"boot/.git\" in the newest revision",
+        "scripts: the newest revision has no directory boot",
+        "`--live-dir scripts=DIR`",
+        "`--skip west`",
+    ] {
+        assert!(errors.contains(error), "{error}: {errors}");
+    }
+    assert_eq!(files(), before);
+}

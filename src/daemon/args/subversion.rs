@@ -43,7 +43,7 @@ pub struct ConversionOptions {
 
 #[derive(Debug, clap::Args)]
 pub struct TakeoverOptions {
-    /// Print every step and what it will change, and change nothing.
+    /// Print every step, try the backup and the import, and change nothing. Fails if the takeover would.
     #[arg(long, alias = "dry-run", group = "step")]
     pub plan: bool,
     /// Bring the original back. Refused if there are commits since, unless they are exported.

@@ -55,11 +55,22 @@ pub(super) fn run(args: &Args, options: &TakeoverOptions) -> Result<(), Failure>
             let plan = plan::TakeoverPlan::new(&layout, options)?;
             if options.plan {
                 plan.print();
+                return forward::dry_run(args, &plan, &options.conversion);
             }
-            plan.check()?;
-            if options.plan { Ok(()) } else { forward::take_over(args, &plan, &options.conversion) }
+            fail_if_any(plan.obstacles())?;
+            forward::take_over(args, &plan, &options.conversion)
         }
     }
+}
+
+/// Fails with the messages of all these failures, and the exit code of the first.
+fn fail_if_any(mut failures: Vec<Failure>) -> Result<(), Failure> {
+    failures.dedup_by(|one, other| one.message == other.message);
+    let combined = failures.into_iter().reduce(|mut all, next| {
+        all.message += &format!("\necconfigd: {}", next.message);
+        all
+    });
+    combined.map_or(Ok(()), Err)
 }
 
 fn lock(layout: &Layout) -> Result<File, Failure> {

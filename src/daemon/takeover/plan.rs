@@ -3,10 +3,13 @@
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
+use clap::{CommandFactory, Parser};
 use nix::sys::statvfs::statvfs;
+use nix::unistd::{AccessFlags, access};
 
 use crate::accounts::{ADMIN, Role};
-use crate::daemon::args::TakeoverOptions;
+use crate::daemon::args::{Args, TakeoverOptions};
+use crate::daemon::extra_args::ExtraArgs;
 use crate::daemon::failure::Failure;
 use crate::layout::Layout;
 use crate::takeover::{OriginalRepository, OriginalSite, RoleSource, SiteOptions, TakeoverRecord};
@@ -59,13 +62,42 @@ impl<'a> TakeoverPlan<'a> {
         self.layout.takeover().join("backup.tar")
     }
 
-    pub(super) fn check(&self) -> Result<(), Failure> {
+    /// Everything about the directories, the disks and the file `environment` that would stop the
+    /// takeover.
+    pub(super) fn obstacles(&self) -> Vec<Failure> {
         let (needed, free) = self.room();
         let lack = (needed > free)
             .then(|| format!("about {needed} MiB are needed, and {free} MiB are free: make room"));
-        TakeoverRecord::obstacle(self.layout)
-            .or(lack)
-            .map_or(Ok(()), |why| Err(Failure::cannot_create(why)))
+        let obstacles = TakeoverRecord::obstacles(self.layout).into_iter().chain(lack);
+        let unwritable =
+            [self.layout.state(), self.layout.takeover()].into_iter().filter_map(|path| {
+                // With the slash, a file in the place of the directory is an error.
+                let existing = path.ancestors().find(|it| it.symlink_metadata().is_ok())?.join("");
+                Some(Failure::cannot_write(
+                    &path,
+                    &access(&existing, AccessFlags::W_OK).err()?.into(),
+                ))
+            });
+        obstacles
+            .map(Failure::cannot_create)
+            .chain(unwritable)
+            .chain(self.check_environment().err())
+            .collect()
+    }
+
+    /// Fails if the new server would not start with the arguments in the original's `environment`.
+    fn check_environment(&self) -> Result<(), Failure> {
+        for ExtraArgs { words, origin, .. } in
+            ExtraArgs::from_file(&self.layout.environment(), &Args::command())?
+        {
+            let args = Args::try_parse_from(["ecconfigd".into()].iter().chain(&words));
+            if !args.is_ok_and(|args| args.root.is_none()) {
+                return Err(Failure::usage(format!(
+                    "the server would not start with {origin}\n  invalid arguments: {words:?}"
+                )));
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn print(&self) {
@@ -110,7 +142,6 @@ impl<'a> TakeoverPlan<'a> {
         );
         self.print_not_carried();
         self.print_cost();
-        print::line("Nothing has been changed. Next: ecconfigd takeover");
     }
 
     pub(super) fn print_rights(&self) {
