@@ -46,8 +46,12 @@ impl ExtraArgs {
         let environment = match Environment::read(path) {
             Ok(environment) => environment,
             Err(error) => {
+                let cause = match crate::files::check_visible(path) {
+                    Ok(()) => format!("{error}; let the user of this service read it"),
+                    Err(hidden) => hidden.to_string(),
+                };
                 let warning = format!(
-                    "arguments in {} are ignored, as the file cannot be read: {error}; let the user of this service read it",
+                    "arguments in {} are ignored, as the file cannot be read: {cause}",
                     path.display(),
                 );
                 return Ok(vec![Self { warnings: vec![warning], ..Self::default() }]);

@@ -15,7 +15,7 @@ use crate::layout::Layout;
 /// A missing mount is temporary, so that systemd and the init script retry.
 pub(super) fn check_available(layout: &Layout) -> Result<(), Failure> {
     let [key, certificate] = ["server.key", "server.crt"].map(|it| layout.certificates().join(it));
-    let paths = [layout.repositories(), layout.cluster(), key, certificate, layout.environment()];
+    let paths = [layout.repositories(), layout.cluster(), key, certificate, layout.etc()];
     paths.iter().try_for_each(|path| files::check_available(path)).map_err(|error| match error {
         Unavailable::NotMounted(..) => Failure::temporary(error),
         Unavailable::ProtectHome(..) => Failure::config(error),

@@ -20,7 +20,7 @@ as_ecuser ln -s /root/secret $etc/environment
 check "systemctl restart, with a link for environment" in_host systemctl restart ecconfigd
 check_within 10 "the server answers" live
 check_equal "" "$(of_its_environment of-root)" "the server has nothing of what the link leads to"
-check_output 'environment.*cannot be read.*let the user of this service read it' \
+check_output 'environment.*cannot be read.*ProtectHome' \
     "the journal says what is wrong" journal
 check_code 0 "the init script restarts it" in_host /etc/init.d/ecconfigd restart
 check_code 1 "nothing of root's file is in the journal" \
