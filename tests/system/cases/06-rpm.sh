@@ -19,7 +19,7 @@ check_output '^ecuser:.*:/opt/msys/ecelerity:/usr/sbin/nologin$' "ecuser is crea
 host_boot
 enabled() {
     in_host systemctl is-enabled ecconfigd.socket ecconfigd.service eccfg-pull.timer \
-        eccfg-watch.service eccfg-put-running.timer | paste -sd ' '
+        eccfg-watch.service eccfg-put-running.timer | paste -sd ' ' || true
 }
 check_equal "disabled disabled disabled disabled disabled" "$(enabled)" "nothing is enabled"
 check_code 7 "the port is closed" answers
