@@ -66,14 +66,20 @@ impl Session {
             let known = known.for_origin(&working_copy.origin()?.with_default_port());
             let mut trust = TrustStore::load(&self.layout)?;
             let Some(updated) = known.updated(list, sender, &trust) else { return Ok(()) };
-            let removed = known.removed_by(&updated);
+            let removed = known.removed_by(&updated, sender.key);
             // In this order, a crash cannot leave a removed member trusted.
             if let TrustStore::Keys(pins) = &mut trust
                 && pins.extract_if(.., |pin| removed.contains(&pin.key)).count() > 0
             {
                 trust.save(&self.layout)?;
             }
-            Ok(updated.save(&self.layout)?)
+            updated.save(&self.layout)?;
+            for address in known.addresses_of(&removed) {
+                self.output.warn(format_args!(
+                    "no longer trusting the previous key of {address}, which is not in the cluster's member list"
+                ));
+            }
+            Ok(())
         };
         if let Err(error) = store() {
             tracing::debug!("cannot store the cluster's members: {error}");

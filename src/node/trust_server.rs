@@ -7,7 +7,7 @@ use super::args::VerificationOptions;
 use super::caller_files::CallerFiles;
 use super::remote::{self, Remote};
 use super::session::Session;
-use super::trust::{ServerVerification, TrustStore};
+use super::trust::{KnownMembers, ServerVerification, TrustStore};
 use crate::momentum::Address;
 use crate::tls::{self, Fingerprint};
 
@@ -46,10 +46,16 @@ pub fn trust_server(
         }
         (None, None) => ServerVerification::Ask(&mut ask),
     };
+    let before = trust.clone();
     let accepted = trust.accept(server, verification);
     accepted.map_err(|error| unanswered.unwrap_or(error))?;
     let etc = session.layout.etc();
     std::fs::create_dir_all(&etc).map_err(Error::file(&etc))?;
+    if trust != before && KnownMembers::path(&session.layout).exists() {
+        let mut members = KnownMembers::load(&session.layout);
+        members.distrust();
+        members.save(&session.layout)?;
+    }
     Ok(trust.save(&session.layout)?)
 }
 

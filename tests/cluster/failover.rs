@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use crate::fixture::{eventually, fails, succeeds, text};
+use crate::fixture::{Options, Server, eventually, fails, succeeds, text};
 use crate::machines::Machines;
 
 /// eccfg below a root, which may be that of a member.
@@ -109,10 +109,29 @@ fn a_removed_member_is_neither_trusted_nor_tried() {
     machines.list(&[1, 2]);
     machines.wait_for_members(1..3);
     eventually("the node has dropped its key", || {
-        succeeds(node.pull());
-        !node.trusts(&removed)
+        succeeds(node.pull()).contains(&format!("no longer trusting the previous key of {address}"))
     });
+    assert!(!node.trusts(&removed));
     let output = node.eccfg(&["--debug", "pull", "--auto"]).output().unwrap();
     assert!(output.status.success() && text(&output).contains("connected"), "{}", text(&output));
     assert!(!text(&output).contains(&address.to_string()), "{}", text(&output));
+}
+
+#[test]
+fn eccfg_trust_revokes_the_key_that_it_replaces() {
+    let mut machines = Machines::cluster(2);
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::bootstrap(&machines, dir.path(), "node");
+    let address = machines.all[0].running().address.to_string();
+    machines.kill(1);
+    machines.kill(0);
+    let arguments = vec!["--listen".into(), address.clone()];
+    let mut replacement = Server::with(Options { arguments, ..Options::default() });
+    let fingerprint =
+        ecconfigd::tls::fingerprint(&replacement.state("apache")).unwrap().to_string();
+    succeeds(node.eccfg(&["trust", "--fingerprint", &fingerprint, &address]).output().unwrap());
+    replacement.kill();
+    // Now it plays the thief of the old key.
+    machines.start(0);
+    assert_eq!(node.pull().status.code(), Some(5));
 }

@@ -24,8 +24,10 @@ pub struct KnownMembers {
     origin_key: Option<String>,
     /// The [`member_list`] as it was received.
     list: String,
-    /// Stands in for an empty list: the server that has become standalone, in the same format.
+    /// Stands in for an empty list, in the same format: a former member that has become standalone.
     standalone: Option<String>,
+    /// See [`KnownMembers::distrust`].
+    is_distrusted: bool,
 }
 
 impl KnownMembers {
@@ -61,11 +63,15 @@ impl KnownMembers {
 
     /// What to send to [`crate::node::remote::Remote::track_members`].
     pub fn tag(&self) -> u64 {
-        member_list_tag(&self.list)
+        if self.is_distrusted { 0 } else { member_list_tag(&self.list) }
     }
 
-    /// The members' keys.
-    pub fn keys(&self) -> impl Iterator<Item = KeyId> {
+    /// The keys that identify servers in addition to the pinned ones.
+    pub fn trusted_keys(&self) -> impl Iterator<Item = KeyId> {
+        self.keys().filter(|_| !self.is_distrusted)
+    }
+
+    fn keys(&self) -> impl Iterator<Item = KeyId> {
         self.entries().map(|(key, _)| key)
     }
 
@@ -81,8 +87,7 @@ impl KnownMembers {
     }
 
     fn pin_of_origin(&self, trust: &TrustStore) -> Option<KeyId> {
-        let TrustStore::Keys(pins) = trust else { return None };
-        pins.iter().find(|pin| pin.address.to_string() == self.origin).map(|pin| pin.key)
+        trust.pinned_at(&self.origin.parse().ok()?)
     }
 
     /// The addresses to fail over to. The origin's member comes last: it has just been tried.
@@ -90,6 +95,11 @@ impl KnownMembers {
         let mut entries: Vec<_> = self.entries().collect();
         entries.sort_by_key(|(key, _)| Some(*key) == self.origin_key());
         entries.into_iter().filter_map(|(_, address)| address).collect()
+    }
+
+    /// The addresses of the members with these keys.
+    pub fn addresses_of(&self, keys: &[KeyId]) -> impl Iterator<Item = Address> {
+        self.entries().filter(|(key, _)| keys.contains(key)).filter_map(|(_, address)| address)
     }
 
     /// Whether the origin has left the cluster, and nobody has run `eccfg trust` for it since.
@@ -106,10 +116,17 @@ impl KnownMembers {
             true => Some(sender.key),
             false => self.origin_key().or_else(|| self.pin_of_origin(trust)),
         };
+        if list.is_empty()
+            && self.pin_of_origin(trust) == Some(sender.key)
+            && address == self.origin
+        {
+            return Some(Self::default().for_origin(&sender.address));
+        }
         let updated = Self {
             origin: self.origin.clone(),
             origin_key: origin_key.map(|key| key.to_string()),
             list: list.to_owned(),
+            is_distrusted: false,
             standalone: list.is_empty().then(|| member_list([(&*key, &*address)].into_iter())),
         };
         let is_origin = |(key, address): (KeyId, Option<Address>)| {
@@ -122,9 +139,16 @@ impl KnownMembers {
     }
 
     /// The keys that were in the cluster until this update.
-    pub fn removed_by(&self, updated: &Self) -> Vec<KeyId> {
-        let known = self.keys().chain(updated.origin_key());
-        known.filter(|old| updated.keys().all(|key| key != *old)).collect()
+    pub fn removed_by(&self, updated: &Self, sender: KeyId) -> Vec<KeyId> {
+        let stays =
+            |key| updated.keys().any(|it| it == key) || updated.list.is_empty() && key == sender;
+        self.keys().chain(updated.origin_key()).filter(|key| !stays(*key)).collect()
+    }
+
+    /// Keeps only the addresses in use until a pinned server has sent the list again. This follows `eccfg trust`:
+    /// the key that it replaces may have been stolen, and the thief may have sent this list.
+    pub fn distrust(&mut self) {
+        self.is_distrusted = self.entries().count() > 0;
     }
 }
 
@@ -168,8 +192,10 @@ mod tests {
     #[test]
     fn a_removed_origin_is_dropped_until_somebody_trusts_it_again() {
         let updated = learned().updated(&list(&[2, 3, 4]), &server(2), &trusting(&[1])).unwrap();
-        assert!(learned().removed_by(&updated).iter().all(|key| *key == server(1).key));
-        assert!(!learned().removed_by(&updated).is_empty());
+        assert!(
+            learned().removed_by(&updated, server(2).key).iter().all(|key| *key == server(1).key)
+        );
+        assert!(!learned().removed_by(&updated, server(2).key).is_empty());
         assert_eq!(hosts(&updated), ["192.0.2.2", "192.0.2.3", "192.0.2.4"]);
         assert!(updated.is_origin_removed(&trusting(&[])));
         assert!(!updated.is_origin_removed(&trusting(&[1])));
@@ -181,6 +207,24 @@ mod tests {
         assert_eq!(updated.keys().collect::<Vec<_>>(), [server(2).key]);
         assert_eq!(hosts(&updated), ["cm2"]);
         assert_eq!(updated.tag(), KnownMembers::default().tag());
+    }
+
+    #[test]
+    fn a_standalone_origin_is_trusted_by_its_pin_alone() {
+        let updated = learned().updated("", &server(1), &trusting(&[1])).unwrap();
+        assert_eq!(updated.keys().count(), 0);
+        assert_eq!(learned().removed_by(&updated, server(1).key), [server(2).key, server(3).key]);
+        assert!(!updated.is_origin_removed(&trusting(&[1])));
+    }
+
+    #[test]
+    fn after_eccfg_trust_no_learned_key_counts_until_the_list_is_sent_again() {
+        let mut known = learned();
+        known.distrust();
+        assert_eq!((known.trusted_keys().count(), hosts(&known).len()), (0, 3));
+        assert_ne!(known.tag(), learned().tag());
+        let updated = known.updated(&list(&[1, 2, 3]), &server(2), &trusting(&[1, 2]));
+        assert_eq!(updated, Some(learned()));
     }
 
     #[test]
@@ -197,6 +241,6 @@ mod tests {
     fn a_member_without_an_address_is_not_removed() {
         let list = format!("{}, {}", server(1).key, list(&[2, 3]));
         let updated = learned().updated(&list, &server(2), &trusting(&[1])).unwrap();
-        assert_eq!(learned().removed_by(&updated), []);
+        assert_eq!(learned().removed_by(&updated, server(2).key), []);
     }
 }

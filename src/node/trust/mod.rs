@@ -45,6 +45,12 @@ impl TrustStore {
         *self == Self::empty()
     }
 
+    /// The key that was accepted for this address, which must have a port.
+    fn pinned_at(&self, address: &Address) -> Option<KeyId> {
+        let Self::Keys(pins) = self else { return None };
+        pins.iter().find(|pin| pin.address == *address).map(|pin| pin.key)
+    }
+
     /// The same, and the key of this machine's own ecconfigd, if it has one: whoever could use that key
     /// has this machine already.
     pub fn with_own_server(self, layout: &Layout) -> Self {
@@ -72,9 +78,9 @@ impl TrustStore {
     /// As [`TrustStore::client_config`].
     pub fn client_config_with(&self, members: &KnownMembers) -> Result<ClientConfig, Error> {
         let config = match self {
-            Self::Keys(pins) => {
-                tls::trust_keys(pins.iter().map(|pin| pin.key).chain(members.keys()).collect())
-            }
+            Self::Keys(pins) => tls::trust_keys(
+                pins.iter().map(|pin| pin.key).chain(members.trusted_keys()).collect(),
+            ),
             Self::Authorities(text) => {
                 tls::authorities(text.as_bytes()).and_then(tls::trust_authorities)
             }
