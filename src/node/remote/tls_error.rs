@@ -40,12 +40,12 @@ pub(super) fn dial_error(address: &Address, error: &io::Error) -> DialError {
 }
 
 fn certificate_sentence(address: &Address, why: &CertificateError) -> String {
+    if let CertificateError::Other(other) = why
+        && let Some(found) = other.0.downcast_ref::<UnknownKey>()
+    {
+        return unknown_key_sentence(address, found);
+    }
     match why {
-        CertificateError::Other(other)
-            if let Some(found) = other.0.downcast_ref::<UnknownKey>() =>
-        {
-            unknown_key_sentence(address, found)
-        }
         CertificateError::Other(other) if other.0.is::<UnprovenKey>() => format!(
             "{address} cannot prove that it has the key of the certificate that it shows: either somebody stands between this machine and the server, or the server's files are mixed up; nothing was sent there"
         ),
