@@ -6,17 +6,16 @@
 host_make
 install -d "$host_root/srv/state" "$host_root/srv/empty"
 chown --reference="$(state_dir)" "$host_root"/srv/{state,empty}
-# The disk is missing until this file exists.
-printf '[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/usr/bin/test -e /srv/ready\n' \
-    >"$host_root/etc/systemd/system/disk.service"
-echo '/srv/state /var/ecconfigd none bind,nofail,_netdev,x-systemd.requires=disk.service 0 0' >"$host_root/etc/fstab"
+echo '/srv/state /var/ecconfigd none bind,noauto 0 0' >"$host_root/etc/fstab"
+rmdir "$(state_dir)/repo"
 host_boot
 check_code 1 "without its file system the server does not start" in_host systemctl start ecconfigd
 check_output '/var/ecconfigd is not mounted' "and says why" journal
-in_host touch /srv/ready
-check_within 40 "it starts by itself when the mount works" answers
+check_code 3 "it leaves the mounting to others" is_active var-ecconfigd.mount
+in_host mount /var/ecconfigd
+check_within 40 "it starts by itself after the mount" is_active ecconfigd.service
 check "the site is on that file system" test -e "$host_root/srv/state/accounts"
-check_equal repo "$(ls "$(state_dir)")" "and nothing was created underneath"
+check_equal "" "$(ls "$(state_dir)")" "and nothing was created underneath"
 
 pid=$(unit MainPID)
 in_host mount --bind /srv/empty /var/ecconfigd
