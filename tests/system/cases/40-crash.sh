@@ -77,6 +77,13 @@ check "the port stays open" is_active ecconfigd.socket
 rm "$host_root/opt/msys/ecelerity/etc/environment"
 check_within 10 "when it is fixed, the next client starts the server" live
 
+in_host systemctl stop ecconfigd.socket ecconfigd.service
+beside_host python3 -c 'import socket, time; s = socket.create_server(("", 2027)); print(flush=True); time.sleep(7)' \
+    >"$WORK/taken" &
+within 10 test -s "$WORK/taken"
+check_code 1 "a port in use fails the start" in_host systemctl start ecconfigd
+check_within 30 "the server starts by itself when the port is free" is_active ecconfigd.service
+
 restarts() { # UNIT
     for _ in {1..12}; do
         in_host systemctl restart "$1" || return

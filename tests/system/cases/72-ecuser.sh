@@ -28,7 +28,7 @@ check_code 1 "nothing of root's file is in the journal" \
 as_ecuser rm $etc/environment
 
 as_ecuser sh -c "printf '%s\n' SPY=of-ecuser EXTRA_ARGS='--log-level 5' >$etc/environment"
-for unit in ecconfigd eccfg-pull eccfg-put-running eccfg-watch; do
+for unit in ecconfigd ecconfigd-retry eccfg-pull eccfg-put-running eccfg-watch; do
     check_code 1 "$unit takes no environment from ecuser" \
         sh_in_host "systemctl show -p Environment -p EnvironmentFiles -p ExecStart -p ExecStopPost $unit | grep $etc/environment"
     check_equal 0 "$(unit LimitCORE $unit.service)" "$unit leaves no dumps"
