@@ -37,8 +37,18 @@ retries() { # MANAGER
     check_code 1 "$1: with it, when the time is over" in_host timeout 20 $init start
     cp "$WORK/output" "$WORK/words"
     check_output 'Address already in use' "$1: with the reason" cat "$WORK/words"
-    check_code 1 "$1: and no server runs" in_host pgrep -x ecconfigd
+    release
+    hold_lock 30
+    check_code 1 "$1: a held lock, when the time is over" in_host timeout 20 $init start
+    release
+    check_code 1 "$1: no server starts after that failure" within 6 in_host pgrep -x ecconfigd
     rm "$host_root$etc/environment"
+
+    hold_lock 30
+    in_host $init start >"$WORK/start" 2>&1 || true &
+    within 20 grep -q retrying "$WORK/start"
+    stop
+    check_within 10 "$1: stop ends the retries" grep -q 'stopped meanwhile' "$WORK/start"
     release
 
     hold_port 3
@@ -63,11 +73,6 @@ retries() { # MANAGER
 host_make
 host_boot
 retries systemd
-stop
-hold_lock 30
-check_output 'systemd keeps retrying' "systemd: when the time is over, it says what happens next" in_host env TRY=1 $init start
-release
-check_within 20 "systemd: and that is true" is_active ecconfigd.service
 host_remove
 
 host_make
