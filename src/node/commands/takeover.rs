@@ -120,11 +120,17 @@ fn convert(
     if !paths.is_named {
         update_cluster_boot(session, options, server)?;
     }
-    let changed_modes = working_copy.take_over(&lock, &bases)?;
-    if !changed_modes.is_empty() {
+    let modes = working_copy.take_over(&lock, &bases)?;
+    if !modes.changed.is_empty() {
         session.output.warn(format_args!(
             "changed the executable bit of these files to match the repository: {}\nhint: to keep the previous mode of a file, restore it with chmod and run `eccfg commit FILE`",
-            printable_beginning(&changed_modes, MAX_LISTED)
+            printable_beginning(&modes.changed, MAX_LISTED)
+        ));
+    }
+    if !modes.kept.is_empty() {
+        session.output.warn(format_args!(
+            "these scripts stay executable, although the repository has another mode: {}\nnote: that is a local change, which stops updates with autoupdate=ifunchanged\nhint: to keep the mode, run `eccfg commit FILE`",
+            printable_beginning(&modes.kept, MAX_LISTED)
         ));
     }
     Ok(())

@@ -19,9 +19,17 @@ use crate::node::subversion::{SVN, SvnCheckout};
 /// The file beside Subversion's directories that names the commits of which they tell.
 const COMMITS: &str = ".commits";
 
+/// The files whose executable bit did not match `svn:executable`.
+#[derive(Default)]
+pub struct ModeDifferences {
+    /// Their mode now matches it.
+    pub changed: Vec<Vec<u8>>,
+    /// Scripts and programs that stay executable, as a local change: the mail server may run them.
+    pub kept: Vec<Vec<u8>>,
+}
+
 impl WorkingCopy {
-    /// Records that the files on disk were checked out of these commits, one for each checkout. Returns
-    /// the files whose mode was changed to match `svn:executable`.
+    /// Records that the files on disk were checked out of these commits, one for each checkout.
     ///
     /// # Errors
     /// [`Error::File`] or [`Error::Git`]. The tree is still Subversion's then.
@@ -29,7 +37,7 @@ impl WorkingCopy {
         &mut self,
         _lock: &WorkingCopyLock,
         bases: &[(Oid, &SvnCheckout)],
-    ) -> Result<Vec<Vec<u8>>, Error> {
+    ) -> Result<ModeDifferences, Error> {
         let mut trees = Vec::new();
         for (checkout, (base, svn)) in self.checkouts.iter().zip(bases) {
             let files = checkout.files(Some(*base))?;
@@ -37,9 +45,9 @@ impl WorkingCopy {
             checkout.scan(&self.paths.tree, &files, &Index::new()?)?;
             trees.push((checkout, files, svn));
         }
-        let mut changed_modes = Vec::new();
+        let mut modes = ModeDifferences::default();
         for (checkout, files, svn) in trees {
-            changed_modes.extend(self.normalize(checkout, &files, svn)?);
+            self.normalize(checkout, &files, svn, &mut modes)?;
         }
         let aside = self.paths.subversion();
         remove_tree(&aside)?;
@@ -51,20 +59,19 @@ impl WorkingCopy {
             self.record(checkout, *base, svn)?;
         }
         self.generation = Some(Generation::A);
-        Ok(changed_modes)
+        Ok(modes)
     }
 
     /// Removes the differences that Subversion ignores, which would count as local changes and cause
-    /// conflicts. Subversion sees no change, so this is safe while the tree is still its own. Returns
-    /// the files whose mode was changed.
+    /// conflicts. Subversion sees no change, so this is safe while the tree is still its own.
     fn normalize(
         &self,
         checkout: &Checkout,
         base: &TreeFiles,
         svn: &SvnCheckout,
-    ) -> Result<Vec<Vec<u8>>, Error> {
+        modes: &mut ModeDifferences,
+    ) -> Result<(), Error> {
         let (repository, root) = (&checkout.repository, checkout.root_in(&self.paths.tree));
-        let mut changed_modes = Vec::new();
         for (path, properties) in &svn.properties {
             let path = path.as_bytes();
             let Some(current) = store_file(repository, &root, path)?.filter(|it| !it.is_link())
@@ -78,13 +85,21 @@ impl WorkingCopy {
                 Some(base) if base.id == current.id || normalized(base.id)? == text => base.id,
                 _ => repository.blob(&text)?,
             };
-            let mode = if properties.is_executable { EXECUTABLE } else { FILE };
+            let is_program = text.starts_with(b"#!") || text.starts_with(b"\x7fELF");
+            let mode = match properties.is_executable {
+                true => EXECUTABLE,
+                false if is_program && current.mode == EXECUTABLE => {
+                    modes.kept.push(checkout.tree_path(path));
+                    EXECUTABLE
+                }
+                false => FILE,
+            };
             if (id, mode) != (current.id, current.mode) {
                 self.restore(checkout, path, FileVersion { id, mode })?;
             }
-            changed_modes.extend((mode != current.mode).then(|| checkout.tree_path(path)));
+            modes.changed.extend((mode != current.mode).then(|| checkout.tree_path(path)));
         }
-        Ok(changed_modes)
+        Ok(())
     }
 
     fn record(&self, checkout: &Checkout, base: Oid, svn: &SvnCheckout) -> Result<(), Error> {

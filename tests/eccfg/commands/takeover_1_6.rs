@@ -141,10 +141,11 @@ fn only_what_subversion_shows_as_modified_is_modified() {
     let (executable, id) = (("svn:executable", "*"), ("svn:keywords", "Id"));
     let native = ("svn:eol-style", "native");
     // The name, the properties, the text in the repository and the text on disk.
-    let files: [(&str, &[_], &str, &str); 9] = [
+    let files: [(&str, &[_], &str, &str); 10] = [
         ("chmod-minus", &[executable], "1\n", "1\n"),
         ("chmod-plus", &[], "1\n", "1\n"),
         ("propset", &[], "1\n", "1\n"),
+        ("script", &[], "#!/bin/sh\n", "#!/bin/sh\n"),
         ("converted", &[native], "1\r\n2\n", "1\n2\n"),
         ("saved-on-windows", &[native], "1\n", "1\r\n"),
         ("keyword", &[id], "$Id$\n", "$Id: keyword 1 $\n"),
@@ -170,8 +171,14 @@ fn only_what_subversion_shows_as_modified_is_modified() {
     for (name, mode) in [("chmod-minus", 0o640), ("chmod-plus", 0o770), ("propset", 0o755)] {
         machine.chmod(name, mode);
     }
-    assert!(machine.warns(&takeover(&machine)).contains(": chmod-minus, chmod-plus\n"));
-    assert_eq!(machine.ok("status"), "M    edited\nM    not-a-keyword\nM    propset\n");
+    machine.chmod("script", 0o755);
+    let warned = machine.warns(&takeover(&machine));
+    assert!(warned.contains(": chmod-minus, chmod-plus\n") && warned.contains("mode: script\n"));
+    assert_eq!(machine.mode("script"), 0o755);
+    assert_eq!(
+        machine.ok("status"),
+        "M    edited\nM    not-a-keyword\nM    propset\nM    script\n"
+    );
     assert_eq!(["chmod-minus", "chmod-plus"].map(|name| machine.mode(name)), [0o750, 0o660]);
     machine.ok("pull");
     assert_eq!(machine.read("edited"), "# $Id$\n1\nmine\n");
