@@ -156,6 +156,7 @@ fn repositories_of_another_layout_are_skipped_or_imported_from_their_live_direct
     svn.run_in(root, r"cd var/ecconfigd/repo; printf '[global:/lists]\nlists = rw\n' >>svn-access
         for name in global scripts; do svnadmin create $name; svnmucc -m Add put <(echo) file://$PWD/$name/a.conf; done");
     assert!(fails(takeover(root, &["--skip", "script"])).contains("unknown repository \"script\""));
+    assert!(fails(takeover(root, &["--admin", "ecuser"])).contains("cannot name ecuser"));
     let printed = succeeds(takeover(
         root,
         &["--skip", "scripts", "--live-dir", "global=/", "--admin", "admin,lists,viewer"],

@@ -7,7 +7,7 @@ use clap::{CommandFactory, Parser};
 use nix::sys::statvfs::statvfs;
 use nix::unistd::{AccessFlags, access};
 
-use crate::accounts::{ADMIN, Role};
+use crate::accounts::{ADMIN, Role, SERVICE};
 use crate::daemon::args::{Args, TakeoverOptions};
 use crate::daemon::extra_args::ExtraArgs;
 use crate::daemon::failure::Failure;
@@ -32,6 +32,11 @@ pub(super) struct TakeoverPlan<'a> {
 
 impl<'a> TakeoverPlan<'a> {
     pub(super) fn new(layout: &'a Layout, options: &TakeoverOptions) -> Result<Self, Failure> {
+        if options.admin.iter().any(|name| name == SERVICE) {
+            return Err(Failure::usage(format!(
+                "--admin cannot name {SERVICE}, because every node may have its password"
+            )));
+        }
         let options = SiteOptions {
             skipped: options.skip.clone(),
             live_directories: options.live_dir.iter().cloned().collect(),
