@@ -109,7 +109,9 @@ fn a_removed_member_is_neither_trusted_nor_tried() {
     machines.list(&[1, 2]);
     machines.wait_for_members(1..3);
     eventually("the node has dropped its key", || {
-        succeeds(node.pull()).contains(&format!("no longer trusting the previous key of {address}"))
+        let output = node.pull();
+        assert!(output.status.success(), "{}", text(&output));
+        text(&output).contains(&format!("no longer trusting the previous key of {address}"))
     });
     assert!(!node.trusts(&removed));
     let output = node.eccfg(&["--debug", "pull", "--auto"]).output().unwrap();
