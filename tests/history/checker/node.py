@@ -27,7 +27,10 @@ class Node:
         self.clock_offset = 0
 
     def bootstrap(self, subcluster):
-        """Each node asks another member first, and knows all of them."""
+        """Each node asks another member first, and knows all of them.
+
+        The list is explicit, because the members' own addresses are on a network that nodes must not use.
+        """
         members = self.cluster.members
         members = [members[(self.number + step) % len(members)] for step in range(len(members))]
         first, *others = [
@@ -36,7 +39,7 @@ class Node:
         for other in others:
             self.administer("trust", *other)
         with open(self.etc / "cluster.boot", "a") as boot:
-            print("repo=auto", *(address for *_, address in others), sep=",", file=boot)
+            print("repo=" + ",".join(address for *_, address in [first, *others]), file=boot)
         (self.root / "runs").write_text(self.file.read_text() + "\n")
         (self.root / "told").write_text(f"0 {self.file.read_text()}\n")
 
