@@ -11,6 +11,7 @@ refuses() {
     local since
     since=$(now)
     check_code 1 "$3: systemctl restart fails" in_host systemctl restart ecconfigd
+    in_host journalctl --sync
     check_equal "$1" "$(unit ExecMainStatus)" "$3: exit code $1"
     # The server that was running says that it stops.
     check_equal 1 "$(journal --output cat --since "$since" | grep -cvE '^(stopping because of SIGTERM|stopped)$')" \
@@ -26,6 +27,7 @@ own_args() { # VALUE
 in_host chown root: /var/ecconfigd/apache/server.key
 in_host chmod 0600 /var/ecconfigd/apache/server.key
 refuses 78 'server.key' "unreadable key"
+check_output 'server.key' "unreadable key: as an error of the unit" in_host journalctl --unit ecconfigd --priority err _TRANSPORT=stdout
 own_args '--log-level 0'
 refuses 78 'server.key' "unreadable key, --log-level 0"
 rm "$host_root/opt/msys/ecelerity/etc/environment"

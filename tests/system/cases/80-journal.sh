@@ -75,7 +75,7 @@ secrets() {
         -e 'PRIVATE KEY' -e 'argon2id\$' || true
 }
 check_equal 0 "$(secrets)" "no secret is in the journal, at level 7 either"
-check_equal ecconfigd "$(journal --output json --output-fields SYSLOG_IDENTIFIER |
+check_equal ecconfigd "$(in_host journalctl --quiet _COMM=ecconfigd --output json --output-fields SYSLOG_IDENTIFIER |
     sed 's/.*"SYSLOG_IDENTIFIER":"\([^"]*\)".*/\1/' | sort -u)" "all are of one identifier"
 
 in_host env EXTRA_ARGS='--log-level 5' /etc/init.d/ecconfigd restart >/dev/null

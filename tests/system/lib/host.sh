@@ -136,7 +136,7 @@ drop_in() { # UNIT
 
 # The service's journal, without what systemd says of it.
 journal() { # ARGUMENTS OF journalctl…
-    in_host journalctl --quiet --no-pager _COMM=ecconfigd "$@"
+    in_host journalctl --quiet --no-pager SYSLOG_IDENTIFIER=ecconfigd "$@"
 }
 
 # Now, for journalctl --since. (With a filter, --after-cursor leaves out the first line that it finds.)
