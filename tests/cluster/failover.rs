@@ -21,6 +21,17 @@ impl Node {
         node
     }
 
+    /// The same, until the bootstrap alone has brought the list: a member sends none during an election.
+    fn bootstrap_in_cluster(machines: &Machines, dir: &Path) -> Self {
+        let (mut names, mut node) = ((0..).map(|number| format!("node{number}")), None);
+        eventually("a new node knows the members", || {
+            let name = names.next().unwrap();
+            let node = node.insert(Self::bootstrap(machines, &dir.join(&name), &name));
+            (0..machines.all.len()).all(|number| node.trusts(&key(machines, number)))
+        });
+        node.unwrap()
+    }
+
     fn eccfg(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_eccfg"));
         command.arg("--root").arg(&self.0).args(arguments).stdin(Stdio::null());
@@ -71,7 +82,7 @@ fn members_and_nodes_fail_over_without_being_told_of_the_other_members() {
     machines.list(&[0, 1, 2]);
     (1..3).for_each(|number| machines.join(number));
     machines.wait_for_members(0..3);
-    let node = Node::bootstrap(&machines, dirs[1].path(), "node");
+    let node = Node::bootstrap_in_cluster(&machines, dirs[1].path());
     let explicit = Node::bootstrap(&machines, dirs[2].path(), "explicit");
     let boot =
         format!("{}repo={}\n", explicit.read("cluster.boot"), machines.all[0].running().address);
@@ -100,9 +111,8 @@ fn members_and_nodes_fail_over_without_being_told_of_the_other_members() {
 fn a_removed_member_is_neither_trusted_nor_tried() {
     let mut machines = Machines::cluster(3);
     let dir = tempfile::tempdir().unwrap();
-    let node = Node::bootstrap(&machines, dir.path(), "node");
+    let node = Node::bootstrap_in_cluster(&machines, dir.path());
     let (removed, address) = (key(&machines, 0), machines.all[0].running().address);
-    assert!(node.trusts(&removed));
     (1..3).for_each(|number| machines.catch_up(number));
     machines.stop(0);
     machines.leader();
@@ -123,7 +133,7 @@ fn a_removed_member_is_neither_trusted_nor_tried() {
 fn eccfg_trust_revokes_the_key_that_it_replaces() {
     let mut machines = Machines::cluster(2);
     let dir = tempfile::tempdir().unwrap();
-    let node = Node::bootstrap(&machines, dir.path(), "node");
+    let node = Node::bootstrap_in_cluster(&machines, dir.path());
     let address = machines.all[0].running().address.to_string();
     machines.kill(1);
     machines.kill(0);
