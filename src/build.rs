@@ -1,12 +1,10 @@
-//! Passes the version and the commit being built to `src/version.rs`.
+//! Passes the version and the commit being built to the programs in `src/bin`.
 
 use std::path::Path;
 use std::process::Command;
 
 fn main() {
-    let commit = commit();
-    let suffix = commit.as_ref().map(|commit| format!("+{commit}")).unwrap_or_default();
-    println!("cargo::rustc-env=ECCONFIGD_COMMIT={}", commit.unwrap_or_default());
+    let suffix = commit().map(|commit| format!("+{commit}")).unwrap_or_default();
     println!("cargo::rustc-env=ECCONFIGD_VERSION={}{suffix}", env!("CARGO_PKG_VERSION"));
 }
 

@@ -29,7 +29,7 @@ pub(super) const PORT: u16 = 2027;
 /// ECCONFIGD_ARGS are further arguments; the server also takes what they are in
 /// /opt/msys/ecelerity/etc/environment.
 #[derive(Debug, Parser)]
-#[command(name = "ecconfigd", version = crate::version::FULL, args_override_self = true)]
+#[command(name = "ecconfigd", version = crate::version::full(), args_override_self = true)]
 pub(super) struct Args {
     /// How much to log, from 0 to 7: 3 errors, 4 warnings too, 5 notices such as commits, 6
     /// requests, 7 everything. The packaged service asks for 5.

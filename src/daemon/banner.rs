@@ -43,7 +43,7 @@ Next, clone the configuration in another terminal:
   git clone https://admin@{host}/config/default {clone}
 
 ",
-        version::FULL,
+        version::full(),
     );
     super::logging::flush();
     // The server works without its banner.

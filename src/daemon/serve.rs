@@ -190,7 +190,7 @@ impl RunningServer {
     /// Logs that the server has started, and tells systemd and the person at the terminal. Returns the status
     /// line that systemd has got.
     fn announce(&self) -> String {
-        let version = crate::version::FULL;
+        let version = crate::version::full();
         let status = self.status.line();
         tracing::info!(message_id = events::STARTED, "ecconfigd {version} started: {status}");
         banner::print(

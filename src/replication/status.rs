@@ -180,7 +180,7 @@ impl Member {
     pub(super) fn own_status(&self) -> OwnStatus {
         let metrics = self.raft.metrics().borrow().clone();
         OwnStatus {
-            version: crate::version::FULL.into(),
+            version: crate::version::full().into(),
             log: metrics.last_log_index.unwrap_or_default(),
             applied: metrics.last_applied.map_or(0, |id| id.index),
             only_votes: self.leadership.only_votes(),

@@ -23,7 +23,7 @@ use crate::process;
 ///
 /// A key that is there is kept, and a certificate that this command did not make.
 #[derive(Debug, Parser)]
-#[command(name = "create_ssl_cert", version = crate::version::FULL)]
+#[command(name = "create_ssl_cert", version = crate::version::full())]
 pub struct Arguments {
     /// The service that will use the certificate
     service: Service,
