@@ -5,10 +5,9 @@ use std::hint::black_box;
 use std::path::Path;
 
 use criterion::{BatchSize, Criterion, criterion_group, criterion_main};
-use git2::{Oid, Repository, Signature};
-
 use ecconfigd::protocol::{Id, RefCommand};
 use ecconfigd::repository::{BOOT, ChangeSource, PushRights, Pusher, Store, judge};
+use git2::{Oid, Repository, Signature};
 
 const DIRECTORIES: usize = 100;
 const FILES: usize = 20;

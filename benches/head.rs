@@ -4,9 +4,8 @@ use std::hint::black_box;
 use std::path::Path;
 
 use criterion::{Criterion, criterion_group, criterion_main};
-use git2::{Repository, Signature};
-
 use ecconfigd::repository::{BOOT, Store};
+use git2::{Repository, Signature};
 
 const SUBCLUSTERS: usize = 20;
 

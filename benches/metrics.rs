@@ -4,7 +4,7 @@ use std::hint::black_box;
 use std::time::Duration;
 
 use criterion::Criterion;
-use ecconfigd::metrics::{RequestMetrics, RouteKind};
+use ecconfigd_base::metrics::{RequestMetrics, RouteKind};
 
 fn main() {
     let metrics = RequestMetrics::default();

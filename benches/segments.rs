@@ -6,10 +6,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use criterion::{BatchSize, BenchmarkId, Criterion, criterion_group, criterion_main};
-use git2::{Oid, Repository, Signature};
-
 use ecconfigd::protocol::{FetchRequest, V2Command, encode_fetch, parse_v2};
 use ecconfigd::repository::{BOOT, Store, Subcluster};
+use git2::{Oid, Repository, Signature};
 
 const REVISIONS: usize = 129;
 

@@ -4,16 +4,15 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use criterion::{BenchmarkId, Criterion, criterion_group, criterion_main};
-use git2::{Oid, Repository, Signature};
-use tokio::runtime::Runtime;
-
 use ecconfigd::accounts::{self, Role, StoredAccount, StoredAccounts};
-use ecconfigd::layout::Layout;
 use ecconfigd::replication::{Log, Setting};
 use ecconfigd::repository::{
     Author, BOOT, Operation, RefTransaction, RefUpdate, Store, SubclusterChange,
 };
 use ecconfigd::tls::{Names, ServerTls, ensure};
+use ecconfigd_base::layout::Layout;
+use git2::{Oid, Repository, Signature};
+use tokio::runtime::Runtime;
 
 /// The hash of a password that nobody uses.
 const HASH: &str =

@@ -57,32 +57,23 @@
 //! Blocking work runs on threads made for it, through `server::work_pool`, which bounds how much of
 //! each kind there is and how many wait for it.
 
-// They panic when the reader has gone: see `print`.
+// They panic when the reader has gone: see `ecconfigd_base::print`.
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
 pub mod accounts;
-mod audit;
 mod backup;
-mod bounded_cache;
 mod commit_signature;
 pub mod daemon;
-mod events;
-mod files;
 #[cfg(any(test, fuzzing))]
 #[doc(hidden)]
 pub mod fuzzing;
 mod import;
-pub mod layout;
 mod libgit2;
-pub mod metrics;
 pub mod momentum;
 pub mod node;
 mod notify;
 mod pack_format;
 mod pack_intake;
-mod package_switch;
-mod print;
-mod process;
 pub mod protocol;
 pub mod replication;
 pub mod repository;
@@ -90,7 +81,4 @@ mod rollout;
 pub mod server;
 mod takeover;
 pub mod tls;
-mod tunable;
 pub mod validation;
-pub mod version;
-mod wildcard;

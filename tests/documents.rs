@@ -12,9 +12,9 @@ mod page;
 
 const LOGGING: &str = include_str!("../docs/logging.md");
 const CATALOGUE: &str = include_str!("../systemd/ecconfigd.catalog");
-const EVENTS: &str = include_str!("../src/events.rs");
+const EVENTS: &str = include_str!("../src/base/events.rs");
 
-/// The ids in src/events.rs.
+/// The ids in src/base/events.rs.
 fn event_ids() -> BTreeSet<&'static str> {
     let values = EVENTS.lines().filter_map(|line| line.split_once(": &str = \""));
     values.map(|(_, value)| value.trim_end_matches("\";")).collect()
@@ -123,7 +123,7 @@ fn every_exit_code_is_in_the_manual_page_and_no_other() {
 
 #[test]
 fn every_file_of_the_server_is_in_its_manual_page() {
-    let layout = ecconfigd::layout::Layout::new("/");
+    let layout = ecconfigd_base::layout::Layout::new("/");
     let paths = [
         layout.state(),
         layout.repositories(),

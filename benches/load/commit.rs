@@ -4,13 +4,12 @@ use std::path::Path;
 use std::time::Instant;
 
 use bytes::Bytes;
+use ecconfigd::protocol::{Band, Id, PushReport, RefCommand, SidebandReader, encode_push_head};
 use git2::build::TreeUpdateBuilder;
 use git2::{FileMode, ObjectType, Oid, Repository, Signature, TreeWalkMode};
 use http_body_util::Full;
 use hyper::header::CONTENT_TYPE;
 use serde_json::{Value, json};
-
-use ecconfigd::protocol::{Band, Id, PushReport, RefCommand, SidebandReader, encode_push_head};
 
 use crate::clock::micros;
 use crate::peer::{Connection, Failure, Peer};

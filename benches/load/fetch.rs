@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
+use ecconfigd::protocol::{Id, encode_fetch};
 use http_body_util::{BodyExt, Full};
 use hyper::Response;
 use hyper::body::Incoming;
@@ -11,8 +12,6 @@ use hyper::header::CONTENT_TYPE;
 use serde_json::{Value, json};
 use tokio::sync::Barrier;
 use tokio::task::JoinSet;
-
-use ecconfigd::protocol::{Id, encode_fetch};
 
 use crate::clock::{micros, sorted};
 use crate::peer::{Connection, Failure, Peer};

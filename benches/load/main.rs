@@ -15,7 +15,6 @@ mod watchers;
 use std::path::PathBuf;
 
 use clap::{Parser, Subcommand};
-
 use peer::{Failure, Peer};
 
 /// Asks a server on this machine for more than a script could.

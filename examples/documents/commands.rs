@@ -4,6 +4,7 @@ use clap::{Command, CommandFactory};
 
 /// All of them.
 pub fn all() -> [(Command, &'static str); 4] {
+    ecconfigd_base::version::init(env!("ECCONFIGD_VERSION"));
     [
         (ecconfigd::daemon::command(), include_str!("../../docs/man/ecconfigd.8")),
         (
@@ -24,7 +25,7 @@ fn ecconfigd_ctl() -> Command {
         ("status", "Tell whether it runs"),
     ];
     Command::new("ecconfigd_ctl")
-        .version(ecconfigd::version::FULL)
+        .version(ecconfigd_base::version::full())
         .about("Start, stop or restart the configuration server")
         .disable_help_flag(true)
         .disable_help_subcommand(true)

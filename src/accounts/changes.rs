@@ -10,11 +10,11 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use ecconfigd_base::files;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use super::entry::{StoredAccount, StoredAccounts};
-use crate::files;
 
 /// A change of one account.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

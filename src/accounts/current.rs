@@ -44,9 +44,10 @@ mod tests {
     use std::time::Duration;
     use std::{fs, thread};
 
+    use ecconfigd_base::layout::Layout;
+
     use super::*;
     use crate::accounts::AccountsFile;
-    use crate::layout::Layout;
 
     #[test]
     fn a_slow_reload_does_not_bring_back_a_deleted_account() {

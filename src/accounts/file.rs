@@ -6,12 +6,13 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use ecconfigd_base::files;
+use ecconfigd_base::layout::Layout;
+
 use super::changes::{self, AccountChange};
 use super::entry::{StoredAccount, StoredAccounts};
 use super::lock_file::open_lock;
 use super::{Error, Role, htdigest, password};
-use crate::files;
-use crate::layout::Layout;
 
 const HEADER: &str =
     "# The accounts of ecconfigd: NAME:ROLE:HASH. Change them with `ecconfigd passwd`.\n";

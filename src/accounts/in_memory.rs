@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;
 use std::sync::{LazyLock, Mutex};
 
+use ecconfigd_base::files::FileStamp;
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 
@@ -12,7 +13,6 @@ use super::entry::{StoredAccount, StoredAccounts};
 use super::file::AccountsFile;
 use super::htdigest::{self, HtDigest};
 use super::{Error, MAX_PASSWORD, Role, password};
-use crate::files::FileStamp;
 
 /// An account whose password somebody has shown.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -203,8 +203,9 @@ impl PasswordHash {
 mod tests {
     use std::fs;
 
+    use ecconfigd_base::layout::Layout;
+
     use super::*;
-    use crate::layout::Layout;
 
     fn accounts(htdigest: &str) -> Accounts {
         let dir = tempfile::tempdir().unwrap();

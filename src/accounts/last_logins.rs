@@ -9,9 +9,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 use std::{fs, io};
 
+use ecconfigd_base::files;
 use serde::{Deserialize, Serialize};
-
-use crate::files;
 
 /// Seconds within which another request of the same account from the same address changes nothing, so
 /// that a busy account does not have the file written again and again.

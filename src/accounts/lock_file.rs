@@ -5,10 +5,9 @@ use std::io;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
+use ecconfigd_base::files::Owner;
 use nix::libc::O_NOFOLLOW;
 use nix::unistd::geteuid;
-
-use crate::files::Owner;
 
 /// Opens the file, and makes it if it is missing. A link in its place is not followed: the user
 /// that owns the directory could lead root, who runs `ecconfigd passwd`, to any file. The file gets

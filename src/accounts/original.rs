@@ -4,8 +4,9 @@
 use std::collections::BTreeMap;
 use std::fs;
 
+use ecconfigd_base::layout::Layout;
+
 use super::{Accounts, REALM, Role, SvnAccess, htdigest};
-use crate::layout::Layout;
 
 /// A sentence for each account that can do less here than those files say.
 pub fn differences(layout: &Layout, accounts: &Accounts) -> Vec<String> {

@@ -10,6 +10,8 @@ use std::io::{ErrorKind, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use ecconfigd_base::files::{sync_dir, sync_tree};
+use ecconfigd_base::layout::Layout;
 use tar::Archive;
 
 use super::Error;
@@ -17,8 +19,6 @@ use super::check::check_extracted;
 use super::file_rules::STATE;
 use super::manifest::{ArchiveFormat, SubclusterSummary};
 use super::reader::Reader;
-use crate::files::{sync_dir, sync_tree};
-use crate::layout::Layout;
 use crate::momentum::is_same_node;
 
 /// The directory into which the archive is extracted.

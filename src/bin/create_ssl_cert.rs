@@ -4,6 +4,6 @@ use std::io::{stderr, stdout};
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    ecconfigd::version::init(env!("ECCONFIGD_VERSION"));
+    ecconfigd_base::version::init(env!("ECCONFIGD_VERSION"));
     ecconfigd::tls::create_ssl_cert::main(std::env::args_os(), &mut stdout(), &mut stderr())
 }

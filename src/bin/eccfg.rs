@@ -3,6 +3,6 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    ecconfigd::version::init(env!("ECCONFIGD_VERSION"));
+    ecconfigd_base::version::init(env!("ECCONFIGD_VERSION"));
     ecconfigd::node::main()
 }

@@ -10,6 +10,7 @@ use std::process::ExitCode;
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{CommandFactory, Parser};
+use ecconfigd_base::layout::Layout;
 
 pub(super) use self::commands::{
     AccountOptions, Command, NotifyCommand, PasswdOptions, UsersCommand,
@@ -17,7 +18,6 @@ pub(super) use self::commands::{
 pub(super) use self::subversion::{ConversionOptions, ImportOptions, TakeoverOptions};
 use super::extra_args::ExtraArgs;
 use super::failure::Failure;
-use crate::layout::Layout;
 
 /// The port that the original server used, too.
 pub(super) const PORT: u16 = 2027;
@@ -29,7 +29,7 @@ pub(super) const PORT: u16 = 2027;
 /// ECCONFIGD_ARGS are further arguments; the server also takes what they are in
 /// /opt/msys/ecelerity/etc/environment.
 #[derive(Debug, Parser)]
-#[command(name = "ecconfigd", version = crate::version::full(), args_override_self = true)]
+#[command(name = "ecconfigd", version = ecconfigd_base::version::full(), args_override_self = true)]
 pub(super) struct Args {
     /// How much to log, from 0 to 7: 3 errors, 4 warnings too, 5 notices such as commits, 6
     /// requests, 7 everything. The packaged service asks for 5.

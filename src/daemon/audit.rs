@@ -2,12 +2,14 @@
 
 use std::fmt::Display;
 
+use ecconfigd_base::audit::{AuditNotes, AuditRecord};
+use ecconfigd_base::layout::Layout;
+use ecconfigd_base::print;
+
 use super::args::Args;
 use super::failure::Failure;
 use super::{local_server, members};
-use crate::audit::{AuditNotes, AuditRecord};
-use crate::layout::Layout;
-use crate::{print, replication};
+use crate::replication;
 
 /// Lists who changed what, the newest last.
 ///

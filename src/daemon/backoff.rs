@@ -5,9 +5,10 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use ecconfigd_base::layout::Layout;
+
 use super::notify;
 use super::sockets::PassedSockets;
-use crate::layout::Layout;
 
 /// A server that has run this long has recovered.
 const STABLE_AFTER: Duration = Duration::from_secs(60);

@@ -3,11 +3,15 @@
 use std::io::{BufWriter, Write};
 use std::path::Path;
 
+use ecconfigd_base::files;
+use ecconfigd_base::layout::Layout;
+use ecconfigd_base::print;
+
 use super::backup_file::{self, BackupTarget};
 use super::failure::Failure;
 use super::system_limits;
-use crate::layout::Layout;
-use crate::{backup, files, libgit2, print};
+use crate::backup;
+use crate::libgit2;
 
 /// Bytes that are written to the file at a time.
 const BUFFER: usize = 1 << 20;

@@ -4,9 +4,10 @@ use std::io::{IsTerminal, Write, stdout};
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
-use crate::layout::Layout;
+use ecconfigd_base::layout::Layout;
+use ecconfigd_base::version;
+
 use crate::tls::Fingerprint;
-use crate::version;
 
 /// Prints the banner on standard output, unless the server runs as a service.
 pub(super) fn print(layout: &Layout, addresses: &[SocketAddr], fingerprint: Fingerprint) {

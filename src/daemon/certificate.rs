@@ -7,14 +7,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, SystemTime};
 
+use ecconfigd_base::events;
+use ecconfigd_base::files::{self, FileStamp};
+use ecconfigd_base::layout::Layout;
 use nix::unistd::gethostname;
 use tokio::task;
 use tokio::time::sleep;
 
 use super::failure::Failure;
-use crate::events;
-use crate::files::{self, FileStamp};
-use crate::layout::Layout;
 use crate::tls::{self, Maintenance, Names, Pair, ServerTls};
 
 /// How often the server looks whether the files, the time of day or the host name have changed. No event

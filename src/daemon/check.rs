@@ -2,12 +2,14 @@
 
 use std::process::ExitCode;
 
+use ecconfigd_base::layout::Layout;
+use ecconfigd_base::print;
+
 use super::failure::Failure;
 use super::system_limits;
-use crate::layout::Layout;
+use crate::libgit2;
 use crate::repository::{Error, SubclusterName, WholeReport};
 use crate::validation::{Look, ReportFormat};
-use crate::{libgit2, print};
 
 /// Judges the live files of a subcluster, all as if they were new. The exit code tells whether there are
 /// errors.

@@ -2,7 +2,8 @@
 
 use std::fs;
 
-use crate::layout::Layout;
+use ecconfigd_base::layout::Layout;
+
 use crate::momentum::ClusterBoot;
 
 /// The name that cluster.boot gives this server, or else its host name.

@@ -46,7 +46,7 @@ impl ExtraArgs {
         let environment = match Environment::read(path) {
             Ok(environment) => environment,
             Err(error) => {
-                let cause = match crate::files::check_visible(path) {
+                let cause = match ecconfigd_base::files::check_visible(path) {
                     Ok(()) => format!("{error}; let the user of this service read it"),
                     Err(hidden) => hidden.to_string(),
                 };

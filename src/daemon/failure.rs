@@ -7,9 +7,16 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use ecconfigd_base::layout::Layout;
+use ecconfigd_base::print;
+
+use crate::accounts;
 use crate::accounts::SERVICE;
-use crate::layout::Layout;
-use crate::{accounts, backup, import, print, repository, takeover, tls};
+use crate::backup;
+use crate::import;
+use crate::repository;
+use crate::takeover;
+use crate::tls;
 
 /// The target of the log line with the message. It is logged at all log levels.
 pub(super) const TARGET: &str = module_path!();

@@ -7,11 +7,11 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use ecconfigd_base::layout::Layout;
 use nix::sys::stat::{Mode, umask};
 
 use super::failure::Failure;
 use crate::import::IMPORT_TAG;
-use crate::layout::Layout;
 use crate::momentum::GLOBAL;
 use crate::replication::{self, Log};
 use crate::repository::{

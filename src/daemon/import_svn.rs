@@ -4,6 +4,9 @@ use std::fs;
 use std::io::{BufWriter, IsTerminal, Write, stdout};
 use std::path::Path;
 
+use ecconfigd_base::files;
+use ecconfigd_base::layout::Layout;
+use ecconfigd_base::print;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
 use super::args::{Args, ConversionOptions, ImportOptions};
@@ -12,10 +15,10 @@ use super::opened_state::OpenedState;
 use super::{audit, local_server, system_limits, user};
 use crate::accounts::AccountsFile;
 use crate::import::{self, AuthorMap, Conversion, DumpSource, ImportSettings};
-use crate::layout::Layout;
+use crate::libgit2;
+use crate::replication;
 use crate::repository::{Author, ImportedHistory, SubclusterName};
 use crate::takeover::is_original_in_place;
-use crate::{files, libgit2, print, replication};
 
 /// Imports a history, through the server if it runs.
 ///

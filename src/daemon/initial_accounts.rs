@@ -5,10 +5,11 @@ use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use ecconfigd_base::files;
+use ecconfigd_base::layout::Layout;
+
 use super::failure::Failure;
 use crate::accounts::{self, ADMIN, Accounts, SERVICE};
-use crate::files;
-use crate::layout::Layout;
 
 /// The mode of the original's password file: the original may still have to read it.
 const HTDIGEST_MODE: u32 = 0o640;

@@ -7,13 +7,13 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::process;
 
+use ecconfigd_base::layout::Layout;
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc::{self, F_UNLCK, F_WRLCK, O_NOFOLLOW, SEEK_SET};
 
 use super::failure::Failure;
 use super::socket_unit;
-use crate::layout::Layout;
 
 /// The lock. The system releases it when the process ends, however that happens.
 pub(super) struct ServerLock {

@@ -4,14 +4,14 @@ use std::io;
 use std::net::SocketAddr;
 use std::process::ExitCode;
 
+use ecconfigd_base::layout::Layout;
+use ecconfigd_base::print::{self, OutputFormat};
 use serde_json::json;
 
 use super::args::Args;
 use super::failure::Failure;
 use super::local_server::address;
 use super::{audit, lock};
-use crate::layout::Layout;
-use crate::print::{self, OutputFormat};
 use crate::replication::{self, Admitted, Impairment, MemberStatus};
 
 /// Lists the members. The exit code tells whether all of them answer and work.

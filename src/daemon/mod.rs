@@ -45,10 +45,9 @@ use std::process::ExitCode;
 
 use args::{Args, Command, NotifyCommand, UsersCommand};
 use clap::CommandFactory;
+use ecconfigd_base::process;
 use failure::Failure;
 use sockets::PassedSockets;
-
-use crate::process;
 
 /// The command line of `ecconfigd`, for manual pages and completions.
 pub fn command() -> clap::Command {
@@ -58,7 +57,7 @@ pub fn command() -> clap::Command {
 /// Runs the program `ecconfigd`. The exit code is one of sysexits(3).
 pub fn main() -> ExitCode {
     process::harden();
-    crate::audit::remember_operator();
+    ecconfigd_base::audit::remember_operator();
     let mut passed = match PassedSockets::take() {
         Ok(passed) => passed,
         Err(failure) => return failure.report(),

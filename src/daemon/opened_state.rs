@@ -12,9 +12,10 @@ use super::cluster_name::cluster_name;
 use super::failure::Failure;
 use super::lock::{self, ServerLock};
 use super::{first_start, initial_accounts, system_limits};
+use crate::accounts;
+use crate::backup;
 use crate::replication::{Log, Setting};
 use crate::repository::Store;
-use crate::{accounts, backup};
 
 pub(super) struct OpenedState {
     pub(super) log: Log,

@@ -7,13 +7,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ecconfigd_base::print;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 
 use super::args::Args;
 use super::failure::Failure;
 use super::local_server;
-use crate::print;
 use crate::tls::{self, Fingerprint};
 
 /// Connecting, writing and reading must each be done within this time.

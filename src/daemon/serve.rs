@@ -6,6 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use ecconfigd_base::events;
+use ecconfigd_base::layout::Layout;
 use tokio::sync::{mpsc, watch as signal};
 use tokio::task::{self, JoinSet};
 use tokio::time::timeout;
@@ -22,8 +24,6 @@ use super::status::Status;
 use super::{
     banner, first_start, logging, notify, state_directory, system_limits, watch, watchdog,
 };
-use crate::events;
-use crate::layout::Layout;
 use crate::libgit2;
 use crate::server::{Acceptor, App, ConnectionSlots, Drain, Listener, Ping};
 
@@ -190,7 +190,7 @@ impl RunningServer {
     /// Logs that the server has started, and tells systemd and the person at the terminal. Returns the status
     /// line that systemd has got.
     fn announce(&self) -> String {
-        let version = crate::version::full();
+        let version = ecconfigd_base::version::full();
         let status = self.status.line();
         tracing::info!(message_id = events::STARTED, "ecconfigd {version} started: {status}");
         banner::print(

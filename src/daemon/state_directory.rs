@@ -4,10 +4,11 @@
 use std::fs;
 use std::process;
 
+use ecconfigd_base::files::{self, Unavailable};
+use ecconfigd_base::layout::Layout;
+
 use super::failure::Failure;
 use super::logging;
-use crate::files::{self, Unavailable};
-use crate::layout::Layout;
 
 /// Checks that the file systems with the server's files are mounted and visible.
 ///

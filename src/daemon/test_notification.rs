@@ -1,12 +1,14 @@
 //! `ecconfigd notify test NAME`: with the files and the network of this server, whichever member leads.
 
+use ecconfigd_base::audit;
+use ecconfigd_base::layout::Layout;
+use ecconfigd_base::print;
+
 use super::cluster_name::cluster_name;
 use super::failure::Failure;
-use crate::layout::Layout;
 use crate::notify::Event;
 use crate::repository::settings_on_disk;
 use crate::validation::{SETTINGS_FILE, read_receivers};
-use crate::{audit, print};
 
 /// Sends a test to one receiver.
 ///

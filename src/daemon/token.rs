@@ -2,13 +2,15 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use ecconfigd_base::audit as records;
+use ecconfigd_base::print;
+
 use super::args::Args;
 use super::failure::Failure;
 use super::{audit, local_server, members};
 use crate::accounts::{JoinTokenHash, new_join_token};
 use crate::momentum::is_node_name;
 use crate::replication::{self, NodeKeyChange};
-use crate::{audit as records, print};
 
 /// Maximum time for which a token may be valid.
 const MAX_TIME: Duration = Duration::from_secs(30 * 24 * 60 * 60);

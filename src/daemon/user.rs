@@ -6,14 +6,14 @@ use std::fs;
 use std::os::unix::fs::{MetadataExt, chown};
 use std::path::Path;
 
+use ecconfigd_base::files;
+use ecconfigd_base::layout::Layout;
 use nix::unistd::{User, geteuid};
 
 use super::args::{Args, Command};
 use super::failure::Failure;
 use super::first_start;
 use crate::accounts::SERVICE;
-use crate::files;
-use crate::layout::Layout;
 
 /// Becomes the user of the service, if this is root and the installation is the one below `/`.
 /// There must not be a second thread yet.

@@ -2,11 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
+use ecconfigd_base::files;
+use ecconfigd_base::layout::Layout;
+use ecconfigd_base::print;
+
 use super::failure::Failure;
 use super::{backup_file, system_limits};
 use crate::backup::{self, CheckReport, SubclusterSummary};
-use crate::layout::Layout;
-use crate::{files, libgit2, print};
+use crate::libgit2;
 
 /// Checks a backup or a directory, and prints the newest revision of each subcluster in it.
 ///

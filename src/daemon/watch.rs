@@ -4,9 +4,8 @@ use std::ffi::OsStr;
 use std::io;
 use std::thread;
 
+use ecconfigd_base::layout::Layout;
 use inotify::{Inotify, WatchMask};
-
-use crate::layout::Layout;
 
 /// The files that hold accounts.
 const ACCOUNTS: [&str; 3] = ["accounts", "accounts.changes", "svn-auth.htdigest"];

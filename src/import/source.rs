@@ -8,10 +8,10 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
 
+use ecconfigd_base::files::{first_of_other_user, is_controlled_by_root};
 use flate2::read::MultiGzDecoder;
 
 use super::Error;
-use crate::files::{first_of_other_user, is_controlled_by_root};
 use crate::momentum::is_subversion_repository;
 
 /// Where Momentum has its own Subversion, which can read its repositories in any case.

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ecconfigd_base::print::harmless;
+
 use super::Error;
 use super::branches::{CONTAINERS, SvnBranches};
 use super::directory::{SvnNode, join};
@@ -9,7 +11,6 @@ use super::file_system::FileSystem;
 use super::text_store::TextStore;
 use super::trees::Trees;
 use crate::momentum::is_subversion_metadata;
-use crate::print::harmless;
 
 /// Maximum number of paths that are listed for one finding.
 const MAX_LISTED: usize = 20;

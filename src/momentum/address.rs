@@ -1,10 +1,11 @@
 //! Addresses of servers.
 
-use super::DEFAULT_PORT;
-use super::config::excerpt;
 use std::fmt;
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
+
+use super::DEFAULT_PORT;
+use super::config::excerpt;
 
 /// The address of a server: a host name or an IP address, with or without a port.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

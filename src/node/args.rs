@@ -30,7 +30,7 @@ pub use subcluster::{PinOptions, SubclusterCommand};
 /// Works on the working copy in /opt/msys/ecelerity/etc/conf, whatever the current directory is.
 /// The options of the original may be shortened while they stay unique, and written with one hyphen.
 #[derive(Debug, Parser)]
-#[command(name = "eccfg", version = crate::version::full(), args_override_self = true)]
+#[command(name = "eccfg", version = ecconfigd_base::version::full(), args_override_self = true)]
 pub struct CommandLine {
     #[command(flatten)]
     pub options: GlobalOptions,

@@ -17,7 +17,9 @@ pub fn set(file: &Path, key: &str, value: &str) -> Result<(), Error> {
     let after = with(&before, key, value);
     match after == before {
         true => Ok(()),
-        false => crate::files::replace(file, &after, 0o644, None).map_err(Error::file(file)),
+        false => {
+            ecconfigd_base::files::replace(file, &after, 0o644, None).map_err(Error::file(file))
+        }
     }
 }
 

@@ -5,12 +5,12 @@ use std::io::{self, ErrorKind, Read};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
+use ecconfigd_base::files;
+use ecconfigd_base::layout::Layout;
 use nix::libc::O_NOFOLLOW;
 
 use super::file_owner::file_owner;
 use super::{Error, state_directory};
-use crate::files;
-use crate::layout::Layout;
 use crate::tls::{self, NodePrivateKey};
 
 /// Only its owner and root may read the file.

@@ -101,6 +101,8 @@ use std::process::ExitCode;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, FromArgMatches};
+use ecconfigd_base::print;
+use ecconfigd_base::process;
 use libsystemd::logging::connected_to_journal;
 
 use self::args::CommandLine;
@@ -108,7 +110,6 @@ pub use self::completion::VARIABLE as COMPLETION_VARIABLE;
 pub use self::credentials::Credentials;
 pub use self::error::Error;
 use self::session::Session;
-use crate::{print, process};
 
 /// The definition of the command line, for the manual page and the completions.
 pub fn command() -> clap::Command {

@@ -47,7 +47,7 @@ pub fn status_parameters(session: &Session, working_copy: &WorkingCopy) -> Resul
     if is_noted(working_copy, &working_copy.paths.unjudged())? {
         parameters.push("unjudged=1".to_owned());
     }
-    parameters.push(format!("version={}", percent_encode(crate::version::full())));
+    parameters.push(format!("version={}", percent_encode(ecconfigd_base::version::full())));
     if let Some(refusal) = RefusedRevision::last(&working_copy.paths) {
         parameters.extend(refusal.commits().map(|commit| format!("refused={commit}")));
         parameters.extend(refusal.attempts.iter().map(|attempt| format!("attempt={attempt}")));

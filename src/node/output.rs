@@ -3,12 +3,12 @@
 use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};
 
+use ecconfigd_base::print;
 use serde_json::Value;
 
 use super::Error;
 use super::colours::Colours;
 use super::progress_display::ProgressDisplay;
-use crate::print;
 
 /// Prints to the standard output and the standard error, as much as `--quiet` allows.
 #[derive(Clone, Copy, Debug)]

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use crate::print::harmless;
+use ecconfigd_base::print::harmless;
 
 /// A path or another text, with a replacement character for each control character, each that changes the
 /// direction of the text, and each byte that is not UTF-8.

@@ -6,6 +6,8 @@ use std::fs;
 use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 
+use ecconfigd_base::layout::Layout;
+
 use super::args::GlobalOptions;
 use super::output::Output;
 use super::pager::Pager;
@@ -13,7 +15,6 @@ use super::password::CallingUser;
 use super::signer::Signer;
 use super::working_copy::{WorkingCopy, WorkingCopyPaths};
 use super::{Credentials, Error};
-use crate::layout::Layout;
 use crate::momentum::{ClusterBoot, Environment};
 use crate::tls::NodePrivateKey;
 

@@ -9,6 +9,7 @@ use std::sync::mpsc::channel;
 use std::thread;
 use std::time::Duration;
 
+use ecconfigd_base::files::check_visible;
 use nix::sys::signal::{SIGKILL, killpg};
 use nix::unistd::Pid;
 
@@ -16,7 +17,6 @@ use super::Error;
 use super::memory_file::MemoryFile;
 use super::password::PASSWORD_VARIABLE;
 use super::session::Session;
-use crate::files::check_visible;
 
 /// A command that runs longer than this is killed, with all that it has started and not detached.
 const TIMEOUT: Duration = Duration::from_secs(120);

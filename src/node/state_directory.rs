@@ -5,11 +5,11 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
+use ecconfigd_base::layout::Layout;
 use nix::libc::{O_DIRECTORY, O_NOFOLLOW};
 
 use super::file_owner::file_owner;
 use super::remote::Error;
-use crate::layout::Layout;
 
 /// Creates the directory if it is missing, and gives it to the owner of its files.
 pub fn create(layout: &Layout) -> Result<(), Error> {

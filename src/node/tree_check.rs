@@ -4,13 +4,14 @@ use std::path::Path;
 use std::process::Output;
 use std::time::Duration;
 
+use ecconfigd_base::tunable::Tunable;
+
 use super::Error;
 use super::logging::timed;
 use super::node_status::is_of_node;
 use super::session::Session;
 use super::shell::{failure_text, has_printed, has_program, run_check};
 use super::working_copy::{TreeJudge, WorkingCopy};
-use crate::tunable::Tunable;
 
 /// The variable with the command, in the environment or the file `environment`.
 const VARIABLE: &str = "ECCFG_CHECK";

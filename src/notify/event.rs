@@ -2,10 +2,9 @@
 
 use std::time::UNIX_EPOCH;
 
+use ecconfigd_base::print::harmless;
 use serde::{Deserialize, Serialize};
 use strum::{EnumString, IntoStaticStr, VariantArray};
-
-use crate::print::harmless;
 
 /// Maximum number of characters of the sentence.
 const MAX_TEXT: usize = 600;

@@ -56,7 +56,9 @@ impl EventReceiver {
             EventChannel::Webhook(webhook) => webhook.send(&event).await,
             EventChannel::Mail(mail) => blocking(move || mail.send(&event, &details(&event))).await,
         };
-        sent.map_err(|why| why.chars().map(crate::print::harmless).take(MAX_REASON).collect())
+        sent.map_err(|why| {
+            why.chars().map(ecconfigd_base::print::harmless).take(MAX_REASON).collect()
+        })
     }
 }
 

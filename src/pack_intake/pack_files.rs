@@ -5,8 +5,9 @@ use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
+use ecconfigd_base::files::{Owner, sync_dir};
+
 use super::{ContentSync, INCOMING_PREFIX, create_incoming_dir};
-use crate::files::{Owner, sync_dir};
 
 /// The files of a pack, in the order in which they are published. git and libgit2 look for the
 /// index first, so the pack must be there before it.

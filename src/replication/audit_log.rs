@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ecconfigd_base::audit::{AuditNotes, AuditRecord};
 use tokio::task;
 use tokio::time::sleep;
 
 use super::member::Member;
 use super::proposal::entry::StateChange;
-use crate::audit::{AuditNotes, AuditRecord};
 
 /// Time between two looks for notes of commands on this host.
 const INTERVAL: Duration = Duration::from_secs(1);

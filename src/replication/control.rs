@@ -5,6 +5,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ecconfigd_base::audit::AuditRecord;
+use ecconfigd_base::layout::Layout;
 use hyper::StatusCode;
 use serde::de::DeserializeOwned;
 use tokio::runtime::Runtime;
@@ -16,8 +18,6 @@ use super::status::MemberStatus;
 use super::transport::{
     ADMITTED, AUDIT, IMPORT, MEMBERS, NODE_KEY, PeerError, PeerLink, REVOKE, TRY_ADDRESS,
 };
-use crate::audit::AuditRecord;
-use crate::layout::Layout;
 use crate::repository::ImportedHistory;
 use crate::tls::{Pair, ServerTls};
 

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use ecconfigd_base::audit::{AuditNotes, AuditRecord};
 use rustls::ServerConfig;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{Notify, broadcast, watch};
@@ -19,7 +20,6 @@ use super::proposal::entry::{Outcome, StateChange};
 use super::start::Setting;
 use super::status::{LogStatus, MemberStatus, warning};
 use crate::accounts::ClusterAccounts;
-use crate::audit::{AuditNotes, AuditRecord};
 use crate::momentum::is_same_node;
 use crate::protocol::{Id, member_list};
 use crate::repository::{Applied, Error, InlinePack, Quarantine, SubclusterChange};

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ecconfigd_base::files;
 use tokio::sync::watch;
 use tokio::task;
 use tokio::time::sleep;
@@ -14,7 +15,6 @@ use super::facade::Log;
 use super::member::Member;
 use super::proposal::entry::{Outcome, StateChange};
 use super::state_machine::node_keys::{NodeKey, NodeKeyChange, NodeKeys};
-use crate::files;
 use crate::repository::Error;
 
 /// How soon a copy that could not be written is written again.

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use ecconfigd_base::tunable::Tunable;
 use openraft::SnapshotPolicy;
 use serde::{Deserialize, Serialize};
 
 use super::proposal::entry::{Outcome, Proposal};
 use super::raft_runtime::RaftRuntime;
 use super::state_machine::snapshot::SnapshotManifest;
-use crate::tunable::Tunable;
 
 openraft::declare_raft_types!(
     /// Entries, their outcomes, members and snapshots.

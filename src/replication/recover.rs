@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 
+use ecconfigd_base::layout::Layout;
 use openraft::storage::RaftStateMachine;
 use tokio::runtime;
 use tokio::time::timeout;
@@ -16,7 +17,6 @@ use super::raft::LogId;
 use super::state_machine::{AppliedState, StateMachine, StateStore, carry_over};
 use super::transport::Peers;
 use crate::accounts;
-use crate::layout::Layout;
 use crate::repository::{Inbox, Store};
 use crate::tls::{Pair, ServerTls};
 

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU16;
 use std::{fs, io};
 
+use ecconfigd_base::files;
+use ecconfigd_base::layout::Layout;
 use openraft::Entry;
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
@@ -14,8 +16,6 @@ use super::member::{Member, MemberParts};
 use super::raft::Types;
 use super::stale_log::StaleLog;
 use crate::accounts;
-use crate::files;
-use crate::layout::Layout;
 use crate::replication::membership::{Introduction, KeyRights, LocalMembership};
 use crate::replication::state_machine::{StateMachine, StateStore, carry_over};
 use crate::replication::transport::Peers;

@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ecconfigd_base::metrics::METRICS;
 use openraft::RaftMetrics;
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
@@ -12,7 +13,6 @@ use super::impairment::Impairment;
 use super::member::Member;
 use super::raft::MemberInfo;
 use super::transport::{LinkPurpose, OwnStatus, STATUS};
-use crate::metrics::METRICS;
 use crate::repository::Error;
 
 /// The status of a member, for people.
@@ -180,7 +180,7 @@ impl Member {
     pub(super) fn own_status(&self) -> OwnStatus {
         let metrics = self.raft.metrics().borrow().clone();
         OwnStatus {
-            version: crate::version::full().into(),
+            version: ecconfigd_base::version::full().into(),
             log: metrics.last_log_index.unwrap_or_default(),
             applied: metrics.last_applied.map_or(0, |id| id.index),
             only_votes: self.leadership.only_votes(),

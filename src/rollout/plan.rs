@@ -1,9 +1,8 @@
 //! The plan of a rollout.
 
+use ecconfigd_base::wildcard;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-
-use crate::wildcard;
 
 /// In which waves a revision goes out, and what stops it. It is fixed when the rollout begins.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

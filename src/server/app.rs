@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use arc_swap::ArcSwap;
+use ecconfigd_base::layout::Layout;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{Mutex, watch};
 use tokio::task;
@@ -37,7 +38,6 @@ use super::shared_keys::SharedKeys;
 use super::subclusters::ChangeListener;
 use super::work_pool::WorkPool;
 use crate::accounts::{self, Accounts, LastLogins};
-use crate::layout::Layout;
 use crate::momentum::GLOBAL;
 use crate::notify::EventReceiver;
 use crate::replication::Log;

@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 use std::error::Error as _;
 
+use ecconfigd_base::events;
 use headers::{ContentRange, HeaderMapExt};
 use hyper::header::{ALLOW, CONNECTION, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
 use hyper::{Response, StatusCode};
@@ -11,7 +12,8 @@ use hyper::{Response, StatusCode};
 use super::limits;
 use super::response::{Body, text};
 use crate::accounts::REALM;
-use crate::{events, protocol, repository};
+use crate::protocol;
+use crate::repository;
 
 /// Why a request was not done.
 #[derive(Debug, thiserror::Error)]

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use crate::tunable::Tunable;
+use ecconfigd_base::tunable::Tunable;
 
 // Time limits
 

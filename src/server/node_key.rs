@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use ecconfigd_base::audit::AuditRecord;
 use headers::authorization::{Authorization, Bearer};
 use headers::{HeaderMap, HeaderMapExt};
 use hyper::{Method, Request, Response, StatusCode};
@@ -17,7 +18,6 @@ use super::password_check;
 use super::response::Body;
 use super::route::Route;
 use crate::accounts::JoinTokenHash;
-use crate::audit::AuditRecord;
 use crate::momentum::is_node_name;
 use crate::replication::{ANY_KEY, NodeKey, NodeKeyChange};
 use crate::repository::{self, SubclusterName};

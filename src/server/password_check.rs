@@ -3,6 +3,8 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use ecconfigd_base::events;
+use ecconfigd_base::metrics::METRICS;
 use tokio::time::sleep;
 
 use super::app::App;
@@ -10,8 +12,6 @@ use super::error::Error;
 use super::login_attempts::LoginRefusal;
 use super::login_throttle::{Decision, FREE_FAILURES};
 use crate::accounts::Account;
-use crate::events;
-use crate::metrics::METRICS;
 
 /// A name and a password that a request brought.
 pub(super) struct OfferedCredentials {

@@ -3,6 +3,8 @@
 mod prepared;
 mod rebase;
 
+use ecconfigd_base::metrics::METRICS;
+
 pub(super) use self::rebase::CommitQueues;
 use super::app::App;
 use super::caller::Caller;
@@ -12,7 +14,6 @@ use super::push_report::{self, CommandOutcome, of_others, result};
 use super::rollouts;
 use super::upload::Upload;
 use crate::accounts::Role;
-use crate::metrics::METRICS;
 use crate::protocol::{PushRequest, RefCommand, Reporting, report};
 use crate::repository::{
     self, Applied, BOOT, ChangeSource, Judgement, Operation, Origin, OthersRevisions, PackLimits,

@@ -1,9 +1,10 @@
 //! What the person and the journal are told of the checks of a pushed configuration.
 
+use ecconfigd_base::events;
+
 use super::caller::Caller;
 use super::push::Push;
 use super::push_report::CommandOutcome;
-use crate::events;
 use crate::protocol::{FORCE_INVALID, RefCommand};
 use crate::repository::{Applied, BOOT, Judgement};
 

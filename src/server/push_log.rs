@@ -1,10 +1,11 @@
 //! What the journal is told of a push.
 
+use ecconfigd_base::events;
+
 use super::caller::Caller;
 use super::error::Error;
 use super::push::Push;
 use super::push_report::CommandOutcome;
-use crate::events;
 use crate::protocol::RefCommand;
 use crate::repository::{Applied, BOOT, Verdict};
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use ecconfigd_base::metrics::METRICS;
 use hyper::{Request, Response};
 use tokio::sync::oneshot::Sender;
 
@@ -18,7 +19,6 @@ use super::request_body::RequestBody;
 use super::response::{Body, full};
 use super::upload::Upload;
 use super::work_pool::WorkPermit;
-use crate::metrics::METRICS;
 use crate::protocol::{REBASE_HEADER, Service};
 use crate::repository::{MAX_FINDINGS, Subcluster};
 

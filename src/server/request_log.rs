@@ -5,11 +5,11 @@ use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
+use ecconfigd_base::metrics::{METRICS, RouteKind};
 use hyper::{Method, Request, Response};
 
 use super::error::Error;
 use super::response::Body;
-use crate::metrics::{METRICS, RouteKind};
 
 static NEXT_ID: AtomicU64 = AtomicU64::new(1);
 

@@ -8,10 +8,10 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use ecconfigd_base::events;
 use hyper::HeaderMap;
 
 use super::limits::MAX_NODES;
-use crate::events;
 
 /// The header in which a machine names itself.
 const MACHINE: &str = "ecconfigd-machine";

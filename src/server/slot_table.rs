@@ -5,11 +5,11 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ecconfigd_base::events;
 use tokio::sync::oneshot;
 
 use super::connected_client::ConnectedClient;
 use super::limits::EVICTION_IDLE_TIME;
-use crate::events;
 
 /// How often the log tells that there is no place.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);

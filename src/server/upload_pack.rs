@@ -3,6 +3,7 @@
 use std::io::Read;
 use std::sync::Arc;
 
+use ecconfigd_base::metrics::METRICS;
 use hyper::{Request, Response};
 use tokio::sync::oneshot::Sender;
 
@@ -14,7 +15,6 @@ use super::request_body::RequestBody;
 use super::response::{Body, full};
 use super::upload::Upload;
 use super::{git, pack_body};
-use crate::metrics::METRICS;
 use crate::protocol::{
     self, BatchEnd, FetchRequest, Id, LsRefs, Service, V2Command, Version, parse_fetch_v0,
     parse_v2, pkt,

@@ -6,12 +6,13 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use ecconfigd_base::files;
+use ecconfigd_base::layout::Layout;
+
 use super::apache_conf::ApacheConf;
 use super::{CarriedRights, Error};
 use crate::accounts::SvnAccess;
-use crate::files;
 use crate::import::DumpSource;
-use crate::layout::Layout;
 use crate::momentum::{LiveDirectory, subversion_repositories};
 use crate::repository::SubclusterName;
 

@@ -9,6 +9,8 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use ecconfigd_base::files;
+use ecconfigd_base::layout::Layout;
 use git2::Repository;
 use nix::fcntl::renameat;
 use nix::unistd::syncfs;
@@ -16,8 +18,6 @@ use serde::{Deserialize, Serialize};
 
 use super::staging::create_private;
 use super::{Error, Staging};
-use crate::files;
-use crate::layout::Layout;
 use crate::repository::{BOOT, SubclusterName, is_from_templates};
 
 /// The directories that both servers may have. Those of the original get [`ORIGINAL`] behind their names.

@@ -6,14 +6,14 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::Path;
 use std::time::SystemTime;
 
+use ecconfigd_base::files::{self, ActingAsOwner, Owner};
+use ecconfigd_base::layout::Layout;
 use git2::{FileMode, Signature};
 use nix::libc::{O_DIRECTORY, O_NOFOLLOW};
 use rustls::server::ParsedCertificate;
 
 use super::{CarriedRights, Error};
 use crate::accounts::AccountsFile;
-use crate::files::{self, ActingAsOwner, Owner};
-use crate::layout::Layout;
 use crate::libgit2;
 use crate::momentum::GLOBAL;
 use crate::repository::BOOT;

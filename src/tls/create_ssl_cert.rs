@@ -7,6 +7,9 @@ use std::process::ExitCode;
 use std::time::SystemTime;
 
 use clap::{Parser, ValueEnum};
+use ecconfigd_base::audit::{self, AuditNotes};
+use ecconfigd_base::files::{Owner, OwnerError, become_account, is_controlled_by_root};
+use ecconfigd_base::process;
 use nix::unistd::geteuid;
 
 use super::error::Error;
@@ -15,15 +18,12 @@ use super::key::PrivateKey;
 use super::names::Names;
 use super::pair::Pair;
 use super::renewal::{generate, is_operators, renew};
-use crate::audit::{self, AuditNotes};
-use crate::files::{Owner, OwnerError, become_account, is_controlled_by_root};
-use crate::process;
 
 /// Make a self-signed certificate, or renew one: PREFIX/server.key and PREFIX/server.crt.
 ///
 /// A key that is there is kept, and a certificate that this command did not make.
 #[derive(Debug, Parser)]
-#[command(name = "create_ssl_cert", version = crate::version::full())]
+#[command(name = "create_ssl_cert", version = ecconfigd_base::version::full())]
 pub struct Arguments {
     /// The service that will use the certificate
     service: Service,

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use crate::files::OwnerError;
+use ecconfigd_base::files::OwnerError;
 
 /// Why a key and certificate could not be read, made or written. The message includes the cause.
 #[derive(Debug, thiserror::Error)]

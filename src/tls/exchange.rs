@@ -68,11 +68,12 @@ mod tests {
     use std::path::Path;
     use std::time::SystemTime;
 
+    use ecconfigd_base::files::Owner;
+
     use super::super::names::Names;
     use super::super::pair::Pair;
     use super::super::self_signed::issue;
     use super::*;
-    use crate::files::Owner;
 
     fn pair() -> (PrivateKey, String) {
         let key = PrivateKey::generate().unwrap();

@@ -5,13 +5,13 @@ use std::io::{self, ErrorKind, Read};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
+use ecconfigd_base::files::{Owner, replace};
 use nix::libc::{ELOOP, O_DIRECTORY, O_NOFOLLOW};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 
 use super::error::Error;
 use super::key::PrivateKey;
-use crate::files::{Owner, replace};
 
 /// Only the owner may read the key, and everybody the certificate, whatever the umask is.
 const KEY_MODE: u32 = 0o600;

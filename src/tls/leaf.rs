@@ -162,9 +162,9 @@ fn alternative(name: &GeneralName<'_>) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use rustls::pki_types::pem::PemObject;
-
     use std::time::Duration;
+
+    use rustls::pki_types::pem::PemObject;
 
     use super::super::self_signed::{VALIDITY, issue};
     use super::*;

@@ -1,13 +1,13 @@
 //! Who may change the live files, and with whose consent: `approval`, `writers`, `signer` and `signatures` of the
 //! [settings](super::settings).
 
+use ecconfigd_base::wildcard;
 use ssh_key::public::KeyData;
 
 use super::settings::{self, SETTINGS_FILE, Settings, invalid};
 use crate::commit_signature::{CommitSignature, fingerprint, public_key};
 use crate::momentum::GLOBAL;
 use crate::momentum::config::{Diagnostic, Scope, Value};
-use crate::wildcard;
 
 /// Whoever changes one of these files can change all others: they have the rules, and the members of the cluster.
 const KEY_FILES: [&str; 3] = [SETTINGS_FILE, "global/msgc_server.conf", "global/mbus.conf"];

@@ -10,6 +10,7 @@ use std::fmt::{self, Debug};
 use std::io::{self, IsTerminal, Write, stderr};
 use std::sync::{Arc, OnceLock};
 
+use ecconfigd_base::metrics::METRICS;
 use nix::sys::stat::{SFlag, fstat};
 use tracing::field::Field;
 use tracing::level_filters::LevelFilter;
@@ -24,7 +25,6 @@ use tracing_subscriber::util::SubscriberInitExt;
 use self::journal::QueuedJournal;
 use self::queue::{Backlog, Queue};
 use super::failure;
-use crate::metrics::METRICS;
 
 /// The target of the report of dropped messages.
 const DROPPED: &str = module_path!();

@@ -7,6 +7,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use ecconfigd_base::files::Owner;
+use ecconfigd_base::print;
 use nix::unistd::geteuid;
 
 use super::plan::TakeoverPlan;
@@ -15,12 +17,11 @@ use crate::accounts::SERVICE;
 use crate::daemon::args::{Args, ConversionOptions};
 use crate::daemon::failure::Failure;
 use crate::daemon::{first_start, import_svn};
-use crate::files::Owner;
 use crate::import::{AuthorMap, DumpSource, ImportSettings};
 use crate::momentum::GLOBAL;
 use crate::repository::{self, Author, Operation, Store, SubclusterChange, SubclusterName};
 use crate::takeover::{OriginalRepository, OriginalSite, Staging, TakeoverRecord};
-use crate::{print, tls};
+use crate::tls;
 
 pub(super) fn take_over(
     args: &Args,

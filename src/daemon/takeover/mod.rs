@@ -7,15 +7,16 @@ mod undo;
 use std::fs::{DirBuilder, File};
 use std::os::unix::fs::DirBuilderExt;
 
+use ecconfigd_base::layout::Layout;
+use ecconfigd_base::package_switch::{self, SwitchStep};
+use ecconfigd_base::print;
 use nix::unistd::geteuid;
 
 use super::args::{Args, TakeoverOptions};
 use super::failure::Failure;
 use super::system_limits;
-use crate::layout::Layout;
-use crate::package_switch::{self, SwitchStep};
+use crate::libgit2;
 use crate::takeover::TakeoverRecord;
-use crate::{libgit2, print};
 
 /// Plans, does, undoes or finishes the takeover of this host.
 ///

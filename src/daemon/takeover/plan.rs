@@ -4,6 +4,9 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
 use clap::{CommandFactory, Parser};
+use ecconfigd_base::layout::Layout;
+use ecconfigd_base::package_switch;
+use ecconfigd_base::print;
 use nix::sys::statvfs::statvfs;
 use nix::unistd::{AccessFlags, access};
 
@@ -11,9 +14,7 @@ use crate::accounts::{ADMIN, Role, SERVICE};
 use crate::daemon::args::{Args, TakeoverOptions};
 use crate::daemon::extra_args::ExtraArgs;
 use crate::daemon::failure::Failure;
-use crate::layout::Layout;
 use crate::takeover::{OriginalRepository, OriginalSite, RoleSource, SiteOptions, TakeoverRecord};
-use crate::{package_switch, print};
 
 /// A cautious speed of an import with its verification: see docs/performance.md.
 const REVISIONS_PER_SECOND: u64 = 100;

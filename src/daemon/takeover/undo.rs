@@ -3,13 +3,16 @@
 use std::io::{BufWriter, Seek, Write};
 use std::path::Path;
 
+use ecconfigd_base::files::{self, ActingAsOwner, AtomicFile};
+use ecconfigd_base::layout::Layout;
+use ecconfigd_base::print;
+
 use super::switch;
 use crate::daemon::failure::Failure;
 use crate::daemon::lock;
-use crate::files::{self, ActingAsOwner, AtomicFile};
-use crate::layout::Layout;
+use crate::import;
+use crate::replication;
 use crate::takeover::TakeoverRecord;
-use crate::{import, print, replication};
 
 pub(super) fn undo(
     layout: &Layout,

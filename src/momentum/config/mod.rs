@@ -20,13 +20,12 @@ mod tests;
 mod token;
 mod tree;
 
+pub(super) use diagnostic::excerpt;
 pub use diagnostic::{Code, Diagnostic, Severity};
 pub use encoding::decode;
 pub use error::ParseError;
+pub(super) use lexer::{LexerLayout, tokens};
 pub use parser::{MAX_DEPTH, Syntax, parse};
 pub use span::{Position, Span};
 pub use token::{Kind, Token};
 pub use tree::{Assignment, Include, Scope, Stanza, Statement, Value, Word};
-
-pub(super) use diagnostic::excerpt;
-pub(super) use lexer::{LexerLayout, tokens};

@@ -3,12 +3,13 @@
 mod mbus;
 mod msgc_server;
 
+use std::collections::HashMap;
+
 pub use mbus::{from_mbus, read as read_mbus};
 pub use msgc_server::{from_msgc_server, read as read_msgc_server};
 
 use super::address::Address;
 use super::config::{Code, Diagnostic, ParseError, Span, decode, excerpt};
-use std::collections::HashMap;
 
 /// The names of the two files, in the order in which [`from_files`] expects them.
 pub const FILES: [&str; 2] = ["msgc_server.conf", "mbus.conf"];

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use clap::Args;
+pub use ecconfigd_base::print::OutputFormat;
 
-pub use crate::print::OutputFormat;
 use crate::validation::ReportFormat;
 
 #[derive(Debug, Args)]

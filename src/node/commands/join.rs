@@ -5,10 +5,10 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
+use ecconfigd_base::files;
 use hyper::Method;
 use serde_json::{Value, json};
 
-use crate::files;
 use crate::momentum::{Address, AddressError, is_same_node, peers};
 use crate::node::Error;
 use crate::node::args::JoinOptions;

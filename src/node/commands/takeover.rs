@@ -1,5 +1,6 @@
 //! `eccfg takeover`: makes a working copy of Subversion one of ours.
 
+use ecconfigd_base::package_switch::{self, SwitchStep};
 use git2::Oid;
 
 use super::first_contact::FirstContact;
@@ -15,7 +16,6 @@ use crate::node::working_copy::{
     Checkout, Judges, MergeStrategy, UpdateOutcome, WorkingCopy, WorkingCopyLock, WorkingCopyPaths,
 };
 use crate::node::{Error, cluster_boot_file, update_messages};
-use crate::package_switch::{self, SwitchStep};
 use crate::validation::SETTINGS_FILE;
 
 /// Maximum number of files that a warning lists.

@@ -7,10 +7,11 @@ use std::io::{self, BufRead, IsTerminal, Read, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use ecconfigd_base::layout::Layout;
+
 use super::account_name::{ACCOUNT_VARIABLE, usual_account};
 use super::login_memory::LoginMemory;
 use super::{PASSWORD_VARIABLE, first_line};
-use crate::layout::Layout;
 use crate::node::args::GlobalOptions;
 use crate::node::credentials::PasswordSource;
 use crate::node::{Credentials, Error, remote};

@@ -13,12 +13,11 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use ecconfigd_base::layout::Layout;
 use keyutils::keytypes::User;
 use keyutils::{Keyring, SpecialKeyring};
 use nix::libc::O_NOFOLLOW;
 use nix::unistd::geteuid;
-
-use crate::layout::Layout;
 
 /// How long a password is remembered after a login.
 const PASSWORD_TIME: Duration = Duration::from_secs(15 * 60);

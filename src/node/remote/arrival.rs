@@ -5,12 +5,12 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use ecconfigd_base::files::Owner;
 use git2::{ErrorClass, Indexer, Odb, Repository};
 use nix::unistd::geteuid;
 use tempfile::TempDir;
 
 use super::Error;
-use crate::files::Owner;
 use crate::pack_intake::{INCOMING_PREFIX, PackFiles, create_incoming_dir, remove_abandoned};
 
 /// What a killed process has left is deleted after this time.

@@ -36,18 +36,17 @@ mod tls_error;
 mod transfer_progress;
 mod upload_pack;
 
+pub use error::Error;
 use headers::Authorization;
 use headers::authorization::Credentials as _;
-use rustls::ClientConfig;
-use rustls::pki_types::CertificateDer;
-
-pub use error::Error;
 pub use heads::SubclusterHead;
 pub use nodes::NodeList;
 pub use poll::{HeadsAnswer, HeadsQuery};
 pub(in crate::node) use probe::probe_certificate;
 pub use push_report::PushResult;
 pub(in crate::node) use request::percent_encode;
+use rustls::ClientConfig;
+use rustls::pki_types::CertificateDer;
 pub(in crate::node) use sanitize::sanitize;
 pub use saved_file::SaveResult;
 pub(super) use small_packs::combine_small_packs;

@@ -1,7 +1,8 @@
 //! Makes texts from servers safe to print on a terminal.
 
+use ecconfigd_base::print::harmless;
+
 use super::limits::MAX_MESSAGE_CHARS;
-use crate::print::harmless;
 
 /// The text on one line, without control characters, which could move the cursor, and without
 /// characters that reverse the direction of the text. Longer texts than [`MAX_MESSAGE_CHARS`] are

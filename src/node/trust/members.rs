@@ -3,11 +3,11 @@
 use std::fs;
 use std::path::PathBuf;
 
+use ecconfigd_base::files;
+use ecconfigd_base::layout::Layout;
 use serde::{Deserialize, Serialize};
 
 use super::{PinnedKey, TrustStore};
-use crate::files;
-use crate::layout::Layout;
 use crate::momentum::Address;
 use crate::node::file_owner::file_owner;
 use crate::node::remote::Error;

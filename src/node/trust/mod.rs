@@ -5,13 +5,12 @@ mod members;
 mod storage;
 mod verification;
 
-use rustls::ClientConfig;
-
+use ecconfigd_base::layout::Layout;
 pub use members::KnownMembers;
+use rustls::ClientConfig;
 pub use verification::ServerVerification;
 
 use super::remote::Error;
-use crate::layout::Layout;
 use crate::momentum::Address;
 use crate::tls::{self, KeyId};
 

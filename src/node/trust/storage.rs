@@ -4,9 +4,10 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use ecconfigd_base::files;
+use ecconfigd_base::layout::Layout;
+
 use super::{PinnedKey, TrustStore};
-use crate::files;
-use crate::layout::Layout;
 use crate::node::file_owner::file_owner;
 use crate::node::remote::Error;
 use crate::node::state_directory::{self, not_written};

@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
+use ecconfigd_base::layout::Layout;
+
 use super::{PinnedKey, TrustStore, storage};
-use crate::layout::Layout;
 use crate::momentum::Address;
 use crate::node::remote::{self, Error};
 use crate::tls::{self, Fingerprint, KeyId};

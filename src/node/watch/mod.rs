@@ -10,6 +10,9 @@ mod shutdown;
 use std::time::{Duration, Instant};
 use std::{io, process};
 
+use ecconfigd_base::files;
+use ecconfigd_base::print;
+
 use self::jitter::{Delay, RetryDelays, at_least_half};
 use self::shutdown::Shutdown;
 use super::Error;
@@ -21,7 +24,6 @@ use super::server_heads::poll_heads;
 use super::session::Session;
 use super::update::{UpdateMode, UpdateResult, update_to};
 use super::working_copy::MergeStrategy;
-use crate::{files, print};
 
 /// How long the server may keep a request open. It would allow a little more.
 const MAX_WAIT: Duration = Duration::from_secs(290);

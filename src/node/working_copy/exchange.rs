@@ -5,12 +5,12 @@ use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 
+use ecconfigd_base::files::mount_points_below;
 use nix::unistd::syncfs;
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
 
 use super::paths::WorkingCopyPaths;
-use crate::files::mount_points_below;
 use crate::node::Error;
 
 /// Exchanges two files.

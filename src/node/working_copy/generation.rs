@@ -8,9 +8,9 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Component, Path, PathBuf};
 
+use ecconfigd_base::files;
 use git2::{Index, Oid};
 
-use crate::files;
 use crate::node::Error;
 
 /// The commit that was checked out, as a reference that git keeps for each worktree, so that git

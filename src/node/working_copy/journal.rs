@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 
+use ecconfigd_base::files;
 use git2::Oid;
 use serde::{Deserialize, Serialize};
 
@@ -12,7 +13,6 @@ use super::file_stat::FileStat;
 use super::generation::Generation;
 use super::paths::{WorkingCopyPaths, remove_file};
 use super::tree_files::{DIRECTORY, FileVersion};
-use crate::files;
 use crate::node::Error;
 
 /// What is about to be exchanged, or was. After the exchange, edits that were made meanwhile in

@@ -62,6 +62,7 @@ pub use checkout::{BOOT, Checkout, GLOBAL};
 pub use commit::{FileEdits, store_file, with_edits};
 pub use difference::difference;
 pub use file_status::FileStatus;
+use git2::Oid;
 pub use lock::WorkingCopyLock;
 pub use merge::{ConflictSide, MergeConflict, MergeStrategy};
 pub use outcome::{UpdateOutcome, UpdatedFiles};
@@ -72,8 +73,6 @@ pub use tree_files::{
     FILE, FileVersion, LINK, TreeFiles, blocking_file, parent_directories, read_tree, write_tree,
 };
 pub use trial::{Judges, TreeJudge};
-
-use git2::Oid;
 
 use self::generation::Generation;
 use super::Error;

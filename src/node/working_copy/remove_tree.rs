@@ -6,12 +6,12 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
+use ecconfigd_base::files::mount_id;
 use nix::fcntl::OFlag;
 use nix::unistd::{UnlinkatFlags, unlinkat};
 
 use super::disk;
 use super::paths::WorkingCopyPaths;
-use crate::files::mount_id;
 use crate::node::Error;
 
 /// How many times to start again because somebody has created a file in the tree meanwhile.

@@ -12,10 +12,11 @@ use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::Duration;
 
+use ecconfigd_base::metrics::METRICS;
+
 use super::file_identity::FileIdentity;
 use super::journal_record::{Record, SECTOR};
 use super::space_reserve::SpaceReserve;
-use crate::metrics::METRICS;
 use crate::replication::raft::LogId;
 
 /// Bytes of each file from the start: a write within that length does not change the length, which would

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
+use ecconfigd_base::print;
 use tokio::task::JoinSet;
 
 use super::plan::MembershipView;
-use crate::print;
 use crate::replication::member::Member;
 use crate::replication::transport::{LinkPurpose, OwnStatus, STATUS};
 use crate::replication::{Impairment, Log};

@@ -5,9 +5,9 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 
+use ecconfigd_base::files;
 use serde::{Deserialize, Serialize};
 
-use crate::files;
 use crate::replication::raft::MemberInfo;
 
 /// A server's own host name in the cluster, and the members.

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use ecconfigd_base::audit::AuditRecord;
 use serde::{Deserialize, Serialize};
 
 use crate::accounts;
-use crate::audit::AuditRecord;
 use crate::protocol::Id;
 use crate::replication::state_machine::node_keys::NodeKeyChange;
 use crate::replication::state_machine::outbox::OutboxChange;

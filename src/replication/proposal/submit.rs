@@ -7,12 +7,12 @@ use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
+use ecconfigd_base::metrics::METRICS;
 use openraft::error::ClientWriteError;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::entry::{Outcome, Proposal, Refusal, StateChange};
-use crate::metrics::METRICS;
 use crate::momentum::is_same_node;
 use crate::protocol::UNKNOWN_OUTCOME;
 use crate::replication::member::Member;

@@ -5,11 +5,11 @@
 use std::io;
 use std::time::Duration;
 
+use ecconfigd_base::tunable::Tunable;
 use tokio::task;
 use tokio::time::sleep;
 
 use super::machine::StateMachine;
-use crate::tunable::Tunable;
 
 /// How long after a change the next checkpoint is made. Changes that come meanwhile are in it, too.
 static DELAY: Tunable = Tunable::new("CHECKPOINT_DELAY", Duration::from_secs(1));

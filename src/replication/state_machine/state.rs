@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use ecconfigd_base::audit::{AuditRecord, ForcedRevision};
+
 use super::node_keys::NodeKeys;
 use super::outbox::Outbox;
 use super::pushers::Pushers;
 use super::snapshot::SubclusterState;
 use super::table::{StateTable, StoredTable};
 use crate::accounts::StoredAccount;
-use crate::audit::{AuditRecord, ForcedRevision};
 use crate::protocol::Id;
 use crate::replication::log::{APPLIED, Database, Row};
 use crate::replication::membership::Admissions;

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use ecconfigd_base::layout::Layout;
 use openraft::testing::{StoreBuilder, Suite};
 use tempfile::TempDir;
 
 use crate::accounts;
-use crate::layout::Layout;
 use crate::replication::log::database::Database;
 use crate::replication::log::store::LogStore;
 use crate::replication::raft::{StorageError, Types};

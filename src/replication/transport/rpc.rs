@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ecconfigd_base::metrics::METRICS;
 use openraft::error::{
     Fatal, NetworkError, RPCError, RaftError, RemoteError, ReplicationClosed, StreamingError,
     Unreachable,
@@ -19,7 +20,6 @@ use serde::de::DeserializeOwned;
 use super::link::PeerError;
 use super::peers::{LinkPurpose, Peers};
 use super::wire::{APPEND, SNAPSHOT, SnapshotSent, VOTE};
-use crate::metrics::METRICS;
 use crate::replication::log::LeaderAppend;
 use crate::replication::raft::{MemberInfo, SNAPSHOT_TIME, Types};
 use crate::replication::raft_runtime::RPC_TIME;

@@ -5,9 +5,9 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use ecconfigd_base::files;
 use serde::{Deserialize, Serialize};
 
-use crate::files;
 use crate::repository::{Author, Error, FILE_MODE, RefTransaction};
 
 /// The name of the journal in the repository.

@@ -4,9 +4,9 @@
 use std::path::Path;
 use std::{fs, io};
 
+use ecconfigd_base::files;
 use serde::{Deserialize, Serialize};
 
-use crate::files;
 use crate::repository::{Applied, Author, Error, FILE_MODE, Subcluster};
 use crate::rollout::Rollouts;
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use ecconfigd_base::files::sync_dir;
 use git2::{ErrorCode, Repository, Transaction};
 
-use crate::files::sync_dir;
 use crate::repository::refs::snapshot::ref_on_disk;
 use crate::repository::refs::{lock_retry, ref_log};
 use crate::repository::{Author, BOOT, Error, RefUpdate, Snapshot};

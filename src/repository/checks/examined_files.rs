@@ -3,9 +3,9 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
+use ecconfigd_base::bounded_cache::BoundedCache;
 use git2::{Oid, Repository};
 
-use crate::bounded_cache::BoundedCache;
 use crate::repository::Error;
 use crate::validation::{Examined, Format, examine, examine_size};
 

@@ -1,7 +1,8 @@
 //! What a person is told of the checks.
 
+use ecconfigd_base::metrics::METRICS;
+
 use super::site_files::SiteFiles;
-use crate::metrics::METRICS;
 use crate::momentum::config::{Position, decode};
 use crate::repository::{Error, Subcluster};
 use crate::validation::{FileDiagnostic, Report, human};

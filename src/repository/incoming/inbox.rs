@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
-use crate::files::sync_dir;
+use ecconfigd_base::files::sync_dir;
+
 use crate::repository::repair::damage::is_damaged;
 use crate::repository::{Error, PushedPack, Quarantine};
 

@@ -8,9 +8,9 @@ use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
+use ecconfigd_base::files;
 use git2::{Config, ConfigLevel, Oid, Repository, Signature};
 
-use crate::files;
 use crate::protocol::Id;
 use crate::repository::{Error, FILE_MODE, RefUpdate};
 

@@ -7,10 +7,10 @@ use std::fs::{self, File};
 use std::io::{self, BufReader, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
+use ecconfigd_base::files::sync_dir;
 use git2::{Config, Odb, Oid};
 use sha1::{Digest, Sha1};
 
-use crate::files::sync_dir;
 use crate::repository::BOOT;
 use crate::repository::changes::journal;
 use crate::repository::changes::overrides::{self, Overrides};

@@ -4,10 +4,10 @@
 //! that are newer than its packs. The server then starts with the newest intact revision, and logs
 //! which ones are missing.
 
+use ecconfigd_base::events;
 use git2::{ErrorCode, Oid, Repository};
 
 use super::restore::server_author;
-use crate::events;
 use crate::repository::changes::write_refs;
 use crate::repository::objects::pack_list;
 use crate::repository::objects::reachable::{self, BlobCheck};

@@ -8,10 +8,10 @@ use std::io::{self, BufRead};
 use std::path::Path;
 use std::sync::Arc;
 
+use ecconfigd_base::files::{sync_dir, sync_tree};
 use git2::Repository;
 
 use super::{check, damage, restore};
-use crate::files::{sync_dir, sync_tree};
 use crate::libgit2;
 use crate::repository::changes::write_refs;
 use crate::repository::refs::ref_names;

@@ -6,15 +6,15 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use ecconfigd_base::files::sync_dir;
 use time::OffsetDateTime;
 
-use crate::files::sync_dir;
 use crate::repository::{Error, Store, Subcluster, SubclusterName};
 
 /// How many days the repository of a deleted subcluster is kept.
 pub const DAYS_KEPT: u64 = 30;
 
-/// The directory of the deleted repositories ([`crate::layout::Layout::removed`]), beside that of the
+/// The directory of the deleted repositories ([`ecconfigd_base::layout::Layout::removed`]), beside that of the
 /// others. Each is in a directory of its own there, whose name begins with the time of the deletion.
 const DIR: &str = "removed";
 /// The same where the repositories lie on another disk than the directory above them.

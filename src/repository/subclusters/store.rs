@@ -5,11 +5,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
+use ecconfigd_base::events;
 use tokio::sync::Notify;
 use tokio::sync::futures::OwnedNotified;
 
 use super::upkeep::Upkeep;
-use crate::events;
 use crate::repository::checks::{BrokenSettings, ExaminedFiles, LastSite};
 use crate::repository::{Error, Snapshot, Subcluster, SubclusterName, SuspectedDamage};
 

@@ -4,13 +4,13 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use arc_swap::ArcSwap;
+use ecconfigd_base::events;
 use git2::{Oid, Repository};
 use tokio::sync::Notify;
 use tokio::sync::futures::OwnedNotified;
 
 use super::handles::{Handles, OldReaders};
 use super::upkeep::Upkeep;
-use crate::events;
 use crate::libgit2;
 use crate::momentum::is_subversion_repository;
 use crate::protocol::Id;

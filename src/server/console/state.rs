@@ -7,10 +7,9 @@ use std::time::{Duration, Instant};
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use ecconfigd_base::audit::AuditRecord;
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
-
-use crate::audit::AuditRecord;
 
 /// A session ends when nobody has opened a page for so long.
 const IDLE_LIMIT: Duration = Duration::from_secs(30 * 60);

@@ -76,7 +76,10 @@ pub(super) fn of_subclusters(registry: &mut Registry, app: &App, reports: &AllRe
 
 /// Blocks.
 pub(super) fn of_server(registry: &mut Registry, app: &App) {
-    let build = [("version", crate::version::NUMBER), ("commit", crate::version::commit())];
+    let build = [
+        ("version", ecconfigd_base::version::NUMBER),
+        ("commit", ecconfigd_base::version::commit()),
+    ];
     registry.register("build", "The version and the commit of this build", Info::new(build));
     gauge(
         registry,

@@ -1,4 +1,4 @@
-//! `GET /metrics`, in OpenMetrics: what [`crate::metrics`] has counted, and what is so at this moment.
+//! `GET /metrics`, in OpenMetrics: what [`ecconfigd_base::metrics`] has counted, and what is so at this moment.
 
 mod gauges;
 mod process;
@@ -6,6 +6,7 @@ mod process;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use ecconfigd_base::metrics::METRICS;
 use hyper::{Request, Response, StatusCode};
 use prometheus_client::encoding::text::{encode, encode_registry};
 use prometheus_client::registry::Registry;
@@ -15,7 +16,6 @@ use super::error::Error;
 use super::method::require_get;
 use super::request_body::{RequestBody, request_bytes};
 use super::response::{Body, answer, full};
-use crate::metrics::METRICS;
 
 pub(super) const PATH: &str = "/metrics";
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";

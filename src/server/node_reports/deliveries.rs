@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use ecconfigd_base::metrics::METRICS;
 use serde::{Deserialize, Serialize};
 
 use super::received::{ReceivedReport, Sender};
 use super::timestamp::Timestamp;
-use crate::metrics::METRICS;
 use crate::protocol::Id;
 use crate::server::limits::{MAX_DELIVERIES, MAX_NODES, NODE_GONE_AFTER};
 

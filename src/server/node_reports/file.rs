@@ -4,8 +4,9 @@
 use std::path::Path;
 use std::{fs, io};
 
+use ecconfigd_base::files;
+
 use super::received::ReceivedReport;
-use crate::files;
 
 /// Reads the reports that were saved. A file that cannot be read is no reason not to serve: the log
 /// tells of it, and the nodes will report again.

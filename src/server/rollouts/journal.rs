@@ -1,6 +1,7 @@
 //! What the journal is told of rollouts.
 
-use crate::events;
+use ecconfigd_base::events;
+
 use crate::repository::Subcluster;
 use crate::rollout::{RolloutState, Rollouts};
 

@@ -1,11 +1,11 @@
 //! `PUT` and `DELETE /subclusters/NAME/conflict`: an administrator puts a subcluster into CONFLICT,
 //! or ends that.
 
+use ecconfigd_base::events;
 use hyper::{Response, StatusCode};
 
 use super::administrator::Administrator;
 use super::status;
-use crate::events;
 use crate::repository::{Error as RepositoryError, Operation, Subcluster};
 use crate::server::error::Error;
 use crate::server::response::Body;

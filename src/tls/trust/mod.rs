@@ -8,20 +8,19 @@ mod pinned;
 use std::path::Path;
 use std::sync::Arc;
 
+pub use authority::authorities;
+pub use key_id::KeyId;
+use pinned::{Accepted, PinVerifier};
+pub use pinned::{UnknownKey, UnprovenKey};
 use rustls::client::{ResolvesClientCert, WantsClientCert};
 use rustls::crypto::CryptoProvider;
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, ConfigBuilder, RootCertStore, WantsVerifier};
 
-pub use authority::authorities;
-pub use key_id::KeyId;
-pub use pinned::{UnknownKey, UnprovenKey};
-
 use super::error::Error;
 use super::files::PairFiles;
 use super::leaf::Fingerprint;
-use pinned::{Accepted, PinVerifier};
 
 /// The fingerprint of the certificate under `prefix`. Anybody may read that file.
 ///

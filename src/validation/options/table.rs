@@ -1,8 +1,9 @@
 //! The stanzas and options of the mail server. Written by `generate`.
 
+use OptionScope::*;
+
 use super::Form::*;
 use super::{Fact, ScopeFact, fact};
-use OptionScope::*;
 
 /// A stanza of the mail server's configuration, or its top level.
 #[rustfmt::skip]

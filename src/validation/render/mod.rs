@@ -9,12 +9,12 @@ mod snippet;
 mod texts;
 
 use clap::ValueEnum;
-
-use super::Report;
 pub use github::github;
 pub use human::{Look, human, human_in};
 pub use json::json;
 pub use sarif::sarif;
+
+use super::Report;
 
 /// Returns the content of a file that a report names.
 pub type Content<'c> = dyn Fn(&str) -> Option<Vec<u8>> + 'c;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use codespan_reporting::files::{Error, Files, line_starts};
+use ecconfigd_base::print::harmless;
 
 use crate::momentum::config::{Position, Span};
-use crate::print::harmless;
 
 /// What stands for the rest of a long line.
 const MORE: &str = "...";

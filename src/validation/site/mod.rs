@@ -22,11 +22,11 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
+pub use restarts::{RestartNeeded, may_need_restart, restarts};
+
 use self::tree::{IncludedFiles, Tree};
 use super::configuration::OutlineInclude;
 use super::{Examined, Format};
-
-pub use restarts::{RestartNeeded, may_need_restart, restarts};
 
 /// Maximum number of files that are looked at to find out where the includes of a site lead. Those beyond
 /// it are not followed.

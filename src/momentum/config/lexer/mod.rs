@@ -5,11 +5,12 @@ mod conflict;
 mod quotes;
 mod word;
 
+use characters::is_invisible;
+use word::word_length;
+
 use super::diagnostic::{Code, Diagnostic};
 use super::span::Span;
 use super::token::{Kind, TYPOGRAPHIC, Token};
-use characters::is_invisible;
-use word::word_length;
 
 /// Maximum number of mistakes that are reported of the tokens of a file.
 const MAX_MISTAKES: usize = 50;

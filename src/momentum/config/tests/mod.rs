@@ -2,8 +2,9 @@
 
 mod mistakes;
 
-use super::*;
 use proptest::prelude::*;
+
+use super::*;
 
 /// The scope of a valid file.
 fn read(text: &str) -> Scope<'_> {

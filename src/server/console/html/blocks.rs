@@ -3,8 +3,7 @@
 use std::fmt::Display;
 
 use askama::Template;
-
-use crate::print::harmless;
+use ecconfigd_base::print::harmless;
 
 /// A text within a line. It may be a link, and have a bar before it. The widths of that are attributes, because the
 /// policy allows no styles in the page.

@@ -1,8 +1,9 @@
 //! The pages about the servers themselves: members, accounts, records, notifications, and what to type.
 
+use ecconfigd_base::audit::AuditRecord;
+use ecconfigd_base::print::utc;
+
 use super::phrases::ago;
-use crate::audit::AuditRecord;
-use crate::print::utc;
 use crate::replication::{MemberStatus, Notification};
 use crate::server::console::html::{HtmlTable, Page, Paragraph, Phrase, Preformatted};
 use crate::server::console::visit::Visit;

@@ -1,8 +1,9 @@
 //! The revisions that have changed a path, and each line of a file.
 
+use ecconfigd_base::print::utc;
+
 use super::files::add_lines;
 use super::phrases::revisions;
-use crate::print::utc;
 use crate::server::console::html::{Page, Paragraph, Phrase};
 use crate::server::console::parameters::address;
 use crate::server::console::visit::Visit;

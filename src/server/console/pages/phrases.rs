@@ -2,7 +2,8 @@
 
 use std::time::UNIX_EPOCH;
 
-use crate::print::utc;
+use ecconfigd_base::print::utc;
+
 use crate::repository::{RevisionFacts, Snapshot};
 use crate::server::console::html::{HtmlTable, Page, Paragraph, Phrase};
 use crate::server::console::parameters::address;

@@ -1,8 +1,9 @@
 //! One revision: who and why, where it runs, and what it changes.
 
+use ecconfigd_base::print::utc;
+
 use super::changes::add_changes;
 use super::{actions, phrases};
-use crate::print::utc;
 use crate::repository::RevisionFacts;
 use crate::server::console::html::{FactList, Page, Paragraph, Phrase, Preformatted};
 use crate::server::console::parameters::address;

@@ -58,7 +58,7 @@ fn turns_text(c: char) -> bool {
 }
 
 /// A time in seconds since 1970, for people anywhere.
-pub(crate) fn utc(seconds: i64) -> String {
+pub fn utc(seconds: i64) -> String {
     let when = time::OffsetDateTime::from_unix_timestamp(seconds);
     let when = when.unwrap_or(time::OffsetDateTime::UNIX_EPOCH);
     let (hour, minute, second) = when.to_hms();

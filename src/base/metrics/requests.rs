@@ -79,7 +79,7 @@ impl RequestMetrics {
     }
 
     /// Adds the present numbers to the metrics of one scrape.
-    pub(crate) fn register(&self, registry: &mut Registry) {
+    pub fn register(&self, registry: &mut Registry) {
         let requests = Family::<[(&str, String); 2], Counter>::default();
         for (route, (_, statuses)) in self.routes.iter().enumerate() {
             let counts = statuses.iter().map(|count| count.load(Ordering::Relaxed)).enumerate();

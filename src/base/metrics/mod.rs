@@ -13,30 +13,31 @@ use prometheus_client::registry::{Metric, Registry};
 pub use self::requests::{RequestMetrics, RouteKind};
 
 /// The metrics of this process.
-pub(crate) static METRICS: LazyLock<Metrics> = LazyLock::new(Metrics::new);
+pub static METRICS: LazyLock<Metrics> = LazyLock::new(Metrics::new);
 
 /// Durations by the value of one label.
 type Durations = Family<[(&'static str, String); 1], Histogram>;
 
-/// Counters and histograms. [`Metrics::new`] says what each means.
-pub(crate) struct Metrics {
+/// Counters and histograms.
+#[expect(missing_docs, reason = "`Metrics::new` gives each field its help text")]
+pub struct Metrics {
     /// All of them but `requests`.
-    pub(crate) registry: Registry,
-    pub(crate) requests: RequestMetrics,
-    pub(crate) leader_changes: Counter,
-    pub(crate) proposals_failed: Counter,
+    pub registry: Registry,
+    pub requests: RequestMetrics,
+    pub leader_changes: Counter,
+    pub proposals_failed: Counter,
     proposals_pending: Gauge,
-    pub(crate) log_fsync: Histogram,
-    pub(crate) peer_round_trip: Durations,
-    pub(crate) snapshots_sent: Counter,
-    pub(crate) snapshot_install: Histogram,
-    pub(crate) auth_failures: Counter,
-    pub(crate) log_messages_dropped: Counter,
-    pub(crate) upload_pack_bytes: Counter,
-    pub(crate) receive_pack_bytes: Counter,
-    pub(crate) propagation: Histogram,
-    pub(crate) refusals: Counters,
-    pub(crate) validation: Counters,
+    pub log_fsync: Histogram,
+    pub peer_round_trip: Durations,
+    pub snapshots_sent: Counter,
+    pub snapshot_install: Histogram,
+    pub auth_failures: Counter,
+    pub log_messages_dropped: Counter,
+    pub upload_pack_bytes: Counter,
+    pub receive_pack_bytes: Counter,
+    pub propagation: Histogram,
+    pub refusals: Counters,
+    pub validation: Counters,
 }
 
 impl Metrics {
@@ -119,7 +120,7 @@ impl Metrics {
     }
 
     /// Counts an entry as pending for as long as the result is kept.
-    pub(crate) fn pending_proposal(&self) -> impl Drop {
+    pub fn pending_proposal(&self) -> impl Drop {
         struct Pending(Gauge);
         impl Drop for Pending {
             fn drop(&mut self) {
@@ -132,7 +133,7 @@ impl Metrics {
 }
 
 /// Counters by the value of one label.
-pub(crate) struct Counters {
+pub struct Counters {
     label: &'static str,
     family: Family<[(&'static str, &'static str); 1], Counter>,
 }
@@ -151,7 +152,8 @@ impl Counters {
         counters
     }
 
-    pub(crate) fn count(&self, value: &'static str) {
+    /// Adds one to the series with this label value.
+    pub fn count(&self, value: &'static str) {
         self.family.get_or_create(&[(self.label, value)]).inc();
     }
 }

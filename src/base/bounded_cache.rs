@@ -6,7 +6,7 @@ use std::mem;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The cache. Copies of a value should share what is large in it.
-pub(crate) struct BoundedCache<K, V> {
+pub struct BoundedCache<K, V> {
     max_bytes: usize,
     generations: Mutex<Generations<K, V>>,
 }
@@ -25,13 +25,13 @@ struct Entry<V> {
 
 impl<K: Eq + Hash, V: Clone> BoundedCache<K, V> {
     /// A cache for values that take no more than `max_bytes` together.
-    pub(crate) fn new(max_bytes: usize) -> Self {
+    pub fn new(max_bytes: usize) -> Self {
         let (young, old) = (HashMap::new(), HashMap::new());
         Self { max_bytes, generations: Mutex::new(Generations { young, old, young_bytes: 0 }) }
     }
 
     /// The value, if it is in the cache.
-    pub(crate) fn get(&self, key: &K) -> Option<V> {
+    pub fn get(&self, key: &K) -> Option<V> {
         let mut generations = self.lock();
         if let Some(entry) = generations.young.get(key) {
             return Some(entry.value.clone());
@@ -43,14 +43,14 @@ impl<K: Eq + Hash, V: Clone> BoundedCache<K, V> {
     }
 
     /// Adds a value that takes so many bytes with its key, unless half of the cache has no room for it.
-    pub(crate) fn insert(&self, key: K, value: V, bytes: usize) {
+    pub fn insert(&self, key: K, value: V, bytes: usize) {
         if bytes <= self.max_bytes / 2 {
             self.lock().insert(key, Entry { value, bytes }, self.max_bytes);
         }
     }
 
     /// Drops what nobody has asked for since the last call.
-    pub(crate) fn age(&self) {
+    pub fn age(&self) {
         self.lock().age();
     }
 

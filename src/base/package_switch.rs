@@ -28,6 +28,7 @@ pub fn is_waiting(layout: &Layout) -> bool {
 pub struct SwitchStep(Option<Child>);
 
 impl SwitchStep {
+    /// Starts a shell that runs `step` of the script once [`Self::take`] is called. Requires root on a packaged host.
     pub fn prepare(layout: &Layout, step: &str) -> io::Result<Self> {
         if !is_packaged(layout) {
             return Ok(Self(None));
@@ -45,6 +46,7 @@ impl SwitchStep {
             .map(|child| Self(Some(child)))
     }
 
+    /// Runs the step and waits for it.
     pub fn take(self) -> io::Result<()> {
         let Some(mut child) = self.0 else { return Ok(()) };
         child.stdin.take().expect("the input is a pipe").write_all(b"\n")?;

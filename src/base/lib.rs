@@ -1,0 +1,19 @@
+//! What every other crate needs from the host: paths, atomic files, process setup, metrics and message ids.
+//!
+//! Invariant: it depends on no other crate of the workspace, and on neither an async runtime nor libgit2, so that
+//! the pure crates can use it.
+
+#![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
+
+pub mod audit;
+pub mod bounded_cache;
+pub mod events;
+pub mod files;
+pub mod layout;
+pub mod metrics;
+pub mod package_switch;
+pub mod print;
+pub mod process;
+pub mod tunable;
+pub mod version;
+pub mod wildcard;
