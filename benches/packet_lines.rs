@@ -3,7 +3,7 @@
 use std::hint::black_box;
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
-use ecconfigd::protocol::{
+use ecconfigd_git::protocol::{
     Id, PktReader, PushRequest, RefCommand, encode_fetch, encode_ls_refs, encode_push_head,
     parse_v2,
 };

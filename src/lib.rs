@@ -62,19 +62,14 @@
 
 pub mod accounts;
 mod backup;
-mod commit_signature;
 pub mod daemon;
 #[cfg(any(test, fuzzing))]
 #[doc(hidden)]
 pub mod fuzzing;
 mod import;
-mod libgit2;
 pub mod momentum;
 pub mod node;
 mod notify;
-mod pack_format;
-mod pack_intake;
-pub mod protocol;
 pub mod replication;
 pub mod repository;
 mod rollout;

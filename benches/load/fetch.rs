@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
-use ecconfigd::protocol::{Id, encode_fetch};
+use ecconfigd_git::protocol::{Id, encode_fetch};
 use http_body_util::{BodyExt, Full};
 use hyper::Response;
 use hyper::body::Incoming;

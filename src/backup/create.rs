@@ -8,13 +8,13 @@ use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use ecconfigd_base::layout::Layout;
+use ecconfigd_git::protocol::Id;
 
 use super::file_rules::{self, INTRODUCTION, PLAIN, PRIVATE, STATE, in_repository};
 use super::manifest::{self, ArchiveFormat, ArchivedMember, SubclusterSummary};
 use super::writer::Writer;
 use super::{Error, incremental};
 use crate::accounts;
-use crate::protocol::Id;
 use crate::replication;
 use crate::repository::{self, RepositoryFiles, RepositoryState, SubclusterName, pack_ids};
 

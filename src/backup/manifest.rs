@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use ecconfigd_git::protocol::Id;
 use serde::{Deserialize, Serialize};
 
 use super::checksum::Checksum;
-use crate::protocol::Id;
 
 /// The version of the format. Programs refuse archives with a newer version than they know.
 pub(super) const FORMAT: u32 = 2;

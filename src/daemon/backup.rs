@@ -6,12 +6,12 @@ use std::path::Path;
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
+use ecconfigd_git::libgit2;
 
 use super::backup_file::{self, BackupTarget};
 use super::failure::Failure;
 use super::system_limits;
 use crate::backup;
-use crate::libgit2;
 
 /// Bytes that are written to the file at a time.
 const BUFFER: usize = 1 << 20;

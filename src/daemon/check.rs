@@ -4,10 +4,10 @@ use std::process::ExitCode;
 
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
+use ecconfigd_git::libgit2;
 
 use super::failure::Failure;
 use super::system_limits;
-use crate::libgit2;
 use crate::repository::{Error, SubclusterName, WholeReport};
 use crate::validation::{Look, ReportFormat};
 

@@ -7,6 +7,7 @@ use std::path::Path;
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
+use ecconfigd_git::libgit2;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
 use super::args::{Args, ConversionOptions, ImportOptions};
@@ -15,7 +16,6 @@ use super::opened_state::OpenedState;
 use super::{audit, local_server, system_limits, user};
 use crate::accounts::AccountsFile;
 use crate::import::{self, AuthorMap, Conversion, DumpSource, ImportSettings};
-use crate::libgit2;
 use crate::replication;
 use crate::repository::{Author, ImportedHistory, SubclusterName};
 use crate::takeover::is_original_in_place;

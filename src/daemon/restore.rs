@@ -5,13 +5,13 @@ use std::path::{Path, PathBuf};
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
+use ecconfigd_git::libgit2;
 use nix::unistd::geteuid;
 
 use super::cluster_name::cluster_name;
 use super::failure::Failure;
 use super::{audit, backup_file, lock, system_limits, user, verify};
 use crate::backup::{self, RestoreMode};
-use crate::libgit2;
 
 /// Restores a backup into the directory of this layout.
 ///

@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
+use ecconfigd_git::libgit2;
 
 use super::failure::Failure;
 use super::{backup_file, system_limits};
 use crate::backup::{self, CheckReport, SubclusterSummary};
-use crate::libgit2;
 
 /// Checks a backup or a directory, and prints the newest revision of each subcluster in it.
 ///

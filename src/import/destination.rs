@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use ecconfigd_git::protocol::Id;
 use git2::{Oid, Repository};
 
 use super::branches::SvnBranches;
 use super::import_tag::{IMPORT_TAG, ImportTag};
 use super::{Error, ImportSettings};
-use crate::protocol::Id;
 use crate::repository::{BOOT, RefUpdate, is_from_templates};
 
 #[derive(Default)]

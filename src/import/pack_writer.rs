@@ -6,6 +6,7 @@ use std::io::{self, BufRead, BufReader, BufWriter, Seek, Write};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
+use ecconfigd_git::pack_format::OFS_DELTA;
 use flate2::Compression;
 use flate2::write::ZlibEncoder;
 use git2::{ObjectType, Oid};
@@ -14,7 +15,6 @@ use tempfile::NamedTempFile;
 
 use super::Error;
 use super::text_store::{TextId, TextStore, common_ends};
-use crate::pack_format::OFS_DELTA;
 
 /// Maximum length of a chain of deltas.
 const MAX_DEPTH: u8 = 20;

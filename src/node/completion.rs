@@ -72,7 +72,7 @@ fn offered(
 
 /// A session in the installation that the typed words name.
 fn session() -> Result<Session, Error> {
-    crate::libgit2::configure()?;
+    ecconfigd_git::libgit2::configure()?;
     let words: Vec<OsString> = env::args_os().collect();
     let value_of = |option: &str| {
         let position = words.iter().position(|word| word == option)?;

@@ -194,8 +194,8 @@ fn print_failure(error: &Error) {
 }
 
 fn run(command_line: CommandLine) -> Result<(), Error> {
-    crate::libgit2::configure()?;
-    crate::libgit2::sync_everything()?;
+    ecconfigd_git::libgit2::configure()?;
+    ecconfigd_git::libgit2::sync_everything()?;
     logging::init(&command_line.options);
     let session = Session::new(command_line.options)?;
     commands::run(&session, command_line.command)

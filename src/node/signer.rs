@@ -4,9 +4,10 @@ use std::io::{self, BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
+use ecconfigd_git::commit_signature::NAMESPACE;
+
 use super::Error;
 use super::password::PASSWORD_VARIABLE;
-use crate::commit_signature::NAMESPACE;
 
 /// The variable with the file of the key, in place of `--signing-key`.
 const VARIABLE: &str = "ECCFG_SIGNING_KEY";

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use ecconfigd_git::protocol::UNKNOWN_OUTCOME;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::member::Member;
-use crate::protocol::UNKNOWN_OUTCOME;
 use crate::repository::Error;
 
 /// Time limit for a commit once another member leads.

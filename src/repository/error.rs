@@ -2,7 +2,8 @@
 
 use std::io;
 
-use crate::protocol;
+use ecconfigd_git::protocol;
+
 use crate::repository::{AnswerInProgress, SubclusterName};
 
 /// An error with its cause for the log. `server` decides what clients are told.

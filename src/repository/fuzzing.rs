@@ -2,6 +2,7 @@
 
 use std::io::Write as _;
 
+use ecconfigd_git::pack_format::merge;
 use flate2::Compression;
 use flate2::write::ZlibEncoder;
 use sha1::{Digest, Sha1};
@@ -9,7 +10,6 @@ use sha1::{Digest, Sha1};
 use super::incoming::memory_index;
 use super::incoming::pack_check::CheckedPack;
 use super::{InlinePack, PackLimits, Quarantine, ReceiveOptions};
-use crate::pack_format::merge;
 
 /// Small limits, so that no input takes long.
 const INTAKE: ReceiveOptions<'static> = ReceiveOptions {

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use ecconfigd_git::protocol::Id;
 use serde::{Deserialize, Serialize};
 
 use super::plan::{Plan, place_of};
-use crate::protocol::Id;
 
 /// Maximum number of revisions that are on their way at once. With one more, the nodes of the oldest get the next
 /// one in their turn.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
+use ecconfigd_git::protocol::Id;
 use headers::{
     AcceptRanges, ContentRange, ETag, HeaderMap, HeaderMapExt, IfModifiedSince, IfNoneMatch,
     IfRange, LastModified, Range,
@@ -17,7 +18,6 @@ use super::error::Error;
 use super::file_body::FileBody;
 use super::large_files::LargeFile;
 use super::response::{Body, ReadInPieces, add_commit, answer, empty, full, headers_of};
-use crate::protocol::Id;
 
 /// The content of a file.
 pub(super) enum FileContent {

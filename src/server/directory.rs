@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 
+use ecconfigd_git::protocol::Id;
 use hyper::header::{ACCEPT, HeaderMap, HeaderValue, VARY};
 use hyper::{Response, StatusCode};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -9,7 +10,6 @@ use serde::Serialize;
 
 use super::json;
 use super::response::{Body, answer, full};
-use crate::protocol::Id;
 use crate::repository::{DirEntry, EntryKind};
 
 /// Characters that are escaped within one part of a path.

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use std::error::Error as _;
 
 use ecconfigd_base::events;
+use ecconfigd_git::protocol;
 use headers::{ContentRange, HeaderMapExt};
 use hyper::header::{ALLOW, CONNECTION, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
 use hyper::{Response, StatusCode};
@@ -12,7 +13,6 @@ use hyper::{Response, StatusCode};
 use super::limits;
 use super::response::{Body, text};
 use crate::accounts::REALM;
-use crate::protocol;
 use crate::repository;
 
 /// Why a request was not done.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ecconfigd_git::protocol::Id;
 use hyper::header::{HeaderMap, HeaderValue, LOCATION};
 use hyper::{Response, StatusCode, Uri};
 
@@ -13,7 +14,6 @@ use super::directory::{DirectoryIndex, IndexEntry};
 use super::error::Error;
 use super::limits::LARGE_FILE;
 use super::response::{Body, JSON, TEXT, add_commit, answer, empty};
-use crate::protocol::Id;
 use crate::repository::{
     self, BOOT, Blob, Head, PathContent, ResolvedRevision, Snapshot, Subcluster, is_text,
 };

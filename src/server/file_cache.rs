@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ecconfigd_base::bounded_cache::BoundedCache;
+use ecconfigd_git::protocol::Id;
 
 use super::app::App;
 use super::conditional::Representation;
 use super::limits::{MAX_CACHED_BYTES, MAX_CACHED_FILE};
-use crate::protocol::Id;
 
 /// The commit, its number if it is a revision of the live configuration, and the path. Together
 /// they always name the same content.

@@ -1,11 +1,11 @@
 //! What the routes of git's protocol have in common.
 
+use ecconfigd_git::protocol::{Service, Version};
 use hyper::header::{CONTENT_TYPE, HeaderMap};
 use hyper::{Response, StatusCode};
 
 use super::error::Error;
 use super::response::{Body, answer};
-use crate::protocol::{Service, Version};
 
 /// The version of the protocol that a client asks for.
 pub(super) fn version(headers: &HeaderMap) -> Version {

@@ -6,10 +6,11 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
+use ecconfigd_git::protocol::Id;
+
 use super::error::Error;
 use super::limits::{MAX_LARGE_FILES, MAX_LARGE_FILES_PER_ADDRESS};
 use super::quota::{Quota, QuotaShare};
-use crate::protocol::Id;
 use crate::repository::{Spool, Subcluster};
 
 /// A copy of a large file. It is deleted when nobody has this any more.

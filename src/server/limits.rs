@@ -240,8 +240,9 @@ pub const HASH_BYTES: usize = 19 << 20;
 
 #[cfg(test)]
 mod tests {
+    use ecconfigd_git::libgit2::MAX_OBJECT;
+
     use super::*;
-    use crate::libgit2::MAX_OBJECT;
     use crate::replication::{MAX_PUSHERS, PUSHER_BYTES};
     use crate::repository::{MAX_EXAMINED_BYTES, MAX_SITE_BYTES, PackLimits};
     use crate::server::login_throttle::REFUSED_BYTES;

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ecconfigd_git::protocol::{KNOWN_MEMBERS_HEADER, member_list_tag};
 use hyper::HeaderMap;
 use hyper::header::HeaderValue;
 
 use super::app::App;
-use crate::protocol::{KNOWN_MEMBERS_HEADER, member_list_tag};
 
 /// How soon a waiting node learns of another list.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

@@ -4,6 +4,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use ecconfigd_git::protocol::KEY_OF_OTHER_SUBCLUSTER;
 use hyper::HeaderMap;
 
 use super::app::App;
@@ -11,7 +12,6 @@ use super::caller::Caller;
 use super::error::Error;
 use crate::accounts::{Account, Role, SERVICE};
 use crate::momentum::GLOBAL;
-use crate::protocol::KEY_OF_OTHER_SUBCLUSTER;
 use crate::replication::NodeKey;
 
 /// A node whose key the connection has proved.

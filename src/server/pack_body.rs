@@ -5,13 +5,13 @@ use std::task::{Context, Poll};
 use std::{io, mem};
 
 use bytes::Bytes;
+use ecconfigd_git::protocol::{Band, Sideband};
 use http_body_util::BodyExt;
 use hyper::body::Frame;
 use tokio::task::{JoinHandle, spawn_blocking};
 
 use super::limits::ANSWER_IN_PIECES;
 use super::response::{Body, full};
-use crate::protocol::{Band, Sideband};
 use crate::repository::Spool;
 
 /// Bytes of the pack that are read and framed at a time. A slow client keeps two pieces in memory

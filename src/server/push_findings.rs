@@ -1,11 +1,11 @@
 //! What the person and the journal are told of the checks of a pushed configuration.
 
 use ecconfigd_base::events;
+use ecconfigd_git::protocol::{FORCE_INVALID, RefCommand};
 
 use super::caller::Caller;
 use super::push::Push;
 use super::push_report::CommandOutcome;
-use crate::protocol::{FORCE_INVALID, RefCommand};
 use crate::repository::{Applied, BOOT, Judgement};
 
 /// The text for the person who pushes: each mistake, and what becomes of them.

@@ -1,12 +1,12 @@
 //! What the journal is told of a push.
 
 use ecconfigd_base::events;
+use ecconfigd_git::protocol::RefCommand;
 
 use super::caller::Caller;
 use super::error::Error;
 use super::push::Push;
 use super::push_report::CommandOutcome;
-use crate::protocol::RefCommand;
 use crate::repository::{Applied, BOOT, Verdict};
 
 impl Push<'_> {

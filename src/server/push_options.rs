@@ -1,6 +1,7 @@
 //! What a person may say with a push: `git push -o force-invalid=REASON`, `-o now`, `-o waves=…` and `-o bake=…`.
 
-use crate::protocol::{BAKE, FORCE_INVALID, NOW, WAVES};
+use ecconfigd_git::protocol::{BAKE, FORCE_INVALID, NOW, WAVES};
+
 use crate::rollout::PlanRequest;
 use crate::validation::MAX_BAKE;
 

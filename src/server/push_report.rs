@@ -1,7 +1,8 @@
 //! The report on a push, with the message that the person sees behind `remote:`.
 
+use ecconfigd_git::protocol::{PushRequest, RefCommand, RefResult, report};
+
 use super::push_findings;
-use crate::protocol::{PushRequest, RefCommand, RefResult, report};
 use crate::repository::{Applied, BOOT, Judgement, OthersRevisions, Verdict};
 
 /// How many authors the message names.

@@ -3,6 +3,7 @@
 use std::io;
 
 use bytes::Bytes;
+use ecconfigd_git::protocol::Id;
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Empty, Full};
 use hyper::body::Body as _;
@@ -11,8 +12,6 @@ use hyper::header::{
     HeaderValue, X_CONTENT_TYPE_OPTIONS,
 };
 use hyper::{Response, StatusCode};
-
-use crate::protocol::Id;
 
 /// The body of every answer.
 pub(super) type Body = UnsyncBoxBody<Bytes, io::Error>;

@@ -3,13 +3,14 @@
 //! The patterns of a router do not fit these addresses: names of branches and files hold slashes,
 //! and git adds its own parts behind them. So the path is taken apart here, once, into a [`Route`].
 
+use ecconfigd_git::protocol::Service;
+
 use super::error::Error;
 use super::limits::MAX_URL;
 use super::node_key::NodeKeyRequest;
 use super::nodes::NodesQuery;
 use super::query::{decode, parameter};
 use super::subclusters::SubclustersRoute;
-use crate::protocol::Service;
 
 /// An address that is answered without a password.
 #[derive(Debug, PartialEq, Eq)]

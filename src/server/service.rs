@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use ecconfigd_git::protocol::{MEMBERS_HEADER, Service};
 use hyper::{Method, Request, Response};
 
 use super::answer_quota::Recipient;
@@ -25,7 +26,6 @@ use super::{
     console, cross_site, health, host, info_refs, members, metrics, node_identity, node_key, nodes,
     own_password, receive_pack, saved_files, subclusters, upload_pack,
 };
-use crate::protocol::{MEMBERS_HEADER, Service};
 use crate::repository::{Subcluster, SubclusterName};
 
 /// The parameter by which a client asks to see everything that has been acknowledged anywhere in

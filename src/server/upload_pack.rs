@@ -4,6 +4,10 @@ use std::io::Read;
 use std::sync::Arc;
 
 use ecconfigd_base::metrics::METRICS;
+use ecconfigd_git::protocol::{
+    self, BatchEnd, FetchRequest, Id, LsRefs, Service, V2Command, Version, parse_fetch_v0,
+    parse_v2, pkt,
+};
 use hyper::{Request, Response};
 use tokio::sync::oneshot::Sender;
 
@@ -15,10 +19,6 @@ use super::request_body::RequestBody;
 use super::response::{Body, full};
 use super::upload::Upload;
 use super::{git, pack_body};
-use crate::protocol::{
-    self, BatchEnd, FetchRequest, Id, LsRefs, Service, V2Command, Version, parse_fetch_v0,
-    parse_v2, pkt,
-};
 use crate::repository::{self, BOOT, FetchAnswer, Subcluster};
 
 /// What a client asks for.

@@ -2,10 +2,10 @@
 //! [settings](super::settings).
 
 use ecconfigd_base::wildcard;
+use ecconfigd_git::commit_signature::{CommitSignature, fingerprint, public_key};
 use ssh_key::public::KeyData;
 
 use super::settings::{self, SETTINGS_FILE, Settings, invalid};
-use crate::commit_signature::{CommitSignature, fingerprint, public_key};
 use crate::momentum::GLOBAL;
 use crate::momentum::config::{Diagnostic, Scope, Value};
 

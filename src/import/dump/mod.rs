@@ -9,4 +9,4 @@ pub(super) use headers::Headers;
 pub(super) use reader::{DumpReader, NodeRecord, NodeText, SvnRevision};
 
 /// Maximum size of a file that is kept, in bytes.
-pub(super) const MAX_TEXT: usize = crate::libgit2::MAX_OBJECT;
+pub(super) const MAX_TEXT: usize = ecconfigd_git::libgit2::MAX_OBJECT;

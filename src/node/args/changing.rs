@@ -3,8 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-
-use crate::protocol::{BAKE, FORCE_INVALID, NOW, WAVES};
+use ecconfigd_git::protocol::{BAKE, FORCE_INVALID, NOW, WAVES};
 
 #[derive(Debug, Args)]
 pub struct CommitOptions {

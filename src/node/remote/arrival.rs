@@ -6,12 +6,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use ecconfigd_base::files::Owner;
+use ecconfigd_git::pack_intake::{
+    INCOMING_PREFIX, PackFiles, create_incoming_dir, remove_abandoned,
+};
 use git2::{ErrorClass, Indexer, Odb, Repository};
 use nix::unistd::geteuid;
 use tempfile::TempDir;
 
 use super::Error;
-use crate::pack_intake::{INCOMING_PREFIX, PackFiles, create_incoming_dir, remove_abandoned};
 
 /// What a killed process has left is deleted after this time.
 const LEFT_OVER: Duration = Duration::from_secs(24 * 60 * 60);

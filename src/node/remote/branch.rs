@@ -2,6 +2,7 @@
 
 use std::io::Read;
 
+use ecconfigd_git::protocol;
 use git2::Oid;
 
 use super::limits::{MAX_REPORT_BYTES, QUICK_RESPONSE_TIMEOUT};
@@ -10,7 +11,6 @@ use super::request_body::RequestContent;
 use super::response::protocol_error;
 use super::upload_pack::{UPLOAD_PACK_RESULT, upload_pack_request};
 use super::{Error, Remote};
-use crate::protocol;
 
 impl Remote {
     /// The newest commit of a branch such as `running`; `None` if there is no such branch.

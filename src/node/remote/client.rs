@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ecconfigd_git::protocol::{AGENT, KNOWN_MEMBERS_HEADER, MEMBERS_HEADER, member_list_tag};
 use hyper::body::Incoming;
 use hyper::header::{AUTHORIZATION, HOST, HeaderValue, IF_NONE_MATCH, RETRY_AFTER, USER_AGENT};
 use hyper::{Request, Response, StatusCode};
@@ -22,7 +23,6 @@ use super::request_body::RequestStream;
 use super::response::HttpResponse;
 use crate::momentum::Address;
 use crate::node::Credentials;
-use crate::protocol::{AGENT, KNOWN_MEMBERS_HEADER, MEMBERS_HEADER, member_list_tag};
 
 /// An HTTP client of one server.
 pub(super) struct HttpClient {

@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::io::Read;
 use std::time::Instant;
 
+use ecconfigd_git::protocol::{self, Band, Id, SidebandReader};
 use git2::{Odb, Oid, Repository};
 
 use super::arrival::{Arrival, Misfit};
@@ -14,7 +15,6 @@ use super::response::protocol_error;
 use super::sanitize::sanitize;
 use super::upload_pack::{UPLOAD_PACK_RESULT, upload_pack_request};
 use super::{Error, Remote, TransferProgress};
-use crate::protocol::{self, Band, Id, SidebandReader};
 
 /// The function that is told about progress. The pack's indexer and the reader of the answer both
 /// call it.

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use ecconfigd_git::protocol::Id;
 use git2::Oid;
 use serde::{Deserialize, Deserializer};
 
 use super::object_ids::to_oid;
 use super::request::percent_encode;
 use super::{Error, Remote};
-use crate::protocol::Id;
 
 /// The newest revision of a subcluster, as the server reports it.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]

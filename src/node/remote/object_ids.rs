@@ -1,8 +1,7 @@
 //! Converts object ids between libgit2 and the wire protocol.
 
+use ecconfigd_git::protocol::Id;
 use git2::Oid;
-
-use crate::protocol::Id;
 
 pub(super) fn to_id(oid: Oid) -> Id {
     let bytes = oid.as_bytes().try_into().expect("ids of SHA-1 repositories have 20 bytes");

@@ -2,6 +2,7 @@
 
 use std::io::Read;
 
+use ecconfigd_git::protocol::{Id, REBASE_HEADER, RefCommand, SidebandReader, encode_push_head};
 use git2::{Oid, Repository};
 use hyper::Method;
 
@@ -12,7 +13,6 @@ use super::push_report::{BranchUpdate, PushResult, read_report};
 use super::request::{HttpRequest, RequestError, StaticHeaders, percent_encode};
 use super::request_body::RequestContent;
 use super::{Error, Remote, TransferProgress};
-use crate::protocol::{Id, REBASE_HEADER, RefCommand, SidebandReader, encode_push_head};
 
 const RECEIVE_PACK_RESULT: &str = "application/x-git-receive-pack-result";
 const HEADERS: StaticHeaders = &[("content-type", "application/x-git-receive-pack-request")];

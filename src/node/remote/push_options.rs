@@ -2,11 +2,12 @@
 
 use std::io::Read;
 
+use ecconfigd_git::protocol::{PUSH_OPTIONS, read_capabilities};
+
 use super::limits::MAX_REPORT_BYTES;
 use super::request::{HttpRequest, percent_encode};
 use super::response::protocol_error;
 use super::{Error, Remote};
-use crate::protocol::{PUSH_OPTIONS, read_capabilities};
 
 impl Remote {
     /// Sends these options with the following pushes. Returns whether the server knows such options. Older ones do

@@ -2,6 +2,9 @@
 
 use std::io::Read;
 
+use ecconfigd_git::protocol::{
+    Band, NEEDS_APPROVAL, PushReport, REBASED, SidebandReader, UNKNOWN_OUTCOME, is_conflict,
+};
 use git2::Oid;
 
 use super::request::RequestError;
@@ -11,9 +14,6 @@ use super::sanitize::{sanitize, sanitize_line};
 use super::status_error::not_an_ecconfigd;
 use super::{Error, TransferProgress};
 use crate::momentum::Address;
-use crate::protocol::{
-    Band, NEEDS_APPROVAL, PushReport, REBASED, SidebandReader, UNKNOWN_OUTCOME, is_conflict,
-};
 
 /// The branch whose commits have revision numbers.
 const BOOT: &str = "boot";

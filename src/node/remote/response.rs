@@ -3,6 +3,7 @@
 use std::io::{self, ErrorKind, Read};
 
 use bytes::{Buf, Bytes};
+use ecconfigd_git::protocol;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::header::{CONTENT_TYPE, HeaderMap, HeaderName};
@@ -15,7 +16,6 @@ use super::sanitize::sanitize;
 use super::{Error, status_error};
 use crate::momentum::Address;
 use crate::node::Credentials;
-use crate::protocol;
 
 /// A response whose body has not been read yet.
 pub(super) struct HttpResponse<'a> {

@@ -1,5 +1,6 @@
 //! Saves a file of this node at the server, which makes the commit.
 
+use ecconfigd_git::protocol::Id;
 use git2::Oid;
 use hyper::{Method, StatusCode};
 use serde::Deserialize;
@@ -11,7 +12,6 @@ use super::request::{HttpRequest, percent_encode};
 use super::request_body::RequestContent;
 use super::status_error::not_an_ecconfigd;
 use super::{Error, Remote};
-use crate::protocol::Id;
 
 /// What has become of a file.
 pub enum SaveResult {

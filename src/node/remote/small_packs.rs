@@ -6,12 +6,12 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use ecconfigd_git::pack_format::PackIndex;
+use ecconfigd_git::pack_intake::create_incoming_dir;
 use git2::{Oid, Repository};
 
 use super::arrival::publish;
 use crate::node::working_copy::WorkingCopyLock;
-use crate::pack_format::PackIndex;
-use crate::pack_intake::create_incoming_dir;
 
 /// A pack of so many bytes is left as it is: all that is combined has to be compressed anew.
 const LARGE: u64 = 256 << 10;
@@ -78,7 +78,7 @@ fn write_pack(
     directory: &Path,
 ) -> Result<String, git2::Error> {
     // With its settings, the search for deltas takes bounded memory.
-    let repository = crate::libgit2::open_without_sync(repository.commondir())?;
+    let repository = ecconfigd_git::libgit2::open_without_sync(repository.commondir())?;
     let mut builder = repository.packbuilder()?;
     ids.iter().try_for_each(|&id| builder.insert_object(id, None))?;
     builder.write(directory, 0o444)?;

@@ -1,5 +1,6 @@
 //! Puts the errors that a server reports into sentences for the person at the terminal.
 
+use ecconfigd_git::protocol::{KEY_OF_OTHER_SUBCLUSTER, is_conflict};
 use hyper::StatusCode;
 
 use super::Error;
@@ -7,7 +8,6 @@ use super::sanitize::sanitize;
 use crate::momentum::Address;
 use crate::node::Credentials;
 use crate::node::credentials::PasswordSource;
-use crate::protocol::{KEY_OF_OTHER_SUBCLUSTER, is_conflict};
 
 /// The error for a response with this status. `credentials` are those that were sent.
 /// `message` is the server's own sentence, sanitized; it is empty if the server sent none.

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_git::protocol::{member_list, member_list_tag};
 use serde::{Deserialize, Serialize};
 
 use super::{PinnedKey, TrustStore};
@@ -12,7 +13,6 @@ use crate::momentum::Address;
 use crate::node::file_owner::file_owner;
 use crate::node::remote::Error;
 use crate::node::state_directory::not_written;
-use crate::protocol::{member_list, member_list_tag};
 use crate::tls::KeyId;
 
 /// The content of `etc/.eccfg/members.json`. The default is what a standalone server's node knows.

@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ecconfigd_base::metrics::METRICS;
+use ecconfigd_git::protocol::UNKNOWN_OUTCOME;
 use openraft::error::ClientWriteError;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::entry::{Outcome, Proposal, Refusal, StateChange};
 use crate::momentum::is_same_node;
-use crate::protocol::UNKNOWN_OUTCOME;
 use crate::replication::member::Member;
 use crate::replication::raft::MemberInfo;
 use crate::replication::transport::{

@@ -71,10 +71,10 @@ fn check_all_of(store: &Store, name: &str) -> Result<(), Error> {
 mod tests {
     use std::fs;
 
+    use ecconfigd_git::protocol::Id;
     use openraft::testing::StoreBuilder;
 
     use super::*;
-    use crate::protocol::Id;
     use crate::replication::tests::decided_twice::{commits, moves, outcomes};
     use crate::replication::tests::openraft_suite::Builder;
     use crate::repository::{Operation, RefTransaction};

@@ -9,6 +9,7 @@ use std::pin::pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use ecconfigd_git::protocol::Id;
 use openraft::EntryPayload;
 use tokio::sync::{Notify, OwnedMutexGuard};
 use tokio::task;
@@ -19,7 +20,6 @@ use super::machine::StateMachine;
 use super::pushers::Pushers;
 use super::state::{AppliedState, RefsCheck};
 use crate::momentum::GLOBAL;
-use crate::protocol::Id;
 use crate::replication::proposal::entry::{Outcome, Proposal, StateChange};
 use crate::repository::{Applied, Operation, Quarantine, RefTransaction};
 

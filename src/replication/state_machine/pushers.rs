@@ -1,9 +1,9 @@
 //! Which accounts have pushed revisions that name others as their authors: a part of the replicated state.
 
+use ecconfigd_git::protocol::Id;
 use serde::{Deserialize, Serialize};
 
 use super::table::StateTable;
-use crate::protocol::Id;
 use crate::repository::{Author, Origin};
 
 /// Maximum number of revisions whose account is kept. The oldest go first.

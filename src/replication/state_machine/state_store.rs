@@ -307,9 +307,10 @@ impl std::fmt::Debug for StateStore {
 
 #[cfg(test)]
 mod tests {
+    use ecconfigd_git::protocol::Id;
+
     use super::*;
     use crate::accounts::{AccountChange, Role, StoredAccount};
-    use crate::protocol::Id;
     use crate::replication::proposal::entry::{Proposal, StateChange};
     use crate::replication::state_machine::node_keys::{NodeKey, NodeKeyChange};
     use crate::repository::{

@@ -7,6 +7,7 @@ use std::sync::atomic::AtomicU16;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use ecconfigd_git::protocol::Id;
 use hyper::Method;
 use tokio::task;
 use tokio::time::timeout;
@@ -14,7 +15,6 @@ use tokio::time::timeout;
 use super::body;
 use super::link::{PeerError, PeerLink};
 use super::wire::{MissingObjects, OBJECTS, PACKS, STATUS};
-use crate::protocol::Id;
 use crate::replication::membership::Addresses;
 use crate::replication::raft::MemberInfo;
 use crate::replication::state_machine::snapshot::SubclusterState;

@@ -4,11 +4,11 @@
 use std::io;
 
 use bytes::Bytes;
+use ecconfigd_git::protocol::Id;
 use http_body_util::combinators::UnsyncBoxBody;
 use openraft::{SnapshotMeta, Vote};
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::Id;
 use crate::replication::impairment::Impairment;
 use crate::replication::proposal::entry::{Outcome, Proposal, StateChange};
 use crate::replication::raft::{LogId, MemberInfo};

@@ -1,8 +1,8 @@
 //! What is at a path in a revision.
 
+use ecconfigd_git::protocol::Id;
 use git2::{ErrorCode, ObjectType, Oid, Repository, TreeEntry};
 
-use crate::protocol::Id;
 use crate::repository::{Error, Subcluster};
 
 /// Maximum number of bytes of a file whose lines are shown.

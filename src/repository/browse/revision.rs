@@ -1,10 +1,10 @@
 //! Who has made a revision, when and why, and what it changes.
 
+use ecconfigd_git::commit_signature::CommitSignature;
+use ecconfigd_git::protocol::Id;
 use git2::Oid;
 
 use super::patch;
-use crate::commit_signature::CommitSignature;
-use crate::protocol::Id;
 use crate::repository::objects::authors::author_name;
 use crate::repository::policy::changed_between;
 use crate::repository::{Error, Subcluster};

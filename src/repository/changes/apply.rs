@@ -1,5 +1,6 @@
 //! Applies changes: publishes the pack, moves the references, and shows the result to readers.
 
+use ecconfigd_git::protocol::Id;
 use git2::{Oid, Repository, Transaction};
 use serde::{Deserialize, Serialize};
 
@@ -7,7 +8,6 @@ use super::disk_reserve::DiskReserve;
 use super::journal::{self, JournalEntry};
 use super::loose_ref::LooseRefLock;
 use super::write_refs::{self, check_name_conflicts, commit_refs};
-use crate::protocol::Id;
 use crate::repository::refs::ref_log;
 use crate::repository::refs::snapshot::ref_on_disk;
 use crate::repository::{Author, Error, Head, Quarantine, RefTransaction, RefUpdate, Subcluster};

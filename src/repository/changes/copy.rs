@@ -3,7 +3,8 @@
 use std::io::BufReader;
 use std::path::Path;
 
-use crate::protocol::{FetchRequest, Id};
+use ecconfigd_git::protocol::{FetchRequest, Id};
+
 use crate::repository::proposals::{APPROVALS, PROPOSALS};
 use crate::repository::{
     Error, Origin, PreparedChange, Quarantine, RUNNING, RefUpdate, RefValue, Store, Subcluster,

@@ -3,10 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ecconfigd_git::protocol::Id;
 use git2::Repository;
 
 use super::write_refs;
-use crate::protocol::Id;
 use crate::repository::refs::snapshot::RefValue;
 use crate::repository::{Applied, Error, Quarantine, RefTransaction, RefUpdate, Subcluster};
 

@@ -3,11 +3,11 @@
 use std::io::BufReader;
 use std::path::Path;
 
+use ecconfigd_git::protocol::RefCommand;
 use git2::build::TreeUpdateBuilder;
 use git2::{FileMode, Repository};
 
 use super::new_objects::{MEMORY_PRIORITY, pack_of};
-use crate::protocol::RefCommand;
 use crate::repository::{Author, BOOT, Error, Quarantine, Subcluster};
 
 /// The files of a new revision.

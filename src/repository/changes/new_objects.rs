@@ -3,9 +3,9 @@
 use std::collections::HashSet;
 use std::path::Path;
 
+use ecconfigd_git::protocol::Filter;
 use git2::{Oid, Repository};
 
-use crate::protocol::Filter;
 use crate::repository::fetch::answer;
 use crate::repository::fetch::selection::{Selection, Wants};
 use crate::repository::{Error, Snapshot, Spool};

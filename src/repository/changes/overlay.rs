@@ -4,10 +4,10 @@ use std::collections::HashMap;
 use std::io::BufReader;
 use std::path::Path;
 
+use ecconfigd_git::protocol::Id;
 use git2::{ObjectType, Oid, Repository};
 
 use super::new_objects::{MEMORY_PRIORITY, pack_of};
-use crate::protocol::Id;
 use crate::repository::incoming::quarantine::add_objects;
 use crate::repository::policy::MAX_DEPTH;
 use crate::repository::{

@@ -3,7 +3,8 @@
 use std::collections::HashSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::pack_format::merge;
+use ecconfigd_git::pack_format::merge;
+
 use crate::repository::{Error, InlinePack, Quarantine, Subcluster};
 
 /// The names of the packs in the last batch whose changes have not been applied yet.

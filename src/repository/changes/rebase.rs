@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::io::BufReader;
 use std::path::Path;
 
+use ecconfigd_git::protocol::RefCommand;
 use git2::build::TreeUpdateBuilder;
 use git2::{Commit, FileMode, Oid, Repository};
 
 use super::new_objects::{MEMORY_PRIORITY, pack_of};
-use crate::protocol::RefCommand;
 use crate::repository::policy::changed_between;
 use crate::repository::{BOOT, Error, Quarantine, Subcluster};
 

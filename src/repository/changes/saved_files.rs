@@ -4,11 +4,11 @@ use std::io::BufReader;
 use std::path::Path;
 use std::sync::Arc;
 
+use ecconfigd_git::protocol::Id;
 use git2::build::TreeUpdateBuilder;
 use git2::{FileMode, ObjectType, Oid, Repository, Tree};
 
 use super::new_objects::{MEMORY_PRIORITY, pack_of};
-use crate::protocol::Id;
 use crate::repository::{
     Author, Error, PreparedChange, Quarantine, RUNNING, RefUpdate, Subcluster,
 };

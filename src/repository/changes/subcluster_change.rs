@@ -2,10 +2,10 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use ecconfigd_git::protocol::Id;
 use git2::{Signature, Time};
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::Id;
 use crate::repository::Error;
 use crate::rollout::Rollouts;
 
@@ -118,19 +118,5 @@ impl Author {
     pub(in crate::repository) fn signature(&self) -> Result<Signature<'static>, Error> {
         let address = format!("{}@{}", self.who, self.from);
         Ok(Signature::new(&self.who, &address, &Time::new(self.when, 0))?)
-    }
-}
-
-impl From<git2::Oid> for Id {
-    fn from(oid: git2::Oid) -> Self {
-        let mut bytes = [0; 20];
-        bytes.copy_from_slice(oid.as_bytes());
-        Self::from_bytes(bytes)
-    }
-}
-
-impl From<Id> for git2::Oid {
-    fn from(id: Id) -> Self {
-        Self::from_bytes(id.as_bytes()).expect("an id has the 20 bytes of an oid")
     }
 }

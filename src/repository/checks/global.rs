@@ -3,13 +3,13 @@
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
+use ecconfigd_git::libgit2;
+use ecconfigd_git::protocol::Id;
 use git2::{ErrorCode, ObjectType, Oid, Repository};
 
 use super::site_files::RevisionTree;
-use crate::libgit2;
 use crate::momentum::GLOBAL;
 use crate::momentum::config::ParseError;
-use crate::protocol::Id;
 use crate::repository::{BOOT, Error, Store};
 use crate::rollout::Plan;
 use crate::validation::{Policy, SETTINGS_FILE, read_plan};

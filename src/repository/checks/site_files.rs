@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
+use ecconfigd_git::protocol::Id;
 use git2::{ObjectType, Oid, Repository, Tree};
 
 use super::ExaminedFiles;
 use crate::momentum::GLOBAL;
-use crate::protocol::Id;
 use crate::repository::Error;
 use crate::repository::policy::MAX_DEPTH;
 use crate::validation::{Examined, Files, Format};

@@ -4,14 +4,14 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use ecconfigd_git::libgit2;
+use ecconfigd_git::protocol::Id;
 use git2::{ErrorCode, Repository};
 
 use super::global::read_policy;
 use super::site_files::{RevisionTree, SiteFiles};
 use super::{ExaminedFiles, Findings, LiveChange};
-use crate::libgit2;
 use crate::momentum::GLOBAL;
-use crate::protocol::Id;
 use crate::repository::refs::snapshot::ref_on_disk;
 use crate::repository::{BOOT, Error, PreparedChange, Store, SubclusterName};
 use crate::validation::{Policy, Report, Site, judge_all};

@@ -4,12 +4,12 @@ use std::collections::HashSet;
 use std::io::Write;
 use std::path::Path;
 
+use ecconfigd_git::protocol::{BatchEnd, FetchRequest, Filter, Negotiated, answer_v0, answer_v2};
 use git2::{Oid, Repository};
 
 use super::negotiator::Negotiator;
 use super::selection::{Selection, Wants, annotated_tags};
 use super::shallow::{self, Cut};
-use crate::protocol::{BatchEnd, FetchRequest, Filter, Negotiated, answer_v0, answer_v2};
 use crate::repository::segments::SegmentQuery;
 use crate::repository::spool::SpoolWriter;
 use crate::repository::{Error, Snapshot, Spool, Subcluster};

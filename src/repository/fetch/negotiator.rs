@@ -2,9 +2,8 @@
 
 use std::collections::HashSet;
 
+use ecconfigd_git::protocol::{Id, ObjectLookup};
 use git2::{Odb, OdbLookupFlags, Oid, Repository};
-
-use crate::protocol::{Id, ObjectLookup};
 
 /// Maximum number of commits that are read in one request to find out whether the negotiation can
 /// end. Reaching it costs the client one more round.

@@ -2,10 +2,10 @@
 
 use std::collections::HashSet;
 
+use ecconfigd_git::protocol::Filter;
 use git2::{ObjectType, Odb, Oid, Repository, Tree, TreeEntry};
 
 use super::shallow::{self, Cut};
-use crate::protocol::Filter;
 use crate::repository::objects::tree_walk::{self, TreeVisitor};
 use crate::repository::{Error, Snapshot};
 

@@ -4,9 +4,9 @@
 
 use std::collections::HashSet;
 
+use ecconfigd_git::protocol::{Deepen, FetchRequest, ShallowUpdate};
 use git2::{ObjectType, Oid, Repository};
 
-use crate::protocol::{Deepen, FetchRequest, ShallowUpdate};
 use crate::repository::{Error, RefValue, Snapshot};
 
 /// Where the history of the client ends after this fetch.

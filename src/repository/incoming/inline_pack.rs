@@ -5,9 +5,9 @@ use std::fs::{self, Metadata};
 use std::io;
 
 use bytes::Bytes;
+use ecconfigd_git::pack_format::IndexedPack;
 use serde::{Deserialize, Serialize};
 
-use crate::pack_format::IndexedPack;
 use crate::repository::{Error, PackLimits, PushedPack, Quarantine};
 
 /// Maximum size of a pack with its index in a log entry, in bytes. A change of a few files needs

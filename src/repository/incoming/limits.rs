@@ -1,6 +1,6 @@
 //! Limits for received packs.
 
-use crate::libgit2::{MAX_OBJECT, MAX_OBJECTS};
+use ecconfigd_git::libgit2::{MAX_OBJECT, MAX_OBJECTS};
 
 /// The limits for one pack. A small pack can have a thousand times its size as content.
 #[derive(Clone, Copy, Debug)]

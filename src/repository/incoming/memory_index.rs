@@ -4,12 +4,12 @@
 use std::collections::HashSet;
 use std::io::{self, Read};
 
+use ecconfigd_git::pack_format::{PackWriter, verified, whole_entry};
 use flate2::bufread::ZlibDecoder;
 use git2::{ObjectType, Odb, Oid};
 
 use super::delta_check::{Encoding, PackEntry, apply_delta};
 use super::pack_check::CheckedPack;
-use crate::pack_format::{PackWriter, verified, whole_entry};
 use crate::repository::{InlinePack, PackLimits, ReceiveOptions};
 
 /// An object of a pack, unpacked.
@@ -96,10 +96,10 @@ impl Unpacked {
 
 #[cfg(test)]
 mod tests {
+    use ecconfigd_git::pack_format::merge;
     use proptest::prelude::*;
 
     use super::*;
-    use crate::pack_format::merge;
     use crate::repository::Quarantine;
 
     /// A pack of files that are so similar that most become deltas.

@@ -5,11 +5,11 @@
 
 use std::io::{BufRead, ErrorKind, Write};
 
+use ecconfigd_git::pack_format::{OFS_DELTA, REF_DELTA};
 use flate2::{Decompress, FlushDecompress, Status};
 use git2::{ObjectType, Oid};
 
 use super::delta_check::{Encoding, PackEntry};
-use crate::pack_format::{OFS_DELTA, REF_DELTA};
 use crate::repository::{Error, ReceiveOptions};
 
 /// Maximum size of a commit, directory or tag, in bytes. Each of them is held in memory to be

@@ -6,6 +6,7 @@ use std::io::{self, BufRead, BufWriter, Read};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use ecconfigd_git::pack_intake::{ContentSync, PackFiles, create_incoming_dir};
 use git2::{ErrorClass, Indexer, Odb, Repository};
 use nix::sys::statvfs::statvfs;
 use nix::unistd::{AccessFlags, access};
@@ -14,7 +15,6 @@ use tempfile::TempDir;
 use super::delta_check;
 use super::memory_index::{self, UnpackedObject};
 use super::pack_check::{CheckedPack, read_error, write_error};
-use crate::pack_intake::{ContentSync, PackFiles, create_incoming_dir};
 use crate::repository::changes::new_objects::MEMORY_PRIORITY;
 use crate::repository::segments::PushedPack;
 use crate::repository::subclusters::handles::ReadLease;

@@ -1,8 +1,8 @@
 //! The authors of revisions, and the accounts that pushed them.
 
+use ecconfigd_git::protocol::Id;
 use git2::Commit;
 
-use crate::protocol::Id;
 use crate::repository::{Author, BOOT, Error, Subcluster};
 
 /// Maximum number of characters of an author's name that are shown.

@@ -11,12 +11,12 @@ use std::fs::File;
 use std::path::Path;
 use std::time::Duration;
 
+use ecconfigd_git::pack_format::merge;
+use ecconfigd_git::pack_intake::PackFiles;
 use git2::{ErrorClass, ErrorCode, ObjectType, Oid, Repository, Tree, TreeEntry};
 
 use super::pack_list::{self, PackFile};
 use super::tree_walk::{self, Seen, TreeVisitor};
-use crate::pack_format::merge;
-use crate::pack_intake::PackFiles;
 use crate::repository::{Error, Subcluster, segments};
 
 /// Packs of up to so many bytes together are merged in memory. Among larger ones deltas are searched, which makes

@@ -4,7 +4,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use crate::pack_format::{IndexedPack, PackIndex};
+use ecconfigd_git::pack_format::{IndexedPack, PackIndex};
 
 /// Maximum number of packs. With more of them, looking up an object is slow.
 const MAX_PACKS: usize = 12;

@@ -9,11 +9,11 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
+use ecconfigd_git::pack_format::{EntryHeader, HASH, MAX_HEADER, PackIndex, verified};
 use flate2::Crc;
 use git2::Oid;
 
 use super::pack_list::{self, PackFile};
-use crate::pack_format::{EntryHeader, HASH, MAX_HEADER, PackIndex, verified};
 
 /// Maximum number of packs that are open at once.
 const MAX_PACKS: usize = 16;

@@ -3,9 +3,9 @@
 use std::io::Write;
 use std::path::Path;
 
+use ecconfigd_git::protocol::Id;
 use git2::{ErrorCode, ObjectType, Oid, Repository, Tree};
 
-use crate::protocol::Id;
 use crate::repository::{BOOT, Error, Spool, SpoolWriter, Subcluster};
 
 /// Minimum number of digits of an abbreviated commit id. Fewer digits are a revision number.

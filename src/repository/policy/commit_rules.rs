@@ -3,12 +3,12 @@
 
 use std::collections::BTreeSet;
 
+use ecconfigd_git::commit_signature::{CommitSignature, fingerprint};
+use ecconfigd_git::protocol::{NEEDS_APPROVAL, RefCommand};
 use git2::{Oid, Repository};
 
 use super::{Pusher, changed_between};
-use crate::commit_signature::{CommitSignature, fingerprint};
 use crate::momentum::GLOBAL;
-use crate::protocol::{NEEDS_APPROVAL, RefCommand};
 use crate::repository::{BOOT, ChangeProposal, Error};
 use crate::validation::{CommitRules, SETTINGS_FILE};
 

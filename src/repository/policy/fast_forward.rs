@@ -1,9 +1,9 @@
 //! The branches `boot` and `running` are the history of the cluster: they only move forward, so
 //! that every push to them must be a fast-forward.
 
+use ecconfigd_git::protocol::RefCommand;
 use git2::{Oid, Repository};
 
-use crate::protocol::RefCommand;
 use crate::repository::Error;
 use crate::repository::refs::ref_names;
 

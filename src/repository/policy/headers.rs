@@ -2,7 +2,7 @@
 //! errors (`fsck_commit`, `fsck_tag` and `fsck_ident` in its fsck.c), and that some clients refuse
 //! to fetch.
 
-use crate::protocol::Id;
+use ecconfigd_git::protocol::Id;
 
 /// Checks the raw content of a commit. Fails with what is wrong.
 pub(super) fn check_commit(raw: &[u8]) -> Result<(), &'static str> {

@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use ecconfigd_git::protocol::{Id, RefCommand};
 use git2::{ErrorClass, ErrorCode, ObjectType, Oid, Repository};
 
 use super::changed_paths::changed_between;
@@ -9,7 +10,6 @@ use super::commit_rules::{self, ChangeSource};
 use super::content::PushedContent;
 use super::fast_forward;
 use super::others_revisions::OthersRevisions;
-use crate::protocol::{Id, RefCommand};
 use crate::repository::checks::LiveChange;
 use crate::repository::proposals::{APPROVALS, PROPOSALS, base_of, is_proposal_name};
 use crate::repository::refs::ref_names;

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
+use ecconfigd_git::protocol::Id;
 use git2::{Oid, Repository};
 
-use crate::protocol::Id;
 use crate::repository::objects::authors::{author_name, is_of_account};
 use crate::repository::{Error, Subcluster};
 

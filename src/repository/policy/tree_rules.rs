@@ -3,11 +3,11 @@
 
 use std::collections::HashSet;
 
+use ecconfigd_git::protocol::Id;
 use git2::{Odb, Oid, Repository, Tree, TreeEntry};
 
 use super::file_names::{self, MAX_PATH};
 use super::tree_extent::Extents;
-use crate::protocol::Id;
 use crate::repository::Error;
 
 /// Maximum depth of directories within directories.

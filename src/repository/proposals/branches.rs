@@ -2,9 +2,9 @@
 //! `approvals/NAME/approved-by/ACCOUNT`, which only the server writes, have the commit that an account has pushed or
 //! approved. As references they are replicated, compared and swapped, and backed up like everything else.
 
+use ecconfigd_git::protocol::{Id, RefCommand};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
-use crate::protocol::{Id, RefCommand};
 use crate::repository::{RefValue, Snapshot};
 
 /// The beginning of the branches that people push.

@@ -3,10 +3,10 @@
 use std::io::BufReader;
 use std::path::Path;
 
+use ecconfigd_git::protocol::RefCommand;
 use git2::{MergeOptions, Oid, Repository};
 
 use super::{ChangeProposal, base_of};
-use crate::protocol::RefCommand;
 use crate::repository::changes::new_objects::{MEMORY_PRIORITY, pack_of};
 use crate::repository::policy::changed_between;
 use crate::repository::{Author, BOOT, Error, Quarantine, Snapshot, Subcluster};

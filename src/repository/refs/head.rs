@@ -1,8 +1,7 @@
 //! The newest revision of a subcluster.
 
+use ecconfigd_git::protocol::Id;
 use serde::{Deserialize, Serialize};
-
-use crate::protocol::Id;
 
 /// The newest revision of the live configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -9,9 +9,9 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use ecconfigd_base::files;
+use ecconfigd_git::protocol::Id;
 use git2::{Config, ConfigLevel, Oid, Repository, Signature};
 
-use crate::protocol::Id;
 use crate::repository::{Error, FILE_MODE, RefUpdate};
 
 /// The length of an object id in a line.

@@ -1,9 +1,9 @@
 //! What readers see of a repository: a snapshot that never changes and is replaced as a whole.
 
+use ecconfigd_git::protocol::{Advertised, Id};
 use git2::{ErrorCode, ObjectType, Oid, Repository};
 
 use super::ref_names;
-use crate::protocol::{Advertised, Id};
 use crate::repository::{BOOT, Error, Head, Overrides, RUNNING, SubclusterName};
 
 /// All references at one moment, sorted by name, with the newest revision and the overrides.

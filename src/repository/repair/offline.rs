@@ -9,10 +9,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ecconfigd_base::files::{sync_dir, sync_tree};
+use ecconfigd_git::libgit2;
 use git2::Repository;
 
 use super::{check, damage, restore};
-use crate::libgit2;
 use crate::repository::changes::write_refs;
 use crate::repository::refs::ref_names;
 use crate::repository::refs::snapshot::ref_on_disk;

@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
+use ecconfigd_git::pack_format::PackIndex;
+use ecconfigd_git::protocol::Id;
 use git2::{Oid, Repository};
 
 use super::restore::Ref;
 use crate::momentum::is_subversion_repository;
-use crate::pack_format::PackIndex;
-use crate::protocol::Id;
 use crate::repository::changes::{journal, overrides};
 use crate::repository::objects::reachable::{self, BlobCheck};
 use crate::repository::refs::revisions::Revisions;

@@ -5,7 +5,8 @@ use std::io::BufRead;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use crate::protocol::Id;
+use ecconfigd_git::protocol::Id;
+
 use crate::repository::changes::write_refs;
 use crate::repository::refs::snapshot::ref_on_disk;
 use crate::repository::{

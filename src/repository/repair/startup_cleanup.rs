@@ -4,7 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 use std::{fs, io};
 
-use crate::pack_intake::{INCOMING_PREFIX, remove_abandoned};
+use ecconfigd_git::pack_intake::{INCOMING_PREFIX, remove_abandoned};
+
 use crate::repository::changes::{journal, overrides};
 use crate::repository::segments;
 

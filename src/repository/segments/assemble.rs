@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 use std::io;
 
+use ecconfigd_git::pack_format::whole_entry;
 use git2::{ObjectType, Oid, Repository};
 
 use super::join::{Failed, PackPart, join};
@@ -10,7 +11,6 @@ use super::objects::Objects;
 use super::plan::SegmentPlan;
 use super::segment_file::Segment;
 use super::{SegmentQuery, Segments};
-use crate::pack_format::whole_entry;
 use crate::repository::{Error, Spool, SpoolWriter};
 
 impl Segments {

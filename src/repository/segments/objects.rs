@@ -3,11 +3,11 @@
 use std::collections::HashSet;
 use std::path::Path;
 
+use ecconfigd_git::protocol::Filter;
 use git2::{Oid, Repository};
 
 use super::join::{PackPart, join};
 use super::table::Table;
-use crate::protocol::Filter;
 use crate::repository::fetch::answer;
 use crate::repository::fetch::selection::{Selection, Wants};
 use crate::repository::objects::pack_reuse::StoredEntries;

@@ -4,12 +4,12 @@ use std::collections::HashSet;
 use std::fs::File;
 use std::io::{self, BufReader, Read};
 
+use ecconfigd_git::pack_format::PackIndex;
 use git2::{ObjectType, Oid, Repository, TreeWalkMode, TreeWalkResult};
 use serde::{Deserialize, Serialize};
 use sha1::{Digest, Sha1};
 
 use super::objects::Objects;
-use crate::pack_format::PackIndex;
 use crate::repository::{Error, InlinePack};
 
 const HEAD: u64 = 12;

@@ -4,10 +4,10 @@ use std::fs;
 use std::path::Path;
 
 use ecconfigd_base::files::{sync_dir, sync_tree};
+use ecconfigd_git::libgit2;
 use git2::{Repository, RepositoryInitOptions};
 
 use super::store::{Slot, UNFINISHED_PREFIX};
-use crate::libgit2;
 use crate::repository::changes::write_refs;
 use crate::repository::{
     Applied, Author, Error, Quarantine, RefTransaction, Store, SubclusterName,

@@ -5,15 +5,15 @@ use std::sync::{Arc, Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuar
 
 use arc_swap::ArcSwap;
 use ecconfigd_base::events;
+use ecconfigd_git::libgit2;
+use ecconfigd_git::protocol::Id;
 use git2::{Oid, Repository};
 use tokio::sync::Notify;
 use tokio::sync::futures::OwnedNotified;
 
 use super::handles::{Handles, OldReaders};
 use super::upkeep::Upkeep;
-use crate::libgit2;
 use crate::momentum::is_subversion_repository;
-use crate::protocol::Id;
 use crate::repository::changes::early_visibility::{EarlyChange, apply_updates};
 use crate::repository::changes::pack_batch::BatchedPacks;
 use crate::repository::changes::unsynced::UnsyncedFiles;

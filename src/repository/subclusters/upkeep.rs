@@ -147,10 +147,10 @@ impl Subcluster {
 
 #[cfg(test)]
 mod tests {
+    use ecconfigd_git::protocol::Id;
     use git2::Oid;
 
     use super::*;
-    use crate::protocol::Id;
     use crate::repository::RefUpdate;
 
     /// Work that is already due starts as soon as it is scheduled. If the change were noted after that, its

@@ -1,9 +1,9 @@
 //! Rollouts over simulated nodes, which do as they are told.
 
+use ecconfigd_git::protocol::Id;
 use proptest::prelude::*;
 
 use super::*;
-use crate::protocol::Id;
 
 const OLD: Target = target(1);
 const NEW: Target = target(2);

@@ -4,11 +4,11 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use ecconfigd_base::metrics::METRICS;
+use ecconfigd_git::protocol::Id;
 use serde::{Deserialize, Serialize};
 
 use super::received::{ReceivedReport, Sender};
 use super::timestamp::Timestamp;
-use crate::protocol::Id;
 use crate::server::limits::{MAX_DELIVERIES, MAX_NODES, NODE_GONE_AFTER};
 
 /// One revision on its way to the nodes.

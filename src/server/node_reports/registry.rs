@@ -13,6 +13,7 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use ecconfigd_git::protocol::Id;
 use tokio::sync::Notify;
 use tokio::task;
 use tokio::time::sleep;
@@ -23,7 +24,6 @@ use super::file;
 use super::received::{ReceivedReport, Sender};
 use super::report::NodeReport;
 use super::timestamp::Timestamp;
-use crate::protocol::Id;
 use crate::server::limits::{
     MAX_NODES, MAX_NODES_PER_ADDRESS, NODE_FORGOTTEN_AFTER, NODE_GONE_AFTER, NODES_SAVE_DELAY,
 };

@@ -1,11 +1,11 @@
 //! What a node reports of itself in the query of its question. Anybody may have written it, so it
 //! is checked here.
 
+use ecconfigd_git::protocol::Id;
 use serde::{Deserialize, Serialize};
 
 use super::timestamp::Timestamp;
 use crate::momentum::is_node_name;
-use crate::protocol::Id;
 use crate::server::error::Error;
 use crate::server::limits::{
     MAX_NODE_ERROR, MAX_NODE_OPTIONS, MAX_NODE_SUBCLUSTERS, MAX_NODE_VERSION,

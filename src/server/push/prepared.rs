@@ -1,7 +1,8 @@
 //! Changes that the server itself has prepared take the way of a push.
 
+use ecconfigd_git::protocol::RefCommand;
+
 use super::{Push, Pushed};
-use crate::protocol::RefCommand;
 use crate::repository::{
     self, Applied, ChangeSource, PreparedChange, Pusher, Quarantine, RefUpdate, Verdict,
 };

@@ -4,10 +4,10 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use ecconfigd_git::protocol::{Band, PushRequest, REBASED};
 use tokio::sync::OwnedMutexGuard;
 
 use super::{FETCH_FIRST, Push};
-use crate::protocol::{Band, PushRequest, REBASED};
 use crate::repository::{Pusher, Quarantine, SubclusterName};
 use crate::server::push_options::PushOptions;
 

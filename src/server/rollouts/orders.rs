@@ -1,6 +1,7 @@
 //! Changes of the replicated state of rollouts.
 
-use crate::protocol::{Id, RefCommand};
+use ecconfigd_git::protocol::{Id, RefCommand};
+
 use crate::repository::{
     Author, Error, Operation, RefTransaction, Snapshot, Subcluster, SubclusterChange,
 };

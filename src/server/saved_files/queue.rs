@@ -6,11 +6,11 @@ use std::slice;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use ecconfigd_git::protocol::Id;
 use tokio::sync::Notify;
 use tokio::sync::oneshot::{self, Sender};
 
 use super::pace::Pace;
-use crate::protocol::Id;
 use crate::repository::{self, SavedFile, Subcluster};
 use crate::server::app::App;
 use crate::server::caller::Caller;

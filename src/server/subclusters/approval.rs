@@ -1,11 +1,11 @@
 //! `POST` and `DELETE /subclusters/NAME/proposals/PROPOSAL`: an administrator approves a proposal, or rejects it.
 
+use ecconfigd_git::protocol::{Id, RefCommand};
 use hyper::{Request, Response, StatusCode};
 use serde::Deserialize;
 
 use super::administrator::Administrator;
 use super::proposals::{ProposalStatus, find};
-use crate::protocol::{Id, RefCommand};
 use crate::repository::{
     self, ChangeProposal, ChangeSource, Operation, RefTransaction, RefUpdate, Subcluster,
 };

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use ecconfigd_git::protocol::Id;
 use hyper::{Response, StatusCode};
 use serde::Serialize;
 
-use crate::protocol::Id;
 use crate::repository::{self, ChangeProposal, Review, Snapshot, Subcluster};
 use crate::server::app::App;
 use crate::server::caller::Caller;

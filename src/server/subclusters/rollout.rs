@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use ecconfigd_git::protocol::Id;
 use hyper::{Method, Request, Response, StatusCode};
 use serde::{Deserialize, Serialize};
 
 use super::administrator::Administrator;
-use crate::protocol::Id;
 use crate::repository;
 use crate::rollout::{Order, RolloutState, Rollouts, Target};
 use crate::server::app::App;

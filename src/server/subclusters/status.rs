@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use ecconfigd_git::protocol::Id;
 use hyper::{Request, Response, StatusCode};
 use serde::Serialize;
 
-use crate::protocol::Id;
 use crate::repository::{RUNNING, Snapshot};
 use crate::rollout::RolloutState;
 use crate::server::app::App;

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use ecconfigd_git::commit_signature::CommitSignature;
 use git2::Commit;
 use serde_json::{Value, json};
 
 use super::SelectedRevision;
-use crate::commit_signature::CommitSignature;
 use crate::node::Error;
 use crate::node::args::LogOptions;
 use crate::node::colours::Ink;

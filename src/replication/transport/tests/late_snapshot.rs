@@ -4,12 +4,12 @@ use std::fs;
 use std::sync::Arc;
 
 use ecconfigd_base::layout::Layout;
+use ecconfigd_git::protocol::Id;
 use openraft::storage::RaftStateMachine;
 use openraft::testing::StoreBuilder;
 use openraft::{RaftSnapshotBuilder, Snapshot, Vote};
 use tokio::runtime::Runtime;
 
-use crate::protocol::Id;
 use crate::replication::Setting;
 use crate::replication::tests::decided_twice::commits;
 use crate::replication::tests::openraft_suite::Builder;

@@ -1,10 +1,10 @@
 //! What administrators change here. It takes the way of a push, with all rules and checks.
 
+use ecconfigd_git::protocol::{Id, NEEDS_APPROVAL, RefCommand};
 use hyper::Response;
 
 use super::changes::add_changes;
 use super::phrases::revisions;
-use crate::protocol::{Id, NEEDS_APPROVAL, RefCommand};
 use crate::repository::{self, ChangeSource, NewFiles};
 use crate::rollout::Order;
 use crate::server::console::html::{HtmlForm, Page, Paragraph, see_other};

@@ -79,6 +79,22 @@ impl<'de> serde::Deserialize<'de> for Id {
     }
 }
 
+#[cfg(feature = "libgit2")]
+impl From<git2::Oid> for Id {
+    fn from(oid: git2::Oid) -> Self {
+        let mut bytes = [0; 20];
+        bytes.copy_from_slice(oid.as_bytes());
+        Self::from_bytes(bytes)
+    }
+}
+
+#[cfg(feature = "libgit2")]
+impl From<Id> for git2::Oid {
+    fn from(id: Id) -> Self {
+        Self::from_bytes(id.as_bytes()).expect("an id has the 20 bytes of an oid")
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,16 +1,15 @@
 //! Signatures of commits by SSH keys, as git makes them with `gpg.format = ssh`: gitformat-signature(5), and
 //! PROTOCOL.sshsig of OpenSSH.
 
-use git2::{Oid, Repository};
 use ssh_key::public::KeyData;
 use ssh_key::{HashAlg, PublicKey, SshSig};
 
 /// What git has ssh-keygen sign for: a signature for another purpose does not count.
-pub(crate) const NAMESPACE: &str = "git";
+pub const NAMESPACE: &str = "git";
 
 /// What the signature of a commit proves.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum CommitSignature {
+pub enum CommitSignature {
     /// There is none by an SSH key.
     Missing,
     /// It does not fit the commit.
@@ -20,12 +19,16 @@ pub(crate) enum CommitSignature {
 }
 
 impl CommitSignature {
-    /// Verifies the signature of a commit.
-    pub(crate) fn of(repository: &Repository, commit: Oid) -> Self {
-        let read = || split_signature(repository.odb().ok()?.read(commit).ok()?.data());
-        let Some((text, signed)) = read() else {
-            return Self::Missing;
-        };
+    /// Verifies the signature of a commit in a repository.
+    #[cfg(feature = "libgit2")]
+    pub fn of(repository: &git2::Repository, commit: git2::Oid) -> Self {
+        let verify = || Some(Self::of_object(repository.odb().ok()?.read(commit).ok()?.data()));
+        verify().unwrap_or(Self::Missing)
+    }
+
+    /// Verifies the signature in the content of a commit object.
+    pub fn of_object(commit: &[u8]) -> Self {
+        let Some((text, signed)) = split_signature(commit) else { return Self::Missing };
         let Ok(signature) = SshSig::from_pem(text.trim_ascii()) else { return Self::Missing };
         let key = signature.public_key().clone();
         match PublicKey::from(key.clone()).verify(NAMESPACE, &signed, &signature) {
@@ -53,7 +56,7 @@ fn split_signature(commit: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
 
 /// The key in the line of a `.pub` file. None if it is none, or one whose signatures cannot be verified here: that
 /// must be known before it is the only key that may commit.
-pub(crate) fn public_key(line: &str) -> Option<KeyData> {
+pub fn public_key(line: &str) -> Option<KeyData> {
     use ssh_key::public::EcdsaPublicKey::{NistP256, NistP384};
     let key = PublicKey::from_openssh(line.trim()).ok()?.key_data().clone();
     let is_usable = match &key {
@@ -66,7 +69,7 @@ pub(crate) fn public_key(line: &str) -> Option<KeyData> {
 }
 
 /// The fingerprint of a key, as `ssh-keygen -l` prints it.
-pub(crate) fn fingerprint(key: &KeyData) -> String {
+pub fn fingerprint(key: &KeyData) -> String {
     key.fingerprint(HashAlg::Sha256).to_string()
 }
 

@@ -5,26 +5,26 @@ use git2::Oid;
 use super::writer::HASH;
 
 /// The type of a delta that gives the distance to its base.
-pub(crate) const OFS_DELTA: u8 = 6;
+pub const OFS_DELTA: u8 = 6;
 /// The type of a delta that gives the id of its base.
-pub(crate) const REF_DELTA: u8 = 7;
+pub const REF_DELTA: u8 = 7;
 /// Maximum number of bytes in a header: a length and an id.
-pub(crate) const MAX_HEADER: usize = 10 + HASH;
+pub const MAX_HEADER: usize = 10 + HASH;
 
 /// What stands before the compressed content.
-pub(crate) struct EntryHeader {
+pub struct EntryHeader {
     /// Its length where it was read, in bytes.
-    pub(crate) length: usize,
+    pub length: usize,
     /// The base, if the entry is a delta.
-    pub(crate) base: Option<Oid>,
+    pub base: Option<Oid>,
     /// The header with which the entry may stand anywhere: it names its base, and not the distance to it.
-    pub(crate) movable: Vec<u8>,
+    pub movable: Vec<u8>,
 }
 
 impl EntryHeader {
     /// Reads the header of the entry at the offset `start` from its first bytes. `objects` are those of the pack, sorted
     /// by their offsets. `None` if it is damaged.
-    pub(crate) fn parse(entry: &[u8], start: u64, objects: &[(Oid, u64)]) -> Option<Self> {
+    pub fn parse(entry: &[u8], start: u64, objects: &[(Oid, u64)]) -> Option<Self> {
         let (size, rest) = split_number(entry)?;
         let (base, length) = match size[0] >> 4 & 7 {
             REF_DELTA => (Oid::from_bytes(rest.get(..HASH)?).ok()?, HASH),

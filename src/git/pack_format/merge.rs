@@ -9,7 +9,7 @@ use super::index::PackIndex;
 use super::writer::{HASH, IndexedPack, PackWriter};
 
 /// One pack that has each object of these packs once. `None` if one of them is damaged.
-pub(crate) fn merge(packs: &[IndexedPack]) -> Option<IndexedPack> {
+pub fn merge(packs: &[IndexedPack]) -> Option<IndexedPack> {
     let mut all = Vec::new();
     for pack in packs {
         all.extend(entries(pack)?);
@@ -17,7 +17,7 @@ pub(crate) fn merge(packs: &[IndexedPack]) -> Option<IndexedPack> {
     // Of the copies of an object a whole one is taken, or else that of the first pack. So the base of a delta is
     // whole, or from the same pack or an earlier one, and deltas form no circle.
     all.sort_by_key(|(_, header, _)| header.base.is_some());
-    let (mut writer, mut written) = (PackWriter::new(), HashSet::new());
+    let (mut writer, mut written) = (PackWriter::default(), HashSet::new());
     for (id, header, entry) in all.iter().filter(|(id, ..)| written.insert(*id)) {
         writer.append(*id, &[&header.movable, &entry[header.length..]].concat());
     }

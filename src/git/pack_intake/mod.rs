@@ -9,6 +9,6 @@ mod content_sync;
 mod incoming_dir;
 mod pack_files;
 
-pub(crate) use content_sync::ContentSync;
-pub(crate) use incoming_dir::{INCOMING_PREFIX, create_incoming_dir, remove_abandoned};
-pub(crate) use pack_files::{PackFiles, publish_from_memory};
+pub use content_sync::ContentSync;
+pub use incoming_dir::{INCOMING_PREFIX, create_incoming_dir, remove_abandoned};
+pub use pack_files::{PackFiles, publish_from_memory};

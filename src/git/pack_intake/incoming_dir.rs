@@ -8,13 +8,13 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 /// The names of incoming directories begin with this, as those of git's own do.
-pub(crate) const INCOMING_PREFIX: &str = "incoming-";
+pub const INCOMING_PREFIX: &str = "incoming-";
 
 /// Creates a directory below `objects` in which a pack can be received. Dropping it deletes it.
 ///
 /// # Errors
 /// If the directory cannot be created.
-pub(crate) fn create_incoming_dir(objects: &Path) -> io::Result<TempDir> {
+pub fn create_incoming_dir(objects: &Path) -> io::Result<TempDir> {
     tempfile::Builder::new().prefix(INCOMING_PREFIX).tempdir_in(objects)
 }
 
@@ -24,7 +24,7 @@ pub(crate) fn create_incoming_dir(objects: &Path) -> io::Result<TempDir> {
 ///
 /// # Errors
 /// If a directory cannot be read or a file cannot be removed.
-pub(crate) fn remove_abandoned(
+pub fn remove_abandoned(
     dir: &Path,
     prefix: &str,
     objects: &Path,

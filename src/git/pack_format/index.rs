@@ -12,18 +12,19 @@ const HASH: usize = 20;
 const LARGE: u32 = 1 << 31;
 
 /// The objects of a pack, sorted by id, with their offsets in the pack.
-pub(crate) struct PackIndex(pub(crate) Vec<(Oid, u64)>);
+pub struct PackIndex(pub Vec<(Oid, u64)>);
 
 impl PackIndex {
     /// Reads an index file.
-    pub(crate) fn read(path: &Path) -> io::Result<Self> {
+    pub fn read(path: &Path) -> io::Result<Self> {
         let bytes = std::fs::read(path)?;
         Self::parse(&bytes).ok_or_else(|| {
             io::Error::new(io::ErrorKind::InvalidData, "the index of a pack is damaged")
         })
     }
 
-    pub(crate) fn parse(bytes: &[u8]) -> Option<Self> {
+    /// Parses a version 2 index (gitformat-pack(5)). Returns `None` if it is truncated or of another version.
+    pub fn parse(bytes: &[u8]) -> Option<Self> {
         let rest = bytes.strip_prefix(b"\xfftOc\0\0\0\x02")?;
         let count = number(rest, FANOUT - 4)? as usize;
         let (ids, offsets) = (FANOUT, FANOUT + count.checked_mul(HASH + 4)?);
@@ -43,13 +44,13 @@ impl PackIndex {
     }
 
     /// The CRC-32 of the entry of an object. `bytes` are those from which this index was parsed.
-    pub(crate) fn checksum(&self, bytes: &[u8], id: Oid) -> Option<u32> {
+    pub fn checksum(&self, bytes: &[u8], id: Oid) -> Option<u32> {
         let position = self.0.binary_search_by_key(&id, |(id, _)| *id).ok()?;
         number(bytes, HEAD + FANOUT + self.0.len() * HASH + position * 4)
     }
 
     /// The number of objects in the index at `path`. Reads only the header.
-    pub(crate) fn count(path: &Path) -> io::Result<u32> {
+    pub fn count(path: &Path) -> io::Result<u32> {
         use std::os::unix::fs::FileExt;
         let mut count = [0; 4];
         std::fs::File::open(path)?.read_exact_at(&mut count, (HEAD + FANOUT - 4) as u64)?;

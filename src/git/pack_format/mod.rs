@@ -6,7 +6,7 @@ mod index;
 mod merge;
 mod writer;
 
-pub(crate) use entry::{EntryHeader, MAX_HEADER, OFS_DELTA, REF_DELTA};
-pub(crate) use index::PackIndex;
-pub(crate) use merge::merge;
-pub(crate) use writer::{HASH, IndexedPack, PackWriter, verified, whole_entry};
+pub use entry::{EntryHeader, MAX_HEADER, OFS_DELTA, REF_DELTA};
+pub use index::PackIndex;
+pub use merge::merge;
+pub use writer::{HASH, IndexedPack, PackWriter, verified, whole_entry};

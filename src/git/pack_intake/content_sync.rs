@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 
 /// Some open files and whether their content is on the disk yet.
-pub(crate) struct ContentSync(Mutex<State>);
+pub struct ContentSync(Mutex<State>);
 
 enum State {
     /// Nobody has begun: the first caller of [`ContentSync::wait`] syncs the files.
@@ -21,13 +21,13 @@ enum State {
 
 impl ContentSync {
     /// Opens the files. They may be moved or removed afterwards: the open files are synced.
-    pub(crate) fn new(paths: impl IntoIterator<Item: AsRef<Path>>) -> io::Result<Self> {
+    pub fn new(paths: impl IntoIterator<Item: AsRef<Path>>) -> io::Result<Self> {
         let files = paths.into_iter().map(File::open).collect::<io::Result<_>>()?;
         Ok(Self(Mutex::new(State::Pending(files))))
     }
 
     /// Begins to sync the files in the background, so that [`ContentSync::wait`] takes less time.
-    pub(crate) fn start(&self) {
+    pub fn start(&self) {
         let mut state = self.state();
         let State::Pending(files) = &*state else { return };
         let files = files.clone();
@@ -38,7 +38,7 @@ impl ContentSync {
     }
 
     /// Returns when the content of all files is on the disk. Blocks.
-    pub(crate) fn wait(&self) -> io::Result<()> {
+    pub fn wait(&self) -> io::Result<()> {
         let mut state = self.state();
         let synced = match std::mem::replace(&mut *state, State::Done) {
             State::Pending(files) => sync(&files),

@@ -16,9 +16,9 @@ const OBJECT_CACHE: isize = 16 << 20;
 const MAX_CACHED_TREE: usize = 4 << 20;
 /// The largest object that a pushed pack may hold, in bytes. Whoever reads it needs that much
 /// memory, and whoever unpacks a delta twice as much.
-pub(crate) const MAX_OBJECT: usize = 128 << 20;
+pub const MAX_OBJECT: usize = 128 << 20;
 /// Objects in one pushed pack.
-pub(crate) const MAX_OBJECTS: usize = 2_000_000;
+pub const MAX_OBJECTS: usize = 2_000_000;
 
 /// Sets them. Must be called once, before any repository is opened and while the process has one
 /// thread: libgit2 does not guard its settings.
@@ -60,13 +60,13 @@ const SYNC: &str = "core.fsyncObjectFiles";
 
 /// Opens a bare repository that is written to: references and packs are synced as libgit2 writes them,
 /// but for what its indexer writes.
-pub(crate) fn open(path: &Path) -> Result<Repository, Error> {
+pub fn open(path: &Path) -> Result<Repository, Error> {
     static FILE: OnceLock<Option<File>> = OnceLock::new();
     open_with(path, FILE.get_or_init(|| settings(true)), true)
 }
 
 /// Opens a bare repository whose references are written without waiting for the disk.
-pub(crate) fn open_without_sync(path: &Path) -> Result<Repository, Error> {
+pub fn open_without_sync(path: &Path) -> Result<Repository, Error> {
     static FILE: OnceLock<Option<File>> = OnceLock::new();
     open_with(path, FILE.get_or_init(|| settings(false)), false)
 }

@@ -14,7 +14,7 @@ use super::{ContentSync, INCOMING_PREFIX, create_incoming_dir};
 const PUBLISH_ORDER: [&str; 2] = ["pack", "idx"];
 
 /// A pack and its index that lie outside of `objects/pack`.
-pub(crate) struct PackFiles<'a> {
+pub struct PackFiles<'a> {
     stem: PathBuf,
     name: &'a str,
 }
@@ -22,17 +22,17 @@ pub(crate) struct PackFiles<'a> {
 impl<'a> PackFiles<'a> {
     /// The two files whose path is `stem` with the extension `pack` or `idx`. `name` is the name of
     /// the pack: 40 hexadecimal digits.
-    pub(crate) fn new(stem: PathBuf, name: &'a str) -> Self {
+    pub fn new(stem: PathBuf, name: &'a str) -> Self {
         Self { stem, name }
     }
 
     /// Opens both files, so that their content can be synced.
-    pub(crate) fn content_sync(&self) -> io::Result<ContentSync> {
+    pub fn content_sync(&self) -> io::Result<ContentSync> {
         ContentSync::new(PUBLISH_ORDER.map(|extension| self.stem.with_added_extension(extension)))
     }
 
     /// Gives both files to this owner.
-    pub(crate) fn give_to(&self, owner: Owner) -> io::Result<()> {
+    pub fn give_to(&self, owner: Owner) -> io::Result<()> {
         PUBLISH_ORDER.iter().try_for_each(|extension| {
             owner.take(&File::open(self.stem.with_added_extension(extension))?)
         })
@@ -40,7 +40,7 @@ impl<'a> PackFiles<'a> {
 
     /// Publishes both files in the repository whose objects lie in `objects` by moving them there.
     /// A file that has been moved already is passed over. Durable after [`PackFiles::sync_names`].
-    pub(crate) fn publish_by_move(&self, objects: &Path) -> io::Result<()> {
+    pub fn publish_by_move(&self, objects: &Path) -> io::Result<()> {
         self.publish(objects, |file, published| match file.exists() {
             true => fs::rename(file, published),
             false => Ok(()),
@@ -48,7 +48,7 @@ impl<'a> PackFiles<'a> {
     }
 
     /// Like [`PackFiles::publish_by_move`], but both files stay where they are too.
-    pub(crate) fn publish_by_link(&self, objects: &Path) -> io::Result<()> {
+    pub fn publish_by_link(&self, objects: &Path) -> io::Result<()> {
         self.publish(objects, |file, published| link_over(file, published, objects))
     }
 
@@ -64,13 +64,13 @@ impl<'a> PackFiles<'a> {
     }
 
     /// Makes the names of all packs published so far durable.
-    pub(crate) fn sync_names(objects: &Path) -> io::Result<()> {
+    pub fn sync_names(objects: &Path) -> io::Result<()> {
         sync_dir(&objects.join("pack"))
     }
 }
 
 /// Writes a pack and its index, and publishes them. `sync` is called for each file before.
-pub(crate) fn publish_from_memory(
+pub fn publish_from_memory(
     objects: &Path,
     name: &str,
     contents: [&[u8]; 2],

@@ -1,0 +1,15 @@
+//! Git's formats: the wire protocol, packs and commit signatures, and the settings of libgit2.
+//!
+//! Invariant: it knows nothing about subclusters or revisions. Without the feature `libgit2` it does no I/O and
+//! does not link libgit2, so that the pure crates can use [`protocol::Id`].
+
+#![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
+
+pub mod commit_signature;
+#[cfg(feature = "libgit2")]
+pub mod libgit2;
+#[cfg(feature = "libgit2")]
+pub mod pack_format;
+#[cfg(feature = "libgit2")]
+pub mod pack_intake;
+pub mod protocol;
