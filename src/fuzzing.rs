@@ -9,9 +9,9 @@ use std::sync::Arc;
 use ecconfigd_git::protocol::{
     self, Id, ObjectLookup, Pkt, PktReader, PushRequest, ShallowUpdate, pkt,
 };
+use ecconfigd_momentum::{ClusterBoot, config, peers};
 
 pub use crate::import::svn_dump;
-use crate::momentum::{ClusterBoot, config, peers};
 pub use crate::replication::fuzzing::member_message;
 pub use crate::repository::fuzzing::{pack_copy, pack_objects};
 pub use crate::server::fuzzing::http_request;

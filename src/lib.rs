@@ -67,7 +67,6 @@ pub mod daemon;
 #[doc(hidden)]
 pub mod fuzzing;
 mod import;
-pub mod momentum;
 pub mod node;
 mod notify;
 pub mod replication;

@@ -12,6 +12,7 @@ use std::path::Path;
 
 use ecconfigd_base::files::{sync_dir, sync_tree};
 use ecconfigd_base::layout::Layout;
+use ecconfigd_momentum::is_same_node;
 use tar::Archive;
 
 use super::Error;
@@ -19,7 +20,6 @@ use super::check::check_extracted;
 use super::file_rules::STATE;
 use super::manifest::{ArchiveFormat, SubclusterSummary};
 use super::reader::Reader;
-use crate::momentum::is_same_node;
 
 /// The directory into which the archive is extracted.
 const UNFINISHED: &str = ".restoring";

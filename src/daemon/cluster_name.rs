@@ -3,8 +3,7 @@
 use std::fs;
 
 use ecconfigd_base::layout::Layout;
-
-use crate::momentum::ClusterBoot;
+use ecconfigd_momentum::ClusterBoot;
 
 /// The name that cluster.boot gives this server, or else its host name.
 pub(super) fn cluster_name(layout: &Layout) -> String {

@@ -9,8 +9,9 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::Path;
 
+use ecconfigd_momentum::Environment;
+
 use super::failure::Failure;
-use crate::momentum::Environment;
 
 /// The mail server takes arguments from the variable of this name, too, and from the same file.
 const SHARED: &str = "EXTRA_ARGS";

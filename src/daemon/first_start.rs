@@ -8,11 +8,11 @@ use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use ecconfigd_base::layout::Layout;
+use ecconfigd_momentum::GLOBAL;
 use nix::sys::stat::{Mode, umask};
 
 use super::failure::Failure;
 use crate::import::IMPORT_TAG;
-use crate::momentum::GLOBAL;
 use crate::replication::{self, Log};
 use crate::repository::{
     Author, Operation, PreparedChange, Store, SubclusterChange, SubclusterName,

@@ -3,6 +3,7 @@
 use std::io::BufRead;
 use std::path::Path;
 
+use ecconfigd_momentum::LiveDirectory;
 use git2::ObjectType;
 use tempfile::NamedTempFile;
 
@@ -16,7 +17,6 @@ use super::survey::Survey;
 use super::trees::Trees;
 use super::verify::Verification;
 use super::{AuthorMap, Error};
-use crate::momentum::LiveDirectory;
 use crate::repository::RefUpdate;
 
 /// How a dump is converted, and for which subcluster.

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use ecconfigd_momentum::LineEnding;
 use md5::{Digest, Md5};
 
 use super::Error;
 use super::dump::properties::{self, Properties};
 use super::text_store::{TextId, TextStore};
-use crate::momentum::LineEnding;
 
 /// One version of a file or directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use crate::momentum::LiveDirectory;
+use ecconfigd_momentum::LiveDirectory;
 
 /// Why a history cannot be converted.
 #[derive(Debug, thiserror::Error)]

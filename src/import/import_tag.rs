@@ -3,10 +3,10 @@
 
 use std::collections::BTreeSet;
 
+use ecconfigd_momentum::LiveDirectory;
 use git2::{ErrorCode, Oid, Repository};
 
 use super::Error;
-use crate::momentum::LiveDirectory;
 
 pub const IMPORT_TAG: &str = "refs/tags/svn-import";
 const REVISION: &str = "Imported from Subversion up to revision ";

@@ -9,10 +9,10 @@ use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
 
 use ecconfigd_base::files::{first_of_other_user, is_controlled_by_root};
+use ecconfigd_momentum::is_subversion_repository;
 use flate2::read::MultiGzDecoder;
 
 use super::Error;
-use crate::momentum::is_subversion_repository;
 
 /// Where Momentum has its own Subversion, which can read its repositories in any case.
 const VENDOR_PROGRAMS: &str = "/opt/msys/3rdParty/bin";

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ecconfigd_base::print::harmless;
+use ecconfigd_momentum::is_subversion_metadata;
 
 use super::Error;
 use super::branches::{CONTAINERS, SvnBranches};
@@ -10,7 +11,6 @@ use super::directory::{SvnNode, join};
 use super::file_system::FileSystem;
 use super::text_store::TextStore;
 use super::trees::Trees;
-use crate::momentum::is_subversion_metadata;
 
 /// Maximum number of paths that are listed for one finding.
 const MAX_LISTED: usize = 20;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use ecconfigd_momentum::is_subversion_metadata;
 use git2::{FileMode, ObjectType, Oid};
 
 use super::Error;
@@ -9,7 +10,6 @@ use super::directory::{SvnNode, join};
 use super::dump::MAX_TEXT;
 use super::pack_writer::DeltaPackWriter;
 use super::text_store::{TextId, TextStore};
-use crate::momentum::is_subversion_metadata;
 use crate::repository::refuse_entry;
 
 /// What stands before the target of a link in a file with the property `svn:special`.

@@ -1,10 +1,11 @@
 //! The subcluster that `cluster_name` in cluster.boot names. When it is changed, the next update takes
 //! the node there.
 
+use ecconfigd_momentum::ClusterBoot;
+
 use super::session::Session;
 use super::working_copy::{GLOBAL, WorkingCopy};
 use super::{Error, node_status};
-use crate::momentum::ClusterBoot;
 
 /// Opens the working copy for an update to the subcluster that cluster.boot names, which may have been
 /// changed since the last one.

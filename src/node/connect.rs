@@ -1,5 +1,6 @@
 //! Connects a command to a server of this node, the first that can serve it.
 
+use ecconfigd_momentum::Address;
 use rustls::ClientConfig;
 
 use super::credentials::PasswordSource;
@@ -13,7 +14,6 @@ use super::session::Session;
 use super::trust::TrustStore;
 use super::working_copy::{BOOT, Checkout, WorkingCopy};
 use super::{Credentials, Error, remote, server_addresses};
-use crate::momentum::Address;
 use crate::tls::NodePrivateKey;
 
 impl Session {

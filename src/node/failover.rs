@@ -3,6 +3,7 @@
 use std::fs;
 
 use ecconfigd_git::protocol::member_list;
+use ecconfigd_momentum::{Address, RepoSource};
 use serde_json::Value;
 
 use super::Error;
@@ -11,7 +12,6 @@ use super::remote::Remote;
 use super::session::Session;
 use super::trust::{KnownMembers, PinnedKey, TrustStore};
 use super::working_copy::WorkingCopy;
-use crate::momentum::{Address, RepoSource};
 use crate::tls::{self, KeyId};
 
 impl Session {

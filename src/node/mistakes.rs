@@ -2,11 +2,12 @@
 
 use std::io::stderr;
 
+use ecconfigd_momentum::config::Severity;
+
 use super::check::Comparison;
 use super::colours::Colours;
 use super::remote;
 use super::session::Session;
-use crate::momentum::config::Severity;
 use crate::validation::{Report, human, human_in};
 
 /// Shows what is wrong with a change; with `--quiet`, errors only.

@@ -4,6 +4,7 @@
 use std::fs;
 use std::io::{self, ErrorKind};
 
+use ecconfigd_momentum::is_node_name;
 use git2::Oid;
 
 use super::drift::{local_edits, running_differences};
@@ -15,7 +16,6 @@ use super::restart::pending_restart;
 use super::session::Session;
 use super::working_copy::{WorkingCopy, WorkingCopyPaths};
 use super::{Error, reload};
-use crate::momentum::is_node_name;
 
 /// Maximum number of characters of the error, and of the reasons for a restart: servers take no more.
 const MAX_TEXT_CHARS: usize = 300;

@@ -1,5 +1,6 @@
 //! Registers this node at the servers, with a key of its own.
 
+use ecconfigd_momentum::is_node_name;
 use hyper::Method;
 
 use super::error::Error;
@@ -8,7 +9,6 @@ use super::node_status::configured_name;
 use super::password::first_line;
 use super::remote::{self, Remote, percent_encode};
 use super::session::Session;
-use crate::momentum::is_node_name;
 
 /// The environment variable that may hold a token.
 pub const TOKEN_VARIABLE: &str = "ECCFG_TOKEN";

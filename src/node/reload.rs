@@ -7,12 +7,13 @@ use std::fs::{self, File};
 use std::io::ErrorKind;
 use std::path::Path;
 
+use ecconfigd_momentum::ClusterBoot;
+
 use super::Error;
 use super::logging::{tell_journal, timed};
 use super::session::Session;
 use super::shell::{console_command, failure_text, has_console, has_succeeded, run_command};
 use super::working_copy::WorkingCopyPaths;
-use crate::momentum::ClusterBoot;
 
 /// What the mail server's console is asked.
 const REQUEST: &str = "config reload";

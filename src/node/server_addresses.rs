@@ -1,6 +1,6 @@
 //! Which servers a node gets its configuration from, as `repo` in cluster.boot says.
 
-use crate::momentum::{Address, ClusterBoot, RepoSource};
+use ecconfigd_momentum::{Address, ClusterBoot, RepoSource};
 
 /// What `auto` has learned about the cluster.
 #[derive(Default)]

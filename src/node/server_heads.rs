@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use ecconfigd_momentum::Address;
 use git2::Oid;
 
 use super::logging::timed;
@@ -12,7 +13,6 @@ use super::remote::{HeadsAnswer, HeadsQuery, Remote, SubclusterHead};
 use super::session::Session;
 use super::working_copy::{Checkout, WorkingCopy};
 use super::{Error, remote};
-use crate::momentum::Address;
 
 /// Asks for the newest revisions of the working copy's subclusters. The server waits with its
 /// answer up to `wait` for one that is newer than the answer with this ETag.

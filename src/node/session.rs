@@ -7,6 +7,7 @@ use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 
 use ecconfigd_base::layout::Layout;
+use ecconfigd_momentum::{ClusterBoot, Environment};
 
 use super::args::GlobalOptions;
 use super::output::Output;
@@ -15,7 +16,6 @@ use super::password::CallingUser;
 use super::signer::Signer;
 use super::working_copy::{WorkingCopy, WorkingCopyPaths};
 use super::{Credentials, Error};
-use crate::momentum::{ClusterBoot, Environment};
 use crate::tls::NodePrivateKey;
 
 /// One run of eccfg.

@@ -2,13 +2,14 @@
 
 use std::slice;
 
+use ecconfigd_momentum::Address;
+
 use super::Error;
 use super::args::VerificationOptions;
 use super::caller_files::CallerFiles;
 use super::remote::{self, Remote};
 use super::session::Session;
 use super::trust::{KnownMembers, ServerVerification, TrustStore};
-use crate::momentum::Address;
 use crate::tls::{self, Fingerprint};
 
 /// Verifies the certificate of a server and trusts the server from then on. A server that is

@@ -4,6 +4,7 @@
 use std::env;
 use std::path::Path;
 
+use ecconfigd_momentum::{AutoUpdate, ClusterBoot};
 use git2::Oid;
 
 use super::acceptance::Acceptance;
@@ -21,7 +22,6 @@ use super::working_copy::{
     MergeStrategy, UpdateOutcome, UpdatedFiles, WorkingCopy, WorkingCopyLock,
 };
 use super::{Error, hook, node_status, reload, restart, update_messages};
-use crate::momentum::{AutoUpdate, ClusterBoot};
 
 /// How to update the working copy.
 #[derive(Clone, Copy, Debug)]

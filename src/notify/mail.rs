@@ -1,5 +1,6 @@
 //! Sends an event by SMTP, to a mail server that relays for this host.
 
+use ecconfigd_momentum::Address;
 use lettre::address::Envelope;
 use lettre::message::Mailbox;
 use lettre::message::header::{ContentType, HeaderName, HeaderValue};
@@ -7,7 +8,6 @@ use lettre::transport::smtp::extension::ClientId;
 use lettre::{Message, SmtpTransport, Transport};
 
 use super::{Event, TIME_LIMIT};
-use crate::momentum::Address;
 
 /// Maximum number of characters of the sentence that the subject has.
 const MAX_SUBJECT: usize = 120;

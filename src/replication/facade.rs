@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use ecconfigd_base::audit::{AuditNotes, AuditRecord};
 use ecconfigd_git::protocol::{Id, member_list};
+use ecconfigd_momentum::is_same_node;
 use rustls::ServerConfig;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{Notify, broadcast, watch};
@@ -21,7 +22,6 @@ use super::proposal::entry::{Outcome, StateChange};
 use super::start::Setting;
 use super::status::{LogStatus, MemberStatus, warning};
 use crate::accounts::ClusterAccounts;
-use crate::momentum::is_same_node;
 use crate::repository::{Applied, Error, InlinePack, Quarantine, SubclusterChange};
 use crate::tls::KeyId;
 

@@ -1,6 +1,6 @@
 //! Host names of members: this server's own, and the one that a short or full name means.
 
-use crate::momentum::is_same_node;
+use ecconfigd_momentum::is_same_node;
 
 /// This server's host name, as the system has it now.
 pub(super) fn this_host() -> String {

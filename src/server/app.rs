@@ -7,6 +7,7 @@ use std::time::SystemTime;
 
 use arc_swap::ArcSwap;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_momentum::GLOBAL;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{Mutex, watch};
 use tokio::task;
@@ -38,7 +39,6 @@ use super::shared_keys::SharedKeys;
 use super::subclusters::ChangeListener;
 use super::work_pool::WorkPool;
 use crate::accounts::{self, Accounts, LastLogins};
-use crate::momentum::GLOBAL;
 use crate::notify::EventReceiver;
 use crate::replication::Log;
 use crate::repository::{RevisionFacts, Store, Subcluster};

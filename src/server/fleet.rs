@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use ecconfigd_momentum::GLOBAL;
 use strum::{IntoStaticStr, VariantArray};
 
 use super::app::App;
@@ -9,7 +10,6 @@ use super::limits::NODE_GONE_AFTER;
 use super::node_reports::{
     AllReports, NodeReport, ReceivedReport, ReloadResult, ReportedSubcluster, Timestamp,
 };
-use crate::momentum::GLOBAL;
 use crate::repository::{RevisionFacts, Snapshot};
 
 /// How a node is with one subcluster, the worst first.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use ecconfigd_momentum::is_node_name;
 use hyper::{Method, Request, Response, StatusCode};
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +12,6 @@ use super::error::Error;
 use super::json;
 use super::request_body::RequestBody;
 use super::response::Body;
-use crate::momentum::is_node_name;
 use crate::replication::{Admitted, MemberStatus};
 use crate::tls::KeyId;
 

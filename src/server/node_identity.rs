@@ -5,13 +5,13 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ecconfigd_git::protocol::KEY_OF_OTHER_SUBCLUSTER;
+use ecconfigd_momentum::GLOBAL;
 use hyper::HeaderMap;
 
 use super::app::App;
 use super::caller::Caller;
 use super::error::Error;
 use crate::accounts::{Account, Role, SERVICE};
-use crate::momentum::GLOBAL;
 use crate::replication::NodeKey;
 
 /// A node whose key the connection has proved.

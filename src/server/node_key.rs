@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use ecconfigd_base::audit::AuditRecord;
+use ecconfigd_momentum::is_node_name;
 use headers::authorization::{Authorization, Bearer};
 use headers::{HeaderMap, HeaderMapExt};
 use hyper::{Method, Request, Response, StatusCode};
@@ -18,7 +19,6 @@ use super::password_check;
 use super::response::Body;
 use super::route::Route;
 use crate::accounts::JoinTokenHash;
-use crate::momentum::is_node_name;
 use crate::replication::{ANY_KEY, NodeKey, NodeKeyChange};
 use crate::repository::{self, SubclusterName};
 use crate::tls::KeyId;

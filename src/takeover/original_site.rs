@@ -8,12 +8,12 @@ use std::path::{Path, PathBuf};
 
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_momentum::{LiveDirectory, subversion_repositories};
 
 use super::apache_conf::ApacheConf;
 use super::{CarriedRights, Error};
 use crate::accounts::SvnAccess;
 use crate::import::DumpSource;
-use crate::momentum::{LiveDirectory, subversion_repositories};
 use crate::repository::SubclusterName;
 
 /// Whether the directory of the server has the original's repositories, and this server has never run there.

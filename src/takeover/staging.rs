@@ -9,13 +9,13 @@ use std::time::SystemTime;
 use ecconfigd_base::files::{self, ActingAsOwner, Owner};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_git::libgit2;
+use ecconfigd_momentum::GLOBAL;
 use git2::{FileMode, Signature};
 use nix::libc::{O_DIRECTORY, O_NOFOLLOW};
 use rustls::server::ParsedCertificate;
 
 use super::{CarriedRights, Error};
 use crate::accounts::AccountsFile;
-use crate::momentum::GLOBAL;
 use crate::repository::BOOT;
 use crate::tls::{self, Names, Pair};
 

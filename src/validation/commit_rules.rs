@@ -3,11 +3,11 @@
 
 use ecconfigd_base::wildcard;
 use ecconfigd_git::commit_signature::{CommitSignature, fingerprint, public_key};
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_momentum::config::{Diagnostic, Scope, Value};
 use ssh_key::public::KeyData;
 
 use super::settings::{self, SETTINGS_FILE, Settings, invalid};
-use crate::momentum::GLOBAL;
-use crate::momentum::config::{Diagnostic, Scope, Value};
 
 /// Whoever changes one of these files can change all others: they have the rules, and the members of the cluster.
 const KEY_FILES: [&str; 3] = [SETTINGS_FILE, "global/msgc_server.conf", "global/mbus.conf"];

@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use ecconfigd_momentum::{EffectiveOptions, IncludeTarget};
+
 use super::options::facts;
-use crate::momentum::{EffectiveOptions, IncludeTarget};
 
 /// The saved running configuration, in the directory of its node on the branch `running`.
 pub const RUNNING_FILE: &str = "running.conf";

@@ -1,12 +1,13 @@
 //! What can be said of one file by itself.
 
+use ecconfigd_momentum::config::{
+    Code, Diagnostic, Kind, Severity, Span, Syntax, Token, decode, parse,
+};
+use ecconfigd_momentum::peers;
+
 use super::configuration::{Outline, outline};
 use super::options::facts;
 use super::{Format, foreign, settings};
-use crate::momentum::config::{
-    Code, Diagnostic, Kind, Severity, Span, Syntax, Token, decode, parse,
-};
-use crate::momentum::peers;
 
 /// What is known of the content of a file. It is small, and does not hold the text.
 #[derive(Clone, Debug, Default)]

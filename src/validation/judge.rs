@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use ecconfigd_momentum::config::{Code, Diagnostic, Severity};
+
 use super::policy::IsKnown;
 use super::site::{RestartNeeded, restarts};
 use super::{FileDiagnostic, Policy, Report, Site};
-use crate::momentum::config::{Code, Diagnostic, Severity};
 
 /// Judges a change from `before` to `after`, and reports what is new. Errors that a changed file had before
 /// are warnings, so that a site whose files have some can begin; other old mistakes are not repeated.

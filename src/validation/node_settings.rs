@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use ecconfigd_momentum::config::ParseError;
+
 use super::settings::{self, Settings};
-use crate::momentum::config::ParseError;
 
 /// What holds for the nodes of one subcluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

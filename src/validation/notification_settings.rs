@@ -1,12 +1,12 @@
 //! Who is told of what: the stanzas `webhook` and `mail` of the [settings](super::settings).
 
+use ecconfigd_momentum::Address;
+use ecconfigd_momentum::config::{Diagnostic, Scope, Stanza, Value};
 use lettre::message::Mailbox;
 use strum::VariantArray;
 
 use super::access_settings::network;
 use super::settings::{self, NETWORKS, SettingForm, invalid, texts};
-use crate::momentum::Address;
-use crate::momentum::config::{Diagnostic, Scope, Stanza, Value};
 use crate::notify::{EventChannel, EventKind, EventReceiver, Mail, Webhook};
 
 /// Maximum number of receivers: each has a copy of an event in the log.

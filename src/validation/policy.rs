@@ -1,10 +1,10 @@
 //! What administrators have decided about the checks: the stanza `validation` of the [settings](super::settings).
 
+use ecconfigd_momentum::config::{ParseError, Severity};
 use git2::{Pathspec, PathspecFlags};
 
 use super::settings::{self, SETTINGS_FILE};
 use super::{FileDiagnostic, Report};
-use crate::momentum::config::{ParseError, Severity};
 
 /// What is done with an error or a warning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -132,8 +132,9 @@ impl Policy {
 
 #[cfg(test)]
 mod tests {
+    use ecconfigd_momentum::config::{Code, Diagnostic, Span};
+
     use super::*;
-    use crate::momentum::config::{Code, Diagnostic, Span};
 
     const FILE: &str = r#"
         validation { errors = warn  ignore = ( "west/scripts/*" )  allow_unknown = ( my_module ) }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::momentum::config::{Diagnostic, Severity};
+use ecconfigd_momentum::config::{Diagnostic, Severity};
 
 /// A diagnostic with its file.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,15 +4,16 @@
 //! [`STANZAS`] and [`OPTIONS`] have everything that may stand there. A new stanza or option needs a line there, and a function
 //! that reads its values, such as [`Policy::read`](super::Policy::read).
 
+use ecconfigd_momentum::config::{
+    Assignment, Code, Diagnostic, ParseError, Scope, Span, Stanza, Statement, Value, Word, decode,
+    parse,
+};
+
 use super::access_settings::network;
 use super::commit_rules::check_rules;
 use super::notification_settings::{MAIL, WEBHOOK, check_receivers};
 use super::options::similar;
 use super::rollout_settings::{MAX_BAKE, check_waves};
-use crate::momentum::config::{
-    Assignment, Code, Diagnostic, ParseError, Scope, Span, Stanza, Statement, Value, Word, decode,
-    parse,
-};
 
 /// Where the file stands in a working copy.
 pub const SETTINGS_FILE: &str = "global/ecconfigd.conf";

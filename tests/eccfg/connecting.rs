@@ -3,8 +3,8 @@
 use std::net::TcpListener;
 use std::time::Duration;
 
-use ecconfigd::momentum::Address;
 use ecconfigd::node::remote::{Error, Remote};
+use ecconfigd_momentum::Address;
 
 use crate::fake_server::{Fake, json, listen};
 use crate::fixture::{Options, Server};

@@ -4,12 +4,12 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use ecconfigd::momentum::Address;
 use ecconfigd::node::Credentials;
 use ecconfigd::node::remote::{Error, Remote};
 use ecconfigd::node::trust::{ServerVerification, TrustStore};
 use ecconfigd::tls::Fingerprint;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_momentum::Address;
 use git2::{Oid, Repository, Signature};
 use tempfile::TempDir;
 

@@ -6,11 +6,11 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, SystemTime};
 
-use ecconfigd::momentum::Address;
 use ecconfigd::node::remote::{Error, Remote};
 use ecconfigd::node::trust::{ServerVerification, TrustStore};
 use ecconfigd::tls::{Fingerprint, fingerprint};
 use ecconfigd_base::layout::Layout;
+use ecconfigd_momentum::Address;
 use nix::unistd::{User, geteuid};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use rustls::pki_types::CertificateDer;

@@ -81,7 +81,7 @@ fn the_templates_are_there_and_valid() {
         for path in paths {
             let content = fs::read(clone.path.join(&path)).unwrap();
             let text = String::from_utf8(content).unwrap();
-            let syntax = ecconfigd::momentum::config::parse(&text);
+            let syntax = ecconfigd_momentum::config::parse(&text);
             assert_eq!(syntax.diagnostics, [], "{path}");
             assert!(!syntax.scope.statements.is_empty(), "{path}");
         }

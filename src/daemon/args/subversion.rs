@@ -2,7 +2,8 @@
 
 use std::path::PathBuf;
 
-use crate::momentum::LiveDirectory;
+use ecconfigd_momentum::LiveDirectory;
+
 use crate::repository::SubclusterName;
 
 #[derive(Debug, clap::Args)]

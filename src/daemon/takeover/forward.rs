@@ -9,6 +9,7 @@ use std::process::{Command, Stdio};
 
 use ecconfigd_base::files::Owner;
 use ecconfigd_base::print;
+use ecconfigd_momentum::GLOBAL;
 use nix::unistd::geteuid;
 
 use super::plan::TakeoverPlan;
@@ -18,7 +19,6 @@ use crate::daemon::args::{Args, ConversionOptions};
 use crate::daemon::failure::Failure;
 use crate::daemon::{first_start, import_svn};
 use crate::import::{AuthorMap, DumpSource, ImportSettings};
-use crate::momentum::GLOBAL;
 use crate::repository::{self, Author, Operation, Store, SubclusterChange, SubclusterName};
 use crate::takeover::{OriginalRepository, OriginalSite, Staging, TakeoverRecord};
 use crate::tls;

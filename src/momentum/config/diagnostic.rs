@@ -146,7 +146,7 @@ impl Diagnostic {
 
 /// The beginning of a text from a file, quoted and on one line. After a forgotten quotation mark, a
 /// "name" may be half of the file, which must not get into a log.
-pub(in crate::momentum) fn excerpt(text: &str) -> String {
+pub(crate) fn excerpt(text: &str) -> String {
     const LENGTH: usize = 40;
     match text.char_indices().nth(LENGTH) {
         Some((end, _)) => format!("{:?}...", &text[..end]),

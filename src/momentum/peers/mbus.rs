@@ -1,7 +1,7 @@
 //! The older file of the messaging bus, mbus.conf.
 
 use super::{Peer, Peers, PeersError, invalid, read_file};
-use crate::momentum::config::{Diagnostic, Kind, LexerLayout, Token, excerpt, tokens};
+use crate::config::{Diagnostic, Kind, LexerLayout, Token, excerpt, tokens};
 
 /// Reads the members of every `Spread_Segment`. All other settings belong to the Spread daemon and
 /// are ignored.

@@ -1,7 +1,7 @@
 //! The file of the messaging bus, msgc_server.conf.
 
 use super::{Peer, Peers, PeersError, invalid, read_file};
-use crate::momentum::config::{Assignment, Diagnostic, Value, parse};
+use crate::config::{Assignment, Diagnostic, Value, parse};
 
 /// Reads the dictionary `peers` of every stanza `msgc_server`. Includes are not followed.
 ///

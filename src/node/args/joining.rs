@@ -81,7 +81,7 @@ pub struct NodeTakeoverOptions {
     pub retire_server: bool,
     /// The directory of the subcluster's repository that this node has checked out, or / for its root.
     #[arg(long, value_name = "DIR", default_value_t)]
-    pub live_dir: crate::momentum::LiveDirectory,
+    pub live_dir: ecconfigd_momentum::LiveDirectory,
     #[command(flatten)]
     pub contact: FirstContactOptions,
     /// The server [default: the one that Subversion has checked out from].

@@ -22,10 +22,10 @@ pub use changed_options::may_need_restart;
 pub use clone::GitClone;
 pub use comparison::Comparison;
 use comparison::GLOBAL_PREFIX;
+use ecconfigd_momentum::config::Code;
 pub use files::Part;
 pub use single_file::judge_file;
 
-use crate::momentum::config::Code;
 use crate::validation::Report;
 
 /// The report without includes that lead nowhere, because not all files are known.

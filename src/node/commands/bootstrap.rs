@@ -1,8 +1,9 @@
 //! `eccfg bootstrap`: checks the configuration out of a server for the first time.
 
+use ecconfigd_momentum::{Address, AddressError, ClusterBoot};
+
 use super::first_contact::FirstContact;
 use super::join;
-use crate::momentum::{Address, AddressError, ClusterBoot};
 use crate::node::args::BootstrapOptions;
 use crate::node::caller_files::CallerFiles;
 use crate::node::first_checkout::plan_first_checkout;

@@ -1,6 +1,7 @@
 //! `eccfg clone` and `eccfg overlay`: copy a directory within the repository, in one commit.
 
-use crate::momentum::is_subversion_metadata;
+use ecconfigd_momentum::is_subversion_metadata;
+
 use crate::node::Error;
 use crate::node::args::CopyDirectoryOptions;
 use crate::node::commit_and_push::{NewCommit, PushedCommit, commit_and_push, print_result};

@@ -1,7 +1,8 @@
 //! What `bootstrap` and `takeover` have in common: the node comes to trust a server, and the server to know it.
 
+use ecconfigd_momentum::Address;
+
 use super::register;
-use crate::momentum::Address;
 use crate::node::args::FirstContactOptions;
 use crate::node::caller_files::CallerFiles;
 use crate::node::credentials::PasswordSource;

@@ -6,10 +6,10 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
 use ecconfigd_base::files;
+use ecconfigd_momentum::{Address, AddressError, is_same_node, peers};
 use hyper::Method;
 use serde_json::{Value, json};
 
-use crate::momentum::{Address, AddressError, is_same_node, peers};
 use crate::node::Error;
 use crate::node::args::JoinOptions;
 use crate::node::caller_files::CallerFiles;

@@ -1,10 +1,10 @@
 //! `eccfg takeover`: makes a working copy of Subversion one of ours.
 
 use ecconfigd_base::package_switch::{self, SwitchStep};
+use ecconfigd_momentum::{Address, AddressError, GLOBAL, RepoSource, subversion_repositories};
 use git2::Oid;
 
 use super::first_contact::FirstContact;
-use crate::momentum::{Address, AddressError, GLOBAL, RepoSource, subversion_repositories};
 use crate::node::args::NodeTakeoverOptions;
 use crate::node::caller_files::CallerFiles;
 use crate::node::fetch::fetch_newest;

@@ -1,6 +1,7 @@
 //! `eccfg trust`: accepts the key of a server.
 
-use crate::momentum::{Address, AddressError};
+use ecconfigd_momentum::{Address, AddressError};
+
 use crate::node::Error;
 use crate::node::args::TrustOptions;
 use crate::node::caller_files::CallerFiles;

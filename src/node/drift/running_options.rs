@@ -2,9 +2,9 @@
 
 use std::fs;
 
+use ecconfigd_momentum::IncludeTarget;
 use git2::ObjectType;
 
-use crate::momentum::IncludeTarget;
 use crate::node::Error;
 use crate::node::noted_commits::ids;
 use crate::node::printable::printable_beginning;

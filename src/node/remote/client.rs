@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ecconfigd_git::protocol::{AGENT, KNOWN_MEMBERS_HEADER, MEMBERS_HEADER, member_list_tag};
+use ecconfigd_momentum::Address;
 use hyper::body::Incoming;
 use hyper::header::{AUTHORIZATION, HOST, HeaderValue, IF_NONE_MATCH, RETRY_AFTER, USER_AGENT};
 use hyper::{Request, Response, StatusCode};
@@ -21,7 +22,6 @@ use super::machine::{MACHINE, machine_name};
 use super::request::{HttpRequest, RequestError, SendError};
 use super::request_body::RequestStream;
 use super::response::HttpResponse;
-use crate::momentum::Address;
 use crate::node::Credentials;
 
 /// An HTTP client of one server.

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use ecconfigd_momentum::Address;
 use hyper::body::Incoming;
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper::{Request, Response};
@@ -14,7 +15,6 @@ use super::dial::TlsConnection;
 use super::limits::{CLOSE_TIMEOUT, HANDSHAKE_TIMEOUT, IDLE_TIMEOUT};
 use super::request::SendError;
 use super::request_body::RequestStream;
-use crate::momentum::Address;
 
 /// How often the progress of a request is checked while it is being sent.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);

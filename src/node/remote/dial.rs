@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Instant;
 
+use ecconfigd_momentum::{Address, DEFAULT_PORT};
 use rustls::ClientConfig;
 use rustls::pki_types::{CertificateDer, ServerName};
 use tokio::net::TcpStream;
@@ -17,7 +18,6 @@ use tokio_rustls::client::TlsStream;
 use super::dial_error::DialError;
 use super::limits::{CONNECT_TIMEOUT, HANDSHAKE_TIMEOUT, RESOLVE_TIMEOUT, RESTART_RETRY_DELAYS};
 use super::{Error, tls_error};
-use crate::momentum::{Address, DEFAULT_PORT};
 use crate::tls::NODE_PROTOCOL;
 
 /// A connection, and the certificate that the server has presented.

@@ -2,6 +2,7 @@
 
 use std::io::Read;
 
+use ecconfigd_momentum::IncludeTarget;
 use serde_json::Value;
 
 use super::json::read_json;
@@ -10,7 +11,6 @@ use super::request::{HttpRequest, percent_encode};
 use super::response::interrupted;
 use super::status_error::not_an_ecconfigd;
 use super::{Error, Remote};
-use crate::momentum::IncludeTarget;
 
 impl Remote {
     /// What is at `SUBCLUSTER/BRANCH/PATH`, in this commit or in the newest one. None if nothing is.

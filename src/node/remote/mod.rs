@@ -36,6 +36,7 @@ mod tls_error;
 mod transfer_progress;
 mod upload_pack;
 
+use ecconfigd_momentum::Address;
 pub use error::Error;
 use headers::Authorization;
 use headers::authorization::Credentials as _;
@@ -54,7 +55,6 @@ pub use transfer_progress::TransferProgress;
 
 use self::client::HttpClient;
 use super::credentials::{Credentials, PasswordSource};
-use crate::momentum::Address;
 use crate::tls::Fingerprint;
 
 /// A server that was reached and is trusted.

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use ecconfigd_momentum::Address;
 use rustls::pki_types::CertificateDer;
 
 use super::Error;
 use super::dial::dial_any;
-use crate::momentum::Address;
 use crate::tls;
 
 /// The certificate that a server presents, after it has proved that it holds the key. No request is

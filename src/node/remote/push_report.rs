@@ -5,6 +5,7 @@ use std::io::Read;
 use ecconfigd_git::protocol::{
     Band, NEEDS_APPROVAL, PushReport, REBASED, SidebandReader, UNKNOWN_OUTCOME, is_conflict,
 };
+use ecconfigd_momentum::Address;
 use git2::Oid;
 
 use super::request::RequestError;
@@ -13,7 +14,6 @@ use super::response::protocol_error;
 use super::sanitize::{sanitize, sanitize_line};
 use super::status_error::not_an_ecconfigd;
 use super::{Error, TransferProgress};
-use crate::momentum::Address;
 
 /// The branch whose commits have revision numbers.
 const BOOT: &str = "boot";

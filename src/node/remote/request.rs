@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use ecconfigd_momentum::Address;
 use hyper::Method;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::Error;
 use super::limits::QUICK_RESPONSE_TIMEOUT;
 use super::request_body::RequestContent;
-use crate::momentum::Address;
 
 /// Names in lower case, and values.
 pub(super) type StaticHeaders = &'static [(&'static str, &'static str)];

@@ -4,6 +4,7 @@ use std::io::{self, ErrorKind, Read};
 
 use bytes::{Buf, Bytes};
 use ecconfigd_git::protocol;
+use ecconfigd_momentum::Address;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::header::{CONTENT_TYPE, HeaderMap, HeaderName};
@@ -14,7 +15,6 @@ use tokio::time::timeout;
 use super::limits::{IDLE_TIMEOUT, MAX_MESSAGE_CHARS};
 use super::sanitize::sanitize;
 use super::{Error, status_error};
-use crate::momentum::Address;
 use crate::node::Credentials;
 
 /// A response whose body has not been read yet.

@@ -1,11 +1,11 @@
 //! Puts the errors that a server reports into sentences for the person at the terminal.
 
 use ecconfigd_git::protocol::{KEY_OF_OTHER_SUBCLUSTER, is_conflict};
+use ecconfigd_momentum::Address;
 use hyper::StatusCode;
 
 use super::Error;
 use super::sanitize::sanitize;
-use crate::momentum::Address;
 use crate::node::Credentials;
 use crate::node::credentials::PasswordSource;
 

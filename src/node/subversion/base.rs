@@ -2,12 +2,12 @@
 
 use std::fs;
 
+use ecconfigd_momentum::LineEnding;
 use git2::{Oid, Repository, Signature};
 use md5::{Digest, Md5};
 use sha1::Sha1;
 
 use super::{BaseFile, Pristine, SvnCheckout};
-use crate::momentum::LineEnding;
 use crate::node::Error;
 use crate::node::history::revisions;
 use crate::node::working_copy::{Checkout, FileVersion, TreeFiles, write_tree};

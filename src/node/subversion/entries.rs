@@ -5,8 +5,9 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
+use ecconfigd_momentum::GLOBAL;
+
 use super::{BaseFile, FileProperties, Pristine, SVN, SvnCheckout, url_path};
-use crate::momentum::GLOBAL;
 
 const NAME: usize = 0;
 const KIND: usize = 1;

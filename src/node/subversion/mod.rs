@@ -10,12 +10,12 @@ mod wc_db;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use ecconfigd_momentum::LiveDirectory;
 use percent_encoding::percent_decode_str;
 
 use self::properties::FileProperties;
 use super::Error;
 use super::printable::{printable, printable_list};
-use crate::momentum::LiveDirectory;
 
 /// The name of Subversion's own directories.
 pub const SVN: &str = ".svn";

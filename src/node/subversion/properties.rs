@@ -1,7 +1,8 @@
 //! The properties that decide whether Subversion shows a file as modified.
 
+use ecconfigd_momentum::LineEnding;
+
 use super::keywords;
-use crate::momentum::LineEnding;
 
 /// The properties of a file in a working copy, including uncommitted changes to them.
 #[derive(Debug, Default, PartialEq)]

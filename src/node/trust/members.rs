@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_git::protocol::{member_list, member_list_tag};
+use ecconfigd_momentum::Address;
 use serde::{Deserialize, Serialize};
 
 use super::{PinnedKey, TrustStore};
-use crate::momentum::Address;
 use crate::node::file_owner::file_owner;
 use crate::node::remote::Error;
 use crate::node::state_directory::not_written;

@@ -6,12 +6,12 @@ mod storage;
 mod verification;
 
 use ecconfigd_base::layout::Layout;
+use ecconfigd_momentum::Address;
 pub use members::KnownMembers;
 use rustls::ClientConfig;
 pub use verification::ServerVerification;
 
 use super::remote::Error;
-use crate::momentum::Address;
 use crate::tls::{self, KeyId};
 
 /// What this machine trusts.

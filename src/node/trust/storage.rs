@@ -101,8 +101,9 @@ fn delete(path: &Path) -> Result<(), Error> {
 
 #[cfg(test)]
 mod tests {
+    use ecconfigd_momentum::Address;
+
     use super::*;
-    use crate::momentum::Address;
 
     #[test]
     fn what_is_written_is_read_and_remarks_are_passed_over() {

@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use ecconfigd_base::layout::Layout;
+use ecconfigd_momentum::Address;
 
 use super::{PinnedKey, TrustStore, storage};
-use crate::momentum::Address;
 use crate::node::remote::{self, Error};
 use crate::tls::{self, Fingerprint, KeyId};
 

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use ecconfigd_momentum::is_subversion_metadata;
+
 use super::ignore::IgnoreRules;
 use super::merge::index_conflicts;
 use super::scan::ScannedTree;
 use super::tree_files::{FileVersion, TreeFiles, is_git_internal};
 use super::{Checkout, FileStatus, WorkingCopy, disk};
-use crate::momentum::is_subversion_metadata;
 use crate::node::Error;
 
 /// A file that is not as it was checked out.

@@ -4,6 +4,7 @@
 use std::cell::{Ref, RefCell};
 use std::path::{Path, PathBuf};
 
+pub use ecconfigd_momentum::GLOBAL;
 use git2::{Index, Oid, Repository, RepositoryInitOptions};
 
 use super::disk;
@@ -13,7 +14,6 @@ use super::paths::remove_file;
 use super::remove_tree::remove_tree;
 use super::scan::{self, ScannedTree};
 use super::tree_files::{TreeFiles, read_tree};
-pub use crate::momentum::GLOBAL;
 use crate::node::Error;
 
 /// The branch that nodes follow.

@@ -61,6 +61,7 @@ pub use changes::LocalChange;
 pub use checkout::{BOOT, Checkout, GLOBAL};
 pub use commit::{FileEdits, store_file, with_edits};
 pub use difference::difference;
+use ecconfigd_momentum::Address;
 pub use file_status::FileStatus;
 use git2::Oid;
 pub use lock::WorkingCopyLock;
@@ -76,7 +77,6 @@ pub use trial::{Judges, TreeJudge};
 
 use self::generation::Generation;
 use super::Error;
-use crate::momentum::Address;
 
 /// A tree of configuration files and the repositories that it was checked out of.
 pub struct WorkingCopy {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use ecconfigd_momentum::checkout_obstacle;
 use git2::{Blob, Oid};
 
 use super::local_files::local_files;
@@ -9,7 +10,6 @@ use super::merge::{MergeConflict, MergeResult, MergeStrategy, merge};
 use super::scan::ScannedTree;
 use super::tree_files::{TreeFiles, parent_directories, split_name, write_tree};
 use super::{Checkout, FileStatus, WorkingCopy};
-use crate::momentum::checkout_obstacle;
 use crate::node::Error;
 use crate::node::logging::timed;
 use crate::node::printable::printable;

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use ecconfigd_momentum::is_same_node;
 use openraft::RaftMetrics;
 use tokio::sync::watch;
 use tokio::time::{sleep_until, timeout};
 
 use super::leader::Leadership;
-use crate::momentum::is_same_node;
 use crate::replication::raft::{LEASE, MemberInfo};
 use crate::replication::transport::{HAND_OVER, LEAD, LinkPurpose};
 

@@ -1,8 +1,8 @@
 //! The servers that administrators have admitted to the cluster: a part of the replicated state.
 
+use ecconfigd_momentum::is_same_node;
 use serde::{Deserialize, Serialize};
 
-use crate::momentum::is_same_node;
 use crate::replication::state_machine::StateTable;
 
 /// The admitted servers, by host name.

@@ -3,11 +3,11 @@
 use std::fmt;
 use std::time::Duration;
 
+use ecconfigd_momentum::{Address, AddressError, is_same_node};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::introduction::Introduction;
-use crate::momentum::{Address, AddressError, is_same_node};
 use crate::replication::member::Member;
 use crate::replication::proposal::entry::StateChange;
 use crate::replication::raft::MemberInfo;

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
+use ecconfigd_momentum::DEFAULT_PORT;
 use openraft::ChangeMembers;
 use tokio::task;
 
 use super::introduction::Introduction;
 use super::listed::{address_of, listed_peers};
-use crate::momentum::DEFAULT_PORT;
 use crate::replication::member::Member;
 use crate::replication::node_keys;
 use crate::replication::proposal::entry::StateChange;

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use ecconfigd_momentum::peers::{FILES, Peer, from_files};
+use ecconfigd_momentum::{GLOBAL, is_same_node};
+
 use super::admissions::{Admission, Admissions};
-use crate::momentum::peers::{FILES, Peer, from_files};
-use crate::momentum::{GLOBAL, is_same_node};
 use crate::replication::raft::MemberInfo;
 use crate::repository::{PathContent, Store};
 

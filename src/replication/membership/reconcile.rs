@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ecconfigd_momentum::peers::Peer;
 use openraft::ChangeMembers;
 use tokio::task::{self, JoinSet};
 use tokio::time::sleep;
@@ -12,7 +13,6 @@ use super::confirm_address::AddressChecks;
 use super::follow_only::FollowOnlyAnswers;
 use super::listed::{listed_addresses, listed_peers, wanted_members};
 use super::plan::{MembershipStep, MembershipView, next_step};
-use crate::momentum::peers::Peer;
 use crate::replication::member::Member;
 use crate::replication::transport::{LinkPurpose, STATUS};
 

@@ -9,12 +9,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_git::protocol::UNKNOWN_OUTCOME;
+use ecconfigd_momentum::is_same_node;
 use openraft::error::ClientWriteError;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::entry::{Outcome, Proposal, Refusal, StateChange};
-use crate::momentum::is_same_node;
 use crate::replication::member::Member;
 use crate::replication::raft::MemberInfo;
 use crate::replication::transport::{

@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
+use ecconfigd_momentum::is_same_node;
 use tokio::task;
 use tokio::time::{Instant, sleep};
 
 use super::machine::StateMachine;
 use super::state::RefsCheck;
-use crate::momentum::is_same_node;
 use crate::replication::proposal::entry::{Outcome, Proposal, Refusal, StateChange};
 use crate::repository::{
     self, Applied, BOOT, Error, Head, InlinePack, Overrides, Quarantine, RefTransaction, Store,

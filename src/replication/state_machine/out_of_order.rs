@@ -10,6 +10,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use ecconfigd_git::protocol::Id;
+use ecconfigd_momentum::GLOBAL;
 use openraft::EntryPayload;
 use tokio::sync::{Notify, OwnedMutexGuard};
 use tokio::task;
@@ -19,7 +20,6 @@ use super::apply::refusal_by_overrides;
 use super::machine::StateMachine;
 use super::pushers::Pushers;
 use super::state::{AppliedState, RefsCheck};
-use crate::momentum::GLOBAL;
 use crate::replication::proposal::entry::{Outcome, Proposal, StateChange};
 use crate::repository::{Applied, Operation, Quarantine, RefTransaction};
 

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use std::{fmt, io};
 
 use bytes::Bytes;
+use ecconfigd_momentum::Address;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
 use hyper::client::conn::http2::{self, SendRequest};
@@ -20,7 +21,6 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use super::wire::{MAX_ANSWER, MemberBody, PORT};
-use crate::momentum::Address;
 use crate::replication::membership::Addresses;
 use crate::replication::raft::MemberInfo;
 use crate::tls::{KeyId, ServerTls};

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use ecconfigd_momentum::is_same_node;
 use hyper::body::Incoming;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
@@ -22,7 +23,6 @@ use super::wire::{
     Propose, READ, REVOKE, ReadIndex, SNAPSHOT, STATUS, SnapshotSent, TRY_ADDRESS, VOTE,
 };
 use super::{body, transfer};
-use crate::momentum::is_same_node;
 use crate::replication::member::Member;
 use crate::replication::membership::KeyRight;
 use crate::replication::proposal::pending::NO_TICKET;

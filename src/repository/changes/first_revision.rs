@@ -1,9 +1,9 @@
 //! The first revision of a new subcluster, which holds the packaged templates.
 
 use ecconfigd_git::protocol::Id;
+use ecconfigd_momentum::GLOBAL;
 use git2::{Buf, Commit, Oid, Repository};
 
-use crate::momentum::GLOBAL;
 use crate::repository::{
     Author, BOOT, Error, PreparedChange, Quarantine, RefUpdate, Store, SubclusterName,
 };

@@ -1,9 +1,9 @@
 //! What a person is told of the checks.
 
 use ecconfigd_base::metrics::METRICS;
+use ecconfigd_momentum::config::{Position, decode};
 
 use super::site_files::SiteFiles;
-use crate::momentum::config::{Position, decode};
 use crate::repository::{Error, Subcluster};
 use crate::validation::{FileDiagnostic, Report, human};
 

@@ -5,11 +5,11 @@ use std::sync::{Mutex, PoisonError};
 
 use ecconfigd_git::libgit2;
 use ecconfigd_git::protocol::Id;
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_momentum::config::ParseError;
 use git2::{ErrorCode, ObjectType, Oid, Repository};
 
 use super::site_files::RevisionTree;
-use crate::momentum::GLOBAL;
-use crate::momentum::config::ParseError;
 use crate::repository::{BOOT, Error, Store};
 use crate::rollout::Plan;
 use crate::validation::{Policy, SETTINGS_FILE, read_plan};

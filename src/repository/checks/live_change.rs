@@ -1,11 +1,11 @@
 //! What is judged when the live configuration of a subcluster changes.
 
 use ecconfigd_git::protocol::Id;
+use ecconfigd_momentum::GLOBAL;
 use git2::Repository;
 
 use super::Findings;
 use super::site_files::{RevisionTree, SiteFiles};
-use crate::momentum::GLOBAL;
 use crate::repository::policy::changed_paths;
 use crate::repository::{Error, Store, Subcluster};
 use crate::validation::{Files, Format, Policy, Report, Site, judge, may_need_restart};

@@ -6,10 +6,10 @@ use std::io;
 use std::sync::Arc;
 
 use ecconfigd_git::protocol::Id;
+use ecconfigd_momentum::GLOBAL;
 use git2::{ObjectType, Oid, Repository, Tree};
 
 use super::ExaminedFiles;
-use crate::momentum::GLOBAL;
 use crate::repository::Error;
 use crate::repository::policy::MAX_DEPTH;
 use crate::validation::{Examined, Files, Format};

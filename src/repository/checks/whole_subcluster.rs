@@ -6,12 +6,12 @@ use std::path::Path;
 
 use ecconfigd_git::libgit2;
 use ecconfigd_git::protocol::Id;
+use ecconfigd_momentum::GLOBAL;
 use git2::{ErrorCode, Repository};
 
 use super::global::read_policy;
 use super::site_files::{RevisionTree, SiteFiles};
 use super::{ExaminedFiles, Findings, LiveChange};
-use crate::momentum::GLOBAL;
 use crate::repository::refs::snapshot::ref_on_disk;
 use crate::repository::{BOOT, Error, PreparedChange, Store, SubclusterName};
 use crate::validation::{Policy, Report, Site, judge_all};

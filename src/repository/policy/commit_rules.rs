@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 
 use ecconfigd_git::commit_signature::{CommitSignature, fingerprint};
 use ecconfigd_git::protocol::{NEEDS_APPROVAL, RefCommand};
+use ecconfigd_momentum::GLOBAL;
 use git2::{Oid, Repository};
 
 use super::{Pusher, changed_between};
-use crate::momentum::GLOBAL;
 use crate::repository::{BOOT, ChangeProposal, Error};
 use crate::validation::{CommitRules, SETTINGS_FILE};
 

@@ -7,11 +7,11 @@
 use std::collections::HashSet;
 
 use ecconfigd_git::protocol::RefCommand;
+use ecconfigd_momentum::{GLOBAL, checkout_obstacle, is_subversion_metadata};
 use git2::{ObjectType, Odb, Oid, Repository, Tag, Tree, TreeEntry};
 
 use super::tree_rules::{LINK, TreeRules, refuse_path};
 use super::{attributes, headers};
-use crate::momentum::{GLOBAL, checkout_obstacle, is_subversion_metadata};
 use crate::repository::objects::tree_walk::{self, TreeVisitor};
 use crate::repository::{Error, Snapshot};
 

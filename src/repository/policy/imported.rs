@@ -1,11 +1,11 @@
 //! The rules for pushes, as they hold for a history that comes from Subversion. What they would refuse is known
 //! before a commit is made of it.
 
+use ecconfigd_momentum::checkout_obstacle;
 use git2::{FileMode, Repository};
 
 use super::content::{MAX_CHECKED_FILE, PushedContent};
 use super::{MAX_DEPTH, attributes, file_names};
-use crate::momentum::checkout_obstacle;
 use crate::repository::proposals::{APPROVALS, PROPOSALS};
 use crate::repository::refs::ref_names;
 use crate::repository::{Error, ImportedHistory, Snapshot};

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use ecconfigd_git::pack_format::PackIndex;
 use ecconfigd_git::protocol::Id;
+use ecconfigd_momentum::is_subversion_repository;
 use git2::{Oid, Repository};
 
 use super::restore::Ref;
-use crate::momentum::is_subversion_repository;
 use crate::repository::changes::{journal, overrides};
 use crate::repository::objects::reachable::{self, BlobCheck};
 use crate::repository::refs::revisions::Revisions;

@@ -7,13 +7,13 @@ use arc_swap::ArcSwap;
 use ecconfigd_base::events;
 use ecconfigd_git::libgit2;
 use ecconfigd_git::protocol::Id;
+use ecconfigd_momentum::is_subversion_repository;
 use git2::{Oid, Repository};
 use tokio::sync::Notify;
 use tokio::sync::futures::OwnedNotified;
 
 use super::handles::{Handles, OldReaders};
 use super::upkeep::Upkeep;
-use crate::momentum::is_subversion_repository;
 use crate::repository::changes::early_visibility::{EarlyChange, apply_updates};
 use crate::repository::changes::pack_batch::BatchedPacks;
 use crate::repository::changes::unsynced::UnsyncedFiles;

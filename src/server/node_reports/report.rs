@@ -2,10 +2,10 @@
 //! is checked here.
 
 use ecconfigd_git::protocol::Id;
+use ecconfigd_momentum::is_node_name;
 use serde::{Deserialize, Serialize};
 
 use super::timestamp::Timestamp;
-use crate::momentum::is_node_name;
 use crate::server::error::Error;
 use crate::server::limits::{
     MAX_NODE_ERROR, MAX_NODE_OPTIONS, MAX_NODE_SUBCLUSTERS, MAX_NODE_VERSION,

@@ -35,7 +35,7 @@ pub(super) async fn run(app: Arc<App>) {
             || outbox.noticed("").next().is_some()
             || outbox.notifications().any(|(_, it)| !it.is_over);
         // Without the settings, all receivers would seem to be gone.
-        let has_settings = app.store.get_if_open(crate::momentum::GLOBAL).is_some();
+        let has_settings = app.store.get_if_open(ecconfigd_momentum::GLOBAL).is_some();
         if is_needed && has_settings && app.log.impairment().is_none() {
             // A leader that is cut off, or has just begun, does not know what has been sent.
             let leads = app.log.is_leader() && app.log.catch_up().await.is_ok();

@@ -3,8 +3,9 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
+use ecconfigd_momentum::GLOBAL;
+
 use super::watched::Watched;
-use crate::momentum::GLOBAL;
 use crate::replication::NodeKey;
 use crate::repository::Subcluster;
 use crate::rollout::{NodeState, Progress, Rollout, Rollouts};

@@ -1,11 +1,11 @@
 //! `DELETE /subclusters/NAME`, and `PUT /subclusters/NAME/undelete` for as long as the repository is kept.
 
+use ecconfigd_momentum::GLOBAL;
 use hyper::{Response, StatusCode};
 use serde_json::json;
 
 use super::administrator::{Administrator, new_name};
 use super::{create, status};
-use crate::momentum::GLOBAL;
 use crate::repository::{DAYS_KEPT, SubclusterName};
 use crate::server::error::Error;
 use crate::server::json;

@@ -2,7 +2,8 @@
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-use crate::momentum::config::{Assignment, Code, Diagnostic, Value, Word};
+use ecconfigd_momentum::config::{Assignment, Code, Diagnostic, Value, Word};
+
 use crate::validation::options::{Fact, OptionScope};
 
 /// Options whose values are addresses and networks.

@@ -17,12 +17,12 @@ mod value;
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
+use ecconfigd_momentum::config::{self, Assignment, Diagnostic, Stanza, Statement, Value, Word};
 pub(super) use name::wrong_scope;
 pub(super) use outline::{Fault, Outline, OutlineInclude, Place, Reference, Restart, TopLevel};
 
 use self::settings::SeenOptions;
 use super::options::{Fact, OptionScope, facts};
-use crate::momentum::config::{self, Assignment, Diagnostic, Stanza, Statement, Value, Word};
 
 /// Maximum number of mistakes that are looked for in one file, so that a hostile one costs little.
 const MAX_FAULTS: usize = 100;

@@ -1,7 +1,8 @@
 //! Whether there is an option or stanza of this name, and whether it may stand there.
 
+use ecconfigd_momentum::config::{Code, Diagnostic, Span, Value, Word};
+
 use super::value;
-use crate::momentum::config::{Code, Diagnostic, Span, Value, Word};
 use crate::validation::options::{Fact, OptionScope, similar, similar_fact, spelled_like};
 
 /// What every module understands.

@@ -1,6 +1,7 @@
 //! What the checks of all files together need to know of one.
 
-use crate::momentum::config::{Assignment, Diagnostic, Span, Value};
+use ecconfigd_momentum::config::{Assignment, Diagnostic, Span, Value};
+
 use crate::validation::options::{Fact, OptionScope};
 
 /// What a file says, as far as other files matter for it.

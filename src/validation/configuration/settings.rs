@@ -3,8 +3,9 @@
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 
+use ecconfigd_momentum::config::{Assignment, Code, Diagnostic};
+
 use super::hash_of;
-use crate::momentum::config::{Assignment, Code, Diagnostic};
 use crate::validation::options::{Fact, Form};
 
 /// The options that have been read so far.

@@ -1,7 +1,8 @@
 //! The form of values.
 
+use ecconfigd_momentum::config::{Code, Diagnostic, Value, Word};
+
 use super::outline::is_reference;
-use crate::momentum::config::{Code, Diagnostic, Value, Word};
 use crate::validation::options::{Fact, Form, similar};
 
 /// The manuals write the first eight, and some defaults the others.

@@ -2,12 +2,11 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
+use ecconfigd_momentum::config::{Code, Diagnostic, Span};
 use rustls::crypto::aws_lc_rs::sign::any_supported_type;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use x509_parser::prelude::{FromDer, X509Certificate};
-
-use crate::momentum::config::{Code, Diagnostic, Span};
 
 const BEGIN: &str = "-----BEGIN ";
 

@@ -1,7 +1,7 @@
 //! `cluster.boot` and `environment`, which some administrators keep among the configuration.
 
-use crate::momentum::config::{Code, Diagnostic, Span};
-use crate::momentum::{ClusterBoot, ClusterBootError, Environment};
+use ecconfigd_momentum::config::{Code, Diagnostic, Span};
+use ecconfigd_momentum::{ClusterBoot, ClusterBootError, Environment};
 
 /// The first mistake in a `cluster.boot`.
 pub(in crate::validation) fn cluster_boot(text: &str) -> Option<Diagnostic> {
@@ -17,7 +17,7 @@ pub(in crate::validation) fn cluster_boot(text: &str) -> Option<Diagnostic> {
 
 /// The lines of an `environment` that are left out.
 pub(in crate::validation) fn environment(text: &str) -> Vec<Diagnostic> {
-    let warning = |bad: crate::momentum::BadLine| {
+    let warning = |bad: ecconfigd_momentum::BadLine| {
         let message = format!("this line is left out: {}", bad.problem);
         Diagnostic::warning(line_span(text, bad.line), Code::InvalidEnvironment, message)
     };

@@ -1,9 +1,9 @@
 //! JSON.
 
+use ecconfigd_momentum::config::{Code, Diagnostic};
 use serde::de::IgnoredAny;
 
 use super::{invalid, offset};
-use crate::momentum::config::{Code, Diagnostic};
 
 /// The first mistake in a JSON file.
 pub(in crate::validation) fn json(text: &str) -> Option<Diagnostic> {

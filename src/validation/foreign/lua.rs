@@ -2,11 +2,11 @@
 
 use std::panic::catch_unwind;
 
+use ecconfigd_momentum::config::{Code, Diagnostic};
 use full_moon::tokenizer::{Lexer, LexerResult, Symbol, Token, TokenType, TokenizerError};
 use full_moon::{Error, LuaVersion, parse_fallible};
 
 use super::invalid;
-use crate::momentum::config::{Code, Diagnostic};
 
 /// Maximum depth of expressions and blocks. Lua refuses deeper ones.
 const MAX_DEPTH: usize = 200;

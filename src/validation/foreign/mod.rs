@@ -10,12 +10,11 @@ mod tests;
 mod xml;
 
 pub(super) use certificate::{Certificates, ExaminedCertificate, certificates};
+use ecconfigd_momentum::config::{Code, Diagnostic, Span};
 pub(super) use host::{cluster_boot, environment};
 pub(super) use json::json;
 pub(super) use lua::lua;
 pub(super) use xml::xml;
-
-use crate::momentum::config::{Code, Diagnostic, Span};
 
 /// Maximum number of mistakes that are reported of one file.
 const MAX_MISTAKES: usize = 20;

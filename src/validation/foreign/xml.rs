@@ -1,9 +1,9 @@
 //! XML.
 
+use ecconfigd_momentum::config::{Code, Diagnostic};
 use roxmltree::{Document, Error, ParsingOptions};
 
 use super::{invalid, offset};
-use crate::momentum::config::{Code, Diagnostic};
 
 /// Maximum number of elements and texts. A larger file is not read further.
 const MAX_NODES: u32 = 200_000;

@@ -1,8 +1,9 @@
 //! For GitHub Actions: workflow commands, which are shown beside the changed lines.
 
+use ecconfigd_momentum::config::Severity;
+
 use super::Content;
 use super::texts::Texts;
-use crate::momentum::config::Severity;
 use crate::validation::Report;
 
 /// The report as workflow commands. `content` returns the content of a file that the report names.

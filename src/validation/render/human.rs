@@ -5,12 +5,12 @@ use std::cmp::Reverse;
 use codespan_reporting::diagnostic as shown;
 use codespan_reporting::term::{self, Chars, Config};
 use ecconfigd_base::print::harmless;
+use ecconfigd_momentum::config::{Diagnostic, Severity};
 
 use super::Content;
 use super::ansi::Ansi;
 use super::snippet::Snippet;
 use super::texts::Texts;
-use crate::momentum::config::{Diagnostic, Severity};
 use crate::validation::{FileDiagnostic, Report};
 
 /// More than this nobody reads at once.

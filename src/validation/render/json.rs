@@ -1,10 +1,10 @@
 //! For scripts: docs/json.md has the schema. Members are added to it, and none is renamed.
 
+use ecconfigd_momentum::config::Severity;
 use serde_json::{Value, json};
 
 use super::Content;
 use super::texts::Texts;
-use crate::momentum::config::Severity;
 use crate::validation::{FileDiagnostic, Report};
 
 /// The report as JSON. `content` returns the content of a file that the report names.

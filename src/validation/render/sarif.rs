@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use ecconfigd_momentum::config::{Severity, Span};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Serialize;
 
 use super::Content;
 use super::texts::Texts;
-use crate::momentum::config::{Severity, Span};
 use crate::validation::{FileDiagnostic, Report};
 
 /// What a path may have in a URI as it is.

@@ -5,8 +5,7 @@ use std::ops::Range;
 
 use codespan_reporting::files::{Error, Files, line_starts};
 use ecconfigd_base::print::harmless;
-
-use crate::momentum::config::{Position, Span};
+use ecconfigd_momentum::config::{Position, Span};
 
 /// What stands for the rest of a long line.
 const MORE: &str = "...";

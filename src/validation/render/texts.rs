@@ -1,7 +1,8 @@
 //! The texts of the files that a report names.
 
+use ecconfigd_momentum::config::{Position, Span, decode};
+
 use super::Content;
-use crate::momentum::config::{Position, Span, decode};
 
 /// Reads the files one after the other. A report has the diagnostics of each file together, so that only the
 /// last text is kept.

@@ -3,11 +3,11 @@
 use std::collections::HashMap;
 use std::time::SystemTime;
 
+use ecconfigd_momentum::config::{Code, Diagnostic};
 use time::OffsetDateTime;
 
 use super::Site;
 use super::findings::SiteFindings;
-use crate::momentum::config::{Code, Diagnostic};
 use crate::validation::foreign::ExaminedCertificate;
 
 /// Reports them. A key belongs to the certificate in the same file, or to that in the file with the same

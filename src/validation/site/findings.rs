@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ecconfigd_momentum::config::{Code, Diagnostic};
+
 use super::places::places;
 use super::tree::IncludedFiles;
 use super::{Site, certificates, cycle, references};
-use crate::momentum::config::{Code, Diagnostic};
 use crate::validation::Policy;
 use crate::validation::configuration::{OutlineInclude, Place, TopLevel, wrong_scope};
 use crate::validation::options::similar;

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeSet, HashSet};
 
+use ecconfigd_momentum::config::{Code, Diagnostic, Severity};
+
 use super::Site;
 use super::findings::SiteFindings;
 use super::tree::IncludedFiles;
-use crate::momentum::config::{Code, Diagnostic, Severity};
 use crate::validation::configuration::{Place, Reference};
 use crate::validation::options::{OptionScope, similar};
 

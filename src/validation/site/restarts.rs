@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeSet, HashMap};
 
+use ecconfigd_momentum::config::{Severity, Span};
+
 use super::Site;
 use super::places::places;
-use crate::momentum::config::{Severity, Span};
 use crate::validation::Examined;
 use crate::validation::configuration::{Place, Restart};
 use crate::validation::options::facts;

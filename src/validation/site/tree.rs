@@ -1,8 +1,7 @@
 //! Where an include leads.
 
 use ecconfigd_base::wildcard::matches;
-
-use crate::momentum::include_path::{WORKING_COPY, joined};
+use ecconfigd_momentum::include_path::{WORKING_COPY, joined};
 
 /// The paths of all files of a working copy, for looking them up as the mail server does.
 #[derive(Debug, Default)]

@@ -1,8 +1,8 @@
 //! Characters that look like others.
 
 use super::Lexer;
-use crate::momentum::config::diagnostic::Code;
-use crate::momentum::config::token::{Kind, TYPOGRAPHIC};
+use crate::config::diagnostic::Code;
+use crate::config::token::{Kind, TYPOGRAPHIC};
 
 impl Lexer<'_> {
     pub(super) fn typographic(&mut self) {

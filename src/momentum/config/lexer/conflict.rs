@@ -1,8 +1,8 @@
 //! The markers of git and Subversion around places that two people have changed.
 
 use super::{Lexer, line_length};
-use crate::momentum::config::diagnostic::Code;
-use crate::momentum::config::token::Kind;
+use crate::config::diagnostic::Code;
+use crate::config::token::Kind;
 
 impl Lexer<'_> {
     /// Whether this line is `<<<<<<< mine` or one like it.

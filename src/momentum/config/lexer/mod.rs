@@ -18,16 +18,13 @@ const MAX_MISTAKES: usize = 50;
 /// Whether line breaks and indentation tell what is meant. They mean nothing in a valid file, and tell
 /// where a quotation mark or a bracket is missing in another one.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::momentum) enum LexerLayout {
+pub(crate) enum LexerLayout {
     Ignored,
     Trusted,
 }
 
 /// Divides a file into tokens. The last one is [`Kind::End`].
-pub(in crate::momentum) fn tokens(
-    text: &str,
-    layout: LexerLayout,
-) -> (Vec<Token>, Vec<Diagnostic>) {
+pub(crate) fn tokens(text: &str, layout: LexerLayout) -> (Vec<Token>, Vec<Diagnostic>) {
     let mut lexer = Lexer {
         text,
         at: 0,

@@ -1,8 +1,8 @@
 //! Quoted text, and quotation marks that are missing or in a wrong place.
 
 use super::{Lexer, LexerLayout, line_length};
-use crate::momentum::config::diagnostic::Code;
-use crate::momentum::config::token::{Kind, TYPOGRAPHIC};
+use crate::config::diagnostic::Code;
+use crate::config::token::{Kind, TYPOGRAPHIC};
 
 impl Lexer<'_> {
     /// Reads quoted text. A backslash is an ordinary character, because patterns such as

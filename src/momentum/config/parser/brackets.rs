@@ -1,8 +1,8 @@
 //! Mistakes with the brackets around lists and dictionaries.
 
 use super::{Parsed, Parser};
-use crate::momentum::config::diagnostic::{Code, Diagnostic};
-use crate::momentum::config::token::{Kind, Token};
+use crate::config::diagnostic::{Code, Diagnostic};
+use crate::config::token::{Kind, Token};
 
 impl Parser<'_> {
     /// Reports a list or a dictionary without an end. The parser goes on where the next statement begins.

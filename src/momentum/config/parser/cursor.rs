@@ -1,9 +1,9 @@
 //! How the parser moves through the tokens.
 
 use super::{LexerLayout, MAX_DEPTH, MAX_MISTAKES, Parsed, Parser, Stop};
-use crate::momentum::config::diagnostic::{Code, Diagnostic};
-use crate::momentum::config::token::{Kind, Token};
-use crate::momentum::config::tree::Word;
+use crate::config::diagnostic::{Code, Diagnostic};
+use crate::config::token::{Kind, Token};
+use crate::config::tree::Word;
 
 impl<'t> Parser<'t> {
     /// The next token.

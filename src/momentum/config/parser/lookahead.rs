@@ -1,7 +1,7 @@
 //! What a value is meant to be, by what follows in the file. Only files with mistakes need it.
 
 use super::Parser;
-use crate::momentum::config::token::{Kind, Token};
+use crate::config::token::{Kind, Token};
 
 impl Parser<'_> {
     /// The bracket that is missing before the next value, if only the one that closes it is there.

@@ -1,10 +1,10 @@
 //! Known mistakes: each has a message of its own that says what to write instead.
 
 use super::{Parsed, Parser};
-use crate::momentum::config::diagnostic::{Code, Diagnostic, excerpt};
-use crate::momentum::config::span::Span;
-use crate::momentum::config::token::{Kind, Token};
-use crate::momentum::config::tree::{Value, Word};
+use crate::config::diagnostic::{Code, Diagnostic, excerpt};
+use crate::config::span::Span;
+use crate::config::token::{Kind, Token};
+use crate::config::tree::{Value, Word};
 
 /// Whether a word begins a comment in other languages. Here, it would be the name of an option.
 pub(super) fn is_foreign_comment(word: &str) -> bool {

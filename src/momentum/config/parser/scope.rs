@@ -1,10 +1,10 @@
 //! The content of a file, and of the body of a stanza.
 
 use super::{LexerLayout, Parsed, Parser};
-use crate::momentum::config::diagnostic::{Code, Diagnostic};
-use crate::momentum::config::span::Span;
-use crate::momentum::config::token::{Kind, Token};
-use crate::momentum::config::tree::Scope;
+use crate::config::diagnostic::{Code, Diagnostic};
+use crate::config::span::Span;
+use crate::config::token::{Kind, Token};
+use crate::config::tree::Scope;
 
 /// What has opened the body of a stanza.
 #[derive(Clone, Copy)]

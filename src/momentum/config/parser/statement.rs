@@ -3,9 +3,9 @@
 use super::cursor::is_include;
 use super::mistakes::is_foreign_comment;
 use super::{LexerLayout, Parsed, Parser};
-use crate::momentum::config::diagnostic::Code;
-use crate::momentum::config::token::{Kind, Token};
-use crate::momentum::config::tree::{Assignment, Include, Stanza, Statement, Value};
+use crate::config::diagnostic::Code;
+use crate::config::token::{Kind, Token};
+use crate::config::tree::{Assignment, Include, Stanza, Statement, Value};
 
 impl<'t> Parser<'t> {
     /// Reads the statement that begins with the next word. Returns `None` if it is none, which has been

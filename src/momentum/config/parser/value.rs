@@ -1,8 +1,8 @@
 //! Values: text, lists and dictionaries.
 
 use super::{Parsed, Parser};
-use crate::momentum::config::token::{Kind, Token};
-use crate::momentum::config::tree::{Assignment, Value};
+use crate::config::token::{Kind, Token};
+use crate::config::tree::{Assignment, Value};
 
 impl<'t> Parser<'t> {
     pub(super) fn begins_value(&self, token: Token) -> bool {

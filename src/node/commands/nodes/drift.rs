@@ -2,9 +2,10 @@
 
 use std::collections::HashMap;
 
+use ecconfigd_momentum::{GLOBAL, IncludeTarget};
+
 use super::reported_node::{ReportedNode, count_nodes, read_rows};
 use super::{keep_wanted, warn_of_silent_members};
-use crate::momentum::{GLOBAL, IncludeTarget};
 use crate::node::Error;
 use crate::node::login::LoginAs;
 use crate::node::patch::foreign_patch;

@@ -3,10 +3,10 @@
 use std::ops::Range;
 
 use askama::Template;
+use ecconfigd_momentum::config::{Diagnostic, Kind, parse};
 
 use super::Phrase;
 use super::blocks::shown;
-use crate::momentum::config::{Diagnostic, Kind, parse};
 use crate::validation::{Format, examine};
 
 /// Maximum number of bytes of a file that gets colours and diagnostics: parsing takes many times its memory.

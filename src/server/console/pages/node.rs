@@ -1,7 +1,8 @@
 //! One node: what it runs, why it has failed, and its drift.
 
+use ecconfigd_momentum::{GLOBAL, IncludeTarget};
+
 use super::phrases::{self, ago, revision_of};
-use crate::momentum::{GLOBAL, IncludeTarget};
 use crate::repository::{self, BrowsedPath, MAX_TEXT, PathContent};
 use crate::server::console::html::{FactList, HtmlTable, Page, Paragraph, Phrase, Preformatted};
 use crate::server::console::visit::Visit;

@@ -1,9 +1,9 @@
 //! The list of nodes.
 
+use ecconfigd_momentum::GLOBAL;
 use strum::VariantArray;
 
 use super::phrases::{self, ago, node_link, revision_of};
-use crate::momentum::GLOBAL;
 use crate::server::console::html::{HtmlForm, HtmlTable, Page};
 use crate::server::console::visit::Visit;
 use crate::server::error::Error;

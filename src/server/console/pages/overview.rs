@@ -4,11 +4,11 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::SystemTime;
 
+use ecconfigd_momentum::GLOBAL;
 use strum::VariantArray;
 
 use super::cluster::member_table;
 use super::phrases::{self, ago, node_link, revision_link};
-use crate::momentum::GLOBAL;
 use crate::repository::{RevisionFacts, Snapshot};
 use crate::server::console::html::{HtmlTable, Page, Paragraph, Phrase};
 use crate::server::console::parameters::address;

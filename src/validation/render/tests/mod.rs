@@ -1,9 +1,9 @@
 //! What each renderer makes of the same mistakes.
 
+use ecconfigd_momentum::config::{Severity, Span};
 use serde_json::json;
 
 use super::*;
-use crate::momentum::config::{Severity, Span};
 use crate::validation::{FileDiagnostic, Format, Report, examine};
 
 const TEXT: &str = "Relay_Hosts = (\n\t\"192.0.2.0/24\"\n)\nESMTP_Listener {\n\tPort 25\n";

@@ -2,13 +2,15 @@
 //! messaging bus, and what a working copy can hold. These modules turn text into values, and call no other
 //! module of this program.
 
+#![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
+
 mod address;
 mod checkout;
 mod cluster_boot;
 pub mod config;
 mod effective;
 mod environment;
-pub(crate) mod include_path;
+pub mod include_path;
 mod line_endings;
 mod node_name;
 pub mod peers;
