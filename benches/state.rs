@@ -9,8 +9,8 @@ use ecconfigd::replication::{Log, Setting};
 use ecconfigd::repository::{
     Author, BOOT, Operation, RefTransaction, RefUpdate, Store, SubclusterChange,
 };
-use ecconfigd::tls::{Names, ServerTls, ensure};
 use ecconfigd_base::layout::Layout;
+use ecconfigd_tls::{Names, ServerTls, ensure};
 use git2::{Oid, Repository, Signature};
 use tokio::runtime::Runtime;
 

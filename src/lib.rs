@@ -74,5 +74,4 @@ pub mod repository;
 mod rollout;
 pub mod server;
 mod takeover;
-pub mod tls;
 pub mod validation;

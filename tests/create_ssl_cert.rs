@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
 use std::thread;
 
-use ecconfigd::tls::{Pair, ServerTls};
+use ecconfigd_tls::{Pair, ServerTls};
 use nix::unistd::{User, geteuid};
 use rustls::ServerConnection;
 use tempfile::TempDir;

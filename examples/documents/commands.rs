@@ -8,7 +8,7 @@ pub fn all() -> [(Command, &'static str); 4] {
     [
         (ecconfigd::daemon::command(), include_str!("../../docs/man/ecconfigd.8")),
         (
-            ecconfigd::tls::create_ssl_cert::Arguments::command(),
+            ecconfigd_tls::create_ssl_cert::Arguments::command(),
             include_str!("../../docs/man/create_ssl_cert.8"),
         ),
         (ecconfigd::node::command(), include_str!("../../docs/man/eccfg.8")),

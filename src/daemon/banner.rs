@@ -6,8 +6,7 @@ use std::path::Path;
 
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::version;
-
-use crate::tls::Fingerprint;
+use ecconfigd_tls::Fingerprint;
 
 /// Prints the banner on standard output, unless the server runs as a service.
 pub(super) fn print(layout: &Layout, addresses: &[SocketAddr], fingerprint: Fingerprint) {

@@ -10,12 +10,12 @@ use std::time::{Duration, SystemTime};
 use ecconfigd_base::events;
 use ecconfigd_base::files::{self, FileStamp};
 use ecconfigd_base::layout::Layout;
+use ecconfigd_tls::{self as tls, Maintenance, Names, Pair, ServerTls};
 use nix::unistd::gethostname;
 use tokio::task;
 use tokio::time::sleep;
 
 use super::failure::Failure;
-use crate::tls::{self, Maintenance, Names, Pair, ServerTls};
 
 /// How often the server looks whether the files, the time of day or the host name have changed. No event
 /// tells of a file that several links lead to, or that a clock was set.

@@ -9,6 +9,7 @@ use std::process::ExitCode;
 
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
+use ecconfigd_tls as tls;
 
 use crate::accounts;
 use crate::accounts::SERVICE;
@@ -16,7 +17,6 @@ use crate::backup;
 use crate::import;
 use crate::repository;
 use crate::takeover;
-use crate::tls;
 
 /// The target of the log line with the message. It is logged at all log levels.
 pub(super) const TARGET: &str = module_path!();

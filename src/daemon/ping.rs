@@ -8,13 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ecconfigd_base::print;
+use ecconfigd_tls::{self as tls, Fingerprint};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 
 use super::args::Args;
 use super::failure::Failure;
 use super::local_server;
-use crate::tls::{self, Fingerprint};
 
 /// Connecting, writing and reading must each be done within this time.
 const TIMEOUT: Duration = Duration::from_secs(5);

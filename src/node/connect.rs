@@ -1,6 +1,7 @@
 //! Connects a command to a server of this node, the first that can serve it.
 
 use ecconfigd_momentum::Address;
+use ecconfigd_tls::NodePrivateKey;
 use rustls::ClientConfig;
 
 use super::credentials::PasswordSource;
@@ -14,7 +15,6 @@ use super::session::Session;
 use super::trust::TrustStore;
 use super::working_copy::{BOOT, Checkout, WorkingCopy};
 use super::{Credentials, Error, remote, server_addresses};
-use crate::tls::NodePrivateKey;
 
 impl Session {
     /// Connects to a server that can serve the subcluster of this checkout.

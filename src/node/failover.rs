@@ -4,6 +4,7 @@ use std::fs;
 
 use ecconfigd_git::protocol::member_list;
 use ecconfigd_momentum::{Address, RepoSource};
+use ecconfigd_tls::{self as tls, KeyId};
 use serde_json::Value;
 
 use super::Error;
@@ -12,7 +13,6 @@ use super::remote::Remote;
 use super::session::Session;
 use super::trust::{KnownMembers, PinnedKey, TrustStore};
 use super::working_copy::WorkingCopy;
-use crate::tls::{self, KeyId};
 
 impl Session {
     /// What has been learned. `None` with an explicit `repo=` list, which is used as it is.

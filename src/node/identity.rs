@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_tls::{self as tls, NodePrivateKey};
 use nix::libc::O_NOFOLLOW;
 
 use super::file_owner::file_owner;
 use super::{Error, state_directory};
-use crate::tls::{self, NodePrivateKey};
 
 /// Only its owner and root may read the file.
 const MODE: u32 = 0o600;

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 
 use ecconfigd_base::layout::Layout;
 use ecconfigd_momentum::{ClusterBoot, Environment};
+use ecconfigd_tls::NodePrivateKey;
 
 use super::args::GlobalOptions;
 use super::output::Output;
@@ -16,7 +17,6 @@ use super::password::CallingUser;
 use super::signer::Signer;
 use super::working_copy::{WorkingCopy, WorkingCopyPaths};
 use super::{Credentials, Error};
-use crate::tls::NodePrivateKey;
 
 /// One run of eccfg.
 pub struct Session {

@@ -3,6 +3,7 @@
 use std::slice;
 
 use ecconfigd_momentum::Address;
+use ecconfigd_tls::{self as tls, Fingerprint};
 
 use super::Error;
 use super::args::VerificationOptions;
@@ -10,7 +11,6 @@ use super::caller_files::CallerFiles;
 use super::remote::{self, Remote};
 use super::session::Session;
 use super::trust::{KnownMembers, ServerVerification, TrustStore};
-use crate::tls::{self, Fingerprint};
 
 /// Verifies the certificate of a server and trusts the server from then on. A server that is
 /// trusted already is not verified again, unless the command line says how.

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use ecconfigd_base::audit::{AuditNotes, AuditRecord};
 use ecconfigd_git::protocol::{Id, member_list};
 use ecconfigd_momentum::is_same_node;
+use ecconfigd_tls::KeyId;
 use rustls::ServerConfig;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{Notify, broadcast, watch};
@@ -23,7 +24,6 @@ use super::start::Setting;
 use super::status::{LogStatus, MemberStatus, warning};
 use crate::accounts::ClusterAccounts;
 use crate::repository::{Applied, Error, InlinePack, Quarantine, SubclusterChange};
-use crate::tls::KeyId;
 
 /// Whoever has the repositories read again waits for so long.
 const REPAIR_TIME: Duration = Duration::from_secs(10);

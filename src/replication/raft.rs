@@ -33,7 +33,7 @@ pub(super) struct MemberInfo {
     pub(super) name: String,
     /// `HOST:PORT`.
     pub(super) address: String,
-    /// The text of its [`crate::tls::KeyId`].
+    /// The text of its [`ecconfigd_tls::KeyId`].
     pub(super) key: String,
 }
 

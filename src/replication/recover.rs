@@ -6,6 +6,7 @@ use std::time::Duration;
 use std::{fs, io};
 
 use ecconfigd_base::layout::Layout;
+use ecconfigd_tls::{Pair, ServerTls};
 use openraft::storage::RaftStateMachine;
 use tokio::runtime;
 use tokio::time::timeout;
@@ -18,7 +19,6 @@ use super::state_machine::{AppliedState, StateMachine, StateStore, carry_over};
 use super::transport::Peers;
 use crate::accounts;
 use crate::repository::{Inbox, Store};
-use crate::tls::{Pair, ServerTls};
 
 /// An entry that cannot be applied within this time is given up, with those after it.
 const ENTRY_TIME: Duration = Duration::from_secs(10);

@@ -7,6 +7,7 @@ use std::{fs, io};
 
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_tls::ServerTls;
 use openraft::Entry;
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
@@ -20,7 +21,6 @@ use crate::replication::membership::{Introduction, KeyRights, LocalMembership};
 use crate::replication::state_machine::{StateMachine, StateStore, carry_over};
 use crate::replication::transport::Peers;
 use crate::repository::{Inbox, Store};
-use crate::tls::ServerTls;
 
 /// What a member is, beside its log.
 #[derive(Clone, Debug, Serialize, Deserialize)]

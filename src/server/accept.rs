@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ecconfigd_tls::ServerTls;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -15,7 +16,6 @@ use super::connection::Connection;
 use super::connection_slots::ConnectionSlots;
 use super::drain::Drain;
 use super::limits::{ANONYMOUS_DRAIN_TIMEOUT, DRAIN_TIMEOUT};
-use crate::tls::ServerTls;
 
 /// How long to wait for a connection to end when the system has no descriptor for another one.
 const NO_DESCRIPTOR_PAUSE: Duration = Duration::from_millis(500);

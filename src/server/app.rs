@@ -8,6 +8,7 @@ use std::time::SystemTime;
 use arc_swap::ArcSwap;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_tls::ServerTls;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{Mutex, watch};
 use tokio::task;
@@ -42,7 +43,6 @@ use crate::accounts::{self, Accounts, LastLogins};
 use crate::notify::EventReceiver;
 use crate::replication::Log;
 use crate::repository::{RevisionFacts, Store, Subcluster};
-use crate::tls::ServerTls;
 use crate::validation::{AccessSettings, read_receivers};
 
 /// The state that all requests share.

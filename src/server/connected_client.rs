@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::{Duration, Instant};
 
+use ecconfigd_tls::KeyId;
 use hyper::Request;
 use tokio::sync::Notify;
 
@@ -12,7 +13,6 @@ use super::error::Error;
 use super::limits::MAX_UNAUTHENTICATED_HEADS;
 use super::read_ahead::ReadAhead;
 use super::request_body::head_bytes;
-use crate::tls::KeyId;
 
 /// The time that others are counted from, as they must fit into an atomic number.
 static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ecconfigd_momentum::is_node_name;
+use ecconfigd_tls::KeyId;
 use hyper::{Method, Request, Response, StatusCode};
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +14,6 @@ use super::json;
 use super::request_body::RequestBody;
 use super::response::Body;
 use crate::replication::{Admitted, MemberStatus};
-use crate::tls::KeyId;
 
 /// The body of a request to admit a server.
 #[derive(Deserialize)]

@@ -6,6 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use ecconfigd_base::audit::AuditRecord;
 use ecconfigd_momentum::is_node_name;
+use ecconfigd_tls::KeyId;
 use headers::authorization::{Authorization, Bearer};
 use headers::{HeaderMap, HeaderMapExt};
 use hyper::{Method, Request, Response, StatusCode};
@@ -21,7 +22,6 @@ use super::route::Route;
 use crate::accounts::JoinTokenHash;
 use crate::replication::{ANY_KEY, NodeKey, NodeKeyChange};
 use crate::repository::{self, SubclusterName};
-use crate::tls::KeyId;
 
 /// The node that a request is about, and what it says of it.
 #[derive(Debug, PartialEq, Eq)]

@@ -32,7 +32,7 @@ pub enum Error {
     Accounts(#[from] crate::accounts::Error),
     /// No certificate can be made.
     #[error(transparent)]
-    Tls(#[from] crate::tls::Error),
+    Tls(#[from] ecconfigd_tls::Error),
     /// A new repository cannot be read or written.
     #[error("a repository cannot be used: {}", .0.message())]
     Git(#[from] git2::Error),

@@ -10,6 +10,7 @@ use ecconfigd_base::files::{self, ActingAsOwner, Owner};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_git::libgit2;
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_tls::{self as tls, Names, Pair};
 use git2::{FileMode, Signature};
 use nix::libc::{O_DIRECTORY, O_NOFOLLOW};
 use rustls::server::ParsedCertificate;
@@ -17,7 +18,6 @@ use rustls::server::ParsedCertificate;
 use super::{CarriedRights, Error};
 use crate::accounts::AccountsFile;
 use crate::repository::BOOT;
-use crate::tls::{self, Names, Pair};
 
 /// A directory that is removed when this is dropped. Its files are written while acting as its owner.
 pub struct Staging {

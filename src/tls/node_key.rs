@@ -128,7 +128,7 @@ mod tests {
     use rustls::{ClientConnection, Connection, ServerConnection, SignatureScheme};
 
     use super::*;
-    use crate::tls::{ServerTls, ensure, trust_any_for_inspection};
+    use crate::{ServerTls, ensure, trust_any_for_inspection};
 
     /// Notices whether a server asks for a certificate.
     #[derive(Debug, Default)]

@@ -5,8 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ecconfigd::tls::{Pair, ServerTls, key_of};
 use ecconfigd_base::layout::Layout;
+use ecconfigd_tls::{Pair, ServerTls, key_of};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Bytes;
 use hyper::client::conn::http2::{self, SendRequest};

@@ -14,7 +14,7 @@ impl Node {
     /// Trusts the first member and no other.
     fn bootstrap(machines: &Machines, root: &Path, name: &str) -> Self {
         let (node, server) = (Self(root.to_owned()), machines.all[0].running());
-        let fingerprint = ecconfigd::tls::fingerprint(&server.state("apache")).unwrap().to_string();
+        let fingerprint = ecconfigd_tls::fingerprint(&server.state("apache")).unwrap().to_string();
         let mut command = node.eccfg(&["-u", "admin", "-p", &machines.password, "bootstrap"]);
         command.args(["--node-name", name, "--fingerprint", &fingerprint]);
         succeeds(command.arg(server.address.to_string()).output().unwrap());
@@ -68,7 +68,7 @@ impl Drop for Watch {
 }
 
 fn key(machines: &Machines, number: usize) -> String {
-    ecconfigd::tls::key_of(&machines.all[number].running().state("apache")).unwrap().to_string()
+    ecconfigd_tls::key_of(&machines.all[number].running().state("apache")).unwrap().to_string()
 }
 
 #[test]
@@ -139,8 +139,7 @@ fn eccfg_trust_revokes_the_key_that_it_replaces() {
     machines.kill(0);
     let arguments = vec!["--listen".into(), address.clone()];
     let mut replacement = Server::with(Options { arguments, ..Options::default() });
-    let fingerprint =
-        ecconfigd::tls::fingerprint(&replacement.state("apache")).unwrap().to_string();
+    let fingerprint = ecconfigd_tls::fingerprint(&replacement.state("apache")).unwrap().to_string();
     succeeds(node.eccfg(&["trust", "--fingerprint", &fingerprint, &address]).output().unwrap());
     replacement.kill();
     // Now it plays the thief of the old key.

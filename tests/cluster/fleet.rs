@@ -7,7 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use ecconfigd::tls;
+use ecconfigd_tls as tls;
 use tempfile::TempDir;
 
 use crate::fixture::{eventually, setting, succeeds};

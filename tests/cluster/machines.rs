@@ -7,7 +7,7 @@ use std::process::{Command, Output, Stdio};
 use std::sync::Mutex;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use ecconfigd::tls;
+use ecconfigd_tls as tls;
 use serde_json::Value;
 
 use crate::fixture::{Curl, Git, Options, Raw, Reply, Server, eventually, succeeds};

@@ -4,7 +4,7 @@ use std::io::Read;
 use std::net::TcpStream;
 use std::sync::Arc;
 
-use ecconfigd::tls::{MEMBER_PROTOCOL, trust_any_for_inspection};
+use ecconfigd_tls::{MEMBER_PROTOCOL, trust_any_for_inspection};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConnection, StreamOwned};
 

@@ -38,7 +38,7 @@ fn a_key_is_registered_and_revoked_at_one_member_and_holds_at_all() {
     let node = Node(tempfile::tempdir().unwrap());
     let server = machines.all[0].running();
     let apache = server.certificate().parent().unwrap().to_owned();
-    let fingerprint = ecconfigd::tls::fingerprint(&apache).unwrap().to_string();
+    let fingerprint = ecconfigd_tls::fingerprint(&apache).unwrap().to_string();
     let login = ["--username", "admin", "--password", &machines.password];
     let address = server.address.to_string();
     let bootstrap = ["bootstrap", "--node-name", "mta1", "--fingerprint", &fingerprint, &address];
@@ -46,7 +46,7 @@ fn a_key_is_registered_and_revoked_at_one_member_and_holds_at_all() {
     for number in 1..3 {
         let server = machines.all[number].running();
         let apache = server.certificate().parent().unwrap().to_owned();
-        let fingerprint = ecconfigd::tls::fingerprint(&apache).unwrap().to_string();
+        let fingerprint = ecconfigd_tls::fingerprint(&apache).unwrap().to_string();
         let trust = ["trust", "--fingerprint", &fingerprint, &server.address.to_string()];
         succeeds(node.eccfg(&trust).output().unwrap());
     }

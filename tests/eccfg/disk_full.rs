@@ -15,7 +15,7 @@ fn a_full_disk_is_told_and_leaves_nothing_behind() {
     let dir = tempfile::tempdir().unwrap();
     let script = "mount -t tmpfs -o size=2m small \"$1\" || exit 99; root=$1; shift
         \"$@\"; code=$?; find \"$root\" -name 'incoming-*' -o -name '*.pack' >&2; exit $code";
-    let fingerprint = ecconfigd::tls::fingerprint(&server.state("apache")).unwrap().to_string();
+    let fingerprint = ecconfigd_tls::fingerprint(&server.state("apache")).unwrap().to_string();
     let output = Command::new(&wrapper[0])
         .args(&wrapper[1..])
         .args(["sh", "-c", script, "sh"])

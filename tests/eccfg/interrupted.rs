@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use ecconfigd::node::Credentials;
 use ecconfigd::node::remote::{Error, TransferProgress};
-use ecconfigd::tls::fingerprint;
+use ecconfigd_tls::fingerprint;
 
 use crate::fake_server::{Fake, answer};
 use crate::fixture::{Options, Server, eventually};

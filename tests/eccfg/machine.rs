@@ -42,7 +42,7 @@ impl Machine {
             root,
             conf,
             server: server.address.to_string(),
-            fingerprint: ecconfigd::tls::fingerprint(&apache).unwrap().to_string(),
+            fingerprint: ecconfigd_tls::fingerprint(&apache).unwrap().to_string(),
             password: server.password("admin"),
             editor: None,
             git: server.git(),

@@ -7,9 +7,9 @@ use std::process::Command;
 use ecconfigd::node::Credentials;
 use ecconfigd::node::remote::{Error, Remote};
 use ecconfigd::node::trust::{ServerVerification, TrustStore};
-use ecconfigd::tls::Fingerprint;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_momentum::Address;
+use ecconfigd_tls::Fingerprint;
 use git2::{Oid, Repository, Signature};
 use tempfile::TempDir;
 

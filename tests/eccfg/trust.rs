@@ -8,9 +8,9 @@ use std::time::{Duration, SystemTime};
 
 use ecconfigd::node::remote::{Error, Remote};
 use ecconfigd::node::trust::{ServerVerification, TrustStore};
-use ecconfigd::tls::{Fingerprint, fingerprint};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_momentum::Address;
+use ecconfigd_tls::{Fingerprint, fingerprint};
 use nix::unistd::{User, geteuid};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use rustls::pki_types::CertificateDer;

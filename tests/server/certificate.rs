@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, SystemTime};
 
-use ecconfigd::tls::{Names, ensure};
+use ecconfigd_tls::{Names, ensure};
 use nix::sys::signal::Signal;
 use nix::unistd::{User, geteuid};
 use rcgen::{

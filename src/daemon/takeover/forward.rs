@@ -10,6 +10,7 @@ use std::process::{Command, Stdio};
 use ecconfigd_base::files::Owner;
 use ecconfigd_base::print;
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_tls as tls;
 use nix::unistd::geteuid;
 
 use super::plan::TakeoverPlan;
@@ -21,7 +22,6 @@ use crate::daemon::{first_start, import_svn};
 use crate::import::{AuthorMap, DumpSource, ImportSettings};
 use crate::repository::{self, Author, Operation, Store, SubclusterChange, SubclusterName};
 use crate::takeover::{OriginalRepository, OriginalSite, Staging, TakeoverRecord};
-use crate::tls;
 
 pub(super) fn take_over(
     args: &Args,

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use ecconfigd_base::files;
 use ecconfigd_momentum::{Address, AddressError, is_same_node, peers};
+use ecconfigd_tls::{self as tls, KeyId};
 use hyper::Method;
 use serde_json::{Value, json};
 
@@ -18,7 +19,6 @@ use crate::node::remote::Remote;
 use crate::node::session::Session;
 use crate::node::trust_server::trust_server;
 use crate::node::working_copy::GLOBAL;
-use crate::tls::{self, KeyId};
 
 const RESTART_HINT: &str = "This machine's ecconfigd is admitted to the cluster. It joins when it is \
                             started again: systemctl restart ecconfigd";

@@ -7,6 +7,7 @@ use std::thread;
 use std::time::Instant;
 
 use ecconfigd_momentum::{Address, DEFAULT_PORT};
+use ecconfigd_tls::NODE_PROTOCOL;
 use rustls::ClientConfig;
 use rustls::pki_types::{CertificateDer, ServerName};
 use tokio::net::TcpStream;
@@ -18,7 +19,6 @@ use tokio_rustls::client::TlsStream;
 use super::dial_error::DialError;
 use super::limits::{CONNECT_TIMEOUT, HANDSHAKE_TIMEOUT, RESOLVE_TIMEOUT, RESTART_RETRY_DELAYS};
 use super::{Error, tls_error};
-use crate::tls::NODE_PROTOCOL;
 
 /// A connection, and the certificate that the server has presented.
 pub(super) struct TlsConnection {

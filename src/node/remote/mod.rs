@@ -37,6 +37,7 @@ mod transfer_progress;
 mod upload_pack;
 
 use ecconfigd_momentum::Address;
+use ecconfigd_tls::Fingerprint;
 pub use error::Error;
 use headers::Authorization;
 use headers::authorization::Credentials as _;
@@ -55,7 +56,6 @@ pub use transfer_progress::TransferProgress;
 
 use self::client::HttpClient;
 use super::credentials::{Credentials, PasswordSource};
-use crate::tls::Fingerprint;
 
 /// A server that was reached and is trusted.
 pub struct Remote {

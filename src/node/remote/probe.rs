@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use ecconfigd_momentum::Address;
+use ecconfigd_tls as tls;
 use rustls::pki_types::CertificateDer;
 
 use super::Error;
 use super::dial::dial_any;
-use crate::tls;
 
 /// The certificate that a server presents, after it has proved that it holds the key. No request is
 /// sent to the server.

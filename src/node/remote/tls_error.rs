@@ -4,13 +4,13 @@ use std::io::{self, ErrorKind};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use ecconfigd_momentum::Address;
+use ecconfigd_tls::{UnknownKey, UnprovenKey};
 use rustls::pki_types::UnixTime;
 use rustls::{CertificateError, Error as TlsError};
 use x509_parser::time::ASN1Time;
 
 use super::Error;
 use super::dial_error::DialError;
-use crate::tls::{UnknownKey, UnprovenKey};
 
 /// The error for a handshake with the server at `address` that ended with `error`.
 pub(super) fn dial_error(address: &Address, error: &io::Error) -> DialError {

@@ -7,13 +7,13 @@ use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_git::protocol::{member_list, member_list_tag};
 use ecconfigd_momentum::Address;
+use ecconfigd_tls::KeyId;
 use serde::{Deserialize, Serialize};
 
 use super::{PinnedKey, TrustStore};
 use crate::node::file_owner::file_owner;
 use crate::node::remote::Error;
 use crate::node::state_directory::not_written;
-use crate::tls::KeyId;
 
 /// The content of `etc/.eccfg/members.json`. The default is what a standalone server's node knows.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

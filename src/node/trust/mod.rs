@@ -7,12 +7,12 @@ mod verification;
 
 use ecconfigd_base::layout::Layout;
 use ecconfigd_momentum::Address;
+use ecconfigd_tls::{self as tls, KeyId};
 pub use members::KnownMembers;
 use rustls::ClientConfig;
 pub use verification::ServerVerification;
 
 use super::remote::Error;
-use crate::tls::{self, KeyId};
 
 /// What this machine trusts.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,10 +4,10 @@ use std::path::Path;
 
 use ecconfigd_base::layout::Layout;
 use ecconfigd_momentum::Address;
+use ecconfigd_tls::{self as tls, Fingerprint, KeyId};
 
 use super::{PinnedKey, TrustStore, storage};
 use crate::node::remote::{self, Error};
-use crate::tls::{self, Fingerprint, KeyId};
 
 /// How the certificate of a server is verified before it is trusted.
 pub enum ServerVerification<'a> {

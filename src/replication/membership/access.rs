@@ -16,12 +16,12 @@
 
 use std::sync::{Arc, OnceLock};
 
+use ecconfigd_tls::{KeyId, KnownKeys};
 use openraft::RaftMetrics;
 use tokio::sync::{Notify, watch};
 
 use crate::replication::raft::{MemberInfo, Membership};
 use crate::replication::state_machine::StateStore;
-use crate::tls::{KeyId, KnownKeys};
 
 /// What a key may request, from the least.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,5 +1,6 @@
 //! What the key of a connection may request.
 
+use ecconfigd_tls::KeyId;
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use hyper::{Request, StatusCode};
@@ -11,7 +12,6 @@ use super::wire::{
     TRY_ADDRESS, VOTE,
 };
 use crate::replication::membership::{KeyRight, KeyRights};
-use crate::tls::KeyId;
 
 /// Requests to one log, whose number follows the path.
 const TO_LOG: [&str; 3] = [APPEND, VOTE, SNAPSHOT];

@@ -6,6 +6,7 @@ use std::{fmt, io};
 
 use bytes::Bytes;
 use ecconfigd_momentum::Address;
+use ecconfigd_tls::{KeyId, ServerTls};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
 use hyper::client::conn::http2::{self, SendRequest};
@@ -23,7 +24,6 @@ use tokio_rustls::client::TlsStream;
 use super::wire::{MAX_ANSWER, MemberBody, PORT};
 use crate::replication::membership::Addresses;
 use crate::replication::raft::MemberInfo;
-use crate::tls::{KeyId, ServerTls};
 
 /// Time limit for a new connection.
 const CONNECT_TIME: Duration = Duration::from_secs(3);

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use ecconfigd_momentum::is_same_node;
+use ecconfigd_tls::KeyId;
 use hyper::body::Incoming;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
@@ -29,7 +30,6 @@ use crate::replication::proposal::pending::NO_TICKET;
 use crate::replication::raft::{MemberInfo, Types};
 use crate::replication::state_machine::machine::StateMachine;
 use crate::replication::state_machine::node_keys::NodeKeyChange;
-use crate::tls::KeyId;
 
 const STALE_LOG: &str = "this server's log may be an old copy";
 

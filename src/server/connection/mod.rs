@@ -10,6 +10,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use ecconfigd_tls::{KeyId, MEMBER_PROTOCOL, NODE_PROTOCOL, ServerTls};
 use hyper::body::Incoming;
 use hyper::header::{CONNECTION, HeaderValue};
 use hyper::server::conn::http2;
@@ -37,7 +38,6 @@ use super::limits::{
 use super::request_body::RequestBody;
 use super::service::serve;
 use super::socket::Socket;
-use crate::tls::{KeyId, MEMBER_PROTOCOL, NODE_PROTOCOL, ServerTls};
 
 /// Boxed, as each future that hands it on would keep room for it otherwise.
 type Stream = Box<TlsStream<Socket>>;

@@ -4,7 +4,7 @@ use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 
-use crate::tls::error::Error;
+use crate::error::Error;
 
 /// The certificates in a text in PEM, each of which may have signed a server's.
 ///

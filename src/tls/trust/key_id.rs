@@ -8,8 +8,8 @@ use base64::engine::general_purpose::STANDARD;
 use rustls::pki_types::CertificateDer;
 use sha2::{Digest, Sha256};
 
-use crate::tls::error::Error;
-use crate::tls::leaf::LeafCertificate;
+use crate::error::Error;
+use crate::leaf::LeafCertificate;
 
 const PREFIX: &str = "sha256//";
 

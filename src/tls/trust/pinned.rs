@@ -8,7 +8,7 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{CertificateError, DigitallySignedStruct, OtherError, SignatureScheme};
 
 use super::key_id::KeyId;
-use crate::tls::leaf::Fingerprint;
+use crate::leaf::Fingerprint;
 
 /// Which certificates a client accepts that trusts no authorities.
 #[derive(Debug)]

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use ecconfigd_tls::{KeyId, KnownKeys, Names, ServerTls, ensure};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::server::conn::http2;
@@ -19,7 +20,6 @@ use tokio_rustls::TlsAcceptor;
 
 use crate::replication::raft::MemberInfo;
 use crate::replication::transport::link::{PeerError, PeerLink, SUSPECT_AFTER};
-use crate::tls::{KeyId, KnownKeys, Names, ServerTls, ensure};
 
 /// Less time than a slow disk takes.
 const SHORT: Duration = Duration::from_millis(10);

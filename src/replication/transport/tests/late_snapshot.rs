@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ecconfigd_base::layout::Layout;
 use ecconfigd_git::protocol::Id;
+use ecconfigd_tls::{Names, ServerTls, ensure};
 use openraft::storage::RaftStateMachine;
 use openraft::testing::StoreBuilder;
 use openraft::{RaftSnapshotBuilder, Snapshot, Vote};
@@ -17,7 +18,6 @@ use crate::replication::transport::wire::SnapshotSent;
 use crate::repository::{
     Author, BOOT, Operation, Overrides, RefTransaction, Store, SubclusterChange,
 };
-use crate::tls::{Names, ServerTls, ensure};
 
 /// Makes the subcluster `default`, without any reference.
 fn create_default(store: &Store) {

@@ -7,6 +7,8 @@
 //! A pair is *ours* if its certificate is self-signed and has our mark ([`ORGANIZATION`]). Only
 //! such a pair is renewed or overwritten without being asked. Any other belongs to the operator.
 
+#![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
+
 pub mod create_ssl_cert;
 mod error;
 mod exchange;
