@@ -119,7 +119,7 @@ fn sum(content: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::accounts::Role;
+    use crate::Role;
 
     fn entry(hash: &str) -> Option<StoredAccount> {
         Some(StoredAccount { role: Role::Reader, hash: hash.into() })

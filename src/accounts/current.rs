@@ -47,7 +47,7 @@ mod tests {
     use ecconfigd_base::layout::Layout;
 
     use super::*;
-    use crate::accounts::AccountsFile;
+    use crate::AccountsFile;
 
     #[test]
     fn a_slow_reload_does_not_bring_back_a_deleted_account() {

@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
+use ecconfigd_accounts as accounts;
 use tar::Archive;
 
 use super::manifest::{ArchiveFormat, SubclusterSummary};
 use super::reader::Reader;
 use super::{Error, file_rules};
-use crate::accounts;
 use crate::repository::{self, RepositoryFiles, RepositoryState, SubclusterName};
 
 /// How often a repository is checked before it counts as damaged: a running server may consolidate

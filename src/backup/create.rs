@@ -7,6 +7,7 @@ use std::path::Path;
 use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use ecconfigd_accounts as accounts;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_git::protocol::Id;
 
@@ -14,7 +15,6 @@ use super::file_rules::{self, INTRODUCTION, PLAIN, PRIVATE, STATE, in_repository
 use super::manifest::{self, ArchiveFormat, ArchivedMember, SubclusterSummary};
 use super::writer::Writer;
 use super::{Error, incremental};
-use crate::accounts;
 use crate::replication;
 use crate::repository::{self, RepositoryFiles, RepositoryState, SubclusterName, pack_ids};
 

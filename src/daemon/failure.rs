@@ -7,12 +7,12 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use ecconfigd_accounts as accounts;
+use ecconfigd_accounts::SERVICE;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
 use ecconfigd_tls as tls;
 
-use crate::accounts;
-use crate::accounts::SERVICE;
 use crate::backup;
 use crate::import;
 use crate::repository;

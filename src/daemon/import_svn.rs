@@ -4,6 +4,7 @@ use std::fs;
 use std::io::{BufWriter, IsTerminal, Write, stdout};
 use std::path::Path;
 
+use ecconfigd_accounts::AccountsFile;
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
@@ -14,7 +15,6 @@ use super::args::{Args, ConversionOptions, ImportOptions};
 use super::failure::Failure;
 use super::opened_state::OpenedState;
 use super::{audit, local_server, system_limits, user};
-use crate::accounts::AccountsFile;
 use crate::import::{self, AuthorMap, Conversion, DumpSource, ImportSettings};
 use crate::replication;
 use crate::repository::{Author, ImportedHistory, SubclusterName};

@@ -5,11 +5,11 @@ use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use ecconfigd_accounts::{self as accounts, ADMIN, Accounts, SERVICE};
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
 
 use super::failure::Failure;
-use crate::accounts::{self, ADMIN, Accounts, SERVICE};
 
 /// The mode of the original's password file: the original may still have to read it.
 const HTDIGEST_MODE: u32 = 0o640;

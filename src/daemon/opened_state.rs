@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU16;
 use std::time::SystemTime;
 
+use ecconfigd_accounts as accounts;
 use tokio::runtime::{self, Runtime};
 
 use super::args::Args;
@@ -12,7 +13,6 @@ use super::cluster_name::cluster_name;
 use super::failure::Failure;
 use super::lock::{self, ServerLock};
 use super::{first_start, initial_accounts, system_limits};
-use crate::accounts;
 use crate::backup;
 use crate::replication::{Log, Setting};
 use crate::repository::Store;

@@ -4,13 +4,13 @@ use std::fs;
 use std::io::{ErrorKind, IsTerminal, stderr, stdin};
 use std::path::Path;
 
+use ecconfigd_accounts::{self as accounts, Accounts, AccountsFile};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
 
 use super::args::{AccountOptions, PasswdOptions};
 use super::failure::Failure;
 use super::{audit, system_limits};
-use crate::accounts::{self, Accounts, AccountsFile};
 
 /// Sets the password of an account, which is made if that is wanted.
 ///

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use ecconfigd_accounts::{JoinTokenHash, new_join_token};
 use ecconfigd_base::audit as records;
 use ecconfigd_base::print;
 use ecconfigd_momentum::is_node_name;
@@ -9,7 +10,6 @@ use ecconfigd_momentum::is_node_name;
 use super::args::Args;
 use super::failure::Failure;
 use super::{audit, local_server, members};
-use crate::accounts::{JoinTokenHash, new_join_token};
 use crate::replication::{self, NodeKeyChange};
 
 /// Maximum time for which a token may be valid.

@@ -6,6 +6,7 @@ use std::fs;
 use std::os::unix::fs::{MetadataExt, chown};
 use std::path::Path;
 
+use ecconfigd_accounts::SERVICE;
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
 use nix::unistd::{User, geteuid};
@@ -13,7 +14,6 @@ use nix::unistd::{User, geteuid};
 use super::args::{Args, Command};
 use super::failure::Failure;
 use super::first_start;
-use crate::accounts::SERVICE;
 
 /// Becomes the user of the service, if this is root and the installation is the one below `/`.
 /// There must not be a second thread yet.

@@ -1,12 +1,12 @@
 //! `ecconfigd users`
 
+use ecconfigd_accounts::{self as accounts, Accounts, LastLogin};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
 use time::OffsetDateTime;
 
 use super::failure::Failure;
 use super::{audit, system_limits};
-use crate::accounts::{self, Accounts, LastLogin};
 
 /// Lists the accounts: role, last login at this server, and where the password is from.
 ///

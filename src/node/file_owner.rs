@@ -1,9 +1,8 @@
 //! Who owns the files that eccfg writes.
 
+use ecconfigd_accounts::SERVICE;
 use ecconfigd_base::files::Owner;
 use nix::unistd::{User, geteuid};
-
-use crate::accounts::SERVICE;
 
 /// The service's user, if this process is root's and there is such a user; else nobody is named,
 /// and files belong to the user that runs this process.

@@ -2,12 +2,13 @@
 
 use std::fs;
 
+use ecconfigd_accounts::SERVICE;
+
 use super::credentials::PasswordSource;
 use super::identity::NodeIdentity;
 use super::password::{self, CallingUser, is_account_given};
 use super::session::Session;
 use super::{Credentials, Error, remote};
-use crate::accounts::SERVICE;
 
 /// Who to log in as.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,6 +8,7 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 
+use ecconfigd_accounts::SERVICE;
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
 use nix::fcntl::{AtFlags, OFlag};
@@ -17,7 +18,6 @@ use super::Error;
 use super::login::LoginAs;
 use super::session::Session;
 use super::working_copy::WorkingCopyPaths;
-use crate::accounts::SERVICE;
 
 /// Goes on as the service's user, if root has called eccfg. What tells who the caller is and what the
 /// password is are read before, because only root may be able to.

@@ -6,11 +6,11 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ecconfigd_accounts::{self as accounts, AccountChange, ClusterAccounts, StoredAccounts};
 use tokio::task;
 use tokio::time::sleep;
 
 use super::member::Member;
-use crate::accounts::{self, AccountChange, ClusterAccounts, StoredAccounts};
 use crate::replication::proposal::entry::StateChange;
 use crate::replication::state_machine::AppliedState;
 use crate::repository::Error;

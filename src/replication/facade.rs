@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use ecconfigd_accounts::ClusterAccounts;
 use ecconfigd_base::audit::{AuditNotes, AuditRecord};
 use ecconfigd_git::protocol::{Id, member_list};
 use ecconfigd_momentum::is_same_node;
@@ -22,7 +23,6 @@ use super::membership::{Admitted, Introduction};
 use super::proposal::entry::{Outcome, StateChange};
 use super::start::Setting;
 use super::status::{LogStatus, MemberStatus, warning};
-use crate::accounts::ClusterAccounts;
 use crate::repository::{Applied, Error, InlinePack, Quarantine, SubclusterChange};
 
 /// Whoever has the repositories read again waits for so long.

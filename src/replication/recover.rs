@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 
+use ecconfigd_accounts as accounts;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_tls::{Pair, ServerTls};
 use openraft::storage::RaftStateMachine;
@@ -17,7 +18,6 @@ use super::node_keys;
 use super::raft::LogId;
 use super::state_machine::{AppliedState, StateMachine, StateStore, carry_over};
 use super::transport::Peers;
-use crate::accounts;
 use crate::repository::{Inbox, Store};
 
 /// An entry that cannot be applied within this time is given up, with those after it.

@@ -8,6 +8,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ecconfigd_accounts::AccountChange;
 use ecconfigd_git::protocol::Id;
 use tokio::task;
 use tokio::time::{sleep, timeout};
@@ -15,7 +16,6 @@ use tokio::time::{sleep, timeout};
 use super::member::Member;
 use super::proposal::entry::{Proposal, StateChange};
 use super::state_machine::state::{AppliedState, Refs};
-use crate::accounts::AccountChange;
 use crate::repository::{BOOT, Error, Findings, Operation, Snapshot, Store, SubclusterChange};
 
 /// Readers wait for so long at the start for changes that have to be applied again.

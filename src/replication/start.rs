@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU16;
 use std::{fs, io};
 
+use ecconfigd_accounts as accounts;
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_tls::ServerTls;
@@ -16,7 +17,6 @@ use super::log::{Database, IDENTITY, IfDamaged, LogStore, discard, fact, journal
 use super::member::{Member, MemberParts};
 use super::raft::Types;
 use super::stale_log::StaleLog;
-use crate::accounts;
 use crate::replication::membership::{Introduction, KeyRights, LocalMembership};
 use crate::replication::state_machine::{StateMachine, StateStore, carry_over};
 use crate::replication::transport::Peers;

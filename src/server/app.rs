@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use arc_swap::ArcSwap;
+use ecconfigd_accounts::{self as accounts, Accounts, LastLogins};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_tls::ServerTls;
@@ -39,7 +40,6 @@ use super::saved_files::SaveQueue;
 use super::shared_keys::SharedKeys;
 use super::subclusters::ChangeListener;
 use super::work_pool::WorkPool;
-use crate::accounts::{self, Accounts, LastLogins};
 use crate::notify::EventReceiver;
 use crate::replication::Log;
 use crate::repository::{RevisionFacts, Store, Subcluster};

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use ecconfigd_accounts::{Account, MAX_PASSWORD, Role, SERVICE};
 use headers::HeaderMapExt;
 use headers::authorization::{Authorization, Basic};
 use hyper::{HeaderMap, Request};
@@ -13,7 +14,6 @@ use super::error::Error;
 use super::node_identity::ProvenNode;
 use super::password_check::{self, OfferedCredentials};
 use super::request_body::{RequestBody, request_bytes};
-use crate::accounts::{Account, MAX_PASSWORD, Role, SERVICE};
 
 /// The longest name, in bytes, that is looked up.
 const MAX_NAME: usize = 64;

@@ -3,11 +3,11 @@
 use std::net::IpAddr;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use ecconfigd_accounts::{Account, Role};
 use ecconfigd_base::audit::AuditRecord;
 
 use super::error::Error;
 use super::node_identity::ProvenNode;
-use crate::accounts::{Account, Role};
 use crate::repository::Author;
 
 /// The account whose password a request brought, or the node whose key the connection has proved, and the

@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 use std::error::Error as _;
 
+use ecconfigd_accounts::REALM;
 use ecconfigd_base::events;
 use ecconfigd_git::protocol;
 use headers::{ContentRange, HeaderMapExt};
@@ -12,7 +13,6 @@ use hyper::{Response, StatusCode};
 
 use super::limits;
 use super::response::{Body, text};
-use crate::accounts::REALM;
 use crate::repository;
 
 /// Why a request was not done.

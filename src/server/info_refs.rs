@@ -1,5 +1,6 @@
 //! `GET NAME/info/refs?service=…`: the references of a subcluster, from memory.
 
+use ecconfigd_accounts::Role;
 use ecconfigd_git::protocol::{Service, Version, advertise, advertise_v2};
 use hyper::Response;
 use hyper::header::HeaderMap;
@@ -8,7 +9,6 @@ use super::caller::Caller;
 use super::error::Error;
 use super::git;
 use super::response::{Body, full};
-use crate::accounts::Role;
 use crate::repository::{BOOT, Subcluster};
 
 /// Lists the references for a fetch or a push.

@@ -9,12 +9,12 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use ecconfigd_accounts::Account;
 use tokio::sync::watch;
 
 use super::error::Error;
 use super::limits::{MAX_LOGINS, MAX_LOGINS_PER_ADDRESS};
 use super::network::network;
-use crate::accounts::Account;
 
 /// The network that an attempt comes from, and the tag of its name and password.
 type Key = (IpAddr, [u8; 32]);

@@ -4,6 +4,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use ecconfigd_accounts::{Account, Role, SERVICE};
 use ecconfigd_git::protocol::KEY_OF_OTHER_SUBCLUSTER;
 use ecconfigd_momentum::GLOBAL;
 use hyper::HeaderMap;
@@ -11,7 +12,6 @@ use hyper::HeaderMap;
 use super::app::App;
 use super::caller::Caller;
 use super::error::Error;
-use crate::accounts::{Account, Role, SERVICE};
 use crate::replication::NodeKey;
 
 /// A node whose key the connection has proved.

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use ecconfigd_accounts::JoinTokenHash;
 use ecconfigd_base::audit::AuditRecord;
 use ecconfigd_momentum::is_node_name;
 use ecconfigd_tls::KeyId;
@@ -19,7 +20,6 @@ use super::json;
 use super::password_check;
 use super::response::Body;
 use super::route::Route;
-use crate::accounts::JoinTokenHash;
 use crate::replication::{ANY_KEY, NodeKey, NodeKeyChange};
 use crate::repository::{self, SubclusterName};
 

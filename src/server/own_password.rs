@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use ecconfigd_accounts::{self as accounts, Role};
 use headers::HeaderMapExt;
 use headers::authorization::{Authorization, Basic};
 use hyper::{Method, Request, Response, StatusCode};
@@ -13,7 +14,6 @@ use super::error::Error;
 use super::json;
 use super::request_body::RequestBody;
 use super::response::Body;
-use crate::accounts::{self, Role};
 use crate::repository;
 
 #[derive(Deserialize)]

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use ecconfigd_accounts::Account;
 use ecconfigd_base::events;
 use ecconfigd_base::metrics::METRICS;
 use tokio::time::sleep;
@@ -11,7 +12,6 @@ use super::app::App;
 use super::error::Error;
 use super::login_attempts::LoginRefusal;
 use super::login_throttle::{Decision, FREE_FAILURES};
-use crate::accounts::Account;
 
 /// A name and a password that a request brought.
 pub(super) struct OfferedCredentials {

@@ -3,6 +3,7 @@
 mod prepared;
 mod rebase;
 
+use ecconfigd_accounts::Role;
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_git::protocol::{PushRequest, RefCommand, Reporting, report};
 
@@ -14,7 +15,6 @@ use super::push_options::PushOptions;
 use super::push_report::{self, CommandOutcome, of_others, result};
 use super::rollouts;
 use super::upload::Upload;
-use crate::accounts::Role;
 use crate::repository::{
     self, Applied, BOOT, ChangeSource, Judgement, Operation, Origin, OthersRevisions, PackLimits,
     PushRights, Pusher, Quarantine, ReceiveOptions, RefTransaction, RefUpdate, Subcluster,

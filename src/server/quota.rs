@@ -133,8 +133,9 @@ impl Drop for QuotaShare {
 mod tests {
     use std::net::Ipv4Addr;
 
+    use ecconfigd_accounts::{Account, Role};
+
     use super::*;
-    use crate::accounts::{Account, Role};
 
     const HERE: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
     const THERE: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 2));

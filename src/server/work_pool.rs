@@ -196,8 +196,9 @@ mod tests {
     use std::net::Ipv4Addr;
     use std::sync::mpsc;
 
+    use ecconfigd_accounts::{Account, Role};
+
     use super::*;
-    use crate::accounts::{Account, Role};
 
     const HERE: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
     const THERE: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 2));

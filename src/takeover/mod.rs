@@ -29,7 +29,7 @@ pub enum Error {
     UnknownName { kind: &'static str, name: String, known: Vec<String> },
     /// The accounts cannot be written.
     #[error(transparent)]
-    Accounts(#[from] crate::accounts::Error),
+    Accounts(#[from] ecconfigd_accounts::Error),
     /// No certificate can be made.
     #[error(transparent)]
     Tls(#[from] ecconfigd_tls::Error),

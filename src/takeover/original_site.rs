@@ -6,13 +6,13 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use ecconfigd_accounts::SvnAccess;
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_momentum::{LiveDirectory, subversion_repositories};
 
 use super::apache_conf::ApacheConf;
 use super::{CarriedRights, Error};
-use crate::accounts::SvnAccess;
 use crate::import::DumpSource;
 use crate::repository::SubclusterName;
 

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use ecconfigd_accounts::{
+    ADMIN, HtDigestLine, REALM, Role, SERVICE, SvnAccess, SvnRight, check_name, htdigest_lines,
+};
 use ecconfigd_momentum::GLOBAL;
 
 use super::Error;
-use crate::accounts::{
-    ADMIN, HtDigestLine, REALM, Role, SERVICE, SvnAccess, SvnRight, check_name, htdigest_lines,
-};
 
 /// Accounts and rules.
 #[derive(PartialEq)]

@@ -6,6 +6,7 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::Path;
 use std::time::SystemTime;
 
+use ecconfigd_accounts::AccountsFile;
 use ecconfigd_base::files::{self, ActingAsOwner, Owner};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_git::libgit2;
@@ -16,7 +17,6 @@ use nix::libc::{O_DIRECTORY, O_NOFOLLOW};
 use rustls::server::ParsedCertificate;
 
 use super::{CarriedRights, Error};
-use crate::accounts::AccountsFile;
 use crate::repository::BOOT;
 
 /// A directory that is removed when this is dropped. Its files are written while acting as its owner.

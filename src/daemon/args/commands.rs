@@ -4,10 +4,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Subcommand;
+use ecconfigd_accounts::Role;
 use ecconfigd_base::print::OutputFormat;
 
 use super::subversion::{self, ImportOptions, TakeoverOptions};
-use crate::accounts::Role;
 use crate::daemon::token::parse_time;
 use crate::repository::SubclusterName;
 use crate::validation::ReportFormat;

@@ -7,6 +7,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use ecconfigd_accounts::SERVICE;
 use ecconfigd_base::files::Owner;
 use ecconfigd_base::print;
 use ecconfigd_momentum::GLOBAL;
@@ -15,7 +16,6 @@ use nix::unistd::geteuid;
 
 use super::plan::TakeoverPlan;
 use super::{fail_if_any, switch, undo};
-use crate::accounts::SERVICE;
 use crate::daemon::args::{Args, ConversionOptions};
 use crate::daemon::failure::Failure;
 use crate::daemon::{first_start, import_svn};

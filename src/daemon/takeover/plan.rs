@@ -4,13 +4,13 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
 use clap::{CommandFactory, Parser};
+use ecconfigd_accounts::{ADMIN, Role, SERVICE};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::package_switch;
 use ecconfigd_base::print;
 use nix::sys::statvfs::statvfs;
 use nix::unistd::{AccessFlags, access};
 
-use crate::accounts::{ADMIN, Role, SERVICE};
 use crate::daemon::args::{Args, TakeoverOptions};
 use crate::daemon::extra_args::ExtraArgs;
 use crate::daemon::failure::Failure;

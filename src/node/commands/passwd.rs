@@ -1,9 +1,9 @@
 //! `eccfg passwd`: changes the password of the account that asks.
 
+use ecconfigd_accounts::read_new_password;
 use hyper::Method;
 use serde_json::json;
 
-use crate::accounts::read_new_password;
 use crate::node::credentials::PasswordSource;
 use crate::node::login::LoginAs;
 use crate::node::session::Session;

@@ -2,7 +2,8 @@
 
 use std::io::{IsTerminal, stdin};
 
-use crate::accounts::SERVICE;
+use ecconfigd_accounts::SERVICE;
+
 use crate::node::login::LoginAs;
 use crate::node::session::Session;
 use crate::node::working_copy::WorkingCopy;

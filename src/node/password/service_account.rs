@@ -5,12 +5,12 @@ use std::io::{self, ErrorKind, Read};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
+use ecconfigd_accounts::SERVICE;
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
 use nix::libc::O_NOFOLLOW;
 
 use super::first_line;
-use crate::accounts::SERVICE;
 use crate::node::credentials::PasswordSource;
 use crate::node::file_owner::file_owner;
 use crate::node::{Credentials, Error, remote, state_directory};

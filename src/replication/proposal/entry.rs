@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use ecconfigd_accounts as accounts;
 use ecconfigd_base::audit::AuditRecord;
 use ecconfigd_git::protocol::Id;
 use serde::{Deserialize, Serialize};
 
-use crate::accounts;
 use crate::replication::state_machine::node_keys::NodeKeyChange;
 use crate::replication::state_machine::outbox::OutboxChange;
 use crate::repository::{Applied, Error, InlinePack, Overrides, SubclusterChange, SubclusterName};

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use ecconfigd_accounts::StoredAccounts;
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::snapshot::SubclusterState;
 use super::state::{AppliedState, Refs};
-use crate::accounts::StoredAccounts;
 use crate::replication::log::{Database, IDENTITY, STATE_BEFORE_TABLES, fact};
 use crate::replication::membership::Admissions;
 use crate::replication::raft::{LogId, Membership};
@@ -87,11 +87,11 @@ pub(in crate::replication) fn carry_over(database: &Database) -> io::Result<()> 
 mod tests {
     use std::path::PathBuf;
 
+    use ecconfigd_accounts::Role;
     use flate2::read::GzDecoder;
     use tempfile::TempDir;
 
     use super::*;
-    use crate::accounts::Role;
 
     /// See the README beside it.
     const LOG: &[u8] = include_bytes!("../../../tests/cluster/logs/before-tables.tar.gz");

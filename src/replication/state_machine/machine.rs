@@ -3,6 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
+use ecconfigd_accounts as accounts;
 use ecconfigd_base::metrics::METRICS;
 use openraft::storage::RaftStateMachine;
 use openraft::{
@@ -17,7 +18,6 @@ use super::out_of_order::AppliedAhead;
 use super::snapshot::{self, SnapshotManifest, SubclusterState};
 use super::state::AppliedState;
 use super::state_store::StateStore;
-use crate::accounts;
 use crate::replication::log::{CommittedEntries, LeaderAppend};
 use crate::replication::proposal::entry::{Outcome, Refusal};
 use crate::replication::proposal::pending::PendingProposals;

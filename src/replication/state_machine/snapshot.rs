@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
+use ecconfigd_accounts::StoredAccounts;
 use ecconfigd_base::audit::AuditRecord;
 use serde::{Deserialize, Serialize};
 
-use crate::accounts::StoredAccounts;
 use crate::replication::membership::Admissions;
 use crate::replication::state_machine::StateTable;
 use crate::replication::state_machine::node_keys::NodeKeys;

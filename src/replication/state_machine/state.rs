@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use ecconfigd_accounts::StoredAccount;
 use ecconfigd_base::audit::{AuditRecord, ForcedRevision};
 use ecconfigd_git::protocol::Id;
 
@@ -11,7 +12,6 @@ use super::outbox::Outbox;
 use super::pushers::Pushers;
 use super::snapshot::SubclusterState;
 use super::table::{StateTable, StoredTable};
-use crate::accounts::StoredAccount;
 use crate::replication::log::{APPLIED, Database, Row};
 use crate::replication::membership::Admissions;
 use crate::replication::proposal::entry::{Proposal, StateChange};

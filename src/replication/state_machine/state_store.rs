@@ -40,7 +40,7 @@ pub(in crate::replication) struct StateStore {
     advanced: Notify,
     accounts_changed: watch::Sender<()>,
     node_keys_changed: watch::Sender<()>,
-    /// See [`crate::accounts::OfCluster`].
+    /// See [`ecconfigd_accounts::OfCluster`].
     old_names: ArcSwap<BTreeSet<String>>,
     /// Has an entry that could not be applied be retried at once.
     pub(in crate::replication) retry_now: Notify,
@@ -239,7 +239,7 @@ impl StateStore {
         self.node_keys_changed.subscribe()
     }
 
-    /// See [`crate::accounts::OfCluster`].
+    /// See [`ecconfigd_accounts::OfCluster`].
     pub(in crate::replication) fn old_names(&self) -> BTreeSet<String> {
         (**self.old_names.load()).clone()
     }
@@ -307,10 +307,10 @@ impl std::fmt::Debug for StateStore {
 
 #[cfg(test)]
 mod tests {
+    use ecconfigd_accounts::{AccountChange, Role, StoredAccount};
     use ecconfigd_git::protocol::Id;
 
     use super::*;
-    use crate::accounts::{AccountChange, Role, StoredAccount};
     use crate::replication::proposal::entry::{Proposal, StateChange};
     use crate::replication::state_machine::node_keys::{NodeKey, NodeKeyChange};
     use crate::repository::{

@@ -1,6 +1,7 @@
 //! Changes that come twice: in the log, as the answer to whoever proposed them was lost, or out of it,
 //! as the server was killed before it had written down that they were made.
 
+use ecconfigd_accounts::{self as accounts, AccountChange, Role};
 use ecconfigd_git::protocol::Id;
 use git2::{Repository, Signature, Time};
 use openraft::storage::RaftStateMachine;
@@ -8,7 +9,6 @@ use openraft::testing::StoreBuilder;
 use openraft::{CommittedLeaderId, Entry, EntryPayload};
 
 use super::openraft_suite::Builder;
-use crate::accounts::{self, AccountChange, Role};
 use crate::replication::proposal::entry::{Outcome, Proposal, Refusal, StateChange};
 use crate::replication::raft::LogId;
 use crate::replication::state_machine::machine::StateMachine;

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use ecconfigd_accounts as accounts;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_tls::{Names, ServerTls, ensure};
 use openraft::testing::{StoreBuilder, Suite};
 use tempfile::TempDir;
 
-use crate::accounts;
 use crate::replication::log::database::Database;
 use crate::replication::log::store::LogStore;
 use crate::replication::raft::{StorageError, Types};

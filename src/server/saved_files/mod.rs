@@ -9,6 +9,7 @@ mod queue;
 use std::io::Read;
 use std::sync::Arc;
 
+use ecconfigd_accounts::Role;
 use ecconfigd_momentum::is_node_name;
 use hyper::{Request, Response, StatusCode};
 
@@ -21,7 +22,6 @@ use super::request_body::RequestBody;
 use super::response::Body;
 use super::upload::Upload;
 use super::{auth, json, node_identity};
-use crate::accounts::Role;
 use crate::repository::{SavedFile, Subcluster};
 
 /// The directory of addresses in which files can be saved: the branch `running`.

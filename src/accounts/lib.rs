@@ -6,6 +6,8 @@
 //! change that is made on one member is pending in a file beside it ([`AccountChange`]) until it
 //! has been committed to the log.
 
+#![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
+
 mod changes;
 mod current;
 mod entry;
