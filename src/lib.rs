@@ -67,7 +67,6 @@ pub mod daemon;
 pub mod fuzzing;
 mod import;
 pub mod node;
-mod notify;
 pub mod replication;
 pub mod repository;
 mod rollout;

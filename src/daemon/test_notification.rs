@@ -3,10 +3,10 @@
 use ecconfigd_base::audit;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
+use ecconfigd_notify::Event;
 
 use super::cluster_name::cluster_name;
 use super::failure::Failure;
-use crate::notify::Event;
 use crate::repository::settings_on_disk;
 use crate::validation::{SETTINGS_FILE, read_receivers};
 

@@ -2,12 +2,12 @@
 
 use ecconfigd_momentum::Address;
 use ecconfigd_momentum::config::{Diagnostic, Scope, Stanza, Value};
+use ecconfigd_notify::{EventChannel, EventKind, EventReceiver, Mail, Webhook};
 use lettre::message::Mailbox;
 use strum::VariantArray;
 
 use super::access_settings::network;
 use super::settings::{self, NETWORKS, SettingForm, invalid, texts};
-use crate::notify::{EventChannel, EventKind, EventReceiver, Mail, Webhook};
 
 /// Maximum number of receivers: each has a copy of an event in the log.
 const MAX_RECEIVERS: usize = 16;

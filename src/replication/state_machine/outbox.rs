@@ -1,9 +1,9 @@
 //! The notifications that are to be sent, and the last that were: a part of the replicated state.
 
+use ecconfigd_notify::Event;
 use serde::{Deserialize, Serialize};
 
 use super::table::StateTable;
-use crate::notify::Event;
 
 /// Maximum number of notifications that are kept. The oldest go first, and those that wait go last.
 const MAX_NOTIFICATIONS: usize = 2_000;

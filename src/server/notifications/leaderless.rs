@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ecconfigd_notify::{Event, EventKind, EventReceiver};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::INTERVAL;
-use crate::notify::{Event, EventKind, EventReceiver};
 use crate::server::app::App;
 
 /// No election takes so long.

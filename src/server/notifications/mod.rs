@@ -10,13 +10,13 @@ mod sender;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ecconfigd_notify::{EventKind, EventReceiver};
 use tokio::task;
 use tokio::time::{Instant, sleep};
 
 use self::observer::Observer;
 use self::sender::NotificationSender;
 use super::app::App;
-use crate::notify::{EventKind, EventReceiver};
 
 /// How often the cluster is looked at.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use ecconfigd_notify::{Event, EventKind, EventReceiver};
 use strum::VariantArray;
 
-use crate::notify::{Event, EventKind, EventReceiver};
 use crate::replication::{Observation, Outbox, OutboxChange};
 use crate::repository::{Head, RevisionFacts, Subcluster};
 use crate::rollout::RolloutState;

@@ -4,9 +4,9 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
+use ecconfigd_notify::{Event, EventReceiver};
 use tokio::task::{self, JoinSet};
 
-use crate::notify::{Event, EventReceiver};
 use crate::replication::{Notification, OutboxChange};
 use crate::server::app::App;
 

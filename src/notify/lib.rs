@@ -6,6 +6,8 @@
 //! | `webhook`, `destination` | a signed request over TLS, and to which addresses none goes |
 //! | `mail` | a message by SMTP |
 
+#![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
+
 mod destination;
 mod event;
 mod mail;
