@@ -69,7 +69,6 @@ mod import;
 pub mod node;
 pub mod replication;
 pub mod repository;
-mod rollout;
 pub mod server;
 mod takeover;
 pub mod validation;

@@ -1,8 +1,8 @@
 //! What a person may say with a push: `git push -o force-invalid=REASON`, `-o now`, `-o waves=…` and `-o bake=…`.
 
+use ecconfigd_fleet::rollout::PlanRequest;
 use ecconfigd_git::protocol::{BAKE, FORCE_INVALID, NOW, WAVES};
 
-use crate::rollout::PlanRequest;
 use crate::validation::MAX_BAKE;
 
 /// Maximum number of characters of a reason, which is kept with the revision.

@@ -1,10 +1,10 @@
 //! In which waves revisions go out: the stanzas `rollout` and `group` of the [settings](super::settings).
 
+use ecconfigd_fleet::rollout::{Plan, PlanRequest, Wave};
 use ecconfigd_momentum::config::{Diagnostic, ParseError, Scope, Value};
 
 use super::NodeSettings;
 use super::settings::{self, SETTINGS_FILE, Settings, invalid};
-use crate::rollout::{Plan, PlanRequest, Wave};
 
 /// The time that a node has beyond that of its mail server, in seconds: its check may take half of it.
 const NODE_PATIENCE: u32 = 60;

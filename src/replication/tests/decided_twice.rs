@@ -2,6 +2,7 @@
 //! as the server was killed before it had written down that they were made.
 
 use ecconfigd_accounts::{self as accounts, AccountChange, Role};
+use ecconfigd_fleet::rollout::{Rollouts, Target};
 use ecconfigd_git::protocol::Id;
 use git2::{Repository, Signature, Time};
 use openraft::storage::RaftStateMachine;
@@ -13,7 +14,6 @@ use crate::replication::proposal::entry::{Outcome, Proposal, Refusal, StateChang
 use crate::replication::raft::LogId;
 use crate::replication::state_machine::machine::StateMachine;
 use crate::repository::{self, Applied, Author, Head, Overrides, RefTransaction, RefUpdate, Store};
-use crate::rollout::{Rollouts, Target};
 
 const BOOT: &str = "refs/heads/boot";
 

@@ -5,10 +5,10 @@ use std::path::Path;
 use std::{fs, io};
 
 use ecconfigd_base::files;
+use ecconfigd_fleet::rollout::Rollouts;
 use serde::{Deserialize, Serialize};
 
 use crate::repository::{Applied, Author, Error, FILE_MODE, Subcluster};
-use crate::rollout::Rollouts;
 
 /// The name of the file in the repository.
 pub(in crate::repository) const FILE: &str = "ecconfigd-orders.json";

@@ -2,12 +2,12 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use ecconfigd_fleet::rollout::Rollouts;
 use ecconfigd_git::protocol::Id;
 use git2::{Signature, Time};
 use serde::{Deserialize, Serialize};
 
 use crate::repository::Error;
-use crate::rollout::Rollouts;
 
 /// A change of one subcluster. Applying it a second time changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
+use ecconfigd_fleet::rollout::Plan;
 use ecconfigd_git::libgit2;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
@@ -11,7 +12,6 @@ use git2::{ErrorCode, ObjectType, Oid, Repository};
 
 use super::site_files::RevisionTree;
 use crate::repository::{BOOT, Error, Store};
-use crate::rollout::Plan;
 use crate::validation::{Policy, SETTINGS_FILE, read_plan};
 
 /// The settings with a mistake of which the journal has been told last.

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use ecconfigd_fleet::rollout::RolloutState;
 use ecconfigd_notify::{Event, EventKind, EventReceiver};
 use strum::VariantArray;
 
 use crate::replication::{Observation, Outbox, OutboxChange};
 use crate::repository::{Head, RevisionFacts, Subcluster};
-use crate::rollout::RolloutState;
 use crate::server::app::App;
 use crate::server::fleet::{self, FleetRow, NodeCondition};
 use crate::server::node_reports::AllReports;

@@ -4,6 +4,9 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ecconfigd_fleet::rollout::{
+    NodeState, Order, Rollout, RolloutState, Rollouts, Step, decide, over,
+};
 use tokio::task;
 use tokio::time::sleep;
 
@@ -12,7 +15,6 @@ use super::orders::{newest, propose, rollouts_of};
 use super::progress::{count_nodes, has_registered_node, node_state, trusted_reports};
 use super::watched::Watched;
 use crate::repository::{Author, Error, Subcluster};
-use crate::rollout::{NodeState, Order, Rollout, RolloutState, Rollouts, Step, decide, over};
 use crate::server::app::App;
 use crate::server::node_reports::ReceivedReport;
 use crate::server::subclusters::ChangeListener;

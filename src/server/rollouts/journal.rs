@@ -1,9 +1,9 @@
 //! What the journal is told of rollouts.
 
 use ecconfigd_base::events;
+use ecconfigd_fleet::rollout::{RolloutState, Rollouts};
 
 use crate::repository::Subcluster;
-use crate::rollout::{RolloutState, Rollouts};
 
 /// Tells what has happened.
 pub(super) fn tell(subcluster: &Subcluster, before: &Rollouts, after: &Rollouts) {

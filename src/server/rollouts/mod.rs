@@ -1,5 +1,5 @@
 //! Revisions that go out to the nodes in waves: how the state of that changes, and who changes it. What it means is in
-//! [`crate::rollout`].
+//! [`ecconfigd_fleet::rollout`].
 
 mod driver;
 mod journal;

@@ -1,11 +1,11 @@
 //! Changes of the replicated state of rollouts.
 
+use ecconfigd_fleet::rollout::{Order, PlanRequest, RequestedPlan, Rollouts, Target};
 use ecconfigd_git::protocol::{Id, RefCommand};
 
 use crate::repository::{
     Author, Error, Operation, RefTransaction, Snapshot, Subcluster, SubclusterChange,
 };
-use crate::rollout::{Order, PlanRequest, RequestedPlan, Rollouts, Target};
 use crate::server::app::App;
 use crate::validation::requested_plan;
 

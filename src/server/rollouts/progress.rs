@@ -3,12 +3,12 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
+use ecconfigd_fleet::rollout::{NodeState, Progress, Rollout, Rollouts};
 use ecconfigd_momentum::GLOBAL;
 
 use super::watched::Watched;
 use crate::replication::NodeKey;
 use crate::repository::Subcluster;
-use crate::rollout::{NodeState, Progress, Rollout, Rollouts};
 use crate::server::app::App;
 use crate::server::limits::NODE_GONE_AFTER;
 use crate::server::node_reports::{AllReports, ReceivedReport, ReloadResult, Timestamp};

@@ -3,7 +3,8 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-use crate::rollout::{Rollout, Target};
+use ecconfigd_fleet::rollout::{Rollout, Target};
+
 use crate::server::node_reports::{ReceivedReport, Timestamp};
 
 /// A node that does not wait for changes asks within this time.

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use ecconfigd_fleet::rollout::{Order, RolloutState, Rollouts, Target};
 use ecconfigd_git::protocol::Id;
 use hyper::{Method, Request, Response, StatusCode};
 use serde::{Deserialize, Serialize};
 
 use super::administrator::Administrator;
 use crate::repository;
-use crate::rollout::{Order, RolloutState, Rollouts, Target};
 use crate::server::app::App;
 use crate::server::caller::Caller;
 use crate::server::error::Error;

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use ecconfigd_fleet::rollout::RolloutState;
 use ecconfigd_git::protocol::Id;
 use hyper::{Request, Response, StatusCode};
 use serde::Serialize;
 
 use crate::repository::{RUNNING, Snapshot};
-use crate::rollout::RolloutState;
 use crate::server::app::App;
 use crate::server::error::{Error, unreadable};
 use crate::server::json;

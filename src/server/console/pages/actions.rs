@@ -1,12 +1,12 @@
 //! What administrators change here. It takes the way of a push, with all rules and checks.
 
+use ecconfigd_fleet::rollout::Order;
 use ecconfigd_git::protocol::{Id, NEEDS_APPROVAL, RefCommand};
 use hyper::Response;
 
 use super::changes::add_changes;
 use super::phrases::revisions;
 use crate::repository::{self, ChangeSource, NewFiles};
-use crate::rollout::Order;
 use crate::server::console::html::{HtmlForm, Page, Paragraph, see_other};
 use crate::server::console::parameters::address;
 use crate::server::console::visit::{Location, Visit};
