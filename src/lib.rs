@@ -71,4 +71,3 @@ pub mod replication;
 pub mod repository;
 pub mod server;
 mod takeover;
-pub mod validation;

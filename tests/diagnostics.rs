@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
-use ecconfigd::validation::{Examined, Files, Format, Policy, Site, examine, human, judge_all};
 use ecconfigd_momentum::config::Code;
+use ecconfigd_validation::{Examined, Files, Format, Policy, Site, examine, human, judge_all};
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/diagnostics.md");
 

@@ -4,9 +4,8 @@ use std::env;
 use std::io::IsTerminal;
 use std::os::fd::AsFd;
 
+use ecconfigd_validation::Look;
 use terminal_size::terminal_size_of;
-
-use crate::validation::Look;
 
 /// What a piece of text is.
 #[derive(Clone, Copy, Debug)]

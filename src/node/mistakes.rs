@@ -3,12 +3,12 @@
 use std::io::stderr;
 
 use ecconfigd_momentum::config::Severity;
+use ecconfigd_validation::{Report, human, human_in};
 
 use super::check::Comparison;
 use super::colours::Colours;
 use super::remote;
 use super::session::Session;
-use crate::validation::{Report, human, human_in};
 
 /// Shows what is wrong with a change; with `--quiet`, errors only.
 pub fn tell_mistakes(session: &Session, comparison: &Comparison<'_>, report: &Report) {

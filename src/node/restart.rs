@@ -3,6 +3,7 @@
 
 use std::fs;
 
+use ecconfigd_validation::{RestartNeeded, counted};
 use git2::Oid;
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +16,6 @@ use super::printable::printable;
 use super::reload::reload_command;
 use super::session::Session;
 use super::working_copy::{GLOBAL, WorkingCopy, WorkingCopyPaths, remove_file};
-use crate::validation::{RestartNeeded, counted};
 
 /// How many options are listed.
 const LISTED: usize = 5;

@@ -1,7 +1,8 @@
 //! What administrators have decided for this node, in the file `ecconfigd.conf` of the subcluster `global`.
 
+use ecconfigd_validation::{NodeSettings, SETTINGS_FILE};
+
 use super::working_copy::WorkingCopy;
-use crate::validation::{NodeSettings, SETTINGS_FILE};
 
 /// The settings as they were checked out: a local change of them has no effect, and neither has a file with a mistake.
 pub fn node_settings(working_copy: &WorkingCopy) -> NodeSettings {

@@ -11,6 +11,7 @@ use ecconfigd_base::layout::Layout;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_notify::EventReceiver;
 use ecconfigd_tls::ServerTls;
+use ecconfigd_validation::{AccessSettings, read_receivers};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{Mutex, watch};
 use tokio::task;
@@ -43,7 +44,6 @@ use super::subclusters::ChangeListener;
 use super::work_pool::WorkPool;
 use crate::replication::Log;
 use crate::repository::{RevisionFacts, Store, Subcluster};
-use crate::validation::{AccessSettings, read_receivers};
 
 /// The state that all requests share.
 pub struct App {

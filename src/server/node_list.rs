@@ -4,13 +4,13 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 
 use ecconfigd_git::protocol::Id;
+use ecconfigd_validation::read_groups;
 use serde::Serialize;
 
 use super::app::App;
 use super::json;
 use super::limits::NODE_GONE_AFTER;
 use super::node_reports::{ReceivedReport, ReloadResult, ReportedSubcluster, Timestamp};
-use crate::validation::read_groups;
 
 /// One subcluster of one node.
 #[derive(Serialize)]

@@ -86,7 +86,7 @@ impl CommitRules {
     }
 
     /// Whose a signature is, for people; none if there is none.
-    pub(crate) fn describe(&self, signature: &CommitSignature) -> Option<String> {
+    pub fn describe(&self, signature: &CommitSignature) -> Option<String> {
         match signature {
             CommitSignature::Missing => None,
             CommitSignature::Invalid => Some("INVALID".to_owned()),

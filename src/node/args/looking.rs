@@ -4,8 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 pub use ecconfigd_base::print::OutputFormat;
-
-use crate::validation::ReportFormat;
+use ecconfigd_validation::ReportFormat;
 
 #[derive(Debug, Args)]
 pub struct DiffOptions {

@@ -1,11 +1,11 @@
 //! Finds out whether a change can need a restart of the mail server. Most changes do not, and then the other files
 //! need not be read.
 
+use ecconfigd_validation::{self as validation, Examined, Format, examine, examine_size};
 use git2::{Oid, Repository};
 
 use crate::node::Error;
 use crate::node::working_copy::{FileVersion, WorkingCopy, difference};
-use crate::validation::{self, Examined, Format, examine, examine_size};
 
 /// Whether the files that differ between two commits of each checkout have other options that need a restart, or
 /// other includes. Only changed files with the name of a configuration file are read.

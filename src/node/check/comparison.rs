@@ -1,13 +1,14 @@
 //! Judges the files before and after a change.
 
+use ecconfigd_validation::{
+    Format, Policy, Report, RestartNeeded, SETTINGS_FILE, Site, judge, judge_all, restarts,
+};
+
 use super::examinations::{Examinations, ExaminedSide};
 use super::files::{FilesByPath, Part};
 use super::without_includes;
 use crate::node::Error;
 use crate::node::working_copy::GLOBAL;
-use crate::validation::{
-    Format, Policy, Report, RestartNeeded, SETTINGS_FILE, Site, judge, judge_all, restarts,
-};
 
 /// Where the nodes have the files of `global`.
 pub const GLOBAL_PREFIX: &str = "global/";

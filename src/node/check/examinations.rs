@@ -8,10 +8,10 @@ use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::thread;
 
+use ecconfigd_validation::{self as validation, Examined, Format, examine};
 use git2::Oid;
 
 use super::files::FilesByPath;
-use crate::validation::{self, Examined, Format, examine};
 
 /// The number of files that are examined faster than a thread is started.
 const FILES_OF_THREAD: usize = 100;

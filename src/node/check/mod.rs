@@ -23,10 +23,9 @@ pub use clone::GitClone;
 pub use comparison::Comparison;
 use comparison::GLOBAL_PREFIX;
 use ecconfigd_momentum::config::Code;
+use ecconfigd_validation::Report;
 pub use files::Part;
 pub use single_file::judge_file;
-
-use crate::validation::Report;
 
 /// The report without includes that lead nowhere, because not all files are known.
 fn without_includes(mut report: Report) -> Report {

@@ -3,8 +3,9 @@
 use std::io;
 use std::sync::Arc;
 
+use ecconfigd_validation::{Examined, Files, Format, Policy, Report, Site, examine, judge_all};
+
 use super::without_includes;
-use crate::validation::{Examined, Files, Format, Policy, Report, Site, examine, judge_all};
 
 /// Any name of a configuration file.
 const CONFIGURATION: &str = "file.conf";

@@ -5,6 +5,8 @@ use std::env;
 use std::io::stdout;
 use std::path::Path;
 
+use ecconfigd_validation::{Report, ReportFormat, counted};
+
 use crate::node::Error;
 use crate::node::args::CheckOptions;
 use crate::node::caller_files::CallerFiles;
@@ -13,7 +15,6 @@ use crate::node::colours::Colours;
 use crate::node::path_argument::{is_within, resolve};
 use crate::node::session::Session;
 use crate::node::working_copy::{WorkingCopy, WorkingCopyPaths};
-use crate::validation::{Report, ReportFormat, counted};
 
 /// The git clone that `--wc` names, or that the caller's shell stands in. On a node, that must be a clone of a
 /// subcluster: others have nothing to do with the configuration.

@@ -1,5 +1,6 @@
 //! `eccfg commit`: commits the local changes.
 
+use ecconfigd_validation::{CommitRules, SETTINGS_FILE};
 use git2::Oid;
 
 use super::commit_selection::changes_to_commit;
@@ -20,7 +21,6 @@ use crate::node::working_copy::{
     BOOT, Checkout, FileEdits, FileStatus, FileVersion, LocalChange, TreeFiles, WorkingCopy,
     WorkingCopyLock, blocking_file, with_edits,
 };
-use crate::validation::{CommitRules, SETTINGS_FILE};
 
 pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
     let (lock, working_copy) = session.lock_working_copy()?;

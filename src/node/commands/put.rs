@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use ecconfigd_validation::RUNNING_FILE;
+
 use crate::node::Error;
 use crate::node::args::PutOptions;
 use crate::node::commit_and_push::{NewCommit, RUNNING, commit_and_push, print_result};
@@ -17,7 +19,6 @@ use crate::node::shell::{command_output, console_command};
 use crate::node::working_copy::{
     BOOT, FILE, FileVersion, LINK, TreeFiles, blocking_file, parent_directories,
 };
-use crate::validation::RUNNING_FILE;
 
 /// What the mail server's console is asked, so that it prints the running configuration. `config show`
 /// leaves out what nested scopes hold.

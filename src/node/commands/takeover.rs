@@ -2,6 +2,7 @@
 
 use ecconfigd_base::package_switch::{self, SwitchStep};
 use ecconfigd_momentum::{Address, AddressError, GLOBAL, RepoSource, subversion_repositories};
+use ecconfigd_validation::SETTINGS_FILE;
 use git2::Oid;
 
 use super::first_contact::FirstContact;
@@ -16,7 +17,6 @@ use crate::node::working_copy::{
     Checkout, Judges, MergeStrategy, UpdateOutcome, WorkingCopy, WorkingCopyLock, WorkingCopyPaths,
 };
 use crate::node::{Error, cluster_boot_file, update_messages};
-use crate::validation::SETTINGS_FILE;
 
 /// Maximum number of files that a warning lists.
 const MAX_LISTED: usize = 50;

@@ -3,6 +3,7 @@
 use std::fs;
 
 use ecconfigd_momentum::IncludeTarget;
+use ecconfigd_validation::drifted_options;
 use git2::ObjectType;
 
 use crate::node::Error;
@@ -10,7 +11,6 @@ use crate::node::noted_commits::ids;
 use crate::node::printable::printable_beginning;
 use crate::node::session::Session;
 use crate::node::working_copy::{WorkingCopy, remove_file};
-use crate::validation::drifted_options;
 
 /// How many options are named.
 const LISTED: usize = 3;

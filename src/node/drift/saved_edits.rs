@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use ecconfigd_validation::EDITS_FILE;
 use git2::{ObjectType, Oid};
 
 use super::local_edits;
@@ -12,7 +13,6 @@ use crate::node::patch::{PatchForm, PatchStyle};
 use crate::node::remote::Remote;
 use crate::node::session::Session;
 use crate::node::working_copy::WorkingCopy;
-use crate::validation::EDITS_FILE;
 
 /// Maximum number of bytes of the patch: it stays in the history of the branch `running`.
 const MAX_PATCH: usize = 256 << 10;

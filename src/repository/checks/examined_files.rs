@@ -4,10 +4,10 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use ecconfigd_base::bounded_cache::BoundedCache;
+use ecconfigd_validation::{Examined, Format, examine, examine_size};
 use git2::{Oid, Repository};
 
 use crate::repository::Error;
-use crate::validation::{Examined, Format, examine, examine_size};
 
 /// Maximum number of bytes that it takes.
 pub const MAX_EXAMINED_BYTES: usize = 8 << 20;

@@ -2,10 +2,10 @@
 
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_momentum::config::{Position, decode};
+use ecconfigd_validation::{FileDiagnostic, Report, human};
 
 use super::site_files::SiteFiles;
 use crate::repository::{Error, Subcluster};
-use crate::validation::{FileDiagnostic, Report, human};
 
 /// Maximum number of mistakes that are shown. The others are counted.
 const MAX_SHOWN: usize = 10;

@@ -8,11 +8,11 @@ use ecconfigd_git::libgit2;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::config::ParseError;
+use ecconfigd_validation::{Policy, SETTINGS_FILE, read_plan};
 use git2::{ErrorCode, ObjectType, Oid, Repository};
 
 use super::site_files::RevisionTree;
 use crate::repository::{BOOT, Error, Store};
-use crate::validation::{Policy, SETTINGS_FILE, read_plan};
 
 /// The settings with a mistake of which the journal has been told last.
 #[derive(Default)]

@@ -2,11 +2,11 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
+use ecconfigd_validation::Site;
 use git2::Oid;
 
 use super::site_files::{RevisionTree, SiteFiles};
 use crate::repository::Error;
-use crate::validation::Site;
 
 /// Maximum number of bytes that they take.
 pub const MAX_SITE_BYTES: usize = 6 << 20;

@@ -2,13 +2,13 @@
 
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_validation::{Files, Format, Policy, Report, Site, judge, may_need_restart};
 use git2::Repository;
 
 use super::Findings;
 use super::site_files::{RevisionTree, SiteFiles};
 use crate::repository::policy::changed_paths;
 use crate::repository::{Error, Store, Subcluster};
-use crate::validation::{Files, Format, Policy, Report, Site, judge, may_need_restart};
 
 /// Maximum number of revisions among which an earlier one with the same files is looked for.
 const MAX_EARLIER: usize = 1_000;

@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_validation::{Examined, Files, Format};
 use git2::{ObjectType, Oid, Repository, Tree};
 
 use super::ExaminedFiles;
 use crate::repository::Error;
 use crate::repository::policy::MAX_DEPTH;
-use crate::validation::{Examined, Files, Format};
 
 /// Maximum number of files that are looked at together.
 const MAX_FILES: usize = 50_000;

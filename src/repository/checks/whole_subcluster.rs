@@ -7,6 +7,7 @@ use std::path::Path;
 use ecconfigd_git::libgit2;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_validation::{Policy, Report, Site, judge_all};
 use git2::{ErrorCode, Repository};
 
 use super::global::read_policy;
@@ -14,7 +15,6 @@ use super::site_files::{RevisionTree, SiteFiles};
 use super::{ExaminedFiles, Findings, LiveChange};
 use crate::repository::refs::snapshot::ref_on_disk;
 use crate::repository::{BOOT, Error, PreparedChange, Store, SubclusterName};
-use crate::validation::{Policy, Report, Site, judge_all};
 
 /// What is wrong in a subcluster, with the files that the report names.
 #[derive(Debug, Default)]

@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use ecconfigd_git::commit_signature::{CommitSignature, fingerprint};
 use ecconfigd_git::protocol::{NEEDS_APPROVAL, RefCommand};
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_validation::{CommitRules, SETTINGS_FILE};
 use git2::{Oid, Repository};
 
 use super::{Pusher, changed_between};
 use crate::repository::{BOOT, ChangeProposal, Error};
-use crate::validation::{CommitRules, SETTINGS_FILE};
 
 /// Maximum number of commits of one push that are judged one by one.
 const MAX_COMMITS: usize = 1_000;

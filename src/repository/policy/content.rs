@@ -2,7 +2,7 @@
 //!
 //! A new check for files that no node could check out belongs into
 //! [`NewObjects::check_file`], which is called once for each new file with its path. One for what the mail
-//! server would not understand belongs into [`crate::validation`].
+//! server would not understand belongs into [`ecconfigd_validation`].
 
 use std::collections::HashSet;
 

@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 
 use ecconfigd_git::protocol::{Id, RefCommand};
+use ecconfigd_validation::CommitRules;
 use git2::{ErrorClass, ErrorCode, ObjectType, Oid, Repository};
 
 use super::changed_paths::changed_between;
@@ -14,7 +15,6 @@ use crate::repository::checks::LiveChange;
 use crate::repository::proposals::{APPROVALS, PROPOSALS, base_of, is_proposal_name};
 use crate::repository::refs::ref_names;
 use crate::repository::{BOOT, Error, Findings, Quarantine, RUNNING, Store, Subcluster};
-use crate::validation::CommitRules;
 
 /// Maximum number of changed paths that are listed for the log.
 const MAX_PATHS: usize = 20;

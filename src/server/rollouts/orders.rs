@@ -2,12 +2,12 @@
 
 use ecconfigd_fleet::rollout::{Order, PlanRequest, RequestedPlan, Rollouts, Target};
 use ecconfigd_git::protocol::{Id, RefCommand};
+use ecconfigd_validation::requested_plan;
 
 use crate::repository::{
     Author, Error, Operation, RefTransaction, Snapshot, Subcluster, SubclusterChange,
 };
 use crate::server::app::App;
-use crate::validation::requested_plan;
 
 /// Has all nodes keep what they have when the live configuration is about to move, if revisions go out in waves. The
 /// leader then decides who gets the new one. Blocks.

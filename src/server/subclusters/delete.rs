@@ -1,6 +1,7 @@
 //! `DELETE /subclusters/NAME`, and `PUT /subclusters/NAME/undelete` for as long as the repository is kept.
 
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_validation::{CommitRules, SETTINGS_FILE};
 use hyper::{Response, StatusCode};
 use serde_json::json;
 
@@ -10,7 +11,6 @@ use crate::repository::{DAYS_KEPT, SubclusterName};
 use crate::server::error::Error;
 use crate::server::json;
 use crate::server::response::Body;
-use crate::validation::{CommitRules, SETTINGS_FILE};
 
 /// The subcluster that nodes get if nobody says otherwise.
 const DEFAULT: &str = "default";

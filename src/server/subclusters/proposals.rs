@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ecconfigd_git::protocol::Id;
+use ecconfigd_validation::CommitRules;
 use hyper::{Response, StatusCode};
 use serde::Serialize;
 
@@ -12,7 +13,6 @@ use crate::server::caller::Caller;
 use crate::server::error::Error;
 use crate::server::response::Body;
 use crate::server::{json, node_identity};
-use crate::validation::CommitRules;
 
 /// Maximum number of proposals of one subcluster that are listed.
 const MAX_LISTED: usize = 200;

@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 
 use ecconfigd_momentum::config::{Assignment, Code, Diagnostic, Value, Word};
 
-use crate::validation::options::{Fact, OptionScope};
+use crate::options::{Fact, OptionScope};
 
 /// Options whose values are addresses and networks.
 const NETWORKS: [&str; 3] = ["relay_hosts", "prohibited_hosts", "skip_hosts"];

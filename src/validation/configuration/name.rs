@@ -3,7 +3,7 @@
 use ecconfigd_momentum::config::{Code, Diagnostic, Span, Value, Word};
 
 use super::value;
-use crate::validation::options::{Fact, OptionScope, similar, similar_fact, spelled_like};
+use crate::options::{Fact, OptionScope, similar, similar_fact, spelled_like};
 
 /// What every module understands.
 const COMMON_TO_MODULES: [&str; 2] = ["enabled", "debug_level"];
@@ -64,7 +64,7 @@ fn unknown(name: Word<'_>, value: Option<&Value<'_>>, meant: &str) -> Diagnostic
 
 /// What is wrong with a known option or stanza that stands in these scopes. Modules may give a meaning to
 /// their options everywhere, so only those of the server itself are judged.
-pub(in crate::validation) fn wrong_scope(
+pub(crate) fn wrong_scope(
     name: &str,
     span: Span,
     known: &[Fact],

@@ -2,11 +2,11 @@
 
 use ecconfigd_momentum::config::{Assignment, Diagnostic, Span, Value};
 
-use crate::validation::options::{Fact, OptionScope};
+use crate::options::{Fact, OptionScope};
 
 /// What a file says, as far as other files matter for it.
 #[derive(Clone, Debug, Default)]
-pub(in crate::validation) struct Outline {
+pub(crate) struct Outline {
     /// What is wrong wherever the file is included.
     pub faults: Vec<Fault>,
     /// The statements outside of all stanzas.
@@ -21,14 +21,14 @@ pub(in crate::validation) struct Outline {
 
 /// A mistake in a statement with this name, which administrators may allow.
 #[derive(Clone, Debug)]
-pub(in crate::validation) struct Fault {
+pub(crate) struct Fault {
     pub name: Box<str>,
     pub diagnostic: Diagnostic,
 }
 
 /// An option or a stanza whose scope is that of the includes through which the file is read.
 #[derive(Clone, Debug)]
-pub(in crate::validation) struct TopLevel {
+pub(crate) struct TopLevel {
     pub name: Box<str>,
     pub span: Span,
     pub known: &'static [Fact],
@@ -37,7 +37,7 @@ pub(in crate::validation) struct TopLevel {
 }
 
 #[derive(Clone, Debug)]
-pub(in crate::validation) struct OutlineInclude {
+pub(crate) struct OutlineInclude {
     pub path: Box<str>,
     pub span: Span,
     pub place: Place,
@@ -45,7 +45,7 @@ pub(in crate::validation) struct OutlineInclude {
 
 /// The name of a stanza that must exist somewhere.
 #[derive(Clone, Debug)]
-pub(in crate::validation) struct Reference {
+pub(crate) struct Reference {
     /// It is the argument of one of these.
     pub stanzas: &'static [OptionScope],
     pub name: Box<str>,
@@ -54,7 +54,7 @@ pub(in crate::validation) struct Reference {
 
 /// An option of which a change takes effect only when the mail server is started again.
 #[derive(Clone, Debug)]
-pub(in crate::validation) struct Restart {
+pub(crate) struct Restart {
     pub name: Box<str>,
     pub place: Place,
     /// The same number for the same option of the same stanza.
@@ -67,7 +67,7 @@ pub(in crate::validation) struct Restart {
 
 /// The scope of a statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(in crate::validation) enum Place {
+pub(crate) enum Place {
     /// That of the includes through which the file is read.
     TopLevel,
     Stanza(OptionScope),
@@ -146,7 +146,7 @@ fn are_same<T>(these: &[T], others: &[T], is_same: impl Fn(&T, &T) -> bool) -> b
 
 impl Place {
     /// Whether it is certainly or probably a scope of the server itself, and of no module.
-    pub(in crate::validation) fn is_core(self) -> bool {
+    pub(crate) fn is_core(self) -> bool {
         match self {
             Self::TopLevel => true,
             Self::Stanza(scope) => scope.is_core(),
@@ -156,7 +156,7 @@ impl Place {
 
     /// Whether a change of this option takes effect only when the mail server is started again, if it
     /// stands here.
-    pub(in crate::validation) fn needs_restart(self, known: &[Fact]) -> bool {
+    pub(crate) fn needs_restart(self, known: &[Fact]) -> bool {
         let may_stand_here = |fact: &Fact| match self {
             Self::TopLevel => true,
             Self::Stanza(scope) => fact.scopes.contains(&scope),

@@ -6,7 +6,7 @@ use std::collections::hash_map::Entry;
 use ecconfigd_momentum::config::{Assignment, Code, Diagnostic};
 
 use super::hash_of;
-use crate::validation::options::{Fact, Form};
+use crate::options::{Fact, Form};
 
 /// The options that have been read so far.
 #[derive(Default)]

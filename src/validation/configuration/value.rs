@@ -3,7 +3,7 @@
 use ecconfigd_momentum::config::{Code, Diagnostic, Value, Word};
 
 use super::outline::is_reference;
-use crate::validation::options::{Fact, Form, similar};
+use crate::options::{Fact, Form, similar};
 
 /// The manuals write the first eight, and some defaults the others.
 const BOOLEANS: [&str; 10] =

@@ -12,14 +12,14 @@ const BEGIN: &str = "-----BEGIN ";
 
 /// The first certificate and the first private key of a file.
 #[derive(Clone, Debug, Default)]
-pub(in crate::validation) struct Certificates {
+pub(crate) struct Certificates {
     pub certificate: Option<ExaminedCertificate>,
     /// The private key: where it stands, and its public half as in [`ExaminedCertificate::key`].
     pub private_key: Option<(Span, u64)>,
 }
 
 #[derive(Clone, Debug)]
-pub(in crate::validation) struct ExaminedCertificate {
+pub(crate) struct ExaminedCertificate {
     pub span: Span,
     /// When it expires, in seconds since 1970.
     pub end: i64,
@@ -29,7 +29,7 @@ pub(in crate::validation) struct ExaminedCertificate {
 
 /// Reads a file. Encrypted keys and other blocks are left out. A damaged certificate is returned as a
 /// mistake.
-pub(in crate::validation) fn certificates(text: &str) -> (Certificates, Option<Diagnostic>) {
+pub(crate) fn certificates(text: &str) -> (Certificates, Option<Diagnostic>) {
     let mut found = Certificates::default();
     let mut blocks = text.match_indices(BEGIN).map(|(start, _)| (start, &text[start..]));
     let is_certificate = |block: &str| block[BEGIN.len()..].starts_with("CERTIFICATE-----");

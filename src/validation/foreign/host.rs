@@ -4,7 +4,7 @@ use ecconfigd_momentum::config::{Code, Diagnostic, Span};
 use ecconfigd_momentum::{ClusterBoot, ClusterBootError, Environment};
 
 /// The first mistake in a `cluster.boot`.
-pub(in crate::validation) fn cluster_boot(text: &str) -> Option<Diagnostic> {
+pub(crate) fn cluster_boot(text: &str) -> Option<Diagnostic> {
     let error = ClusterBoot::parse(text).err()?;
     let line = match error {
         ClusterBootError::NoClusterName => 1,
@@ -16,7 +16,7 @@ pub(in crate::validation) fn cluster_boot(text: &str) -> Option<Diagnostic> {
 }
 
 /// The lines of an `environment` that are left out.
-pub(in crate::validation) fn environment(text: &str) -> Vec<Diagnostic> {
+pub(crate) fn environment(text: &str) -> Vec<Diagnostic> {
     let warning = |bad: ecconfigd_momentum::BadLine| {
         let message = format!("this line is left out: {}", bad.problem);
         Diagnostic::warning(line_span(text, bad.line), Code::InvalidEnvironment, message)

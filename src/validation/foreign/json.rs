@@ -6,7 +6,7 @@ use serde::de::IgnoredAny;
 use super::{invalid, offset};
 
 /// The first mistake in a JSON file.
-pub(in crate::validation) fn json(text: &str) -> Option<Diagnostic> {
+pub(crate) fn json(text: &str) -> Option<Diagnostic> {
     let error = serde_json::from_str::<IgnoredAny>(text).err()?;
     let (line, column) = (error.line(), error.column());
     let message = error.to_string().replace(&format!(" at line {line} column {column}"), "");

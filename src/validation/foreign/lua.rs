@@ -18,7 +18,7 @@ const SHALLOW: usize = 40;
 const STACK: usize = 16 << 20;
 
 /// The first mistake in a Lua script.
-pub(in crate::validation) fn lua(text: &str) -> Option<Diagnostic> {
+pub(crate) fn lua(text: &str) -> Option<Diagnostic> {
     // The parser panics at backticks outside of strings, which are no Lua, and perhaps at something else.
     // That must not keep anybody from changing the script.
     let without_backticks = text.replace('`', "@");

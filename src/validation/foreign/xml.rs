@@ -9,7 +9,7 @@ use super::{invalid, offset};
 const MAX_NODES: u32 = 200_000;
 
 /// The first mistake in an XML file.
-pub(in crate::validation) fn xml(text: &str) -> Option<Diagnostic> {
+pub(crate) fn xml(text: &str) -> Option<Diagnostic> {
     let options = ParsingOptions { allow_dtd: true, nodes_limit: MAX_NODES, entity_resolver: None };
     let error = match Document::parse_with_options(text, options) {
         // An entity may be defined in a file that is not read here.

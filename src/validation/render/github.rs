@@ -4,7 +4,7 @@ use ecconfigd_momentum::config::Severity;
 
 use super::Content;
 use super::texts::Texts;
-use crate::validation::Report;
+use crate::Report;
 
 /// The report as workflow commands. `content` returns the content of a file that the report names.
 pub fn github(report: &Report, content: &Content<'_>) -> String {

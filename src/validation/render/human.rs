@@ -11,7 +11,7 @@ use super::Content;
 use super::ansi::Ansi;
 use super::snippet::Snippet;
 use super::texts::Texts;
-use crate::validation::{FileDiagnostic, Report};
+use crate::{FileDiagnostic, Report};
 
 /// More than this nobody reads at once.
 const MAX_SHOWN: usize = 100;

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::Content;
 use super::texts::Texts;
-use crate::validation::{FileDiagnostic, Report};
+use crate::{FileDiagnostic, Report};
 
 /// The report as JSON. `content` returns the content of a file that the report names.
 pub fn json(report: &Report, content: &Content<'_>) -> Value {

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::Content;
 use super::texts::Texts;
-use crate::validation::{FileDiagnostic, Report};
+use crate::{FileDiagnostic, Report};
 
 /// What a path may have in a URI as it is.
 const PATH: &AsciiSet =

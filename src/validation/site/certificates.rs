@@ -8,7 +8,7 @@ use time::OffsetDateTime;
 
 use super::Site;
 use super::findings::SiteFindings;
-use crate::validation::foreign::ExaminedCertificate;
+use crate::foreign::ExaminedCertificate;
 
 /// Reports them. A key belongs to the certificate in the same file, or to that in the file with the same
 /// name and another ending.

@@ -1,7 +1,7 @@
 //! Files that include each other for ever.
 
 use super::{Inclusion, Site};
-use crate::validation::site::tree::IncludedFiles;
+use crate::site::tree::IncludedFiles;
 
 /// The includes that lead back to a file through which they are read.
 pub(super) fn cycles(site: &Site) -> Vec<&Inclusion> {

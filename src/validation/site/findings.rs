@@ -7,9 +7,9 @@ use ecconfigd_momentum::config::{Code, Diagnostic};
 use super::places::places;
 use super::tree::IncludedFiles;
 use super::{Site, certificates, cycle, references};
-use crate::validation::Policy;
-use crate::validation::configuration::{OutlineInclude, Place, TopLevel, wrong_scope};
-use crate::validation::options::similar;
+use crate::Policy;
+use crate::configuration::{OutlineInclude, Place, TopLevel, wrong_scope};
+use crate::options::similar;
 
 /// Maximum number of proposals that are looked for, each among all files.
 const MAX_PROPOSALS: usize = 20;
@@ -31,10 +31,7 @@ impl SiteFindings<'_> {
 
 impl Site {
     /// What is wrong with the files, by their paths, apart from what each says by itself.
-    pub(in crate::validation) fn findings(
-        &self,
-        policy: &Policy,
-    ) -> BTreeMap<&str, Vec<Diagnostic>> {
+    pub(crate) fn findings(&self, policy: &Policy) -> BTreeMap<&str, Vec<Diagnostic>> {
         let mut findings = SiteFindings { policy, found: BTreeMap::new() };
         let places = places(self);
         for (file, places) in places.iter().enumerate() {

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::Site;
-use crate::validation::configuration::Place;
-use crate::validation::options::OptionScope;
+use crate::configuration::Place;
+use crate::options::OptionScope;
 
 /// The files with which the mail server and the cluster manager begin.
 const ROOTS: [&str; 3] = ["ecelerity.conf", "eccluster.conf", "ecelerity-cluster.conf"];

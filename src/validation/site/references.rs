@@ -7,8 +7,8 @@ use ecconfigd_momentum::config::{Code, Diagnostic, Severity};
 use super::Site;
 use super::findings::SiteFindings;
 use super::tree::IncludedFiles;
-use crate::validation::configuration::{Place, Reference};
-use crate::validation::options::{OptionScope, similar};
+use crate::configuration::{Place, Reference};
+use crate::options::{OptionScope, similar};
 
 /// Maximum number of proposals that are looked for, each among all names.
 const MAX_PROPOSALS: usize = 20;

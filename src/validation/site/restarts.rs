@@ -6,9 +6,9 @@ use ecconfigd_momentum::config::{Severity, Span};
 
 use super::Site;
 use super::places::places;
-use crate::validation::Examined;
-use crate::validation::configuration::{Place, Restart};
-use crate::validation::options::facts;
+use crate::Examined;
+use crate::configuration::{Place, Restart};
+use crate::options::facts;
 
 /// An option that a running mail server does not read again.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

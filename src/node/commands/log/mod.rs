@@ -3,6 +3,7 @@
 mod revision_text;
 mod selection;
 
+use ecconfigd_validation::{CommitRules, SETTINGS_FILE};
 use serde_json::Value;
 
 use self::revision_text::{RevisionText, SEPARATOR};
@@ -16,7 +17,6 @@ use crate::node::printable::printable_list;
 use crate::node::quick_question::subcluster_at_server;
 use crate::node::session::Session;
 use crate::node::working_copy::Checkout;
-use crate::validation::{CommitRules, SETTINGS_FILE};
 
 pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
     let working_copy = session.working_copy()?;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use ecconfigd_git::commit_signature::CommitSignature;
+use ecconfigd_validation::CommitRules;
 use git2::Commit;
 use serde_json::{Value, json};
 
@@ -16,7 +17,6 @@ use crate::node::patch::{PatchForm, PatchStyle};
 use crate::node::printable::printable;
 use crate::node::session::Session;
 use crate::node::working_copy::Checkout;
-use crate::validation::CommitRules;
 
 /// Stands between revisions, as with Subversion.
 pub const SEPARATOR: &str =

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use ecconfigd_momentum::{GLOBAL, IncludeTarget};
+use ecconfigd_validation::{EDITS_FILE, RUNNING_FILE, drifted_options};
 
 use super::reported_node::{ReportedNode, count_nodes, read_rows};
 use super::{keep_wanted, warn_of_silent_members};
@@ -11,7 +12,6 @@ use crate::node::login::LoginAs;
 use crate::node::patch::foreign_patch;
 use crate::node::remote::{self, Remote};
 use crate::node::session::Session;
-use crate::validation::{EDITS_FILE, RUNNING_FILE, drifted_options};
 
 /// Shows the drift of all nodes, of those of a subcluster, or of one.
 ///

@@ -4,10 +4,10 @@ use std::ops::Range;
 
 use askama::Template;
 use ecconfigd_momentum::config::{Diagnostic, Kind, parse};
+use ecconfigd_validation::{Format, examine};
 
 use super::Phrase;
 use super::blocks::shown;
-use crate::validation::{Format, examine};
 
 /// Maximum number of bytes of a file that gets colours and diagnostics: parsing takes many times its memory.
 const MAX_PARSED: usize = 256 << 10;

@@ -2,6 +2,7 @@
 
 use ecconfigd_fleet::rollout::Order;
 use ecconfigd_git::protocol::{Id, NEEDS_APPROVAL, RefCommand};
+use ecconfigd_validation::counted;
 use hyper::Response;
 
 use super::changes::add_changes;
@@ -15,7 +16,6 @@ use crate::server::push::Push;
 use crate::server::push_options::PushOptions;
 use crate::server::response::Body;
 use crate::server::subclusters::{RolloutStatus, give_order};
-use crate::validation::counted;
 
 /// How many of the revisions that a rollback undoes are listed.
 const LISTED: usize = 50;

@@ -2,11 +2,12 @@
 
 use std::time::{Duration, Instant};
 
+use ecconfigd_validation::counted;
+
 use crate::repository::BrowsedPath;
 use crate::server::console::html::{DiffRows, Heading, HtmlForm, Page, Paragraph, Phrase};
 use crate::server::console::visit::{Location, Visit};
 use crate::server::error::Error;
-use crate::validation::counted;
 
 /// How many files a page compares.
 const FILES: usize = 20;

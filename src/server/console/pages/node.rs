@@ -1,6 +1,7 @@
 //! One node: what it runs, why it has failed, and its drift.
 
 use ecconfigd_momentum::{GLOBAL, IncludeTarget};
+use ecconfigd_validation::{EDITS_FILE, RUNNING_FILE, drifted_options};
 
 use super::phrases::{self, ago, revision_of};
 use crate::repository::{self, BrowsedPath, MAX_TEXT, PathContent};
@@ -8,7 +9,6 @@ use crate::server::console::html::{FactList, HtmlTable, Page, Paragraph, Phrase,
 use crate::server::console::visit::Visit;
 use crate::server::error::Error;
 use crate::server::fleet::{FleetRow, NodeCondition};
-use crate::validation::{EDITS_FILE, RUNNING_FILE, drifted_options};
 
 /// How many machines with one name are shown.
 const MACHINES: usize = 4;

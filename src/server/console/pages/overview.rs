@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::SystemTime;
 
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_validation::counted;
 use strum::VariantArray;
 
 use super::cluster::member_table;
@@ -17,7 +18,6 @@ use crate::server::error::Error;
 use crate::server::fleet::NodeCondition;
 use crate::server::fleet::{self, ConditionCounts};
 use crate::server::subclusters::RolloutStatus;
-use crate::validation::counted;
 
 /// How many failed nodes are named, and how many proposals of a subcluster.
 const NAMED: usize = 5;

@@ -1,6 +1,7 @@
 //! One revision: who and why, where it runs, and what it changes.
 
 use ecconfigd_base::print::utc;
+use ecconfigd_validation::{CommitRules, counted};
 
 use super::changes::add_changes;
 use super::{actions, phrases};
@@ -10,7 +11,6 @@ use crate::server::console::parameters::address;
 use crate::server::console::visit::{Location, Visit};
 use crate::server::error::Error;
 use crate::server::subclusters::RolloutStatus;
-use crate::validation::{CommitRules, counted};
 
 pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     let at = visit.location()?;

@@ -1,6 +1,6 @@
 //! Mistakes within one configuration file.
 
-use crate::validation::tests::Written;
+use crate::tests::Written;
 
 /// What is said of an ecelerity.conf: code, line, and help.
 fn said(text: &str) -> Vec<String> {

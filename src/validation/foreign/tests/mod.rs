@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use crate::validation::tests::Written;
+use crate::tests::Written;
 
 fn said(path: &str, text: &str) -> Vec<String> {
     Written::new(&[(path, text)]).said()

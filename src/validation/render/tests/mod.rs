@@ -4,7 +4,7 @@ use ecconfigd_momentum::config::{Severity, Span};
 use serde_json::json;
 
 use super::*;
-use crate::validation::{FileDiagnostic, Format, Report, examine};
+use crate::{FileDiagnostic, Format, Report, examine};
 
 const TEXT: &str = "Relay_Hosts = (\n\t\"192.0.2.0/24\"\n)\nESMTP_Listener {\n\tPort 25\n";
 

@@ -1,7 +1,7 @@
 //! Mistakes that only several files together show.
 
-use crate::validation::tests::Written;
-use crate::validation::{Format, Policy, examine, judge, judge_all, may_need_restart, restarts};
+use crate::tests::Written;
+use crate::{Format, Policy, examine, judge, judge_all, may_need_restart, restarts};
 
 const ROOT: &str = "default/ecelerity.conf";
 

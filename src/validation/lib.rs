@@ -16,6 +16,8 @@
 //!
 //! Nothing here reads a file: whoever asks hands over the content ([`Files`]).
 
+#![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
+
 mod access_settings;
 mod commit_rules;
 mod configuration;
