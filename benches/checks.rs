@@ -5,8 +5,8 @@ use std::hint::black_box;
 use std::path::Path;
 
 use criterion::{BatchSize, Criterion, criterion_group, criterion_main};
-use ecconfigd::repository::{BOOT, ChangeSource, PushRights, Pusher, Store, judge};
 use ecconfigd_git::protocol::{Id, RefCommand};
+use ecconfigd_repository::{BOOT, ChangeSource, PushRights, Pusher, Store, judge};
 use git2::{Oid, Repository, Signature};
 
 const DIRECTORIES: usize = 100;

@@ -4,7 +4,7 @@ use std::hint::black_box;
 use std::path::Path;
 
 use criterion::{Criterion, criterion_group, criterion_main};
-use ecconfigd::repository::{BOOT, Store};
+use ecconfigd_repository::{BOOT, Store};
 use git2::{Repository, Signature};
 
 const SUBCLUSTERS: usize = 20;

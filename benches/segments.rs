@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use criterion::{BatchSize, BenchmarkId, Criterion, criterion_group, criterion_main};
-use ecconfigd::repository::{BOOT, Store, Subcluster};
 use ecconfigd_git::protocol::{FetchRequest, V2Command, encode_fetch, parse_v2};
+use ecconfigd_repository::{BOOT, Store, Subcluster};
 use git2::{Oid, Repository, Signature};
 
 const REVISIONS: usize = 129;

@@ -5,11 +5,11 @@ use std::time::SystemTime;
 
 use criterion::{BenchmarkId, Criterion, criterion_group, criterion_main};
 use ecconfigd::replication::{Log, Setting};
-use ecconfigd::repository::{
-    Author, BOOT, Operation, RefTransaction, RefUpdate, Store, SubclusterChange,
-};
 use ecconfigd_accounts::{self as accounts, Role, StoredAccount, StoredAccounts};
 use ecconfigd_base::layout::Layout;
+use ecconfigd_repository::{
+    Author, BOOT, Operation, RefTransaction, RefUpdate, Store, SubclusterChange,
+};
 use ecconfigd_tls::{Names, ServerTls, ensure};
 use git2::{Oid, Repository, Signature};
 use tokio::runtime::Runtime;

@@ -68,6 +68,5 @@ pub mod fuzzing;
 mod import;
 pub mod node;
 pub mod replication;
-pub mod repository;
 pub mod server;
 mod takeover;

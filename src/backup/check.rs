@@ -7,12 +7,12 @@ use std::thread;
 use std::time::Duration;
 
 use ecconfigd_accounts as accounts;
+use ecconfigd_repository::{self as repository, RepositoryFiles, RepositoryState, SubclusterName};
 use tar::Archive;
 
 use super::manifest::{ArchiveFormat, SubclusterSummary};
 use super::reader::Reader;
 use super::{Error, file_rules};
-use crate::repository::{self, RepositoryFiles, RepositoryState, SubclusterName};
 
 /// How often a repository is checked before it counts as damaged: a running server may consolidate
 /// packs while they are read.

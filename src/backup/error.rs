@@ -3,8 +3,9 @@
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
+use ecconfigd_repository as repository;
+
 use super::limits::MAX_ENTRIES;
-use crate::repository;
 
 /// Why a backup cannot be created, checked or restored.
 #[derive(Debug, thiserror::Error)]

@@ -1,8 +1,9 @@
 //! The files that an archive may contain. No other file is written into an archive, or extracted
 //! from one.
 
+use ecconfigd_repository::{FileKind, SubclusterName, file_kind};
+
 use super::limits::{MAX_FILE, MAX_FORMAT, MAX_MANIFEST, MAX_PACK};
-use crate::repository::{FileKind, SubclusterName, file_kind};
 
 /// The directory in the archive with the files of the server.
 pub(super) const STATE: &str = "ecconfigd";

@@ -7,6 +7,7 @@ use std::io::{self, Read};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
+use ecconfigd_repository::SubclusterName;
 use serde::de::DeserializeOwned;
 use tar::{Archive, Entries, EntryType};
 
@@ -16,7 +17,6 @@ use super::file_rules::{self, in_repository, rule_for};
 use super::limits::MAX_ENTRIES;
 use super::manifest::{self, ArchiveFormat, Manifest};
 use super::{Error, incremental};
-use crate::repository::SubclusterName;
 
 const NO_TAR: &str = "it is no tar archive; if it is compressed, unpack it first, as with zcat FILE | ecconfigd restore -";
 

@@ -5,11 +5,11 @@ use std::process::ExitCode;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
 use ecconfigd_git::libgit2;
+use ecconfigd_repository::{Error, SubclusterName, WholeReport};
 use ecconfigd_validation::{Look, ReportFormat};
 
 use super::failure::Failure;
 use super::system_limits;
-use crate::repository::{Error, SubclusterName, WholeReport};
 
 /// Judges the live files of a subcluster, all as if they were new. The exit code tells whether there are
 /// errors.

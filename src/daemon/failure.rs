@@ -11,11 +11,11 @@ use ecconfigd_accounts as accounts;
 use ecconfigd_accounts::SERVICE;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
+use ecconfigd_repository as repository;
 use ecconfigd_tls as tls;
 
 use crate::backup;
 use crate::import;
-use crate::repository;
 use crate::takeover;
 
 /// The target of the log line with the message. It is logged at all log levels.

@@ -9,14 +9,14 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use ecconfigd_base::layout::Layout;
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_repository::{
+    Author, Operation, PreparedChange, Store, SubclusterChange, SubclusterName,
+};
 use nix::sys::stat::{Mode, umask};
 
 use super::failure::Failure;
 use crate::import::IMPORT_TAG;
 use crate::replication::{self, Log};
-use crate::repository::{
-    Author, Operation, PreparedChange, Store, SubclusterChange, SubclusterName,
-};
 
 /// The subclusters that every installation has.
 const REPOSITORIES: [&str; 2] = ["global", "default"];

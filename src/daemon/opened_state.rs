@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicU16;
 use std::time::SystemTime;
 
 use ecconfigd_accounts as accounts;
+use ecconfigd_repository::Store;
 use tokio::runtime::{self, Runtime};
 
 use super::args::Args;
@@ -15,7 +16,6 @@ use super::lock::{self, ServerLock};
 use super::{first_start, initial_accounts, system_limits};
 use crate::backup;
 use crate::replication::{Log, Setting};
-use crate::repository::Store;
 
 pub(super) struct OpenedState {
     pub(super) log: Log,

@@ -4,11 +4,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ecconfigd_repository::{Snapshot, SubclusterName};
 use tokio::time::sleep;
 
 use super::certificate::Certificate;
 use super::notify;
-use crate::repository::{Snapshot, SubclusterName};
 use crate::server::App;
 
 /// Maximum number of subclusters that the line names. The others are counted.

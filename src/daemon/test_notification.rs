@@ -4,11 +4,11 @@ use ecconfigd_base::audit;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
 use ecconfigd_notify::Event;
+use ecconfigd_repository::settings_on_disk;
 use ecconfigd_validation::{SETTINGS_FILE, read_receivers};
 
 use super::cluster_name::cluster_name;
 use super::failure::Failure;
-use crate::repository::settings_on_disk;
 
 /// Sends a test to one receiver.
 ///

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use ecconfigd_momentum::LiveDirectory;
+use ecconfigd_repository::{BOOT, RUNNING, is_ordinary_ref};
 use git2::{ObjectType, Oid};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
@@ -12,7 +13,6 @@ use super::file_system::FileSystem;
 use super::import_tag::IMPORT_TAG;
 use super::trees::Trees;
 use super::{Error, ImportSettings, authors};
-use crate::repository::{BOOT, RUNNING, is_ordinary_ref};
 
 /// By Subversion's convention, each directory in one of these is a branch or a tag.
 pub const CONTAINERS: [&str; 2] = ["branches", "tags"];

@@ -4,6 +4,7 @@ use std::io::BufRead;
 use std::path::Path;
 
 use ecconfigd_momentum::LiveDirectory;
+use ecconfigd_repository::RefUpdate;
 use git2::ObjectType;
 use tempfile::NamedTempFile;
 
@@ -17,7 +18,6 @@ use super::survey::Survey;
 use super::trees::Trees;
 use super::verify::Verification;
 use super::{AuthorMap, Error};
-use crate::repository::RefUpdate;
 
 /// How a dump is converted, and for which subcluster.
 pub struct ImportSettings<'a> {

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use ecconfigd_git::protocol::Id;
+use ecconfigd_repository::{BOOT, RefUpdate, is_from_templates};
 use git2::{Oid, Repository};
 
 use super::branches::SvnBranches;
 use super::import_tag::{IMPORT_TAG, ImportTag};
 use super::{Error, ImportSettings};
-use crate::repository::{BOOT, RefUpdate, is_from_templates};
 
 #[derive(Default)]
 pub struct Destination {

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use ecconfigd_base::print;
 use ecconfigd_momentum::{LineEnding, LiveDirectory, is_subversion_metadata};
+use ecconfigd_repository::BOOT;
 use git2::{Commit, FileMode, Oid, Repository};
 use md5::{Digest, Md5};
 
@@ -15,7 +16,6 @@ use super::directory::{hex, join};
 use super::dump::properties;
 use super::import_tag::ImportTag;
 use super::trees::LINK_PREFIX;
-use crate::repository::BOOT;
 
 /// Writes the revisions of `boot` after this one, or after the last imported one, and returns their numbers.
 ///

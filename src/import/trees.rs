@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use ecconfigd_momentum::is_subversion_metadata;
+use ecconfigd_repository::refuse_entry;
 use git2::{FileMode, ObjectType, Oid};
 
 use super::Error;
@@ -10,7 +11,6 @@ use super::directory::{SvnNode, join};
 use super::dump::MAX_TEXT;
 use super::pack_writer::DeltaPackWriter;
 use super::text_store::{TextId, TextStore};
-use crate::repository::refuse_entry;
 
 /// What stands before the target of a link in a file with the property `svn:special`.
 pub const LINK_PREFIX: &[u8] = b"link ";

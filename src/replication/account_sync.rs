@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ecconfigd_accounts::{self as accounts, AccountChange, ClusterAccounts, StoredAccounts};
+use ecconfigd_repository::Error;
 use tokio::task;
 use tokio::time::sleep;
 
 use super::member::Member;
 use crate::replication::proposal::entry::StateChange;
 use crate::replication::state_machine::AppliedState;
-use crate::repository::Error;
 
 /// How soon what could not be done is tried again.
 const PAUSE: Duration = Duration::from_secs(1);

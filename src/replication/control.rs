@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use ecconfigd_base::audit::AuditRecord;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_repository::ImportedHistory;
 use ecconfigd_tls::{Pair, ServerTls};
 use hyper::StatusCode;
 use serde::de::DeserializeOwned;
@@ -19,7 +20,6 @@ use super::status::MemberStatus;
 use super::transport::{
     ADMITTED, AUDIT, IMPORT, MEMBERS, NODE_KEY, PeerError, PeerLink, REVOKE, TRY_ADDRESS,
 };
-use crate::repository::ImportedHistory;
 
 /// Time limit for an answer: the server asks the other members meanwhile.
 const ASK_TIME: Duration = Duration::from_secs(10);

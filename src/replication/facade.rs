@@ -10,6 +10,7 @@ use ecconfigd_accounts::ClusterAccounts;
 use ecconfigd_base::audit::{AuditNotes, AuditRecord};
 use ecconfigd_git::protocol::{Id, member_list};
 use ecconfigd_momentum::is_same_node;
+use ecconfigd_repository::{Applied, Error, InlinePack, Quarantine, SubclusterChange};
 use ecconfigd_tls::KeyId;
 use rustls::ServerConfig;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -23,7 +24,6 @@ use super::membership::{Admitted, Introduction};
 use super::proposal::entry::{Outcome, StateChange};
 use super::start::Setting;
 use super::status::{LogStatus, MemberStatus, warning};
-use crate::repository::{Applied, Error, InlinePack, Quarantine, SubclusterChange};
 
 /// Whoever has the repositories read again waits for so long.
 const REPAIR_TIME: Duration = Duration::from_secs(10);

@@ -1,8 +1,9 @@
 //! A history from Subversion becomes one entry of the log.
 
+use ecconfigd_repository::{Error, ImportedHistory};
+
 use super::Log;
 use super::member::Member;
-use crate::repository::{Error, ImportedHistory};
 
 impl Log {
     /// Imports a history, all of it or nothing. Blocks.

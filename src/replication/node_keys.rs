@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ecconfigd_base::files;
+use ecconfigd_repository::Error;
 use tokio::sync::watch;
 use tokio::task;
 use tokio::time::sleep;
@@ -15,7 +16,6 @@ use super::facade::Log;
 use super::member::Member;
 use super::proposal::entry::{Outcome, StateChange};
 use super::state_machine::node_keys::{NodeKey, NodeKeyChange, NodeKeys};
-use crate::repository::Error;
 
 /// How soon a copy that could not be written is written again.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);

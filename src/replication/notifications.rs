@@ -1,8 +1,9 @@
 //! The door to the replicated outbox.
 
+use ecconfigd_repository::Error;
+
 use super::proposal::entry::StateChange;
 use super::{Log, Outbox, OutboxChange};
-use crate::repository::Error;
 
 impl Log {
     /// The outbox as this member has applied it.

@@ -7,6 +7,7 @@ use std::{fs, io};
 
 use ecconfigd_accounts as accounts;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_repository::{Inbox, Store};
 use ecconfigd_tls::{Pair, ServerTls};
 use openraft::storage::RaftStateMachine;
 use tokio::runtime;
@@ -18,7 +19,6 @@ use super::node_keys;
 use super::raft::LogId;
 use super::state_machine::{AppliedState, StateMachine, StateStore, carry_over};
 use super::transport::Peers;
-use crate::repository::{Inbox, Store};
 
 /// An entry that cannot be applied within this time is given up, with those after it.
 const ENTRY_TIME: Duration = Duration::from_secs(10);

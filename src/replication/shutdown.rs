@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use ecconfigd_git::protocol::UNKNOWN_OUTCOME;
+use ecconfigd_repository::Error;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::member::Member;
-use crate::repository::Error;
 
 /// Time limit for a commit once another member leads.
 const LAST_COMMITS_TIME: Duration = Duration::from_secs(3);

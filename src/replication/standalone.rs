@@ -10,13 +10,13 @@ use std::time::Duration;
 
 use ecconfigd_accounts::AccountChange;
 use ecconfigd_git::protocol::Id;
+use ecconfigd_repository::{BOOT, Error, Findings, Operation, Snapshot, Store, SubclusterChange};
 use tokio::task;
 use tokio::time::{sleep, timeout};
 
 use super::member::Member;
 use super::proposal::entry::{Proposal, StateChange};
 use super::state_machine::state::{AppliedState, Refs};
-use crate::repository::{BOOT, Error, Findings, Operation, Snapshot, Store, SubclusterChange};
 
 /// Readers wait for so long at the start for changes that have to be applied again.
 const START_TIME: Duration = Duration::from_secs(5);

@@ -8,6 +8,7 @@ use std::{fs, io};
 use ecconfigd_accounts as accounts;
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_repository::{Inbox, Store};
 use ecconfigd_tls::ServerTls;
 use openraft::Entry;
 use serde::{Deserialize, Serialize};
@@ -20,7 +21,6 @@ use super::stale_log::StaleLog;
 use crate::replication::membership::{Introduction, KeyRights, LocalMembership};
 use crate::replication::state_machine::{StateMachine, StateStore, carry_over};
 use crate::replication::transport::Peers;
-use crate::repository::{Inbox, Store};
 
 /// What a member is, beside its log.
 #[derive(Clone, Debug, Serialize, Deserialize)]

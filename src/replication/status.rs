@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ecconfigd_base::metrics::METRICS;
+use ecconfigd_repository::Error;
 use openraft::RaftMetrics;
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
@@ -13,7 +14,6 @@ use super::impairment::Impairment;
 use super::member::Member;
 use super::raft::MemberInfo;
 use super::transport::{LinkPurpose, OwnStatus, STATUS};
-use crate::repository::Error;
 
 /// The status of a member, for people.
 #[derive(Serialize, Deserialize)]

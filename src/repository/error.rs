@@ -4,7 +4,7 @@ use std::io;
 
 use ecconfigd_git::protocol;
 
-use crate::repository::{AnswerInProgress, SubclusterName};
+use crate::{AnswerInProgress, SubclusterName};
 
 /// An error with its cause for the log. `server` decides what clients are told.
 #[derive(Debug, thiserror::Error)]

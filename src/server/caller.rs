@@ -5,10 +5,10 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use ecconfigd_accounts::{Account, Role};
 use ecconfigd_base::audit::AuditRecord;
+use ecconfigd_repository::Author;
 
 use super::error::Error;
 use super::node_identity::ProvenNode;
-use crate::repository::Author;
 
 /// The account whose password a request brought, or the node whose key the connection has proved, and the
 /// address that the request came from.

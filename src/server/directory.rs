@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use ecconfigd_git::protocol::Id;
+use ecconfigd_repository::{DirEntry, EntryKind};
 use hyper::header::{ACCEPT, HeaderMap, HeaderValue, VARY};
 use hyper::{Response, StatusCode};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -10,7 +11,6 @@ use serde::Serialize;
 
 use super::json;
 use super::response::{Body, answer, full};
-use crate::repository::{DirEntry, EntryKind};
 
 /// Characters that are escaped within one part of a path.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');

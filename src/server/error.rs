@@ -7,13 +7,13 @@ use std::error::Error as _;
 use ecconfigd_accounts::REALM;
 use ecconfigd_base::events;
 use ecconfigd_git::protocol;
+use ecconfigd_repository as repository;
 use headers::{ContentRange, HeaderMapExt};
 use hyper::header::{ALLOW, CONNECTION, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
 use hyper::{Response, StatusCode};
 
 use super::limits;
 use super::response::{Body, text};
-use crate::repository;
 
 /// Why a request was not done.
 #[derive(Debug, thiserror::Error)]

@@ -4,6 +4,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ecconfigd_git::protocol::Id;
+use ecconfigd_repository::{
+    self as repository, BOOT, Blob, Head, PathContent, ResolvedRevision, Snapshot, Subcluster,
+    is_text,
+};
 use hyper::header::{HeaderMap, HeaderValue, LOCATION};
 use hyper::{Response, StatusCode, Uri};
 
@@ -14,9 +18,6 @@ use super::directory::{DirectoryIndex, IndexEntry};
 use super::error::Error;
 use super::limits::LARGE_FILE;
 use super::response::{Body, JSON, TEXT, add_commit, answer, empty};
-use crate::repository::{
-    self, BOOT, Blob, Head, PathContent, ResolvedRevision, Snapshot, Subcluster, is_text,
-};
 
 const BINARY: &str = "application/octet-stream";
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_repository::{RevisionFacts, Snapshot};
 use strum::{IntoStaticStr, VariantArray};
 
 use super::app::App;
@@ -10,7 +11,6 @@ use super::limits::NODE_GONE_AFTER;
 use super::node_reports::{
     AllReports, NodeReport, ReceivedReport, ReloadResult, ReportedSubcluster, Timestamp,
 };
-use crate::repository::{RevisionFacts, Snapshot};
 
 /// How a node is with one subcluster, the worst first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, IntoStaticStr, VariantArray)]

@@ -2,6 +2,7 @@
 
 use ecconfigd_accounts::Role;
 use ecconfigd_git::protocol::{Service, Version, advertise, advertise_v2};
+use ecconfigd_repository::{BOOT, Subcluster};
 use hyper::Response;
 use hyper::header::HeaderMap;
 
@@ -9,7 +10,6 @@ use super::caller::Caller;
 use super::error::Error;
 use super::git;
 use super::response::{Body, full};
-use crate::repository::{BOOT, Subcluster};
 
 /// Lists the references for a fetch or a push.
 ///

@@ -7,11 +7,11 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use ecconfigd_git::protocol::Id;
+use ecconfigd_repository::{Spool, Subcluster};
 
 use super::error::Error;
 use super::limits::{MAX_LARGE_FILES, MAX_LARGE_FILES_PER_ADDRESS};
 use super::quota::{Quota, QuotaShare};
-use crate::repository::{Spool, Subcluster};
 
 /// A copy of a large file. It is deleted when nobody has this any more.
 pub(super) struct LargeFile {

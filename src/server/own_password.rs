@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ecconfigd_accounts::{self as accounts, Role};
+use ecconfigd_repository as repository;
 use headers::HeaderMapExt;
 use headers::authorization::{Authorization, Basic};
 use hyper::{Method, Request, Response, StatusCode};
@@ -14,7 +15,6 @@ use super::error::Error;
 use super::json;
 use super::request_body::RequestBody;
 use super::response::Body;
-use crate::repository;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

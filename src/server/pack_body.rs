@@ -6,13 +6,13 @@ use std::{io, mem};
 
 use bytes::Bytes;
 use ecconfigd_git::protocol::{Band, Sideband};
+use ecconfigd_repository::Spool;
 use http_body_util::BodyExt;
 use hyper::body::Frame;
 use tokio::task::{JoinHandle, spawn_blocking};
 
 use super::limits::ANSWER_IN_PIECES;
 use super::response::{Body, full};
-use crate::repository::Spool;
 
 /// Bytes of the pack that are read and framed at a time. A slow client keeps two pieces in memory
 /// at most: hyper asks for the next one when little is left of the one before.

@@ -6,6 +6,11 @@ mod rebase;
 use ecconfigd_accounts::Role;
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_git::protocol::{PushRequest, RefCommand, Reporting, report};
+use ecconfigd_repository::{
+    self as repository, Applied, BOOT, ChangeSource, Judgement, Operation, Origin, OthersRevisions,
+    PackLimits, PushRights, Pusher, Quarantine, ReceiveOptions, RefTransaction, RefUpdate,
+    Subcluster, SubclusterChange, Verdict, judge,
+};
 
 pub(super) use self::rebase::CommitQueues;
 use super::app::App;
@@ -15,11 +20,6 @@ use super::push_options::PushOptions;
 use super::push_report::{self, CommandOutcome, of_others, result};
 use super::rollouts;
 use super::upload::Upload;
-use crate::repository::{
-    self, Applied, BOOT, ChangeSource, Judgement, Operation, Origin, OthersRevisions, PackLimits,
-    PushRights, Pusher, Quarantine, ReceiveOptions, RefTransaction, RefUpdate, Subcluster,
-    SubclusterChange, Verdict, judge,
-};
 
 /// git's own phrase, which its client turns into advice for the person (`push_update_ref_status` in
 /// its transport-helper.c).

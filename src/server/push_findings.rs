@@ -2,11 +2,11 @@
 
 use ecconfigd_base::events;
 use ecconfigd_git::protocol::{FORCE_INVALID, RefCommand};
+use ecconfigd_repository::{Applied, BOOT, Judgement};
 
 use super::caller::Caller;
 use super::push::Push;
 use super::push_report::CommandOutcome;
-use crate::repository::{Applied, BOOT, Judgement};
 
 /// The text for the person who pushes: each mistake, and what becomes of them.
 pub(super) fn text(Judgement { findings, forced, .. }: &Judgement) -> String {

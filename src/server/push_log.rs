@@ -2,12 +2,12 @@
 
 use ecconfigd_base::events;
 use ecconfigd_git::protocol::RefCommand;
+use ecconfigd_repository::{Applied, BOOT, Verdict};
 
 use super::caller::Caller;
 use super::error::Error;
 use super::push::Push;
 use super::push_report::CommandOutcome;
-use crate::repository::{Applied, BOOT, Verdict};
 
 impl Push<'_> {
     /// Tells what has become of a command.

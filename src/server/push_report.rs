@@ -1,9 +1,9 @@
 //! The report on a push, with the message that the person sees behind `remote:`.
 
 use ecconfigd_git::protocol::{PushRequest, RefCommand, RefResult, report};
+use ecconfigd_repository::{Applied, BOOT, Judgement, OthersRevisions, Verdict};
 
 use super::push_findings;
-use crate::repository::{Applied, BOOT, Judgement, OthersRevisions, Verdict};
 
 /// How many authors the message names.
 const MAX_AUTHORS: usize = 5;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_git::protocol::{REBASE_HEADER, Service};
+use ecconfigd_repository::{MAX_FINDINGS, Subcluster};
 use hyper::{Request, Response};
 use tokio::sync::oneshot::Sender;
 
@@ -20,7 +21,6 @@ use super::request_body::RequestBody;
 use super::response::{Body, full};
 use super::upload::Upload;
 use super::work_pool::WorkPermit;
-use crate::repository::{MAX_FINDINGS, Subcluster};
 
 /// Takes in a push, and answers with git's report of it.
 ///

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ecconfigd_git::protocol::{MEMBERS_HEADER, Service};
+use ecconfigd_repository::{Subcluster, SubclusterName};
 use hyper::{Method, Request, Response};
 
 use super::answer_quota::Recipient;
@@ -26,7 +27,6 @@ use super::{
     console, cross_site, health, host, info_refs, members, metrics, node_identity, node_key, nodes,
     own_password, receive_pack, saved_files, subclusters, upload_pack,
 };
-use crate::repository::{Subcluster, SubclusterName};
 
 /// The parameter by which a client asks to see everything that has been acknowledged anywhere in
 /// the cluster before.

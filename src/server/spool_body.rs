@@ -4,11 +4,11 @@ use std::io::Write;
 use std::path::Path;
 
 use bytes::Bytes;
+use ecconfigd_repository::{self as repository, Spool, SpoolWriter};
 
 use super::app::App;
 use super::caller::Caller;
 use super::error::Error;
-use crate::repository::{self, Spool, SpoolWriter};
 
 /// Bytes of a body that are kept in memory even if the disk takes nothing: the commands of a push,
 /// unless it is of a hundred branches. They are needed to tell git of the failure.

@@ -4,6 +4,7 @@ use std::io::{BufReader, Read};
 use std::sync::Arc;
 
 use bytes::BytesMut;
+use ecconfigd_repository::Spool;
 use flate2::read::GzDecoder;
 use http_body_util::BodyExt;
 use hyper::body::Body as _;
@@ -17,7 +18,6 @@ use super::limits::{BODY_IDLE_TIMEOUT, BODY_TIMEOUT};
 use super::quota::QuotaShare;
 use super::request_body::RequestBody;
 use super::spool_body::BodySpooler;
-use crate::repository::Spool;
 
 /// Bytes gathered before they are written to a file.
 const CHUNK: usize = 256 << 10;

@@ -8,6 +8,7 @@ use ecconfigd_git::protocol::{
     self, BatchEnd, FetchRequest, Id, LsRefs, Service, V2Command, Version, parse_fetch_v0,
     parse_v2, pkt,
 };
+use ecconfigd_repository::{self as repository, BOOT, FetchAnswer, Subcluster};
 use hyper::{Request, Response};
 use tokio::sync::oneshot::Sender;
 
@@ -19,7 +20,6 @@ use super::request_body::RequestBody;
 use super::response::{Body, full};
 use super::upload::Upload;
 use super::{git, pack_body};
-use crate::repository::{self, BOOT, FetchAnswer, Subcluster};
 
 /// What a client asks for.
 enum FetchCommand {

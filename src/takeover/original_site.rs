@@ -10,11 +10,11 @@ use ecconfigd_accounts::SvnAccess;
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_momentum::{LiveDirectory, subversion_repositories};
+use ecconfigd_repository::SubclusterName;
 
 use super::apache_conf::ApacheConf;
 use super::{CarriedRights, Error};
 use crate::import::DumpSource;
-use crate::repository::SubclusterName;
 
 /// Whether the directory of the server has the original's repositories, and this server has never run there.
 pub fn is_original_in_place(layout: &Layout) -> bool {

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_repository::{BOOT, SubclusterName, is_from_templates};
 use git2::Repository;
 use nix::fcntl::renameat;
 use nix::unistd::syncfs;
@@ -18,7 +19,6 @@ use serde::{Deserialize, Serialize};
 
 use super::staging::create_private;
 use super::{Error, Staging};
-use crate::repository::{BOOT, SubclusterName, is_from_templates};
 
 /// The directories that both servers may have. Those of the original get [`ORIGINAL`] behind their names.
 const SHARED: [&str; 3] = ["repo", "apache", "tmp"];

@@ -11,13 +11,13 @@ use ecconfigd_base::files::{self, ActingAsOwner, Owner};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_git::libgit2;
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_repository::BOOT;
 use ecconfigd_tls::{self as tls, Names, Pair};
 use git2::{FileMode, Signature};
 use nix::libc::{O_DIRECTORY, O_NOFOLLOW};
 use rustls::server::ParsedCertificate;
 
 use super::{CarriedRights, Error};
-use crate::repository::BOOT;
 
 /// A directory that is removed when this is dropped. Its files are written while acting as its owner.
 pub struct Staging {

@@ -6,11 +6,11 @@ use std::time::Duration;
 use clap::Subcommand;
 use ecconfigd_accounts::Role;
 use ecconfigd_base::print::OutputFormat;
+use ecconfigd_repository::SubclusterName;
 use ecconfigd_validation::ReportFormat;
 
 use super::subversion::{self, ImportOptions, TakeoverOptions};
 use crate::daemon::token::parse_time;
-use crate::repository::SubclusterName;
 
 /// What to do instead of serving.
 #[derive(Debug, Subcommand)]

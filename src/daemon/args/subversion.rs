@@ -3,8 +3,7 @@
 use std::path::PathBuf;
 
 use ecconfigd_momentum::LiveDirectory;
-
-use crate::repository::SubclusterName;
+use ecconfigd_repository::SubclusterName;
 
 #[derive(Debug, clap::Args)]
 pub struct ImportOptions {

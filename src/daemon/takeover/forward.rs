@@ -11,6 +11,9 @@ use ecconfigd_accounts::SERVICE;
 use ecconfigd_base::files::Owner;
 use ecconfigd_base::print;
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_repository::{
+    self as repository, Author, Operation, Store, SubclusterChange, SubclusterName,
+};
 use ecconfigd_tls as tls;
 use nix::unistd::geteuid;
 
@@ -20,7 +23,6 @@ use crate::daemon::args::{Args, ConversionOptions};
 use crate::daemon::failure::Failure;
 use crate::daemon::{first_start, import_svn};
 use crate::import::{AuthorMap, DumpSource, ImportSettings};
-use crate::repository::{self, Author, Operation, Store, SubclusterChange, SubclusterName};
 use crate::takeover::{OriginalRepository, OriginalSite, Staging, TakeoverRecord};
 
 pub(super) fn take_over(

@@ -6,6 +6,7 @@ use std::io;
 use std::ops::RangeBounds;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use ecconfigd_repository::{Inbox, InlinePack};
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{
     Entry, EntryPayload, ErrorSubject, ErrorVerb, LogState, OptionalSend, RaftLogId, RaftLogReader,
@@ -18,7 +19,6 @@ use super::database::{Database, VOTE, fact};
 use super::entry_cache::EntryCache;
 use super::leader_append::{EncodedEntry, LeaderAppend, MAX_QUEUED_ENTRIES};
 use crate::replication::raft::{LogId, StorageError, Types};
-use crate::repository::{Inbox, InlinePack};
 
 /// The fact that holds the id of the last entry that has been purged.
 pub(super) const PURGED: &str = "purged";
@@ -265,6 +265,7 @@ pub(in crate::replication) fn packs(entries: &[Entry<Types>]) -> HashSet<&str> {
 mod tests {
     use std::time::Duration;
 
+    use ecconfigd_repository::{self as repository, Author, RefTransaction};
     use openraft::CommittedLeaderId;
     use openraft::network::{RPCOption, RaftNetwork, RaftNetworkFactory};
     use openraft::raft::AppendEntriesRequest;
@@ -278,7 +279,6 @@ mod tests {
     use crate::replication::raft::MemberInfo;
     use crate::replication::tests::openraft_suite::Builder;
     use crate::replication::transport::NetworkFactory;
-    use crate::repository::{self, Author, RefTransaction};
 
     /// Enough for whatever waits for nobody.
     const SOON: Duration = Duration::from_millis(100);

@@ -4,6 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use ecconfigd_momentum::{Address, AddressError, is_same_node};
+use ecconfigd_repository::Error;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -11,7 +12,6 @@ use super::introduction::Introduction;
 use crate::replication::member::Member;
 use crate::replication::proposal::entry::StateChange;
 use crate::replication::raft::MemberInfo;
-use crate::repository::Error;
 
 /// Time limit for the leader to take away a vote and then the member.
 const REMOVAL_TIME: Duration = Duration::from_secs(15);

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ecconfigd_repository::Error;
 use hyper::StatusCode;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
@@ -13,7 +14,6 @@ use crate::replication::member::Member;
 use crate::replication::proposal::entry::StateChange;
 use crate::replication::raft::MemberInfo;
 use crate::replication::transport::{ANNOUNCE, LinkPurpose, PeerError};
-use crate::repository::Error;
 
 /// Time between two announcements of a server that is no member yet.
 const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);

@@ -5,6 +5,7 @@ use std::io;
 use std::time::Duration;
 
 use ecconfigd_momentum::DEFAULT_PORT;
+use ecconfigd_repository::{Error, Store};
 use openraft::ChangeMembers;
 use tokio::task;
 
@@ -17,7 +18,6 @@ use crate::replication::raft::MemberInfo;
 use crate::replication::state_machine::pushers::{MAX_PUSHERS, Pushers};
 use crate::replication::state_machine::snapshot::subcluster_states_of;
 use crate::replication::state_machine::state::AppliedState;
-use crate::repository::{Error, Store};
 
 /// Time limit for the first member to elect itself.
 const ELECTION_TIME: Duration = Duration::from_secs(30);

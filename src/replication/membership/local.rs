@@ -5,11 +5,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use ecconfigd_repository::Error;
 use rustls::ServerConfig;
 
 use super::access::KeyRights;
 use super::introduction::IntroductionFile;
-use crate::repository::Error;
 
 /// Time between two announcements that are proposed.
 const ANNOUNCEMENT_INTERVAL: Duration = Duration::from_millis(500);

@@ -6,11 +6,13 @@ use std::collections::BTreeMap;
 use ecconfigd_accounts as accounts;
 use ecconfigd_base::audit::AuditRecord;
 use ecconfigd_git::protocol::Id;
+use ecconfigd_repository::{
+    Applied, Error, InlinePack, Overrides, SubclusterChange, SubclusterName,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::replication::state_machine::node_keys::NodeKeyChange;
 use crate::replication::state_machine::outbox::OutboxChange;
-use crate::repository::{Applied, Error, InlinePack, Overrides, SubclusterChange, SubclusterName};
 
 /// An entry of the log.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -176,7 +178,7 @@ impl Proposal {
 
     /// The pack that the entry names.
     pub(in crate::replication) fn pack(&self) -> Option<&str> {
-        use crate::repository::Operation::{Create, Move};
+        use ecconfigd_repository::Operation::{Create, Move};
         let Self::V1(StateChange::Subcluster { entry, .. }) = self else { return None };
         match &entry.change {
             Move(change) | Create(change) => change.pack.as_deref(),

@@ -5,10 +5,10 @@ use std::collections::HashMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use ecconfigd_repository::Error;
 use tokio::sync::oneshot;
 
 use super::entry::Outcome;
-use crate::repository::Error;
 
 /// The ticket of a change for which no request on this member waits.
 pub(in crate::replication) const NO_TICKET: u64 = 0;

@@ -10,6 +10,9 @@ use bytes::Bytes;
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_git::protocol::UNKNOWN_OUTCOME;
 use ecconfigd_momentum::is_same_node;
+use ecconfigd_repository::{
+    self as repository, Applied, Error, InlinePack, Quarantine, SubclusterChange,
+};
 use openraft::error::ClientWriteError;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
@@ -20,7 +23,6 @@ use crate::replication::raft::MemberInfo;
 use crate::replication::transport::{
     FORWARD, Forward, LinkPurpose, PROPOSE, PeerError, Propose, Proposed,
 };
-use crate::repository::{self, Applied, Error, InlinePack, Quarantine, SubclusterChange};
 
 /// Time limit for the commit of a change. After it, whoever waits is told that the outcome is unknown.
 const COMMIT_TIME: Duration = Duration::from_secs(20);

@@ -7,8 +7,9 @@
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use ecconfigd_repository::{BOOT, Operation};
+
 use super::entry::{Outcome, Proposal, Refusal, StateChange};
-use crate::repository::{BOOT, Operation};
 
 /// How long a member keeps its place, and how long another one waits at the most. Plain git does not try again.
 const TURN_TIME: Duration = Duration::from_millis(500);

@@ -7,6 +7,7 @@ use std::pin::pin;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use ecconfigd_repository::{Error, SubclusterName};
 use openraft::EntryPayload;
 use tokio::sync::Notify;
 use tokio::task;
@@ -15,7 +16,6 @@ use tokio::time::{Instant, timeout};
 use crate::replication::state_machine::apply::chain;
 use crate::replication::state_machine::machine::StateMachine;
 use crate::replication::state_machine::state::AppliedState;
-use crate::repository::{Error, SubclusterName};
 
 /// Time limit for the comparison of one repository.
 pub const COMPARE_TIME: Duration = Duration::from_secs(60);

@@ -2,11 +2,12 @@
 
 use std::io;
 
+use ecconfigd_repository::Error;
+
 use super::check::COMPARE_TIME;
 use crate::replication::member::Member;
 use crate::replication::raft::MemberInfo;
 use crate::replication::transport::{COMPARE, LinkPurpose};
-use crate::repository::Error;
 
 impl Member {
     /// Has every member compare its repository of a subcluster with the log, and repair it.

@@ -5,11 +5,11 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ecconfigd_repository::{Error, Ref, Store};
 use tokio::task;
 use tokio::time::{Instant, sleep};
 
 use super::check::Repairer;
-use crate::repository::{Error, Ref, Store};
 
 /// Time between two checks of the same repository.
 const INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
@@ -72,12 +72,12 @@ mod tests {
     use std::fs;
 
     use ecconfigd_git::protocol::Id;
+    use ecconfigd_repository::{Operation, RefTransaction};
     use openraft::testing::StoreBuilder;
 
     use super::*;
     use crate::replication::tests::decided_twice::{commits, moves, outcomes};
     use crate::replication::tests::openraft_suite::Builder;
-    use crate::repository::{Operation, RefTransaction};
 
     #[tokio::test]
     async fn a_rotten_object_is_found_though_nobody_reads_it() {

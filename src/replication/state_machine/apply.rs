@@ -4,15 +4,16 @@
 use std::time::Duration;
 
 use ecconfigd_momentum::is_same_node;
+use ecconfigd_repository::{
+    self as repository, Applied, BOOT, Error, Head, InlinePack, Overrides, Quarantine,
+    RefTransaction, Store,
+};
 use tokio::task;
 use tokio::time::{Instant, sleep};
 
 use super::machine::StateMachine;
 use super::state::RefsCheck;
 use crate::replication::proposal::entry::{Outcome, Proposal, Refusal, StateChange};
-use crate::repository::{
-    self, Applied, BOOT, Error, Head, InlinePack, Overrides, Quarantine, RefTransaction, Store,
-};
 
 /// Time between two attempts to apply an entry.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);

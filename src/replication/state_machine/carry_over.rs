@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use ecconfigd_accounts::StoredAccounts;
+use ecconfigd_repository::Overrides;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -12,7 +13,6 @@ use super::state::{AppliedState, Refs};
 use crate::replication::log::{Database, IDENTITY, STATE_BEFORE_TABLES, fact};
 use crate::replication::membership::Admissions;
 use crate::replication::raft::{LogId, Membership};
-use crate::repository::Overrides;
 
 /// The fact in which earlier programs kept what this member is.
 const IDENTITY_BEFORE_TABLES: &str = "self";

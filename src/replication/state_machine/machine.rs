@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ecconfigd_accounts as accounts;
 use ecconfigd_base::metrics::METRICS;
+use ecconfigd_repository::{Inbox, Store};
 use openraft::storage::RaftStateMachine;
 use openraft::{
     Entry, EntryPayload, ErrorSubject, ErrorVerb, OptionalSend, RaftSnapshotBuilder, Snapshot,
@@ -24,7 +25,6 @@ use crate::replication::proposal::pending::PendingProposals;
 use crate::replication::proposal::turns::MemberTurns;
 use crate::replication::raft::{LogId, MemberInfo, Membership, StorageError, Types};
 use crate::replication::transport::Peers;
-use crate::repository::{Inbox, Store};
 
 /// The parts of this server that entries change.
 #[derive(Clone)]

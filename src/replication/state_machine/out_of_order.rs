@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_repository::{Applied, Operation, Quarantine, RefTransaction};
 use openraft::EntryPayload;
 use tokio::sync::{Notify, OwnedMutexGuard};
 use tokio::task;
@@ -21,7 +22,6 @@ use super::machine::StateMachine;
 use super::pushers::Pushers;
 use super::state::{AppliedState, RefsCheck};
 use crate::replication::proposal::entry::{Outcome, Proposal, StateChange};
-use crate::repository::{Applied, Operation, Quarantine, RefTransaction};
 
 /// An entry that takes longer is slow. Most take a tenth of this, and have nothing applied beside them.
 const SLOW: Duration = Duration::from_millis(10);

@@ -1,13 +1,13 @@
 //! If several commits to a subcluster wait to be applied, its repository gets one pack for all of them. Their references
 //! still move one by one, in the order of the log.
 
+use ecconfigd_repository::{InlinePack, Operation};
 use openraft::EntryPayload;
 
 use super::apply::refusal_by_overrides;
 use super::machine::StateMachine;
 use super::state::RefsCheck;
 use crate::replication::proposal::entry::{Proposal, StateChange};
-use crate::repository::{InlinePack, Operation};
 
 /// Maximum number of entries that are looked at.
 const MAX_ENTRIES: u64 = 64;

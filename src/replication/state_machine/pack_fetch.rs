@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use ecconfigd_repository as repository;
 use tokio::task;
 use tokio::time::sleep;
 
 use super::apply::named_pack;
 use super::machine::StateMachine;
 use crate::replication::proposal::entry::{Proposal, StateChange};
-use crate::repository;
 
 /// How soon the others are asked again.
 const PAUSE: Duration = Duration::from_secs(1);

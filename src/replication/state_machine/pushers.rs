@@ -1,10 +1,10 @@
 //! Which accounts have pushed revisions that name others as their authors: a part of the replicated state.
 
 use ecconfigd_git::protocol::Id;
+use ecconfigd_repository::{Author, Origin};
 use serde::{Deserialize, Serialize};
 
 use super::table::StateTable;
-use crate::repository::{Author, Origin};
 
 /// Maximum number of revisions whose account is kept. The oldest go first.
 pub const MAX_PUSHERS: usize = 5_000;

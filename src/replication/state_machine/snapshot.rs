@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ecconfigd_accounts::StoredAccounts;
 use ecconfigd_base::audit::AuditRecord;
+use ecconfigd_repository::{Overrides, Ref, Snapshot, Store, SubclusterName};
 use serde::{Deserialize, Serialize};
 
 use crate::replication::membership::Admissions;
@@ -12,7 +13,6 @@ use crate::replication::state_machine::StateTable;
 use crate::replication::state_machine::node_keys::NodeKeys;
 use crate::replication::state_machine::outbox::Outbox;
 use crate::replication::state_machine::pushers::Pushers;
-use crate::repository::{Overrides, Ref, Snapshot, Store, SubclusterName};
 
 /// The newest version of this form.
 pub(in crate::replication) const VERSION: u32 = 2;

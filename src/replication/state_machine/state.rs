@@ -6,6 +6,9 @@ use std::io;
 use ecconfigd_accounts::StoredAccount;
 use ecconfigd_base::audit::{AuditRecord, ForcedRevision};
 use ecconfigd_git::protocol::Id;
+use ecconfigd_repository::{
+    Author, BOOT, Operation, Overrides, RefTransaction, RefUpdate, SubclusterChange,
+};
 
 use super::node_keys::NodeKeys;
 use super::outbox::Outbox;
@@ -16,9 +19,6 @@ use crate::replication::log::{APPLIED, Database, Row};
 use crate::replication::membership::Admissions;
 use crate::replication::proposal::entry::{Proposal, StateChange};
 use crate::replication::raft::{LogId, Membership};
-use crate::repository::{
-    Author, BOOT, Operation, Overrides, RefTransaction, RefUpdate, SubclusterChange,
-};
 
 /// Table and key of the row that says who the members are.
 const MEMBERSHIP: (&str, &str) = ("state", "membership");

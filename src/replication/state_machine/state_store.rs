@@ -309,13 +309,13 @@ impl std::fmt::Debug for StateStore {
 mod tests {
     use ecconfigd_accounts::{AccountChange, Role, StoredAccount};
     use ecconfigd_git::protocol::Id;
+    use ecconfigd_repository::{
+        Author, Operation, Origin, Overrides, RefTransaction, RefUpdate, SubclusterChange,
+    };
 
     use super::*;
     use crate::replication::proposal::entry::{Proposal, StateChange};
     use crate::replication::state_machine::node_keys::{NodeKey, NodeKeyChange};
-    use crate::repository::{
-        Author, Operation, Origin, Overrides, RefTransaction, RefUpdate, SubclusterChange,
-    };
 
     fn of_subcluster(change: Operation) -> Proposal {
         let author = Author { who: "admin".into(), from: "localhost".into(), when: 0 };

@@ -4,6 +4,9 @@
 use ecconfigd_accounts::{self as accounts, AccountChange, Role};
 use ecconfigd_fleet::rollout::{Rollouts, Target};
 use ecconfigd_git::protocol::Id;
+use ecconfigd_repository::{
+    self as repository, Applied, Author, Head, Overrides, RefTransaction, RefUpdate, Store,
+};
 use git2::{Repository, Signature, Time};
 use openraft::storage::RaftStateMachine;
 use openraft::testing::StoreBuilder;
@@ -13,7 +16,6 @@ use super::openraft_suite::Builder;
 use crate::replication::proposal::entry::{Outcome, Proposal, Refusal, StateChange};
 use crate::replication::raft::LogId;
 use crate::replication::state_machine::machine::StateMachine;
-use crate::repository::{self, Applied, Author, Head, Overrides, RefTransaction, RefUpdate, Store};
 
 const BOOT: &str = "refs/heads/boot";
 

@@ -1,5 +1,6 @@
 //! Subclusters that were deleted while a member did not follow the log.
 
+use ecconfigd_repository::{Author, Operation, RefTransaction, SubclusterChange, SubclusterName};
 use openraft::storage::RaftStateMachine;
 use openraft::testing::StoreBuilder;
 use openraft::{RaftSnapshotBuilder, Snapshot};
@@ -7,7 +8,6 @@ use openraft::{RaftSnapshotBuilder, Snapshot};
 use super::decided_twice::decide;
 use super::openraft_suite::Builder;
 use crate::replication::proposal::entry::StateChange;
-use crate::repository::{Author, Operation, RefTransaction, SubclusterChange, SubclusterName};
 
 fn create(name: &str) -> StateChange {
     let change = Operation::Create(RefTransaction::default());

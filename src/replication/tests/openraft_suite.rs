@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use ecconfigd_accounts as accounts;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_repository::{Inbox, Store};
 use ecconfigd_tls::{Names, ServerTls, ensure};
 use openraft::testing::{StoreBuilder, Suite};
 use tempfile::TempDir;
@@ -14,7 +15,6 @@ use crate::replication::raft::{StorageError, Types};
 use crate::replication::state_machine::StateStore;
 use crate::replication::state_machine::machine::StateMachine;
 use crate::replication::transport::Peers;
-use crate::repository::{Inbox, Store};
 
 pub(in crate::replication) struct Builder;
 

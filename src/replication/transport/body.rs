@@ -5,13 +5,13 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::path::Path;
 
 use bytes::Bytes;
+use ecconfigd_repository::{Error, Spool, SpoolWriter};
 use http_body_util::channel::{Channel, Sender};
 use http_body_util::{BodyExt, Empty, Full};
 use hyper::body::Incoming;
 use tokio::task;
 
 use super::wire::MemberBody;
-use crate::repository::{Error, Spool, SpoolWriter};
 
 /// Size of a chunk, in bytes.
 const CHUNK_SIZE: usize = 128 << 10;

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use ecconfigd_git::protocol::Id;
+use ecconfigd_repository::{Error, Inbox, PushedPack, Ref, Store};
 use ecconfigd_tls::ServerTls;
 use hyper::Method;
 use tokio::task;
@@ -19,7 +20,6 @@ use super::wire::{MissingObjects, OBJECTS, PACKS, STATUS};
 use crate::replication::membership::Addresses;
 use crate::replication::raft::MemberInfo;
 use crate::replication::state_machine::snapshot::SubclusterState;
-use crate::repository::{Error, Inbox, PushedPack, Ref, Store};
 
 /// Time limit for the transfer of a pack, or of a repository's objects.
 const TRANSFER_TIME: Duration = Duration::from_secs(15 * 60);

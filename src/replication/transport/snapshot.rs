@@ -1,12 +1,12 @@
 //! Snapshots from the leader, for a member that lacks entries which the leader has purged.
 
+use ecconfigd_repository::Error;
 use openraft::{Snapshot, Vote};
 
 use super::wire::SnapshotSent;
 use crate::replication::member::Member;
 use crate::replication::raft::MemberInfo;
 use crate::replication::state_machine::snapshot::{SubclusterState, VERSION};
-use crate::repository::Error;
 
 impl Member {
     /// Fetches the objects that a snapshot names from the leader that sends it, and hands the snapshot

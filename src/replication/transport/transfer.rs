@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ecconfigd_git::protocol::FetchRequest;
+use ecconfigd_repository::{Error, FetchAnswer, Inbox, PushedPack, Spool, Store};
 use hyper::body::Incoming;
 use hyper::{Request, Response, StatusCode};
 use tokio::task;
@@ -12,7 +13,6 @@ use tokio::task;
 use super::body;
 use super::server::{ErrorResponse, unavailable};
 use super::wire::{MemberBody, MissingObjects};
-use crate::repository::{Error, FetchAnswer, Inbox, PushedPack, Spool, Store};
 
 /// Stores a pack of a change that is about to be proposed. When the member gets the answer, the pack is
 /// on this disk.

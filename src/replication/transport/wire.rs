@@ -5,6 +5,7 @@ use std::io;
 
 use bytes::Bytes;
 use ecconfigd_git::protocol::Id;
+use ecconfigd_repository::{InlinePack, SubclusterChange};
 use http_body_util::combinators::UnsyncBoxBody;
 use openraft::{SnapshotMeta, Vote};
 use serde::{Deserialize, Serialize};
@@ -13,7 +14,6 @@ use crate::replication::impairment::Impairment;
 use crate::replication::proposal::entry::{Outcome, Proposal, StateChange};
 use crate::replication::raft::{LogId, MemberInfo};
 use crate::replication::state_machine::snapshot::SnapshotManifest;
-use crate::repository::{InlinePack, SubclusterChange};
 
 /// Entries for the log, and heartbeats. The number of the log that is meant follows this path and the
 /// next two.

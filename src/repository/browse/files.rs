@@ -3,7 +3,7 @@
 use ecconfigd_git::protocol::Id;
 use git2::{ErrorCode, ObjectType, Oid, Repository, TreeEntry};
 
-use crate::repository::{Error, Subcluster};
+use crate::{Error, Subcluster};
 
 /// Maximum number of bytes of a file whose lines are shown.
 pub const MAX_TEXT: usize = 4 << 20;

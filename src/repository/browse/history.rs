@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use git2::{DiffOptions, Patch};
 
-use crate::repository::{Error, Subcluster};
+use crate::{Error, Subcluster};
 
 /// After so much work, what has been found is shown, with the way to the rest.
 pub(super) const TIME_LIMIT: Duration = Duration::from_secs(1);

@@ -2,13 +2,13 @@
 
 use git2::{DiffFormat, DiffOptions, Oid, Repository};
 
-use crate::repository::Error;
+use crate::Error;
 
 /// Maximum number of bytes of a patch, and of a file whose lines are compared.
 const MAX_PATCH: usize = 1 << 20;
 
 /// The patch from `base`, which may be zero, to a commit, and whether nothing is left out of it.
-pub(in crate::repository) fn patch(
+pub(crate) fn patch(
     repository: &Repository,
     base: Oid,
     commit: Oid,

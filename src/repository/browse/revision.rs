@@ -5,9 +5,9 @@ use ecconfigd_git::protocol::Id;
 use git2::Oid;
 
 use super::patch;
-use crate::repository::objects::authors::author_name;
-use crate::repository::policy::changed_between;
-use crate::repository::{Error, Subcluster};
+use crate::objects::authors::author_name;
+use crate::policy::changed_between;
+use crate::{Error, Subcluster};
 
 /// Maximum number of bytes of a message that are shown.
 const MAX_MESSAGE: usize = 8 << 10;
@@ -61,7 +61,7 @@ impl Subcluster {
     }
 
     /// What the signature of a commit proves. Blocks.
-    pub(crate) fn signature(&self, commit: Id) -> Result<CommitSignature, Error> {
+    pub fn signature(&self, commit: Id) -> Result<CommitSignature, Error> {
         self.read(|repository| Ok(CommitSignature::of(repository, commit.into())))
     }
 
@@ -83,7 +83,7 @@ impl Subcluster {
         self.read(|repository| patch(repository, from, to))
     }
 
-    pub(in crate::repository) fn commit_of(&self, number: u64) -> Result<Oid, Error> {
+    pub(crate) fn commit_of(&self, number: u64) -> Result<Oid, Error> {
         self.revision_commit(number)
             .ok_or_else(|| Error::NotFound(format!("{} has no revision {number}", self.name())))
     }

@@ -6,7 +6,7 @@ use git2::{ObjectType, Oid, Repository};
 
 use super::BrowsedPath;
 use super::history::TIME_LIMIT;
-use crate::repository::{Error, Subcluster};
+use crate::{Error, Subcluster};
 
 /// Maximum number of hits.
 const MAX_HITS: usize = 200;

@@ -8,9 +8,9 @@ use super::disk_reserve::DiskReserve;
 use super::journal::{self, JournalEntry};
 use super::loose_ref::LooseRefLock;
 use super::write_refs::{self, check_name_conflicts, commit_refs};
-use crate::repository::refs::ref_log;
-use crate::repository::refs::snapshot::ref_on_disk;
-use crate::repository::{Author, Error, Head, Quarantine, RefTransaction, RefUpdate, Subcluster};
+use crate::refs::ref_log;
+use crate::refs::snapshot::ref_on_disk;
+use crate::{Author, Error, Head, Quarantine, RefTransaction, RefUpdate, Subcluster};
 
 /// The result of a change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,7 +28,7 @@ pub struct Applied {
 impl Subcluster {
     /// Applies a change: either all of its references move, or none. When this returns, readers see
     /// the change, also those that read the repository with git. It is on the disk after
-    /// [`Store::sync`](crate::repository::Store::sync); until then the replicated log has it, and
+    /// [`Store::sync`](crate::Store::sync); until then the replicated log has it, and
     /// applies it again after a loss of power.
     ///
     /// The steps are: lock the references, compare their old values, publish the pack, write the
@@ -39,7 +39,7 @@ impl Subcluster {
     /// # Errors
     /// [`Error::Stale`] if a reference does not have its expected old value; others if the change
     /// cannot be written.
-    pub(in crate::repository) fn apply(
+    pub(crate) fn apply(
         &self,
         change: &RefTransaction,
         author: &Author,
@@ -91,7 +91,7 @@ impl Subcluster {
 
     /// Publishes a change to readers and notes it for fetches. The caller must hold the writer's
     /// lock.
-    pub(in crate::repository) fn publish_change(
+    pub(crate) fn publish_change(
         &self,
         updates: &[RefUpdate],
         quarantine: Option<&Quarantine>,

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use ecconfigd_git::protocol::{FetchRequest, Id};
 
-use crate::repository::proposals::{APPROVALS, PROPOSALS};
-use crate::repository::{
+use crate::proposals::{APPROVALS, PROPOSALS};
+use crate::{
     Error, Origin, PreparedChange, Quarantine, RUNNING, RefUpdate, RefValue, Store, Subcluster,
 };
 

@@ -14,7 +14,7 @@ pub(super) struct DiskReserve(#[expect(dead_code, reason = "held, not used")] Fi
 
 impl DiskReserve {
     /// Reserves space for this number of references. Fails if the disk does not have it.
-    pub(in crate::repository) fn allocate(dir: &Path, references: usize) -> io::Result<Self> {
+    pub(crate) fn allocate(dir: &Path, references: usize) -> io::Result<Self> {
         let mut file = tempfile::tempfile_in(dir)?;
         io::copy(&mut io::repeat(0).take(references as u64 * BYTES_PER_REFERENCE), &mut file)?;
         Ok(Self(file))

@@ -7,11 +7,11 @@ use ecconfigd_git::protocol::Id;
 use git2::Repository;
 
 use super::write_refs;
-use crate::repository::refs::snapshot::RefValue;
-use crate::repository::{Applied, Error, Quarantine, RefTransaction, RefUpdate, Subcluster};
+use crate::refs::snapshot::RefValue;
+use crate::{Applied, Error, Quarantine, RefTransaction, RefUpdate, Subcluster};
 
 /// The change that readers see although it is not on the disk yet.
-pub(in crate::repository) struct EarlyChange {
+pub(crate) struct EarlyChange {
     updates: Vec<RefUpdate>,
     applied: Applied,
 }
@@ -22,7 +22,7 @@ impl Subcluster {
     ///
     /// # Errors
     /// [`Error::Stale`] if readers see other old values than the change expects.
-    pub(in crate::repository) fn publish_early(
+    pub(crate) fn publish_early(
         &self,
         change: &RefTransaction,
         quarantine: Option<&Quarantine>,
@@ -48,7 +48,7 @@ impl Subcluster {
 
     /// Makes the next snapshot one of the references on the disk. Returns whether a change had been
     /// published early.
-    pub(in crate::repository) fn discard_early_change(&self) -> bool {
+    pub(crate) fn discard_early_change(&self) -> bool {
         self.early_change().take().is_some()
     }
 
@@ -69,7 +69,7 @@ impl Subcluster {
     }
 
     /// Adds the change that was published early to the references on the disk.
-    pub(in crate::repository) fn with_early_change(
+    pub(crate) fn with_early_change(
         &self,
         repository: &Repository,
         refs: Vec<RefValue>,
@@ -82,7 +82,7 @@ impl Subcluster {
 }
 
 /// The references after these updates.
-pub(in crate::repository) fn apply_updates(
+pub(crate) fn apply_updates(
     repository: &Repository,
     mut refs: Vec<RefValue>,
     updates: &[RefUpdate],

@@ -8,7 +8,7 @@ use git2::build::TreeUpdateBuilder;
 use git2::{FileMode, Repository};
 
 use super::new_objects::{MEMORY_PRIORITY, pack_of};
-use crate::repository::{Author, BOOT, Error, Quarantine, Subcluster};
+use crate::{Author, BOOT, Error, Quarantine, Subcluster};
 
 /// The files of a new revision.
 #[derive(Clone, Copy)]

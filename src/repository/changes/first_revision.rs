@@ -4,9 +4,7 @@ use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use git2::{Buf, Commit, Oid, Repository};
 
-use crate::repository::{
-    Author, BOOT, Error, PreparedChange, Quarantine, RefUpdate, Store, SubclusterName,
-};
+use crate::{Author, BOOT, Error, PreparedChange, Quarantine, RefUpdate, Store, SubclusterName};
 
 macro_rules! template {
     ($file:literal) => {

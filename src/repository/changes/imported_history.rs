@@ -6,8 +6,8 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use crate::repository::policy::check_imported;
-use crate::repository::{
+use crate::policy::check_imported;
+use crate::{
     Author, Error, Operation, PreparedChange, Quarantine, RefUpdate, Snapshot, Store,
     SubclusterChange,
 };

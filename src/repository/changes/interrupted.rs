@@ -4,15 +4,12 @@ use git2::Repository;
 
 use super::journal::{self, JournalEntry};
 use super::write_refs::{commit_refs, lock_and_compare};
-use crate::repository::refs::snapshot::ref_on_disk;
-use crate::repository::{Author, Error, RefUpdate, Subcluster};
+use crate::refs::snapshot::ref_on_disk;
+use crate::{Author, Error, RefUpdate, Subcluster};
 
 impl Subcluster {
     /// Completes a change of several references that was interrupted by a crash.
-    pub(in crate::repository) fn complete_interrupted(
-        &self,
-        repository: &Repository,
-    ) -> Result<(), Error> {
+    pub(crate) fn complete_interrupted(&self, repository: &Repository) -> Result<(), Error> {
         let Some(JournalEntry { mut change, author }) = journal::read(self.path())? else {
             return Ok(());
         };

@@ -8,18 +8,18 @@ use std::{fs, io};
 use ecconfigd_base::files;
 use serde::{Deserialize, Serialize};
 
-use crate::repository::{Author, Error, FILE_MODE, RefTransaction};
+use crate::{Author, Error, FILE_MODE, RefTransaction};
 
 /// The name of the journal in the repository.
-pub(in crate::repository) const FILE: &str = "ecconfigd-entry.json";
+pub(crate) const FILE: &str = "ecconfigd-entry.json";
 
 /// The change that is being written.
 #[derive(Serialize, Deserialize)]
-pub(in crate::repository) struct JournalEntry {
+pub(crate) struct JournalEntry {
     #[serde(flatten)]
-    pub(in crate::repository) change: RefTransaction,
+    pub(crate) change: RefTransaction,
     #[serde(flatten)]
-    pub(in crate::repository) author: Author,
+    pub(crate) author: Author,
 }
 
 fn file(repository: &Path) -> PathBuf {
@@ -27,13 +27,13 @@ fn file(repository: &Path) -> PathBuf {
 }
 
 /// Writes the entry durably.
-pub(in crate::repository) fn write(repository: &Path, entry: &JournalEntry) -> Result<(), Error> {
+pub(crate) fn write(repository: &Path, entry: &JournalEntry) -> Result<(), Error> {
     let content = serde_json::to_vec(entry).expect("a journal entry is text and numbers");
     Ok(files::replace(&file(repository), &content, FILE_MODE, None)?)
 }
 
 /// The entry of a change that was interrupted, if there is one.
-pub(in crate::repository) fn read(repository: &Path) -> Result<Option<JournalEntry>, Error> {
+pub(crate) fn read(repository: &Path) -> Result<Option<JournalEntry>, Error> {
     match fs::read(file(repository)) {
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(e) => Err(e.into()),

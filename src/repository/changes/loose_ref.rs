@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
-use crate::repository::refs::ref_names;
-use crate::repository::{Error, RefUpdate};
+use crate::refs::ref_names;
+use crate::{Error, RefUpdate};
 
 /// The lock of a reference, which holds its new value. Dropping it releases the lock.
 pub(super) struct LooseRefLock {

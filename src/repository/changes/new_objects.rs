@@ -6,16 +6,16 @@ use std::path::Path;
 use ecconfigd_git::protocol::Filter;
 use git2::{Oid, Repository};
 
-use crate::repository::fetch::answer;
-use crate::repository::fetch::selection::{Selection, Wants};
-use crate::repository::{Error, Snapshot, Spool};
+use crate::fetch::answer;
+use crate::fetch::selection::{Selection, Wants};
+use crate::{Error, Snapshot, Spool};
 
 /// The priority of the object database in memory: new objects are written there and not to the
 /// disk.
-pub(in crate::repository) const MEMORY_PRIORITY: i32 = 1000;
+pub(crate) const MEMORY_PRIORITY: i32 = 1000;
 
 /// A pack of the objects that the commit has and its parent has not.
-pub(in crate::repository) fn pack_of(
+pub(crate) fn pack_of(
     repository: &Repository,
     commit: Oid,
     parent: Option<Oid>,

@@ -1,6 +1,6 @@
 //! Hands each kind of change to the code that applies it.
 
-use crate::repository::{
+use crate::{
     Applied, Error, Operation, Overrides, Quarantine, RefTransaction, Store, SubclusterChange,
 };
 

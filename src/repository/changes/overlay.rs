@@ -8,11 +8,9 @@ use ecconfigd_git::protocol::Id;
 use git2::{ObjectType, Oid, Repository};
 
 use super::new_objects::{MEMORY_PRIORITY, pack_of};
-use crate::repository::incoming::quarantine::add_objects;
-use crate::repository::policy::MAX_DEPTH;
-use crate::repository::{
-    Author, BOOT, Error, Head, PreparedChange, Quarantine, RefUpdate, Subcluster,
-};
+use crate::incoming::quarantine::add_objects;
+use crate::policy::MAX_DEPTH;
+use crate::{Author, BOOT, Error, Head, PreparedChange, Quarantine, RefUpdate, Subcluster};
 
 impl Subcluster {
     /// Prepares a commit that copies the files of the newest revision of `source` over those of

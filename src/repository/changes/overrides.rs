@@ -8,10 +8,10 @@ use ecconfigd_base::files;
 use ecconfigd_fleet::rollout::Rollouts;
 use serde::{Deserialize, Serialize};
 
-use crate::repository::{Applied, Author, Error, FILE_MODE, Subcluster};
+use crate::{Applied, Author, Error, FILE_MODE, Subcluster};
 
 /// The name of the file in the repository.
-pub(in crate::repository) const FILE: &str = "ecconfigd-orders.json";
+pub(crate) const FILE: &str = "ecconfigd-orders.json";
 
 /// The overrides in force.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,7 +37,7 @@ impl Overrides {
         }
     }
 
-    pub(in crate::repository) fn read(repository: &Path) -> Result<Self, Error> {
+    pub(crate) fn read(repository: &Path) -> Result<Self, Error> {
         let damaged =
             |error| io::Error::new(io::ErrorKind::InvalidData, format!("{FILE}: {error}"));
         match fs::read(repository.join(FILE)) {
@@ -47,7 +47,7 @@ impl Overrides {
         }
     }
 
-    pub(in crate::repository) fn write(&self, repository: &Path) -> Result<(), Error> {
+    pub(crate) fn write(&self, repository: &Path) -> Result<(), Error> {
         let file = repository.join(FILE);
         if *self == Self::default() {
             return Ok(files::remove_durably(&file)?);
@@ -59,7 +59,7 @@ impl Overrides {
 
 impl Subcluster {
     /// Changes the overrides. When this returns, they are on the disk and readers see them.
-    pub(in crate::repository) fn change_overrides(
+    pub(crate) fn change_overrides(
         &self,
         change: impl FnOnce(&mut Overrides),
     ) -> Result<Applied, Error> {

@@ -5,15 +5,15 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use ecconfigd_git::pack_format::merge;
 
-use crate::repository::{Error, InlinePack, Quarantine, Subcluster};
+use crate::{Error, InlinePack, Quarantine, Subcluster};
 
 /// The names of the packs in the last batch whose changes have not been applied yet.
 #[derive(Default)]
-pub(in crate::repository) struct BatchedPacks(Mutex<HashSet<String>>);
+pub(crate) struct BatchedPacks(Mutex<HashSet<String>>);
 
 impl BatchedPacks {
     /// Has each of them published again by itself: a repair may have removed the batch.
-    pub(in crate::repository) fn clear(&self) {
+    pub(crate) fn clear(&self) {
         self.names().clear();
     }
 

@@ -1,6 +1,6 @@
 //! Changes that this server prepares itself, without a push.
 
-use crate::repository::{Quarantine, RefTransaction, RefUpdate};
+use crate::{Quarantine, RefTransaction, RefUpdate};
 
 /// A change that is ready to be proposed.
 pub struct PreparedChange {
@@ -11,7 +11,7 @@ pub struct PreparedChange {
 }
 
 impl PreparedChange {
-    pub(in crate::repository) fn new(updates: Vec<RefUpdate>, quarantine: Quarantine) -> Self {
+    pub(crate) fn new(updates: Vec<RefUpdate>, quarantine: Quarantine) -> Self {
         let pack = quarantine.pack().map(str::to_owned);
         Self { change: RefTransaction { updates, pack, ..Default::default() }, quarantine }
     }

@@ -9,8 +9,8 @@ use git2::build::TreeUpdateBuilder;
 use git2::{Commit, FileMode, Oid, Repository};
 
 use super::new_objects::{MEMORY_PRIORITY, pack_of};
-use crate::repository::policy::changed_between;
-use crate::repository::{BOOT, Error, Quarantine, Subcluster};
+use crate::policy::changed_between;
+use crate::{BOOT, Error, Quarantine, Subcluster};
 
 /// Maximum number of revisions that a commit is moved over.
 const MAX_REVISIONS: usize = 1_000;

@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use crate::repository::objects::pack_list;
-use crate::repository::{Error, RefUpdate, Subcluster};
+use crate::objects::pack_list;
+use crate::{Error, RefUpdate, Subcluster};
 
 impl Subcluster {
     /// Has the next checkpoint sync what the server may have written for these updates before it was killed: they will

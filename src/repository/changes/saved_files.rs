@@ -9,9 +9,7 @@ use git2::build::TreeUpdateBuilder;
 use git2::{FileMode, ObjectType, Oid, Repository, Tree};
 
 use super::new_objects::{MEMORY_PRIORITY, pack_of};
-use crate::repository::{
-    Author, Error, PreparedChange, Quarantine, RUNNING, RefUpdate, Subcluster,
-};
+use crate::{Author, Error, PreparedChange, Quarantine, RUNNING, RefUpdate, Subcluster};
 
 /// A file as a node has it.
 pub struct SavedFile {

@@ -7,7 +7,7 @@ use ecconfigd_git::protocol::Id;
 use git2::{Signature, Time};
 use serde::{Deserialize, Serialize};
 
-use crate::repository::Error;
+use crate::Error;
 
 /// A change of one subcluster. Applying it a second time changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -101,7 +101,7 @@ impl RefUpdate {
 
 impl Author {
     /// The name under which a server repairs a repository.
-    pub(in crate::repository) const SERVER: &str = "ecconfigd";
+    pub(crate) const SERVER: &str = "ecconfigd";
 
     /// The server itself, now.
     pub fn of_server() -> Self {
@@ -115,7 +115,7 @@ impl Author {
     }
 
     /// The author in the form that git uses in commits and reference logs.
-    pub(in crate::repository) fn signature(&self) -> Result<Signature<'static>, Error> {
+    pub(crate) fn signature(&self) -> Result<Signature<'static>, Error> {
         let address = format!("{}@{}", self.who, self.from);
         Ok(Signature::new(&self.who, &address, &Time::new(self.when, 0))?)
     }

@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::repository::{Error, RefUpdate, Store, Subcluster};
+use crate::{Error, RefUpdate, Store, Subcluster};
 
 /// Files and directories that changes have written since the last sync.
 #[derive(Default)]
-pub(in crate::repository) struct UnsyncedFiles {
+pub(crate) struct UnsyncedFiles {
     paths: Mutex<BTreeSet<PathBuf>>,
     is_replaying: AtomicBool,
 }
@@ -45,7 +45,7 @@ impl Subcluster {
     }
 
     /// Notes a pack that has been published.
-    pub(in crate::repository) fn note_unsynced_pack(&self, pack: &str) {
+    pub(crate) fn note_unsynced_pack(&self, pack: &str) {
         let directory = self.objects().join("pack");
         let files = ["pack", "idx"].map(|ending| directory.join(format!("pack-{pack}.{ending}")));
         self.unsynced_files().paths().extend(files.into_iter().chain([directory]));

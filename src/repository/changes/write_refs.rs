@@ -6,9 +6,9 @@ use std::path::Path;
 use ecconfigd_base::files::sync_dir;
 use git2::{ErrorCode, Repository, Transaction};
 
-use crate::repository::refs::snapshot::ref_on_disk;
-use crate::repository::refs::{lock_retry, ref_log};
-use crate::repository::{Author, BOOT, Error, RefUpdate, Snapshot};
+use crate::refs::snapshot::ref_on_disk;
+use crate::refs::{lock_retry, ref_log};
+use crate::{Author, BOOT, Error, RefUpdate, Snapshot};
 
 /// Checks that no reference has the name of a directory that another reference needs: each
 /// reference is a file.
@@ -39,7 +39,7 @@ pub(super) fn check_name_conflicts(
 ///
 /// # Errors
 /// [`Error::Stale`] if a value differs, [`Error::Locked`] if another program holds a lock.
-pub(in crate::repository) fn lock_and_compare<'r>(
+pub(crate) fn lock_and_compare<'r>(
     repository: &'r Repository,
     updates: &[RefUpdate],
 ) -> Result<Transaction<'r>, Error> {
@@ -64,7 +64,7 @@ fn lock_error(error: git2::Error, name: &str) -> Error {
 
 /// Writes the new values of locked references and their logs. When this returns, the values are on
 /// the disk. If it fails, some of the references may have been written.
-pub(in crate::repository) fn commit_refs(
+pub(crate) fn commit_refs(
     repository: &Repository,
     mut transaction: Transaction<'_>,
     updates: &[RefUpdate],
@@ -94,10 +94,7 @@ pub(in crate::repository) fn commit_refs(
 ///
 /// # Errors
 /// If a directory cannot be synced.
-pub(in crate::repository) fn sync_deletions(
-    repository: &Repository,
-    updates: &[RefUpdate],
-) -> Result<(), Error> {
+pub(crate) fn sync_deletions(repository: &Repository, updates: &[RefUpdate]) -> Result<(), Error> {
     for deleted in updates.iter().filter(|update| update.new.is_zero()) {
         let above = Path::new(&deleted.name).ancestors().skip(1);
         let mut above = above.map(|dir| repository.path().join(dir));
@@ -111,6 +108,6 @@ pub(in crate::repository) fn sync_deletions(
 }
 
 /// Whether these updates change the live configuration.
-pub(in crate::repository) fn moves_boot(updates: &[RefUpdate]) -> bool {
+pub(crate) fn moves_boot(updates: &[RefUpdate]) -> bool {
     updates.iter().any(|update| update.name == BOOT)
 }

@@ -7,7 +7,7 @@ use ecconfigd_base::bounded_cache::BoundedCache;
 use ecconfigd_validation::{Examined, Format, examine, examine_size};
 use git2::{Oid, Repository};
 
-use crate::repository::Error;
+use crate::Error;
 
 /// Maximum number of bytes that it takes.
 pub const MAX_EXAMINED_BYTES: usize = 8 << 20;
@@ -18,7 +18,7 @@ const OVERHEAD: usize = 300;
 type Key = (Format, Oid);
 
 /// The results.
-pub(in crate::repository) struct ExaminedFiles {
+pub(crate) struct ExaminedFiles {
     kept: BoundedCache<Key, Arc<Examined>>,
     /// Held while a file is examined, so that only one takes that much memory.
     one_at_a_time: Mutex<()>,

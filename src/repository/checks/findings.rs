@@ -5,7 +5,7 @@ use ecconfigd_momentum::config::{Position, decode};
 use ecconfigd_validation::{FileDiagnostic, Report, human};
 
 use super::site_files::SiteFiles;
-use crate::repository::{Error, Subcluster};
+use crate::{Error, Subcluster};
 
 /// Maximum number of mistakes that are shown. The others are counted.
 const MAX_SHOWN: usize = 10;
@@ -46,7 +46,7 @@ impl Findings {
     }
 
     /// The checks could not be done, for a reason that is not the change's.
-    pub(in crate::repository) fn unchecked(subcluster: &Subcluster, error: &Error) -> Self {
+    pub(crate) fn unchecked(subcluster: &Subcluster, error: &Error) -> Self {
         let name = subcluster.name();
         tracing::error!(subcluster = %name, "a change of {name} goes live without checks: {error}");
         let text =

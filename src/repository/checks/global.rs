@@ -12,11 +12,11 @@ use ecconfigd_validation::{Policy, SETTINGS_FILE, read_plan};
 use git2::{ErrorCode, ObjectType, Oid, Repository};
 
 use super::site_files::RevisionTree;
-use crate::repository::{BOOT, Error, Store};
+use crate::{BOOT, Error, Store};
 
 /// The settings with a mistake of which the journal has been told last.
 #[derive(Default)]
-pub(in crate::repository) struct BrokenSettings(Mutex<Option<Oid>>);
+pub(crate) struct BrokenSettings(Mutex<Option<Oid>>);
 
 impl BrokenSettings {
     /// Whether the journal has not been told of this file.

@@ -6,7 +6,7 @@ use ecconfigd_validation::Site;
 use git2::Oid;
 
 use super::site_files::{RevisionTree, SiteFiles};
-use crate::repository::Error;
+use crate::Error;
 
 /// Maximum number of bytes that they take.
 pub const MAX_SITE_BYTES: usize = 6 << 20;
@@ -16,7 +16,7 @@ type Key = [Option<Oid>; 2];
 
 /// The files, with what is known of them.
 #[derive(Default)]
-pub(in crate::repository) struct LastSite(Mutex<Option<(Key, Arc<Site>)>>);
+pub(crate) struct LastSite(Mutex<Option<(Key, Arc<Site>)>>);
 
 impl LastSite {
     /// The files of these revisions. If they are not those that were judged last, `list` lists them.

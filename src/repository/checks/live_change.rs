@@ -7,8 +7,8 @@ use git2::Repository;
 
 use super::Findings;
 use super::site_files::{RevisionTree, SiteFiles};
-use crate::repository::policy::changed_paths;
-use crate::repository::{Error, Store, Subcluster};
+use crate::policy::changed_paths;
+use crate::{Error, Store, Subcluster};
 
 /// Maximum number of revisions among which an earlier one with the same files is looked for.
 const MAX_EARLIER: usize = 1_000;
@@ -17,14 +17,14 @@ const MAX_EARLIER: usize = 1_000;
 const MAX_ALONE: usize = 20;
 
 /// A change of the live configuration of a subcluster.
-pub(in crate::repository) struct LiveChange<'a> {
-    pub(in crate::repository) store: &'a Store,
-    pub(in crate::repository) subcluster: &'a Subcluster,
+pub(crate) struct LiveChange<'a> {
+    pub(crate) store: &'a Store,
+    pub(crate) subcluster: &'a Subcluster,
     /// Has the objects of the old revision and of the new one.
-    pub(in crate::repository) repository: &'a Repository,
+    pub(crate) repository: &'a Repository,
     /// Zero before the first revision.
-    pub(in crate::repository) old: Id,
-    pub(in crate::repository) new: Id,
+    pub(crate) old: Id,
+    pub(crate) new: Id,
 }
 
 impl LiveChange<'_> {
@@ -32,7 +32,7 @@ impl LiveChange<'_> {
     ///
     /// # Errors
     /// If a file cannot be read.
-    pub(in crate::repository) fn check(&self) -> Result<Findings, Error> {
+    pub(crate) fn check(&self) -> Result<Findings, Error> {
         let old = RevisionTree::of(self.repository, self.old)?;
         let new = RevisionTree::of(self.repository, self.new)?;
         let is_global = self.subcluster.name().as_str() == GLOBAL;

@@ -11,8 +11,8 @@ use ecconfigd_validation::{Examined, Files, Format};
 use git2::{ObjectType, Oid, Repository, Tree};
 
 use super::ExaminedFiles;
-use crate::repository::Error;
-use crate::repository::policy::MAX_DEPTH;
+use crate::Error;
+use crate::policy::MAX_DEPTH;
 
 /// Maximum number of files that are looked at together.
 const MAX_FILES: usize = 50_000;

@@ -13,8 +13,8 @@ use git2::{ErrorCode, Repository};
 use super::global::read_policy;
 use super::site_files::{RevisionTree, SiteFiles};
 use super::{ExaminedFiles, Findings, LiveChange};
-use crate::repository::refs::snapshot::ref_on_disk;
-use crate::repository::{BOOT, Error, PreparedChange, Store, SubclusterName};
+use crate::refs::snapshot::ref_on_disk;
+use crate::{BOOT, Error, PreparedChange, Store, SubclusterName};
 
 /// What is wrong in a subcluster, with the files that the report names.
 #[derive(Debug, Default)]

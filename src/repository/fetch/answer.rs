@@ -10,9 +10,9 @@ use git2::{Oid, Repository};
 use super::negotiator::Negotiator;
 use super::selection::{Selection, Wants, annotated_tags};
 use super::shallow::{self, Cut};
-use crate::repository::segments::SegmentQuery;
-use crate::repository::spool::SpoolWriter;
-use crate::repository::{Error, Snapshot, Spool, Subcluster};
+use crate::segments::SegmentQuery;
+use crate::spool::SpoolWriter;
+use crate::{Error, Snapshot, Spool, Subcluster};
 
 /// The answer to a request.
 pub struct FetchAnswer {
@@ -168,7 +168,7 @@ impl Fetch<'_> {
 
 /// Builds a pack. A large one is spooled into `spool_dir`. Ends early if the client does not wait
 /// any more.
-pub(in crate::repository) fn spool(
+pub(crate) fn spool(
     builder: &mut git2::PackBuilder<'_>,
     spool_dir: &Path,
     should_continue: &dyn Fn() -> bool,

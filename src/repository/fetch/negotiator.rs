@@ -19,10 +19,7 @@ pub(super) struct Negotiator<'a> {
 
 impl<'a> Negotiator<'a> {
     /// `wants` must be commits.
-    pub(in crate::repository) fn new(
-        repository: &'a Repository,
-        wants: &'a [Oid],
-    ) -> Result<Self, git2::Error> {
+    pub(crate) fn new(repository: &'a Repository, wants: &'a [Oid]) -> Result<Self, git2::Error> {
         let odb = repository.odb()?;
         // Refreshing once is enough: without it, libgit2 would look for new packs for each object
         // that only the client has.

@@ -6,23 +6,23 @@ use ecconfigd_git::protocol::Filter;
 use git2::{ObjectType, Odb, Oid, Repository, Tree, TreeEntry};
 
 use super::shallow::{self, Cut};
-use crate::repository::objects::tree_walk::{self, TreeVisitor};
-use crate::repository::{Error, Snapshot};
+use crate::objects::tree_walk::{self, TreeVisitor};
+use crate::{Error, Snapshot};
 
 /// The objects that a client wants, sorted by type.
 #[derive(Default)]
-pub(in crate::repository) struct Wants {
+pub(crate) struct Wants {
     /// Commits, including those that wanted tags point to.
-    pub(in crate::repository) commits: Vec<Oid>,
+    pub(crate) commits: Vec<Oid>,
     /// Wanted tags, and the tags that they point to.
-    pub(in crate::repository) tags: Vec<Oid>,
+    pub(crate) tags: Vec<Oid>,
     trees: Vec<Oid>,
     blobs: Vec<Oid>,
 }
 
 impl Wants {
     /// Wants only these commits.
-    pub(in crate::repository) fn commits(commits: Vec<Oid>) -> Self {
+    pub(crate) fn commits(commits: Vec<Oid>) -> Self {
         Self { commits, ..Self::default() }
     }
 
@@ -32,7 +32,7 @@ impl Wants {
     }
 
     /// Reads the type of each wanted object.
-    pub(in crate::repository) fn sort(
+    pub(crate) fn sort(
         repository: &Repository,
         ids: impl Iterator<Item = Oid>,
     ) -> Result<Self, Error> {
@@ -154,20 +154,20 @@ impl Commits {
 }
 
 /// Everything that determines the content of a pack.
-pub(in crate::repository) struct Selection<'a> {
-    pub(in crate::repository) wants: &'a Wants,
-    pub(in crate::repository) common: &'a [Oid],
-    pub(in crate::repository) cut: Option<&'a Cut>,
-    pub(in crate::repository) client_shallow: &'a HashSet<Oid>,
-    pub(in crate::repository) filter: Filter,
-    pub(in crate::repository) include_tag: bool,
+pub(crate) struct Selection<'a> {
+    pub(crate) wants: &'a Wants,
+    pub(crate) common: &'a [Oid],
+    pub(crate) cut: Option<&'a Cut>,
+    pub(crate) client_shallow: &'a HashSet<Oid>,
+    pub(crate) filter: Filter,
+    pub(crate) include_tag: bool,
 }
 
 impl Selection<'_> {
     /// Calls `add` for each object, with the name of its file or directory, and returns the
     /// selected commits. Objects that a commit shares with its parents are left out, so that the
     /// work grows with the pack and not with the repository. An object may be added twice.
-    pub(in crate::repository) fn visit(
+    pub(crate) fn visit(
         &self,
         repository: &Repository,
         snapshot: &Snapshot,

@@ -7,22 +7,22 @@ use std::collections::HashSet;
 use ecconfigd_git::protocol::{Deepen, FetchRequest, ShallowUpdate};
 use git2::{ObjectType, Oid, Repository};
 
-use crate::repository::{Error, RefValue, Snapshot};
+use crate::{Error, RefValue, Snapshot};
 
 /// Where the history of the client ends after this fetch.
 #[derive(Debug, Default)]
-pub(in crate::repository) struct Cut {
+pub(crate) struct Cut {
     /// The changes that the client is told.
-    pub(in crate::repository) update: ShallowUpdate,
+    pub(crate) update: ShallowUpdate,
     /// The commits at which the history ends: their parents are not sent.
-    pub(in crate::repository) ends: HashSet<Oid>,
+    pub(crate) ends: HashSet<Oid>,
     /// Commits that must be sent because the history of the client becomes deeper.
     pub(super) uncovered: Vec<Oid>,
 }
 
 /// Where the history ends after this request. `None` if neither side has a shallow history. `wants`
 /// must be commits.
-pub(in crate::repository) fn cut(
+pub(crate) fn cut(
     repository: &Repository,
     request: &FetchRequest,
     wants: &[Oid],
@@ -180,7 +180,7 @@ fn tip(reference: &RefValue) -> Oid {
 }
 
 /// All commits that can be reached from `starts`, including these, without the parents of `ends`.
-pub(in crate::repository) fn ancestors(
+pub(crate) fn ancestors(
     repository: &Repository,
     starts: &[Oid],
     ends: &HashSet<Oid>,

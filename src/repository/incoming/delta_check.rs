@@ -17,26 +17,26 @@ use flate2::bufread::ZlibDecoder;
 use git2::{ObjectType, Odb, Oid};
 use sha1::{Digest, Sha1};
 
-use crate::repository::{Error, ReceiveOptions};
+use crate::{Error, ReceiveOptions};
 
 /// The number of bytes that are read from the pack at a time.
 const READ_BUFFER: usize = 16 << 10;
 
 /// An object of a pack.
 #[derive(Debug)]
-pub(in crate::repository) struct PackEntry {
+pub(crate) struct PackEntry {
     /// The offset in the pack at which the entry begins.
-    pub(in crate::repository) start: u64,
+    pub(crate) start: u64,
     /// The offset in the pack at which the compressed content begins.
-    pub(in crate::repository) content: u64,
+    pub(crate) content: u64,
     /// The size of the uncompressed content, in bytes. For a delta, this is the size of the delta.
-    pub(in crate::repository) length: u64,
-    pub(in crate::repository) encoding: Encoding,
+    pub(crate) length: u64,
+    pub(crate) encoding: Encoding,
 }
 
 /// How the pack stores an object.
 #[derive(Debug)]
-pub(in crate::repository) enum Encoding {
+pub(crate) enum Encoding {
     /// As its full content.
     Full(ObjectType),
     /// As a delta to the object with this number in the pack (OFS_DELTA in gitformat-pack(5)).
@@ -49,7 +49,7 @@ pub(in crate::repository) enum Encoding {
 ///
 /// # Errors
 /// [`Error::BadPack`] if two entries do, or if resolving the deltas needs too much memory.
-pub(in crate::repository) fn check(
+pub(crate) fn check(
     pack: &File,
     entries: &[PackEntry],
     odb: &Odb<'_>,

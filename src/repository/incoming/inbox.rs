@@ -10,8 +10,8 @@ use std::time::{Duration, SystemTime};
 
 use ecconfigd_base::files::sync_dir;
 
-use crate::repository::repair::damage::is_damaged;
-use crate::repository::{Error, PushedPack, Quarantine};
+use crate::repair::damage::is_damaged;
+use crate::{Error, PushedPack, Quarantine};
 
 /// The directory of the inbox. It lies beside the repositories, so that packs can be linked into
 /// them instead of copied.
@@ -214,7 +214,7 @@ mod tests {
     use std::thread;
 
     use super::*;
-    use crate::repository::InlinePack;
+    use crate::InlinePack;
 
     /// A pack with one blob.
     fn pack(dir: &Path) -> (PushedPack, Vec<u8>) {

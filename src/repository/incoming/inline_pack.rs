@@ -8,7 +8,7 @@ use bytes::Bytes;
 use ecconfigd_git::pack_format::IndexedPack;
 use serde::{Deserialize, Serialize};
 
-use crate::repository::{Error, PackLimits, PushedPack, Quarantine};
+use crate::{Error, PackLimits, PushedPack, Quarantine};
 
 /// Maximum size of a pack with its index in a log entry, in bytes. A change of a few files needs
 /// less.
@@ -72,8 +72,8 @@ impl InlinePack {
     }
 
     /// A pack of this size, in bytes.
-    #[cfg(test)]
-    pub(crate) fn of_bytes(bytes: usize) -> Self {
+    #[doc(hidden)]
+    pub fn of_bytes(bytes: usize) -> Self {
         Self { objects: 0, length: 0, pack: vec![0; bytes].into(), index: Bytes::new() }
     }
 
@@ -92,11 +92,11 @@ impl InlinePack {
         }
     }
 
-    pub(in crate::repository) fn pushed(&self) -> PushedPack {
+    pub(crate) fn pushed(&self) -> PushedPack {
         PushedPack { pack: self.indexed().name(), objects: self.objects, length: self.length }
     }
 
-    pub(in crate::repository) fn indexed(&self) -> IndexedPack {
+    pub(crate) fn indexed(&self) -> IndexedPack {
         IndexedPack { pack: self.pack.clone(), index: self.index.clone() }
     }
 }

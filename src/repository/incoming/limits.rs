@@ -69,7 +69,7 @@ impl ReceiveOptions<'static> {
     pub(super) const TRUSTED: Self =
         Self { limits: PackLimits::ADMINISTRATOR, should_continue: &|| true };
     /// For a pack of this server or another member that may have all versions of all files.
-    pub(in crate::repository) const HISTORY: Self = Self {
+    pub(crate) const HISTORY: Self = Self {
         limits: PackLimits {
             unpacked: PackLimits::ADMINISTRATOR.work,
             ..PackLimits::ADMINISTRATOR

@@ -10,10 +10,10 @@ use git2::{ObjectType, Odb, Oid};
 
 use super::delta_check::{Encoding, PackEntry, apply_delta};
 use super::pack_check::CheckedPack;
-use crate::repository::{InlinePack, PackLimits, ReceiveOptions};
+use crate::{InlinePack, PackLimits, ReceiveOptions};
 
 /// An object of a pack, unpacked.
-pub(in crate::repository) struct UnpackedObject {
+pub(crate) struct UnpackedObject {
     id: Oid,
     pub(super) kind: ObjectType,
     pub(super) content: Vec<u8>,
@@ -27,10 +27,7 @@ impl UnpackedObject {
 
 /// The pack with its index, and its objects. A thin pack is completed from `odb`. `None` if it is empty, too large for
 /// an entry of the log, or not in order.
-pub(in crate::repository) fn index(
-    pack: &[u8],
-    odb: &Odb<'_>,
-) -> Option<(InlinePack, Vec<UnpackedObject>)> {
+pub(crate) fn index(pack: &[u8], odb: &Odb<'_>) -> Option<(InlinePack, Vec<UnpackedObject>)> {
     verified(pack)?;
     let options = ReceiveOptions { limits: PackLimits::IN_MEMORY, should_continue: &|| true };
     let checked = CheckedPack::new(pack, &options).ok().filter(|pack| !pack.is_empty())?;
@@ -38,7 +35,7 @@ pub(in crate::repository) fn index(
     let mut unpacked = Unpacked::default();
     entries.iter().try_for_each(|entry| unpacked.add(pack, entry, odb))?;
     let Unpacked { mut objects, bases } = unpacked;
-    let mut writer = PackWriter::new();
+    let mut writer = PackWriter::default();
     for (number, (entry, object)) in entries.iter().zip(&objects).enumerate() {
         let end = entries.get(number + 1).map_or(end, |next| next.start);
         writer.append(object.id, &pack[entry.start as usize..end as usize]);
@@ -100,7 +97,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::repository::Quarantine;
+    use crate::Quarantine;
 
     /// A pack of files that are so similar that most become deltas.
     fn pack_of(ends: &[u8]) -> Vec<u8> {

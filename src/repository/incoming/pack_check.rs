@@ -10,7 +10,7 @@ use flate2::{Decompress, FlushDecompress, Status};
 use git2::{ObjectType, Oid};
 
 use super::delta_check::{Encoding, PackEntry};
-use crate::repository::{Error, ReceiveOptions};
+use crate::{Error, ReceiveOptions};
 
 /// Maximum size of a commit, directory or tag, in bytes. Each of them is held in memory to be
 /// checked.
@@ -34,7 +34,7 @@ const BLOB: u8 = 3;
 const TAG: u8 = 4;
 
 /// A pack that is checked while it is copied.
-pub(in crate::repository) struct CheckedPack<'a, R> {
+pub(crate) struct CheckedPack<'a, R> {
     input: R,
     intake: &'a ReceiveOptions<'a>,
     /// The number of bytes of the pack that have been read.
@@ -54,10 +54,7 @@ pub(in crate::repository) struct CheckedPack<'a, R> {
 
 impl<'a, R: BufRead> CheckedPack<'a, R> {
     /// Reads the header of the pack.
-    pub(in crate::repository) fn new(
-        mut input: R,
-        intake: &'a ReceiveOptions<'a>,
-    ) -> Result<Self, Error> {
+    pub(crate) fn new(mut input: R, intake: &'a ReceiveOptions<'a>) -> Result<Self, Error> {
         let mut header = [0; 12];
         input.read_exact(&mut header).map_err(|e| match e.kind() {
             ErrorKind::UnexpectedEof => Error::BadPack("the pack is missing".into()),
@@ -89,13 +86,13 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
 
     /// Whether the pack has no objects. git sends such a pack if a new branch points to a commit
     /// that the server has.
-    pub(in crate::repository) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.entries == 0
     }
 
     /// Copies the pack. Returns its objects and the offset at which the last one ends. The hash
     /// after that offset is left to the indexer to check.
-    pub(in crate::repository) fn copy_to(
+    pub(crate) fn copy_to(
         mut self,
         output: &mut impl Write,
     ) -> Result<(Vec<PackEntry>, u64), Error> {
@@ -343,7 +340,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::repository::PackLimits;
+    use crate::PackLimits;
 
     fn pack(entries: &[&[u8]]) -> Vec<u8> {
         let count = (entries.len() as u32).to_be_bytes();

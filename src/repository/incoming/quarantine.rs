@@ -15,11 +15,11 @@ use tempfile::TempDir;
 use super::delta_check;
 use super::memory_index::{self, UnpackedObject};
 use super::pack_check::{CheckedPack, read_error, write_error};
-use crate::repository::changes::new_objects::MEMORY_PRIORITY;
-use crate::repository::segments::PushedPack;
-use crate::repository::subclusters::handles::ReadLease;
-use crate::repository::subclusters::store::UNFINISHED_PREFIX;
-use crate::repository::{Error, InlinePack, PackLimits, ReceiveOptions, Subcluster};
+use crate::changes::new_objects::MEMORY_PRIORITY;
+use crate::segments::PushedPack;
+use crate::subclusters::handles::ReadLease;
+use crate::subclusters::store::UNFINISHED_PREFIX;
+use crate::{Error, InlinePack, PackLimits, ReceiveOptions, Subcluster};
 
 /// The number of bytes that are passed to the indexer at a time.
 const WRITE_BUFFER: usize = 64 << 10;
@@ -78,7 +78,7 @@ impl Quarantine {
     }
 
     /// The pack, if it is in memory.
-    pub(in crate::repository) fn inline(&self) -> Option<&InlinePack> {
+    pub(crate) fn inline(&self) -> Option<&InlinePack> {
         match &self.location {
             Location::Memory(pack, _) => Some(pack),
             _ => None,
@@ -103,7 +103,7 @@ impl Quarantine {
     }
 
     /// The file of the pack with this extension, `pack` or `idx`.
-    pub(in crate::repository) fn file(&self, extension: &str) -> PathBuf {
+    pub(crate) fn file(&self, extension: &str) -> PathBuf {
         self.stem().with_added_extension(extension)
     }
 
@@ -145,7 +145,7 @@ impl Quarantine {
     }
 
     /// Receives a complete pack, for a subcluster that may not exist yet.
-    pub(in crate::repository) fn receive_standalone(
+    pub(crate) fn receive_standalone(
         repositories: &Path,
         input: impl BufRead,
     ) -> Result<Self, Error> {
@@ -191,10 +191,7 @@ impl Quarantine {
 
     /// A repository without references that has the objects of the quarantine and those of the
     /// subcluster.
-    pub(in crate::repository) fn repository(
-        &self,
-        subcluster: &Subcluster,
-    ) -> Result<Repository, Error> {
+    pub(crate) fn repository(&self, subcluster: &Subcluster) -> Result<Repository, Error> {
         let odb = Odb::new()?;
         // These come first: libgit2 would look for each of them on the disk before it takes it.
         if let Location::Memory(_, objects) = &self.location {
@@ -209,7 +206,7 @@ impl Quarantine {
     }
 
     /// A repository with the objects of the quarantine alone.
-    pub(in crate::repository) fn standalone_repository(&self) -> Result<Repository, Error> {
+    pub(crate) fn standalone_repository(&self) -> Result<Repository, Error> {
         let odb = Odb::new()?;
         if let Location::Incoming(dir) = &self.location {
             add_objects(&odb, dir.path())?;
@@ -224,13 +221,13 @@ impl Quarantine {
 
     /// Returns when the content of the pack and its index is on the disk. Their names in the
     /// quarantine never are.
-    pub(in crate::repository) fn sync(&self) -> io::Result<()> {
+    pub(crate) fn sync(&self) -> io::Result<()> {
         self.content.as_ref().map_or(Ok(()), |content| content.wait())
     }
 
     /// Publishes the pack in a repository, whose objects lie in the directory `objects`, durably.
     /// Doing this a second time changes nothing.
-    pub(in crate::repository) fn publish(&self, objects: &Path) -> Result<(), Error> {
+    pub(crate) fn publish(&self, objects: &Path) -> Result<(), Error> {
         if self.pack().is_none() {
             return Ok(());
         }
@@ -243,13 +240,13 @@ impl Quarantine {
     }
 
     /// Notes that the repository has got the objects with another pack.
-    pub(in crate::repository) fn set_published(&self, objects: PathBuf) {
+    pub(crate) fn set_published(&self, objects: PathBuf) {
         *self.published_in.lock().unwrap_or_else(PoisonError::into_inner) = Some(objects);
     }
 
     /// Publishes the pack without waiting for the disk. The published files stay when the
     /// quarantine is dropped. Returns false if there was nothing to do.
-    pub(in crate::repository) fn publish_early(&self, objects: &Path) -> Result<bool, Error> {
+    pub(crate) fn publish_early(&self, objects: &Path) -> Result<bool, Error> {
         let Some(pack) = self.pack() else { return Ok(false) };
         let mut published_in = self.published_in.lock().unwrap_or_else(PoisonError::into_inner);
         if published_in.as_deref() == Some(objects) {
@@ -278,7 +275,7 @@ fn has_room(objects: &Path) -> bool {
 }
 
 /// Adds the objects in a directory to an object database.
-pub(in crate::repository) fn add_objects(odb: &Odb<'_>, dir: &Path) -> Result<(), Error> {
+pub(crate) fn add_objects(odb: &Odb<'_>, dir: &Path) -> Result<(), Error> {
     let dir = dir.to_str().ok_or_else(|| {
         Error::Git(git2::Error::from_str("the path of the repositories must be valid UTF-8"))
     })?;

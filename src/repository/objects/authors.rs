@@ -3,7 +3,7 @@
 use ecconfigd_git::protocol::Id;
 use git2::Commit;
 
-use crate::repository::{Author, BOOT, Error, Subcluster};
+use crate::{Author, BOOT, Error, Subcluster};
 
 /// Maximum number of characters of an author's name that are shown.
 const MAX_NAME: usize = 100;
@@ -11,14 +11,14 @@ const MAX_NAME: usize = 100;
 const PUSH: &str = "push";
 
 /// The name of a commit's author, as it can be shown in a line.
-pub(in crate::repository) fn author_name(commit: &Commit<'_>) -> String {
+pub(crate) fn author_name(commit: &Commit<'_>) -> String {
     let name = commit.author();
     let name = String::from_utf8_lossy(name.name_bytes());
     name.chars().take(MAX_NAME).map(|c| if c.is_control() { ' ' } else { c }).collect()
 }
 
 /// Whether an author has the name of this account.
-pub(in crate::repository) fn is_of_account(author: &str, account: &str) -> bool {
+pub(crate) fn is_of_account(author: &str, account: &str) -> bool {
     author.eq_ignore_ascii_case(account)
 }
 

@@ -17,7 +17,7 @@ use git2::{ErrorClass, ErrorCode, ObjectType, Oid, Repository, Tree, TreeEntry};
 
 use super::pack_list::{self, PackFile};
 use super::tree_walk::{self, Seen, TreeVisitor};
-use crate::repository::{Error, Subcluster, segments};
+use crate::{Error, Subcluster, segments};
 
 /// Packs of up to so many bytes together are merged in memory. Among larger ones deltas are searched, which makes
 /// them smaller and takes far longer.
@@ -30,7 +30,7 @@ const READER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The result of a consolidation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::repository) enum Consolidated {
+pub(crate) enum Consolidated {
     /// Nothing is left to do.
     Done,
     /// The consolidation must be repeated when the repository is quiet.
@@ -40,7 +40,7 @@ pub(in crate::repository) enum Consolidated {
 impl Subcluster {
     /// Reduces the number of packs. `is_quiet` tells that the repository has not changed for a
     /// while.
-    pub(in crate::repository) fn consolidate(&self, is_quiet: bool) -> Result<Consolidated, Error> {
+    pub(crate) fn consolidate(&self, is_quiet: bool) -> Result<Consolidated, Error> {
         let packs = pack_list::list(&self.objects())?;
         let all = pack_list::choose(packs.clone());
         if all.is_empty() {

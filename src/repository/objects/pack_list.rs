@@ -16,14 +16,14 @@ const EXCLUDED_EXTENSIONS: [&str; 3] = ["keep", "mtimes", "promisor"];
 
 /// A pack and its index.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::repository) struct PackFile {
+pub(crate) struct PackFile {
     /// The path without an extension.
     stem: PathBuf,
-    pub(in crate::repository) objects: u32,
+    pub(crate) objects: u32,
 }
 
 impl PackFile {
-    pub(in crate::repository) fn at(stem: PathBuf) -> io::Result<Self> {
+    pub(crate) fn at(stem: PathBuf) -> io::Result<Self> {
         let objects = PackIndex::count(&stem.with_added_extension("idx"))?;
         Ok(Self { stem, objects })
     }
@@ -47,7 +47,7 @@ impl PackFile {
         }
     }
 
-    pub(in crate::repository) fn index(&self) -> io::Result<PackIndex> {
+    pub(crate) fn index(&self) -> io::Result<PackIndex> {
         PackIndex::read(&self.stem.with_added_extension("idx"))
     }
 
@@ -67,12 +67,12 @@ impl PackFile {
         Ok(IndexedPack { pack: pack?.into(), index: index?.into() })
     }
 
-    pub(in crate::repository) fn exists(&self) -> bool {
+    pub(crate) fn exists(&self) -> bool {
         ["pack", "idx"].iter().all(|ending| self.stem.with_added_extension(ending).is_file())
     }
 
     /// Removes the pack. The index goes last: an index without a pack is removed at the next start.
-    pub(in crate::repository) fn remove(&self) -> io::Result<()> {
+    pub(crate) fn remove(&self) -> io::Result<()> {
         for ending in ["pack", "rev", "bitmap", "idx"] {
             match fs::remove_file(self.stem.with_added_extension(ending)) {
                 Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(e),
@@ -84,7 +84,7 @@ impl PackFile {
 }
 
 /// The packs that may be consolidated. None if the repository has a multi-pack-index.
-pub(in crate::repository) fn list(objects: &Path) -> io::Result<Vec<PackFile>> {
+pub(crate) fn list(objects: &Path) -> io::Result<Vec<PackFile>> {
     let dir = objects.join("pack");
     if dir.join("multi-pack-index").exists() {
         return Ok(Vec::new());
@@ -107,7 +107,7 @@ pub(in crate::repository) fn list(objects: &Path) -> io::Result<Vec<PackFile>> {
 }
 
 /// Whether every pack can be read and has its content.
-pub(in crate::repository) fn are_all_intact(objects: &Path) -> io::Result<bool> {
+pub(crate) fn are_all_intact(objects: &Path) -> io::Result<bool> {
     for entry in fs::read_dir(objects.join("pack"))? {
         let path = entry?.path();
         let is_pack = path.extension().is_some_and(|ending| ending == "pack");

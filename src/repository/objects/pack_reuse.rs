@@ -22,7 +22,7 @@ const CHUNK: usize = 64 << 10;
 
 /// Entries that can be copied.
 #[derive(Default)]
-pub(in crate::repository) struct StoredEntries {
+pub(crate) struct StoredEntries {
     packs: Vec<File>,
     entries: HashMap<Oid, StoredEntry>,
     /// Their ids in the order of the packs.
@@ -38,7 +38,7 @@ struct StoredEntry {
 
 impl StoredEntries {
     /// Finds those of the wanted objects that are stored whole, or as a delta to another of them.
-    pub(in crate::repository) fn find(objects: &Path, wanted: &HashSet<Oid>) -> io::Result<Self> {
+    pub(crate) fn find(objects: &Path, wanted: &HashSet<Oid>) -> io::Result<Self> {
         let mut packs = pack_list::list(objects)?;
         // The largest packs have the best deltas.
         packs.sort_by_key(|pack| Reverse(pack.objects));
@@ -74,15 +74,12 @@ impl StoredEntries {
         Ok(())
     }
 
-    pub(in crate::repository) fn contains(&self, id: &Oid) -> bool {
+    pub(crate) fn contains(&self, id: &Oid) -> bool {
         self.entries.contains_key(id)
     }
 
     /// Writes all entries, each after its base: some clients need that. If it fails, the output is unusable.
-    pub(in crate::repository) fn copy(
-        &self,
-        mut write: impl FnMut(&[u8]) -> io::Result<()>,
-    ) -> io::Result<()> {
+    pub(crate) fn copy(&self, mut write: impl FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
         let (mut written, mut buffer) = (HashSet::new(), vec![0; CHUNK]);
         for &id in &self.order {
             let mut unwritten = |id: Oid| self.entries.get(&id).filter(|_| written.insert(id));

@@ -4,12 +4,12 @@ use std::collections::HashSet;
 
 use git2::{ErrorCode, ObjectType, Oid, Repository};
 
-use crate::repository::Error;
+use crate::Error;
 
 /// How the content of files is checked. All other objects are read in any case, and compared with
 /// their ids.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::repository) enum BlobCheck {
+pub(crate) enum BlobCheck {
     /// The object must exist.
     Exists,
     /// The object is read and compared with its id.
@@ -20,7 +20,7 @@ pub(in crate::repository) enum BlobCheck {
 ///
 /// # Errors
 /// [`Error::Corrupt`] at the first object that is missing or damaged.
-pub(in crate::repository) fn walk(
+pub(crate) fn walk(
     repository: &Repository,
     tips: impl IntoIterator<Item = Oid>,
     blobs: BlobCheck,

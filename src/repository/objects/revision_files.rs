@@ -6,7 +6,7 @@ use std::path::Path;
 use ecconfigd_git::protocol::Id;
 use git2::{ErrorCode, ObjectType, Oid, Repository, Tree};
 
-use crate::repository::{BOOT, Error, Spool, SpoolWriter, Subcluster};
+use crate::{BOOT, Error, Spool, SpoolWriter, Subcluster};
 
 /// Minimum number of digits of an abbreviated commit id. Fewer digits are a revision number.
 const MIN_ID_DIGITS: usize = 7;

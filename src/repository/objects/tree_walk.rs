@@ -5,10 +5,10 @@ use std::collections::hash_map::Entry;
 
 use git2::{ObjectType, Oid, Repository, Sort, Tree, TreeEntry};
 
-use crate::repository::Error;
+use crate::Error;
 
 /// A visitor of new directories and files.
-pub(in crate::repository) trait TreeVisitor {
+pub(crate) trait TreeVisitor {
     /// Visits a directory before its entries. `path` does not end with a slash, and is empty for
     /// the root.
     fn tree(&mut self, tree: &Tree<'_>, path: &[u8]) -> Result<(), Error>;
@@ -28,10 +28,10 @@ pub(in crate::repository) trait TreeVisitor {
 
 /// The objects that have been visited, each with whether it was a directory, and at which depth if that
 /// is limited: higher up, more of a directory is visited.
-pub(in crate::repository) type Seen = HashMap<(Oid, bool), u16>;
+pub(crate) type Seen = HashMap<(Oid, bool), u16>;
 
 /// The order in which commits must be walked; see [`walk_new`].
-pub(in crate::repository) const PARENTS_FIRST: Sort = Sort::TOPOLOGICAL.union(Sort::REVERSE);
+pub(crate) const PARENTS_FIRST: Sort = Sort::TOPOLOGICAL.union(Sort::REVERSE);
 
 /// Visits what is new in `tree`, compared with the same paths in each of `bases`. Each object is
 /// visited once for each `seen`. The cost grows with what is new and not with the size of the tree.
@@ -39,7 +39,7 @@ pub(in crate::repository) const PARENTS_FIRST: Sort = Sort::TOPOLOGICAL.union(So
 /// A directory in `seen` counts as visited with everything below it. Therefore everything in
 /// `bases` must be known or have been visited before: of several commits, parents come first.
 /// Otherwise a commit that reverts another one would hide new objects.
-pub(in crate::repository) fn walk_new(
+pub(crate) fn walk_new(
     repository: &Repository,
     tree: Oid,
     bases: &[Oid],
@@ -51,7 +51,7 @@ pub(in crate::repository) fn walk_new(
 
 /// The entries of a directory without those at its beginning and its end that another one has too. With one change
 /// among thousands of files, that spares the search for each name.
-pub(in crate::repository) fn entries_apart<'t>(
+pub(crate) fn entries_apart<'t>(
     tree: &'t Tree<'_>,
     other: Option<&Tree<'_>>,
 ) -> impl Iterator<Item = TreeEntry<'t>> + use<'t> {

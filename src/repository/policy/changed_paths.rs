@@ -2,14 +2,14 @@
 
 use git2::{ObjectType, Oid, Repository, Tree, TreeEntry};
 
-use crate::repository::Error;
-use crate::repository::objects::tree_walk::entries_apart;
+use crate::Error;
+use crate::objects::tree_walk::entries_apart;
 
 /// The paths of all files that differ between two trees, sorted. `None` is an empty tree.
 ///
 /// libgit2's own comparison reads every directory of both trees. This one reads only directories
 /// that differ, so that its cost grows with the change and not with the repository.
-pub(in crate::repository) fn changed_paths(
+pub(crate) fn changed_paths(
     repository: &Repository,
     old: Option<Oid>,
     new: Option<Oid>,
@@ -21,7 +21,7 @@ pub(in crate::repository) fn changed_paths(
 }
 
 /// The same between two commits. Zero stands for one without files.
-pub(in crate::repository) fn changed_between(
+pub(crate) fn changed_between(
     repository: &Repository,
     old: Oid,
     new: Oid,

@@ -10,7 +10,7 @@ use ecconfigd_validation::{CommitRules, SETTINGS_FILE};
 use git2::{Oid, Repository};
 
 use super::{Pusher, changed_between};
-use crate::repository::{BOOT, ChangeProposal, Error};
+use crate::{BOOT, ChangeProposal, Error};
 
 /// Maximum number of commits of one push that are judged one by one.
 const MAX_COMMITS: usize = 1_000;

@@ -12,8 +12,8 @@ use git2::{ObjectType, Odb, Oid, Repository, Tag, Tree, TreeEntry};
 
 use super::tree_rules::{LINK, TreeRules, refuse_path};
 use super::{attributes, headers};
-use crate::repository::objects::tree_walk::{self, TreeVisitor};
-use crate::repository::{Error, Snapshot};
+use crate::objects::tree_walk::{self, TreeVisitor};
+use crate::{Error, Snapshot};
 
 /// Maximum size of a commit or a tag, in bytes: each request for a revision reads its commit.
 const MAX_HEADER: usize = 1 << 20;

@@ -4,8 +4,8 @@
 use ecconfigd_git::protocol::RefCommand;
 use git2::{Oid, Repository};
 
-use crate::repository::Error;
-use crate::repository::refs::ref_names;
+use crate::Error;
+use crate::refs::ref_names;
 
 /// Why this command, which moves a reference to the commit `tip`, is no fast-forward where it must
 /// be one; `None` if it may go on. The reason is what git clients know from other servers.

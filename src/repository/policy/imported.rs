@@ -6,9 +6,9 @@ use git2::{FileMode, Repository};
 
 use super::content::{MAX_CHECKED_FILE, PushedContent};
 use super::{MAX_DEPTH, attributes, file_names};
-use crate::repository::proposals::{APPROVALS, PROPOSALS};
-use crate::repository::refs::ref_names;
-use crate::repository::{Error, ImportedHistory, Snapshot};
+use crate::proposals::{APPROVALS, PROPOSALS};
+use crate::refs::ref_names;
+use crate::{Error, ImportedHistory, Snapshot};
 
 /// Why no revision of a subcluster may have a file or directory at this path. The content matters for links
 /// and `.gitattributes` alone.
@@ -40,7 +40,7 @@ pub fn is_ordinary_ref(name: &str) -> bool {
 }
 
 /// Checks that all objects are there, and that every node can check them out.
-pub(in crate::repository) fn check_imported(
+pub(crate) fn check_imported(
     repository: &Repository,
     snapshot: &Snapshot,
     history: &ImportedHistory,

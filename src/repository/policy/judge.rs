@@ -11,10 +11,10 @@ use super::commit_rules::{self, ChangeSource};
 use super::content::PushedContent;
 use super::fast_forward;
 use super::others_revisions::OthersRevisions;
-use crate::repository::checks::LiveChange;
-use crate::repository::proposals::{APPROVALS, PROPOSALS, base_of, is_proposal_name};
-use crate::repository::refs::ref_names;
-use crate::repository::{BOOT, Error, Findings, Quarantine, RUNNING, Store, Subcluster};
+use crate::checks::LiveChange;
+use crate::proposals::{APPROVALS, PROPOSALS, base_of, is_proposal_name};
+use crate::refs::ref_names;
+use crate::{BOOT, Error, Findings, Quarantine, RUNNING, Store, Subcluster};
 
 /// Maximum number of changed paths that are listed for the log.
 const MAX_PATHS: usize = 20;

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use ecconfigd_git::protocol::Id;
 use git2::{Oid, Repository};
 
-use crate::repository::objects::authors::{author_name, is_of_account};
-use crate::repository::{Error, Subcluster};
+use crate::objects::authors::{author_name, is_of_account};
+use crate::{Error, Subcluster};
 
 /// Maximum number of revisions that are looked at in one push: the newest ones.
 const MAX_REVISIONS: usize = 1_000;

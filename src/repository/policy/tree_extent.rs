@@ -5,7 +5,7 @@ use std::collections::HashMap;
 
 use git2::{ObjectType, Oid, Repository};
 
-use crate::repository::Error;
+use crate::Error;
 
 /// The size of a directory with everything below it.
 #[derive(Clone, Copy, Default)]

@@ -8,10 +8,10 @@ use git2::{Odb, Oid, Repository, Tree, TreeEntry};
 
 use super::file_names::{self, MAX_PATH};
 use super::tree_extent::Extents;
-use crate::repository::Error;
+use crate::Error;
 
 /// Maximum depth of directories within directories.
-pub(in crate::repository) const MAX_DEPTH: usize = 64;
+pub(crate) const MAX_DEPTH: usize = 64;
 /// Maximum number of files in a revision. Without it, a push of a few kilobytes could have billions
 /// of files: the same directory may stand in several places, each of which counts.
 const MAX_FILES: u64 = 500_000;

@@ -5,12 +5,12 @@
 use ecconfigd_git::protocol::{Id, RefCommand};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
-use crate::repository::{RefValue, Snapshot};
+use crate::{RefValue, Snapshot};
 
 /// The beginning of the branches that people push.
-pub(in crate::repository) const PROPOSALS: &str = "refs/heads/proposals/";
+pub(crate) const PROPOSALS: &str = "refs/heads/proposals/";
 /// The beginning of the branches that only the server writes.
-pub(in crate::repository) const APPROVALS: &str = "refs/heads/approvals/";
+pub(crate) const APPROVALS: &str = "refs/heads/approvals/";
 
 const PROPOSED_BY: &str = "proposed-by/";
 const APPROVED_BY: &str = "approved-by/";
@@ -33,7 +33,7 @@ pub struct ChangeProposal {
 }
 
 /// Whether a proposal can have this name.
-pub(in crate::repository) fn is_proposal_name(name: &str) -> bool {
+pub(crate) fn is_proposal_name(name: &str) -> bool {
     name.len() <= MAX_NAME
         && name.starts_with(|c: char| c.is_ascii_alphanumeric())
         && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))

@@ -7,9 +7,9 @@ use ecconfigd_git::protocol::RefCommand;
 use git2::{MergeOptions, Oid, Repository};
 
 use super::{ChangeProposal, base_of};
-use crate::repository::changes::new_objects::{MEMORY_PRIORITY, pack_of};
-use crate::repository::policy::changed_between;
-use crate::repository::{Author, BOOT, Error, Quarantine, Snapshot, Subcluster};
+use crate::changes::new_objects::{MEMORY_PRIORITY, pack_of};
+use crate::policy::changed_between;
+use crate::{Author, BOOT, Error, Quarantine, Snapshot, Subcluster};
 
 impl Subcluster {
     /// Prepares one revision with the files of a proposal, upon the newest one of this snapshot: the commit of the

@@ -3,10 +3,10 @@
 use git2::{ErrorCode, Oid, Repository};
 
 use super::ChangeProposal;
-use crate::repository::browse::patch;
-use crate::repository::objects::authors::author_name;
-use crate::repository::policy::changed_between;
-use crate::repository::{Error, Snapshot, Subcluster};
+use crate::browse::patch;
+use crate::objects::authors::author_name;
+use crate::policy::changed_between;
+use crate::{Error, Snapshot, Subcluster};
 
 /// Maximum number of characters of a message that are shown.
 const MAX_MESSAGE: usize = 1_000;
@@ -23,7 +23,7 @@ pub struct Review {
 
 /// The revision from which a proposal has branched off; zero if there is none. A commit that has only been merged does
 /// not count: nobody has approved its files, and they would be missing from what is shown.
-pub(in crate::repository) fn base_of(
+pub(crate) fn base_of(
     subcluster: &Subcluster,
     repository: &Repository,
     snapshot: &Snapshot,

@@ -12,7 +12,7 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Repeats the attempt while it fails because of a lock, until the timeout. Blocks.
-pub(in crate::repository) fn retry_while_locked<T>(
+pub(crate) fn retry_while_locked<T>(
     mut attempt: impl FnMut() -> Result<T, Error>,
 ) -> Result<T, Error> {
     let deadline = Instant::now() + LOCK_TIMEOUT;
@@ -27,7 +27,7 @@ pub(in crate::repository) fn retry_while_locked<T>(
 }
 
 /// Waits until no program holds the lock of `packed-refs`, or until the timeout. Blocks.
-pub(in crate::repository) fn wait_for_packed_refs(repository: &Repository) {
+pub(crate) fn wait_for_packed_refs(repository: &Repository) {
     let lock = repository.path().join("packed-refs.lock");
     let deadline = Instant::now() + LOCK_TIMEOUT;
     while lock.exists() && Instant::now() < deadline {

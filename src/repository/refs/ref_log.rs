@@ -12,7 +12,7 @@ use ecconfigd_base::files;
 use ecconfigd_git::protocol::Id;
 use git2::{Config, ConfigLevel, Oid, Repository, Signature};
 
-use crate::repository::{Error, FILE_MODE, RefUpdate};
+use crate::{Error, FILE_MODE, RefUpdate};
 
 /// The length of an object id in a line.
 const DIGITS: usize = Id::HEX_LEN;
@@ -20,11 +20,7 @@ const DIGITS: usize = Id::HEX_LEN;
 const USUAL_LINE: usize = 512;
 
 /// Appends an update that has been made to the log of the reference, if the repository keeps one.
-pub(in crate::repository) fn append_update(
-    repository: &Repository,
-    update: &RefUpdate,
-    who: &Signature<'_>,
-) {
+pub(crate) fn append_update(repository: &Repository, update: &RefUpdate, who: &Signature<'_>) {
     if update.new.is_zero() || update.new == update.old {
         return;
     }
@@ -51,7 +47,7 @@ pub(in crate::repository) fn append_update(
 
 /// The values that a reference has had according to its log, oldest first; none if there is no log.
 /// Invalid lines are ignored: the log may have been copied while a line was written.
-pub(in crate::repository) fn past_values(repository: &Repository, name: &str) -> Vec<Oid> {
+pub(crate) fn past_values(repository: &Repository, name: &str) -> Vec<Oid> {
     let log = fs::read(repository.path().join("logs").join(name)).unwrap_or_default();
     let mut values: Vec<Oid> = log.split(|&byte| byte == b'\n').flat_map(ids).flatten().collect();
     values.retain(|id| !id.is_zero());
@@ -73,10 +69,7 @@ fn newest_value(log: &Path) -> Option<Id> {
 
 /// Removes the lines from the log of a reference that contain ids of missing objects: `git fsck`
 /// reports them as errors.
-pub(in crate::repository) fn remove_missing(
-    repository: &Repository,
-    name: &str,
-) -> Result<(), Error> {
+pub(crate) fn remove_missing(repository: &Repository, name: &str) -> Result<(), Error> {
     let odb = repository.odb()?;
     for name in [name, "HEAD"] {
         let path = repository.path().join("logs").join(name);
@@ -87,7 +80,7 @@ pub(in crate::repository) fn remove_missing(
 }
 
 /// The lines of a log whose objects all exist.
-pub(in crate::repository) fn filtered(log: &[u8], is_there: impl Fn(Oid) -> bool) -> Vec<u8> {
+pub(crate) fn filtered(log: &[u8], is_there: impl Fn(Oid) -> bool) -> Vec<u8> {
     let is_known = |id: &Option<Oid>| id.is_some_and(|id| id.is_zero() || is_there(id));
     let lines = log.split_inclusive(|&byte| byte == b'\n');
     lines.filter(|line| ids(line).iter().all(is_known)).collect::<Vec<_>>().concat()

@@ -7,7 +7,7 @@ pub const BOOT: &str = "refs/heads/boot";
 pub const RUNNING: &str = "refs/heads/running";
 
 /// Whether the reference only moves forward and cannot be deleted.
-pub(in crate::repository) fn is_protected(name: &str) -> bool {
+pub(crate) fn is_protected(name: &str) -> bool {
     name == BOOT || name == RUNNING
 }
 
@@ -16,12 +16,12 @@ pub(in crate::repository) fn is_protected(name: &str) -> bool {
 const MAX_COMPONENT: usize = 250;
 
 /// Whether this is the name of a branch or a tag: the server keeps no other references.
-pub(in crate::repository) fn is_allowed(name: &str) -> bool {
+pub(crate) fn is_allowed(name: &str) -> bool {
     name.starts_with("refs/heads/") || name.starts_with("refs/tags/")
 }
 
 /// Whether git accepts the name.
-pub(in crate::repository) fn is_valid(name: &str) -> bool {
+pub(crate) fn is_valid(name: &str) -> bool {
     name.split('/').all(|part| part.len() <= MAX_COMPONENT) && git2::Reference::is_valid_name(name)
 }
 
@@ -29,7 +29,7 @@ pub(in crate::repository) fn is_valid(name: &str) -> bool {
 /// for a short name among tags first, then among branches, and then among remote branches
 /// (gitrevisions(7)): with a tag `boot`, `git log boot` would show the history of the tag and not
 /// that of the live configuration.
-pub(in crate::repository) fn is_misleading(name: &str) -> bool {
+pub(crate) fn is_misleading(name: &str) -> bool {
     let (is_tag, short) = match (name.strip_prefix("refs/tags/"), name.strip_prefix("refs/heads/"))
     {
         (Some(short), _) => (true, short),

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use flate2::Crc;
 use git2::Oid;
 
-use crate::repository::segments;
+use crate::segments;
 
 const ID: usize = 20;
 const RECORD: usize = ID + 4;
@@ -33,7 +33,7 @@ impl std::fmt::Debug for RevisionFile {
 impl RevisionFile {
     /// Reads the file in `dir`. Returns the commits up to the first damaged record; none if there
     /// is no file.
-    pub(in crate::repository) fn load(dir: &Path) -> (Self, Vec<Oid>) {
+    pub(crate) fn load(dir: &Path) -> (Self, Vec<Oid>) {
         let path = dir.join("revisions");
         let bytes = std::fs::read(&path).unwrap_or_default();
         let (records, _) = bytes.as_chunks::<RECORD>();

@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 use git2::{Oid, Repository};
 
 use super::revision_file::RevisionFile;
-use crate::repository::{Error, Head};
+use crate::{Error, Head};
 
 /// The number of revisions that are searched without the table of positions. Most requests are for
 /// one of the newest revisions.
@@ -16,7 +16,7 @@ const LINEAR_SEARCH_LEN: usize = 16;
 
 /// The commits of the live configuration in order. Revision `n` is at index `n - 1`.
 #[derive(Debug, Default)]
-pub(in crate::repository) struct Revisions {
+pub(crate) struct Revisions {
     commits: Vec<Oid>,
     /// The index of each commit. Built when an older revision is looked up for the first time.
     positions: OnceLock<HashMap<Oid, usize>>,
@@ -26,7 +26,7 @@ pub(in crate::repository) struct Revisions {
 impl Revisions {
     /// Reads the revisions from the file in `dir`. They may be out of date until
     /// [`Revisions::move_to`] is called.
-    pub(in crate::repository) fn load(dir: &Path) -> Self {
+    pub(crate) fn load(dir: &Path) -> Self {
         let (file, commits) = RevisionFile::load(dir);
         Self { commits, positions: OnceLock::new(), file: Some(file) }
     }
@@ -34,11 +34,7 @@ impl Revisions {
     /// Makes `tip` the newest revision. Reads as many commits as are new along first parents.
     /// Returns the number of revisions whose number now stands for another commit, which happens if
     /// a merge has the old head as its second parent.
-    pub(in crate::repository) fn move_to(
-        &mut self,
-        repository: &Repository,
-        tip: Oid,
-    ) -> Result<usize, Error> {
+    pub(crate) fn move_to(&mut self, repository: &Repository, tip: Oid) -> Result<usize, Error> {
         let mut new = Vec::new();
         let mut next = Some(tip);
         let mut kept = self.commits.len();
@@ -74,24 +70,24 @@ impl Revisions {
     }
 
     /// All commits, oldest first.
-    pub(in crate::repository) fn into_commits(self) -> Vec<Oid> {
+    pub(crate) fn into_commits(self) -> Vec<Oid> {
         self.commits
     }
 
     /// The newest revision.
-    pub(in crate::repository) fn head(&self) -> Option<Head> {
+    pub(crate) fn head(&self) -> Option<Head> {
         let commit = *self.commits.last()?;
         Some(Head { commit: commit.into(), revision: self.commits.len() as u64 })
     }
 
     /// The commit of a revision.
-    pub(in crate::repository) fn commit(&self, revision: u64) -> Option<Oid> {
+    pub(crate) fn commit(&self, revision: u64) -> Option<Oid> {
         let index = usize::try_from(revision.checked_sub(1)?).ok()?;
         self.commits.get(index).copied()
     }
 
     /// The revision number of a commit, if the commit is a revision.
-    pub(in crate::repository) fn number(&self, commit: Oid) -> Option<u64> {
+    pub(crate) fn number(&self, commit: Oid) -> Option<u64> {
         self.position(commit).map(|index| index as u64 + 1)
     }
 

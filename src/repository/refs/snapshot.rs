@@ -4,7 +4,7 @@ use ecconfigd_git::protocol::{Advertised, Id};
 use git2::{ErrorCode, ObjectType, Oid, Repository};
 
 use super::ref_names;
-use crate::repository::{BOOT, Error, Head, Overrides, RUNNING, SubclusterName};
+use crate::{BOOT, Error, Head, Overrides, RUNNING, SubclusterName};
 
 /// All references at one moment, sorted by name, with the newest revision and the overrides.
 #[derive(Debug, Default)]
@@ -29,11 +29,7 @@ pub struct RefValue {
 
 impl RefValue {
     /// Reads which object `target` finally points to.
-    pub(in crate::repository) fn read(
-        repository: &Repository,
-        name: String,
-        target: Id,
-    ) -> Result<Self, Error> {
+    pub(crate) fn read(repository: &Repository, name: String, target: Id) -> Result<Self, Error> {
         let (_, kind) = repository.odb()?.read_header(target.into())?;
         let peeled = match kind {
             ObjectType::Tag => {
@@ -47,17 +43,13 @@ impl RefValue {
 }
 
 impl Snapshot {
-    pub(in crate::repository) fn new(
-        mut refs: Vec<RefValue>,
-        head: Option<Head>,
-        overrides: Overrides,
-    ) -> Self {
+    pub(crate) fn new(mut refs: Vec<RefValue>, head: Option<Head>, overrides: Overrides) -> Self {
         refs.sort_by(|a, b| a.name.cmp(&b.name));
         Self { refs, head, overrides }
     }
 
     /// A copy of the snapshot with other overrides.
-    pub(in crate::repository) fn with(&self, overrides: Overrides) -> Self {
+    pub(crate) fn with(&self, overrides: Overrides) -> Self {
         Self { refs: self.refs.clone(), head: self.head, overrides }
     }
 
@@ -66,7 +58,7 @@ impl Snapshot {
     ///
     /// # Errors
     /// If the branch `boot` points to a missing object, or `boot` or `running` cannot be read.
-    pub(in crate::repository) fn read_refs(
+    pub(crate) fn read_refs(
         repository: &Repository,
         subcluster: &SubclusterName,
     ) -> Result<Vec<RefValue>, Error> {
@@ -118,7 +110,7 @@ impl Snapshot {
     }
 
     /// The objects that the references finally point to.
-    pub(in crate::repository) fn commits(&self) -> impl Iterator<Item = Oid> {
+    pub(crate) fn commits(&self) -> impl Iterator<Item = Oid> {
         self.refs.iter().map(|reference| reference.peeled.unwrap_or(reference.target).into())
     }
 
@@ -138,7 +130,7 @@ fn full_name(branch: &str) -> impl Iterator<Item = u8> {
 }
 
 /// The value of a reference on the disk, or zero if it does not exist.
-pub(in crate::repository) fn ref_on_disk(repository: &Repository, name: &str) -> Result<Id, Error> {
+pub(crate) fn ref_on_disk(repository: &Repository, name: &str) -> Result<Id, Error> {
     match repository.find_reference(name) {
         Ok(reference) => Ok(reference.target().map_or(Id::ZERO, Id::from)),
         Err(e) if e.code() == ErrorCode::NotFound => Ok(Id::ZERO),

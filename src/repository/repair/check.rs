@@ -2,10 +2,10 @@
 
 use git2::{Commit, ErrorCode, ObjectType, Odb, Oid, Repository, Tree, TreeEntry};
 
-use crate::repository::objects::tree_walk::{self, Seen, TreeVisitor};
-use crate::repository::refs::ref_names;
-use crate::repository::refs::snapshot::ref_on_disk;
-use crate::repository::{BOOT, Error, RUNNING, Subcluster};
+use crate::objects::tree_walk::{self, Seen, TreeVisitor};
+use crate::refs::ref_names;
+use crate::refs::snapshot::ref_on_disk;
+use crate::{BOOT, Error, RUNNING, Subcluster};
 
 impl Subcluster {
     /// Checks that all references lead to commits with a complete history, and that the directories

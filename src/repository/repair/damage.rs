@@ -11,9 +11,9 @@ use ecconfigd_base::files::sync_dir;
 use git2::{Config, Odb, Oid};
 use sha1::{Digest, Sha1};
 
-use crate::repository::BOOT;
-use crate::repository::changes::journal;
-use crate::repository::changes::overrides::{self, Overrides};
+use crate::BOOT;
+use crate::changes::journal;
+use crate::changes::overrides::{self, Overrides};
 
 /// The directory in the repository to which damaged files are moved. Of several files with the same
 /// name, the last one is kept.
@@ -34,7 +34,7 @@ const CONFIG_NUMBERS: [&str; 2] = ["core.bigfilethreshold", "pack.deltacachesize
 type FileCheck = fn(&Path) -> bool;
 
 /// The damaged files of a repository, except its objects.
-pub(in crate::repository) fn files(repository: &Path) -> io::Result<Vec<PathBuf>> {
+pub(crate) fn files(repository: &Path) -> io::Result<Vec<PathBuf>> {
     let whole: [(&str, FileCheck); 5] = [
         ("HEAD", is_head),
         ("config", is_config),
@@ -50,7 +50,7 @@ pub(in crate::repository) fn files(repository: &Path) -> io::Result<Vec<PathBuf>
 }
 
 /// The damaged packs and loose objects of a repository. Reads all of them.
-pub(in crate::repository) fn objects(repository: &Path) -> io::Result<Vec<PathBuf>> {
+pub(crate) fn objects(repository: &Path) -> io::Result<Vec<PathBuf>> {
     let objects = repository.join("objects");
     let mut damaged = Vec::new();
     for dir in [objects.join("pack"), objects.join("info")] {
@@ -146,7 +146,7 @@ fn is_id(text: &str) -> bool {
 
 /// Whether the file should end with a hash of its content, but does not. A file that has been
 /// removed in the meantime, as by a consolidation, is not damaged.
-pub(in crate::repository) fn is_damaged(path: &Path) -> io::Result<bool> {
+pub(crate) fn is_damaged(path: &Path) -> io::Result<bool> {
     let name = path.file_name().unwrap_or_default();
     let ending = path.extension().and_then(|ending| ending.to_str()).unwrap_or_default();
     if !EXTENSIONS_WITH_HASH.contains(&ending)
@@ -261,7 +261,7 @@ fn remove_if_there(path: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::repository::subclusters::create::create_files;
+    use crate::subclusters::create::create_files;
 
     #[test]
     fn a_head_that_names_anything_but_what_clones_check_out_is_damaged() {

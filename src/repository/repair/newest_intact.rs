@@ -8,18 +8,18 @@ use ecconfigd_base::events;
 use git2::{ErrorCode, Oid, Repository};
 
 use super::restore::server_author;
-use crate::repository::changes::write_refs;
-use crate::repository::objects::pack_list;
-use crate::repository::objects::reachable::{self, BlobCheck};
-use crate::repository::refs::revisions::Revisions;
-use crate::repository::refs::{ref_log, ref_names};
-use crate::repository::{BOOT, Error, RefUpdate, Subcluster, segments};
+use crate::changes::write_refs;
+use crate::objects::pack_list;
+use crate::objects::reachable::{self, BlobCheck};
+use crate::refs::revisions::Revisions;
+use crate::refs::{ref_log, ref_names};
+use crate::{BOOT, Error, RefUpdate, Subcluster, segments};
 
 /// Maximum number of missing values that are logged for a reference.
 const MAX_LOGGED_VALUES: usize = 10;
 
 /// A reference that has been set back to an older value.
-pub(in crate::repository) struct RestoredRef {
+pub(crate) struct RestoredRef {
     name: String,
     to: Oid,
     /// The newer values of the reference whose objects are missing, oldest first.
@@ -27,7 +27,7 @@ pub(in crate::repository) struct RestoredRef {
 }
 
 impl RestoredRef {
-    pub(in crate::repository) fn into_name(self) -> String {
+    pub(crate) fn into_name(self) -> String {
         self.name
     }
 }
@@ -36,7 +36,7 @@ impl Subcluster {
     /// Sets references whose objects are missing back to their newest intact value, if one is
     /// known. Does nothing if a pack is damaged or cannot be read: the objects in it may still be
     /// recovered.
-    pub(in crate::repository) fn restore_dangling_refs(
+    pub(crate) fn restore_dangling_refs(
         &self,
         repository: &Repository,
     ) -> Result<Vec<RestoredRef>, Error> {
@@ -121,7 +121,7 @@ impl Subcluster {
     }
 
     /// Logs which values are missing. The revisions must have been counted before.
-    pub(in crate::repository) fn log_restored_refs(&self, all: &[RestoredRef]) {
+    pub(crate) fn log_restored_refs(&self, all: &[RestoredRef]) {
         for RestoredRef { name: reference, to, missing } in all {
             let subcluster = self.name();
             let number = self.revision_number(*to).map(|number| format!("revision {number}, "));

@@ -13,12 +13,12 @@ use ecconfigd_git::libgit2;
 use git2::Repository;
 
 use super::{check, damage, restore};
-use crate::repository::changes::write_refs;
-use crate::repository::refs::ref_names;
-use crate::repository::refs::snapshot::ref_on_disk;
-use crate::repository::subclusters::create::create_files;
-use crate::repository::subclusters::store::Slot;
-use crate::repository::{Error, Overrides, Quarantine, Ref, RefUpdate, Store, SubclusterName};
+use crate::changes::write_refs;
+use crate::refs::ref_names;
+use crate::refs::snapshot::ref_on_disk;
+use crate::subclusters::create::create_files;
+use crate::subclusters::store::Slot;
+use crate::{Error, Overrides, Quarantine, Ref, RefUpdate, Store, SubclusterName};
 
 /// The references that were wrong before a repair.
 #[derive(Debug, Default, PartialEq, Eq)]

@@ -12,12 +12,12 @@ use ecconfigd_momentum::is_subversion_repository;
 use git2::{Oid, Repository};
 
 use super::restore::Ref;
-use crate::repository::changes::{journal, overrides};
-use crate::repository::objects::reachable::{self, BlobCheck};
-use crate::repository::refs::revisions::Revisions;
-use crate::repository::refs::snapshot::ref_on_disk;
-use crate::repository::refs::{ref_log, ref_names};
-use crate::repository::{BOOT, Error, Head, RUNNING, SubclusterName};
+use crate::changes::{journal, overrides};
+use crate::objects::reachable::{self, BlobCheck};
+use crate::refs::revisions::Revisions;
+use crate::refs::snapshot::ref_on_disk;
+use crate::refs::{ref_log, ref_names};
+use crate::{BOOT, Error, Head, RUNNING, SubclusterName};
 
 /// Maximum number of times that the references are read, until two readings are equal and no change
 /// of several references is being written.

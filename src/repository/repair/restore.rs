@@ -7,9 +7,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use ecconfigd_git::protocol::Id;
 
-use crate::repository::changes::write_refs;
-use crate::repository::refs::snapshot::ref_on_disk;
-use crate::repository::{
+use crate::changes::write_refs;
+use crate::refs::snapshot::ref_on_disk;
+use crate::{
     Author, Error, Operation, Overrides, Quarantine, ReceiveOptions, RefTransaction, RefUpdate,
     Store, Subcluster, SubclusterChange,
 };

@@ -6,12 +6,12 @@ use std::{fs, io};
 
 use ecconfigd_git::pack_intake::{INCOMING_PREFIX, remove_abandoned};
 
-use crate::repository::changes::{journal, overrides};
-use crate::repository::segments;
+use crate::changes::{journal, overrides};
+use crate::segments;
 
 /// Removes quarantines, locks and unfinished files. Only the one server of these repositories may
 /// call this, and only before it serves requests: then nothing can be in use.
-pub(in crate::repository) fn clean_up(repository: &Path) -> io::Result<()> {
+pub(crate) fn clean_up(repository: &Path) -> io::Result<()> {
     let objects = repository.join("objects");
     remove_abandoned(&objects, INCOMING_PREFIX, &objects, Duration::ZERO)?;
     let cache = repository.join(segments::DIR);

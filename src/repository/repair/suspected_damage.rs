@@ -8,7 +8,7 @@ use std::sync::{Mutex, PoisonError};
 use git2::ErrorClass;
 use tokio::sync::Notify;
 
-use crate::repository::{Error, SubclusterName};
+use crate::{Error, SubclusterName};
 
 /// The subclusters that should be checked for damage.
 #[derive(Default)]
@@ -38,7 +38,7 @@ impl SuspectedDamage {
 
     /// Reports an error that a reader met. If the repository will be repaired, the returned error
     /// tells the client to try again.
-    pub(in crate::repository) fn report(&self, name: &SubclusterName, error: Error) -> Error {
+    pub(crate) fn report(&self, name: &SubclusterName, error: Error) -> Error {
         let Error::Git(cause) = &error else { return error };
         let is_of_objects = matches!(
             cause.class(),

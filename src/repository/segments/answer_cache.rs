@@ -8,7 +8,7 @@ use sha1::{Digest, Sha1};
 use tokio::sync::RwLock;
 
 use super::objects::sorted;
-use crate::repository::{Error, Spool};
+use crate::{Error, Spool};
 
 /// Maximum number of cached packs, and their total size in bytes. Small packs are cached in memory,
 /// others in unnamed files.
@@ -62,7 +62,7 @@ impl AnswerInProgress {
     }
 
     /// Like [`AnswerInProgress::finished`], for threads that may block.
-    pub(in crate::repository) fn wait(self) {
+    pub(crate) fn wait(self) {
         drop(self.0.blocking_read());
     }
 }

@@ -11,7 +11,7 @@ use super::objects::Objects;
 use super::plan::SegmentPlan;
 use super::segment_file::Segment;
 use super::{SegmentQuery, Segments};
-use crate::repository::{Error, Spool, SpoolWriter};
+use crate::{Error, Spool, SpoolWriter};
 
 impl Segments {
     pub(super) fn assemble<N>(

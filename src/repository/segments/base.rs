@@ -10,7 +10,7 @@ use super::objects::Objects;
 use super::plan::{CommitRange, SegmentPlan};
 use super::segment_file::Segment;
 use super::{MAX_SEGMENTS_PER_CLONE, SegmentQuery, Segments};
-use crate::repository::{Error, Spool};
+use crate::{Error, Spool};
 
 /// Maximum number of segments that are joined into a base before its deltas are searched again:
 /// otherwise the deltas of a file that changes often form one long chain.
@@ -44,13 +44,13 @@ impl Segments {
     }
 
     /// Whether [`Segments::renew_base`] has a base to build.
-    pub(in crate::repository) fn is_new_base_requested(&self) -> bool {
+    pub(crate) fn is_new_base_requested(&self) -> bool {
         self.store.state().requested_base.is_some()
     }
 
     /// Builds a new base if one is requested. Returns `false` if this must be repeated when the
     /// repository is quiet.
-    pub(in crate::repository) fn renew_base(
+    pub(crate) fn renew_base(
         &self,
         repository: &Repository,
         number: impl Fn(Oid) -> Option<u64>,

@@ -9,8 +9,8 @@ use std::io::{self, BufReader, BufWriter, Read, Write};
 use sha1::{Digest, Sha1};
 
 use super::segment_file::Segment;
-use crate::repository::Spool;
-use crate::repository::objects::pack_reuse::StoredEntries;
+use crate::Spool;
+use crate::objects::pack_reuse::StoredEntries;
 
 const HEAD: usize = 12;
 const HASH: usize = 20;

@@ -8,10 +8,10 @@ use git2::{Oid, Repository};
 
 use super::join::{PackPart, join};
 use super::table::Table;
-use crate::repository::fetch::answer;
-use crate::repository::fetch::selection::{Selection, Wants};
-use crate::repository::objects::pack_reuse::StoredEntries;
-use crate::repository::{Error, Snapshot, Spool, SpoolWriter};
+use crate::fetch::answer;
+use crate::fetch::selection::{Selection, Wants};
+use crate::objects::pack_reuse::StoredEntries;
+use crate::{Error, Snapshot, Spool, SpoolWriter};
 
 /// The objects that some commits reach and others do not, with the names by which libgit2 searches
 /// for deltas.

@@ -9,7 +9,7 @@ use super::answer_cache::key;
 use super::objects::Objects;
 use super::segment_file::Segment;
 use super::segment_store::Pending;
-use crate::repository::{Error, Quarantine, RefUpdate, Spool};
+use crate::{Error, Quarantine, RefUpdate, Spool};
 
 /// A change of more references gets no segments: each would take a walk that hides all other references, and
 /// one walk answers a fetch of all of them.
@@ -21,19 +21,19 @@ const FEW_PENDING: usize = 8;
 
 impl Segments {
     /// Whether segments should be built only for those who ask, until the repository is quiet.
-    pub(in crate::repository) fn has_backlog(&self) -> bool {
+    pub(crate) fn has_backlog(&self) -> bool {
         self.pending_count() > FEW_PENDING
     }
 
     /// The number of accepted changes whose segments have not been built yet.
-    pub(in crate::repository) fn pending_count(&self) -> usize {
+    pub(crate) fn pending_count(&self) -> usize {
         self.store.pending().len()
     }
 
     /// Notes accepted changes. Their segments are built by the first request that needs them, or by
     /// [`Segments::build_pending`]. `kept` are the commits that references pointed to before the
     /// change.
-    pub(in crate::repository) fn note_change(
+    pub(crate) fn note_change(
         &self,
         updates: &[RefUpdate],
         kept: &[Oid],
@@ -61,7 +61,7 @@ impl Segments {
     }
 
     /// Builds the segments of all changes that were accepted so far. Blocks.
-    pub(in crate::repository) fn build_pending(&self, repository: &Repository, spool_dir: &Path) {
+    pub(crate) fn build_pending(&self, repository: &Repository, spool_dir: &Path) {
         loop {
             let pending = self.store.pending().keys().next().copied();
             let Some(tip) = pending else { return };

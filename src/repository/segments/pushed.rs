@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use sha1::{Digest, Sha1};
 
 use super::objects::Objects;
-use crate::repository::{Error, InlinePack};
+use crate::{Error, InlinePack};
 
 const HEAD: u64 = 12;
 

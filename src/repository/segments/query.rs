@@ -9,19 +9,19 @@ use super::objects::sorted;
 use super::plan::CommitRange;
 
 /// A fetch of complete histories.
-pub(in crate::repository) struct SegmentQuery<'a, N> {
-    pub(in crate::repository) repository: &'a Repository,
+pub(crate) struct SegmentQuery<'a, N> {
+    pub(crate) repository: &'a Repository,
     /// The wanted commits.
-    pub(in crate::repository) wants: &'a [Oid],
-    pub(in crate::repository) common: &'a [Oid],
+    pub(crate) wants: &'a [Oid],
+    pub(crate) common: &'a [Oid],
     /// Tags that are sent in any case.
-    pub(in crate::repository) tags: &'a [Oid],
+    pub(crate) tags: &'a [Oid],
     /// Tags that are sent if the commit is sent to which they point: pairs of tag and commit.
-    pub(in crate::repository) tags_of: &'a [(Oid, Oid)],
+    pub(crate) tags_of: &'a [(Oid, Oid)],
     /// Returns the revision number of a commit, if it is a revision of the live configuration.
-    pub(in crate::repository) number: N,
+    pub(crate) number: N,
     /// The directory into which large packs are spooled.
-    pub(in crate::repository) spool_dir: &'a Path,
+    pub(crate) spool_dir: &'a Path,
 }
 
 impl<N: Fn(Oid) -> Option<u64>> SegmentQuery<'_, N> {

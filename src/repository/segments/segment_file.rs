@@ -11,7 +11,7 @@ use sha1::{Digest, Sha1};
 use super::table::{FOOTER_LEN, Footer, Table};
 
 /// The names of unfinished files begin with this. The next start removes them.
-pub(in crate::repository) const UNFINISHED_PREFIX: &str = ".new-";
+pub(crate) const UNFINISHED_PREFIX: &str = ".new-";
 /// The extension of segment files.
 pub(super) const EXTENSION: &str = "segment";
 
@@ -73,7 +73,7 @@ impl Segment {
 }
 
 /// Creates the directory of the segments if it does not exist.
-pub(in crate::repository) fn make_dir(dir: &Path) -> io::Result<()> {
+pub(crate) fn make_dir(dir: &Path) -> io::Result<()> {
     match std::fs::create_dir(dir) {
         Err(e) if e.kind() != io::ErrorKind::AlreadyExists => Err(e),
         _ => Ok(()),

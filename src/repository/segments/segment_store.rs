@@ -10,7 +10,7 @@ use git2::Oid;
 
 use super::pushed::PushedPack;
 use super::segment_file::{EXTENSION, Segment};
-use crate::repository::InlinePack;
+use crate::InlinePack;
 
 /// Maximum number of segments of changes, and their total size in bytes. For a node that is further
 /// behind, a pack is built.

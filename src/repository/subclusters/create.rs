@@ -8,10 +8,8 @@ use ecconfigd_git::libgit2;
 use git2::{Repository, RepositoryInitOptions};
 
 use super::store::{Slot, UNFINISHED_PREFIX};
-use crate::repository::changes::write_refs;
-use crate::repository::{
-    Applied, Author, Error, Quarantine, RefTransaction, Store, SubclusterName,
-};
+use crate::changes::write_refs;
+use crate::{Applied, Author, Error, Quarantine, RefTransaction, Store, SubclusterName};
 
 /// Files above this size in bytes are stored without deltas: the search for deltas would hold
 /// several of them in memory.
@@ -21,7 +19,7 @@ const DELTA_CACHE_SIZE: i64 = 16 << 20;
 
 impl Store {
     /// Creates a subcluster. After a crash, it exists completely or not at all.
-    pub(in crate::repository) fn create(
+    pub(crate) fn create(
         &self,
         name: &str,
         change: &RefTransaction,
@@ -84,7 +82,7 @@ fn create_repository(
 }
 
 /// Creates the files of the repository with this name, or those that are missing.
-pub(in crate::repository) fn create_files(path: &Path, name: &str) -> Result<(), Error> {
+pub(crate) fn create_files(path: &Path, name: &str) -> Result<(), Error> {
     let mut options = RepositoryInitOptions::new();
     options.bare(true).external_template(false).initial_head("boot");
     let repository = Repository::init_opts(path, &options)?;

@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use git2::Repository;
 
-use crate::repository::Error;
+use crate::Error;
 
 /// Maximum number of idle handles.
 const MAX_IDLE: usize = 8;
 
 /// The handles of one repository.
-pub(in crate::repository) struct Handles {
+pub(crate) struct Handles {
     path: PathBuf,
     open: fn(&Path) -> Result<Repository, git2::Error>,
     idle: Mutex<Idle>,
@@ -34,17 +34,17 @@ struct Generation {
 
 /// While a lease is held, the packs that existed when it was taken are not removed.
 #[derive(Clone)]
-pub(in crate::repository) struct ReadLease {
+pub(crate) struct ReadLease {
     generation: u64,
     _in_use: Sender<Infallible>,
 }
 
 /// The readers of an earlier generation of handles.
-pub(in crate::repository) struct OldReaders(Receiver<Infallible>);
+pub(crate) struct OldReaders(Receiver<Infallible>);
 
 impl OldReaders {
     /// Waits until the last reader has finished. Returns `false` at the timeout.
-    pub(in crate::repository) fn finish_within(&self, time: Duration) -> bool {
+    pub(crate) fn finish_within(&self, time: Duration) -> bool {
         matches!(self.0.recv_timeout(time), Err(RecvTimeoutError::Disconnected))
     }
 }
@@ -62,16 +62,13 @@ impl Generation {
 
 impl Handles {
     /// `open` opens another handle.
-    pub(in crate::repository) fn new(
-        path: PathBuf,
-        open: fn(&Path) -> Result<Repository, git2::Error>,
-    ) -> Self {
+    pub(crate) fn new(path: PathBuf, open: fn(&Path) -> Result<Repository, git2::Error>) -> Self {
         let idle = Idle { handles: Vec::new(), current: Generation::new(0) };
         Self { path, open, idle: Mutex::new(idle) }
     }
 
     /// Calls `work` with a handle. Blocks while files are read.
-    pub(in crate::repository) fn with<T>(
+    pub(crate) fn with<T>(
         &self,
         work: impl FnOnce(&Repository) -> Result<T, Error>,
     ) -> Result<T, Error> {
@@ -97,12 +94,12 @@ impl Handles {
     }
 
     /// Takes a lease: packs are not removed as long as it is held.
-    pub(in crate::repository) fn lease(&self) -> ReadLease {
+    pub(crate) fn lease(&self) -> ReadLease {
         self.lock().current.lease()
     }
 
     /// Closes all idle handles, and those in use as soon as they are returned.
-    pub(in crate::repository) fn renew(&self) -> OldReaders {
+    pub(crate) fn renew(&self) -> OldReaders {
         let (old_handles, old) = {
             let mut idle = self.lock();
             let next = Generation::new(idle.current.number + 1);

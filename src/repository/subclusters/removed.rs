@@ -9,7 +9,7 @@ use std::time::Duration;
 use ecconfigd_base::files::sync_dir;
 use time::OffsetDateTime;
 
-use crate::repository::{Error, Store, Subcluster, SubclusterName};
+use crate::{Error, Store, Subcluster, SubclusterName};
 
 /// How many days the repository of a deleted subcluster is kept.
 pub const DAYS_KEPT: u64 = 30;

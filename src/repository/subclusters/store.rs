@@ -10,11 +10,11 @@ use tokio::sync::Notify;
 use tokio::sync::futures::OwnedNotified;
 
 use super::upkeep::Upkeep;
-use crate::repository::checks::{BrokenSettings, ExaminedFiles, LastSite};
-use crate::repository::{Error, Snapshot, Subcluster, SubclusterName, SuspectedDamage};
+use crate::checks::{BrokenSettings, ExaminedFiles, LastSite};
+use crate::{Error, Snapshot, Subcluster, SubclusterName, SuspectedDamage};
 
 /// The names of unfinished directories begin with this. The next start removes them.
-pub(in crate::repository) const UNFINISHED_PREFIX: &str = ".new-";
+pub(crate) const UNFINISHED_PREFIX: &str = ".new-";
 
 /// The repositories below one directory.
 pub struct Store {
@@ -35,7 +35,7 @@ pub struct Store {
 }
 
 /// The state of a subcluster.
-pub(in crate::repository) enum Slot {
+pub(crate) enum Slot {
     /// The subcluster is served.
     Open(Arc<Subcluster>),
     /// The repository could not be read, which has been logged. Each request tries again. If it was
@@ -46,7 +46,7 @@ pub(in crate::repository) enum Slot {
 }
 
 impl Slot {
-    pub(in crate::repository) fn open(&self) -> Option<&Arc<Subcluster>> {
+    pub(crate) fn open(&self) -> Option<&Arc<Subcluster>> {
         match self {
             Self::Open(subcluster) => Some(subcluster),
             Self::Unreadable(_) | Self::Repairing(_) => None,
@@ -158,7 +158,7 @@ impl Store {
     }
 
     /// All subclusters that have been opened, also those that cannot be read at the moment.
-    pub(in crate::repository) fn opened_subclusters(&self) -> Vec<Arc<Subcluster>> {
+    pub(crate) fn opened_subclusters(&self) -> Vec<Arc<Subcluster>> {
         let slots = self.slots();
         let opened = slots.values().filter_map(|slot| match slot {
             Slot::Open(subcluster) => Some(subcluster.clone()),
@@ -197,10 +197,7 @@ impl Store {
         }
     }
 
-    pub(in crate::repository) fn open_subcluster(
-        &self,
-        name: &SubclusterName,
-    ) -> Result<Subcluster, Error> {
+    pub(crate) fn open_subcluster(&self, name: &SubclusterName) -> Result<Subcluster, Error> {
         self.open_at(name, self.path(name))
     }
 
@@ -225,7 +222,7 @@ impl Store {
     }
 
     /// The subcluster that was last opened with this name, even if it cannot be read now.
-    pub(in crate::repository) fn last_opened(&self, name: &str) -> Option<Arc<Subcluster>> {
+    pub(crate) fn last_opened(&self, name: &str) -> Option<Arc<Subcluster>> {
         match self.slots().get(name)? {
             Slot::Open(subcluster) => Some(subcluster.clone()),
             Slot::Unreadable(before) | Slot::Repairing(before) => before.clone(),
@@ -260,7 +257,7 @@ impl Store {
         Ok(())
     }
 
-    pub(in crate::repository) fn path(&self, name: &SubclusterName) -> PathBuf {
+    pub(crate) fn path(&self, name: &SubclusterName) -> PathBuf {
         self.dir.join(name.as_str())
     }
 
@@ -275,15 +272,15 @@ impl Store {
     }
 
     /// What the checks have found in files.
-    pub(in crate::repository) fn examined_files(&self) -> &ExaminedFiles {
+    pub(crate) fn examined_files(&self) -> &ExaminedFiles {
         &self.examined_files
     }
 
-    pub(in crate::repository) fn last_site(&self) -> &LastSite {
+    pub(crate) fn last_site(&self) -> &LastSite {
         &self.last_site
     }
 
-    pub(in crate::repository) fn broken_settings(&self) -> &BrokenSettings {
+    pub(crate) fn broken_settings(&self) -> &BrokenSettings {
         &self.broken_settings
     }
 
@@ -296,13 +293,11 @@ impl Store {
         self.listing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(in crate::repository) fn slots(
-        &self,
-    ) -> std::sync::RwLockReadGuard<'_, BTreeMap<SubclusterName, Slot>> {
+    pub(crate) fn slots(&self) -> std::sync::RwLockReadGuard<'_, BTreeMap<SubclusterName, Slot>> {
         self.subclusters.read().expect("no code panics while it changes the list")
     }
 
-    pub(in crate::repository) fn slots_mut(
+    pub(crate) fn slots_mut(
         &self,
     ) -> std::sync::RwLockWriteGuard<'_, BTreeMap<SubclusterName, Slot>> {
         let slots = self.subclusters.write().expect("no code panics while it changes the list");

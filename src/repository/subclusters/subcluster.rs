@@ -14,16 +14,16 @@ use tokio::sync::futures::OwnedNotified;
 
 use super::handles::{Handles, OldReaders};
 use super::upkeep::Upkeep;
-use crate::repository::changes::early_visibility::{EarlyChange, apply_updates};
-use crate::repository::changes::pack_batch::BatchedPacks;
-use crate::repository::changes::unsynced::UnsyncedFiles;
-use crate::repository::changes::write_refs;
-use crate::repository::refs::revisions::Revisions;
-use crate::repository::refs::snapshot::ref_on_disk;
-use crate::repository::repair::newest_intact::RestoredRef;
-use crate::repository::repair::startup_cleanup;
-use crate::repository::segments::{self, Segments};
-use crate::repository::{
+use crate::changes::early_visibility::{EarlyChange, apply_updates};
+use crate::changes::pack_batch::BatchedPacks;
+use crate::changes::unsynced::UnsyncedFiles;
+use crate::changes::write_refs;
+use crate::refs::revisions::Revisions;
+use crate::refs::snapshot::ref_on_disk;
+use crate::repair::newest_intact::RestoredRef;
+use crate::repair::startup_cleanup;
+use crate::segments::{self, Segments};
+use crate::{
     Applied, Author, BOOT, Error, Head, Overrides, RefUpdate, Snapshot, SubclusterName,
     SuspectedDamage,
 };
@@ -52,7 +52,7 @@ pub struct Subcluster {
 
 impl Subcluster {
     /// Opens the repository at `path`, completes an interrupted change, and reads the references.
-    pub(in crate::repository) fn open(
+    pub(crate) fn open(
         name: SubclusterName,
         path: PathBuf,
         upkeep: Arc<Upkeep>,
@@ -117,10 +117,7 @@ impl Subcluster {
     }
 
     /// Publishes all references as they are on the disk. The caller must hold the writer's lock.
-    pub(in crate::repository) fn publish_refs_on_disk(
-        &self,
-        repository: &Repository,
-    ) -> Result<(), Error> {
+    pub(crate) fn publish_refs_on_disk(&self, repository: &Repository) -> Result<(), Error> {
         let refs =
             self.with_early_change(repository, Snapshot::read_refs(repository, &self.name)?)?;
         let mut revisions = Revisions::load(&self.path.join(segments::DIR));
@@ -148,16 +145,13 @@ impl Subcluster {
     }
 
     /// Publishes a snapshot to readers. The caller must hold the writer's lock.
-    pub(in crate::repository) fn publish_snapshot(&self, snapshot: Snapshot) {
+    pub(crate) fn publish_snapshot(&self, snapshot: Snapshot) {
         self.snapshot.store(Arc::new(snapshot));
         self.published.notify_waiters();
     }
 
     /// Publishes the references after these updates. The caller must hold the writer's lock.
-    pub(in crate::repository) fn publish_updates(
-        &self,
-        updates: &[RefUpdate],
-    ) -> Result<Applied, Error> {
+    pub(crate) fn publish_updates(&self, updates: &[RefUpdate]) -> Result<Applied, Error> {
         self.read(|repository| {
             let refs = apply_updates(repository, self.snapshot().refs().to_vec(), updates)?;
             let mut renumbered = 0;
@@ -188,7 +182,7 @@ impl Subcluster {
     }
 
     /// The newest revision. Fails if the repository is empty.
-    pub(in crate::repository) fn head(&self) -> Result<Head, Error> {
+    pub(crate) fn head(&self) -> Result<Head, Error> {
         let empty = || Error::BadRef(format!("subcluster {} has no revision yet", self.name));
         self.snapshot().head.ok_or_else(empty)
     }
@@ -243,7 +237,7 @@ impl Subcluster {
     }
 
     /// The commit with this revision number.
-    pub(in crate::repository) fn revision_commit(&self, revision: u64) -> Option<Oid> {
+    pub(crate) fn revision_commit(&self, revision: u64) -> Option<Oid> {
         self.revisions().commit(revision)
     }
 
@@ -253,33 +247,33 @@ impl Subcluster {
     }
 
     /// The revision number of a commit of the live configuration.
-    pub(in crate::repository) fn revision_number(&self, commit: Oid) -> Option<u64> {
+    pub(crate) fn revision_number(&self, commit: Oid) -> Option<u64> {
         self.revisions().number(commit)
     }
 
     /// Schedules the upkeep of this repository.
-    pub(in crate::repository) fn needs_upkeep(&self) {
+    pub(crate) fn needs_upkeep(&self) {
         self.upkeep.schedule(&self.name, 0);
     }
 
     /// Notes a pack that has been published without waiting for the disk.
-    pub(in crate::repository) fn note_pack(&self, name: &str) {
+    pub(crate) fn note_pack(&self, name: &str) {
         self.note_unsynced_pack(name);
         self.upkeep.schedule(&self.name, 1);
     }
 
-    pub(in crate::repository) fn batched_packs(&self) -> &BatchedPacks {
+    pub(crate) fn batched_packs(&self) -> &BatchedPacks {
         &self.batched_packs
     }
 
     /// The segments from which fetches are answered.
-    pub(in crate::repository) fn segments(&self) -> &Segments {
+    pub(crate) fn segments(&self) -> &Segments {
         &self.segments
     }
 
     /// Calls `work` with a handle of the repository. Blocks while files are read. Errors that
     /// indicate damage are reported for repair.
-    pub(in crate::repository) fn read<T>(
+    pub(crate) fn read<T>(
         &self,
         work: impl FnOnce(&Repository) -> Result<T, Error>,
     ) -> Result<T, Error> {
@@ -288,41 +282,41 @@ impl Subcluster {
 
     /// Calls `work` with a handle whose references are not synced when they are written. The caller
     /// must hold the writer's lock.
-    pub(in crate::repository) fn write_refs<T>(
+    pub(crate) fn write_refs<T>(
         &self,
         work: impl FnOnce(&Repository) -> Result<T, Error>,
     ) -> Result<T, Error> {
         self.ref_handles.with(work).map_err(|error| self.suspected_damage.report(&self.name, error))
     }
 
-    pub(in crate::repository) fn unsynced_files(&self) -> &UnsyncedFiles {
+    pub(crate) fn unsynced_files(&self) -> &UnsyncedFiles {
         &self.unsynced_files
     }
 
     /// Closes all handles. Each keeps every pack open that it has read, also one that has been removed.
-    pub(in crate::repository) fn renew_handles(&self) -> [OldReaders; 2] {
+    pub(crate) fn renew_handles(&self) -> [OldReaders; 2] {
         [self.handles.renew(), self.ref_handles.renew()]
     }
 
-    pub(in crate::repository) fn handles(&self) -> &Handles {
+    pub(crate) fn handles(&self) -> &Handles {
         &self.handles
     }
 
-    pub(in crate::repository) fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         &self.path
     }
 
-    pub(in crate::repository) fn objects(&self) -> PathBuf {
+    pub(crate) fn objects(&self) -> PathBuf {
         self.path.join("objects")
     }
 
-    pub(in crate::repository) fn writer(&self) -> MutexGuard<'_, ()> {
+    pub(crate) fn writer(&self) -> MutexGuard<'_, ()> {
         // The lock protects no data of its own: after a panic, the next writer compares the
         // references with those on the disk.
         self.writer.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 
-    pub(in crate::repository) fn early_change(&self) -> MutexGuard<'_, Option<EarlyChange>> {
+    pub(crate) fn early_change(&self) -> MutexGuard<'_, Option<EarlyChange>> {
         // The value is replaced as a whole, so a panic leaves a valid one.
         self.early_change.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
     }
@@ -334,7 +328,7 @@ impl Subcluster {
 
     /// Takes the list of references that the start has set back, for the repair that sets them
     /// forward again.
-    pub(in crate::repository) fn take_restored_refs(&self) -> Vec<String> {
+    pub(crate) fn take_restored_refs(&self) -> Vec<String> {
         std::mem::take(&mut *self.restored_refs())
     }
 

@@ -7,8 +7,8 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
-use crate::repository::objects::consolidate::Consolidated;
-use crate::repository::{Error, Store, Subcluster, SubclusterName};
+use crate::objects::consolidate::Consolidated;
+use crate::{Error, Store, Subcluster, SubclusterName};
 
 /// The delay after a change, so that its client and those who fetch it are answered first. Changes
 /// within this time are handled together.
@@ -23,7 +23,7 @@ const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The subclusters with pending work.
 #[derive(Default)]
-pub(in crate::repository) struct Upkeep {
+pub(crate) struct Upkeep {
     due: Mutex<BTreeMap<SubclusterName, Due>>,
     woken: Condvar,
 }
@@ -151,7 +151,7 @@ mod tests {
     use git2::Oid;
 
     use super::*;
-    use crate::repository::RefUpdate;
+    use crate::RefUpdate;
 
     /// Work that is already due starts as soon as it is scheduled. If the change were noted after that, its
     /// segment would not be built until the next change.

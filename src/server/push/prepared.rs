@@ -1,11 +1,12 @@
 //! Changes that the server itself has prepared take the way of a push.
 
 use ecconfigd_git::protocol::RefCommand;
+use ecconfigd_repository::{
+    self as repository, Applied, ChangeSource, PreparedChange, Pusher, Quarantine, RefUpdate,
+    Verdict,
+};
 
 use super::{Push, Pushed};
-use crate::repository::{
-    self, Applied, ChangeSource, PreparedChange, Pusher, Quarantine, RefUpdate, Verdict,
-};
 use crate::server::error::Error;
 use crate::server::push_options::PushOptions;
 

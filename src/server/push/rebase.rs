@@ -5,10 +5,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use ecconfigd_git::protocol::{Band, PushRequest, REBASED};
+use ecconfigd_repository::{Pusher, Quarantine, SubclusterName};
 use tokio::sync::OwnedMutexGuard;
 
 use super::{FETCH_FIRST, Push};
-use crate::repository::{Pusher, Quarantine, SubclusterName};
 use crate::server::push_options::PushOptions;
 
 /// How often a commit is rebased because others come through other members meanwhile.

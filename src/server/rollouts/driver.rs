@@ -7,6 +7,7 @@ use std::time::Duration;
 use ecconfigd_fleet::rollout::{
     NodeState, Order, Rollout, RolloutState, Rollouts, Step, decide, over,
 };
+use ecconfigd_repository::{Author, Error, Subcluster};
 use tokio::task;
 use tokio::time::sleep;
 
@@ -14,7 +15,6 @@ use super::journal::tell;
 use super::orders::{newest, propose, rollouts_of};
 use super::progress::{count_nodes, has_registered_node, node_state, trusted_reports};
 use super::watched::Watched;
-use crate::repository::{Author, Error, Subcluster};
 use crate::server::app::App;
 use crate::server::node_reports::ReceivedReport;
 use crate::server::subclusters::ChangeListener;

@@ -2,8 +2,7 @@
 
 use ecconfigd_base::events;
 use ecconfigd_fleet::rollout::{RolloutState, Rollouts};
-
-use crate::repository::Subcluster;
+use ecconfigd_repository::Subcluster;
 
 /// Tells what has happened.
 pub(super) fn tell(subcluster: &Subcluster, before: &Rollouts, after: &Rollouts) {

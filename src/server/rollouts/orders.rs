@@ -2,11 +2,11 @@
 
 use ecconfigd_fleet::rollout::{Order, PlanRequest, RequestedPlan, Rollouts, Target};
 use ecconfigd_git::protocol::{Id, RefCommand};
-use ecconfigd_validation::requested_plan;
-
-use crate::repository::{
+use ecconfigd_repository::{
     Author, Error, Operation, RefTransaction, Snapshot, Subcluster, SubclusterChange,
 };
+use ecconfigd_validation::requested_plan;
+
 use crate::server::app::App;
 
 /// Has all nodes keep what they have when the live configuration is about to move, if revisions go out in waves. The

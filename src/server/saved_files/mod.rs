@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use ecconfigd_accounts::Role;
 use ecconfigd_momentum::is_node_name;
+use ecconfigd_repository::{SavedFile, Subcluster};
 use hyper::{Request, Response, StatusCode};
 
 pub(super) use self::queue::SaveQueue;
@@ -22,7 +23,6 @@ use super::request_body::RequestBody;
 use super::response::Body;
 use super::upload::Upload;
 use super::{auth, json, node_identity};
-use crate::repository::{SavedFile, Subcluster};
 
 /// The directory of addresses in which files can be saved: the branch `running`.
 const BRANCH: &str = "running/";

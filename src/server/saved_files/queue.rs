@@ -7,11 +7,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use ecconfigd_git::protocol::Id;
+use ecconfigd_repository::{self as repository, SavedFile, Subcluster};
 use tokio::sync::Notify;
 use tokio::sync::oneshot::{self, Sender};
 
 use super::pace::Pace;
-use crate::repository::{self, SavedFile, Subcluster};
 use crate::server::app::App;
 use crate::server::caller::Caller;
 use crate::server::error::Error;

@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use crate::repository::{Applied, Author, Operation, Quarantine, SubclusterChange, SubclusterName};
+use ecconfigd_repository::{
+    Applied, Author, Operation, Quarantine, SubclusterChange, SubclusterName,
+};
+
 use crate::server::app::App;
 use crate::server::caller::Caller;
 use crate::server::error::Error;

@@ -1,14 +1,15 @@
 //! `POST` and `DELETE /subclusters/NAME/proposals/PROPOSAL`: an administrator approves a proposal, or rejects it.
 
 use ecconfigd_git::protocol::{Id, RefCommand};
+use ecconfigd_repository::{
+    self as repository, ChangeProposal, ChangeSource, Operation, RefTransaction, RefUpdate,
+    Subcluster,
+};
 use hyper::{Request, Response, StatusCode};
 use serde::Deserialize;
 
 use super::administrator::Administrator;
 use super::proposals::{ProposalStatus, find};
-use crate::repository::{
-    self, ChangeProposal, ChangeSource, Operation, RefTransaction, RefUpdate, Subcluster,
-};
 use crate::server::error::Error;
 use crate::server::json;
 use crate::server::push::Push;

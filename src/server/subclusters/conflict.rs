@@ -2,11 +2,11 @@
 //! or ends that.
 
 use ecconfigd_base::events;
+use ecconfigd_repository::{Error as RepositoryError, Operation, Subcluster};
 use hyper::{Response, StatusCode};
 
 use super::administrator::Administrator;
 use super::status;
-use crate::repository::{Error as RepositoryError, Operation, Subcluster};
 use crate::server::error::Error;
 use crate::server::response::Body;
 

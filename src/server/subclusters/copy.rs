@@ -1,11 +1,11 @@
 //! `POST /subclusters/NAME/copy`: to a new subcluster with all history, or over another one.
 
+use ecconfigd_repository::{self as repository, Subcluster, SubclusterName};
 use hyper::{Request, Response, StatusCode};
 use serde::Deserialize;
 
 use super::administrator::{Administrator, new_name};
 use super::{create, status};
-use crate::repository::{self, Subcluster, SubclusterName};
 use crate::server::error::Error;
 use crate::server::json;
 use crate::server::push::Push;

@@ -1,10 +1,12 @@
 //! `PUT /subclusters/NAME`: a new subcluster, with the packaged templates as at installation.
 
+use ecconfigd_repository::{
+    self as repository, Findings, Operation, PreparedChange, SubclusterName,
+};
 use hyper::{Response, StatusCode};
 
 use super::administrator::{Administrator, new_name};
 use super::status;
-use crate::repository::{self, Findings, Operation, PreparedChange, SubclusterName};
 use crate::server::error::Error;
 use crate::server::response::Body;
 

@@ -1,13 +1,13 @@
 //! `DELETE /subclusters/NAME`, and `PUT /subclusters/NAME/undelete` for as long as the repository is kept.
 
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_repository::{DAYS_KEPT, SubclusterName};
 use ecconfigd_validation::{CommitRules, SETTINGS_FILE};
 use hyper::{Response, StatusCode};
 use serde_json::json;
 
 use super::administrator::{Administrator, new_name};
 use super::{create, status};
-use crate::repository::{DAYS_KEPT, SubclusterName};
 use crate::server::error::Error;
 use crate::server::json;
 use crate::server::response::Body;

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use ecconfigd_git::protocol::Id;
+use ecconfigd_repository::Subcluster;
 use hyper::{Response, StatusCode};
 use serde::Serialize;
 
-use crate::repository::Subcluster;
 use crate::server::app::App;
 use crate::server::caller::Caller;
 use crate::server::error::Error;

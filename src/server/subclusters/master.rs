@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ecconfigd_repository::Operation;
 use hyper::{Request, Response, StatusCode};
 use serde::{Deserialize, Serialize};
 
 use super::administrator::Administrator;
-use crate::repository::Operation;
 use crate::server::app::App;
 use crate::server::caller::Caller;
 use crate::server::error::Error;

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use ecconfigd_git::protocol::Id;
+use ecconfigd_repository::{self as repository, ChangeProposal, Review, Snapshot, Subcluster};
 use ecconfigd_validation::CommitRules;
 use hyper::{Response, StatusCode};
 use serde::Serialize;
 
-use crate::repository::{self, ChangeProposal, Review, Snapshot, Subcluster};
 use crate::server::app::App;
 use crate::server::caller::Caller;
 use crate::server::error::Error;

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use ecconfigd_fleet::rollout::{Order, RolloutState, Rollouts, Target};
 use ecconfigd_git::protocol::Id;
+use ecconfigd_repository as repository;
 use hyper::{Method, Request, Response, StatusCode};
 use serde::{Deserialize, Serialize};
 
 use super::administrator::Administrator;
-use crate::repository;
 use crate::server::app::App;
 use crate::server::caller::Caller;
 use crate::server::error::Error;

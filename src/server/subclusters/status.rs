@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use ecconfigd_fleet::rollout::RolloutState;
 use ecconfigd_git::protocol::Id;
+use ecconfigd_repository::{RUNNING, Snapshot};
 use hyper::{Request, Response, StatusCode};
 use serde::Serialize;
 
-use crate::repository::{RUNNING, Snapshot};
 use crate::server::app::App;
 use crate::server::error::{Error, unreadable};
 use crate::server::json;

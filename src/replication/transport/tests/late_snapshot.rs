@@ -5,6 +5,9 @@ use std::sync::Arc;
 
 use ecconfigd_base::layout::Layout;
 use ecconfigd_git::protocol::Id;
+use ecconfigd_repository::{
+    Author, BOOT, Operation, Overrides, RefTransaction, Store, SubclusterChange,
+};
 use ecconfigd_tls::{Names, ServerTls, ensure};
 use openraft::storage::RaftStateMachine;
 use openraft::testing::StoreBuilder;
@@ -15,9 +18,6 @@ use crate::replication::Setting;
 use crate::replication::tests::decided_twice::commits;
 use crate::replication::tests::openraft_suite::Builder;
 use crate::replication::transport::wire::SnapshotSent;
-use crate::repository::{
-    Author, BOOT, Operation, Overrides, RefTransaction, Store, SubclusterChange,
-};
 
 /// Makes the subcluster `default`, without any reference.
 fn create_default(store: &Store) {

@@ -4,7 +4,7 @@ use git2::{Oid, Repository, Signature, Time};
 use tempfile::TempDir;
 
 use super::{SegmentQuery, Segments};
-use crate::repository::{Error, RefUpdate};
+use crate::{Error, RefUpdate};
 
 /// A repository with a linear history of this length.
 fn repository(commits: usize) -> (TempDir, Repository, Vec<Oid>) {

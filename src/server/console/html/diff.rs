@@ -3,10 +3,10 @@
 use std::ops::Range;
 
 use askama::Template;
+use ecconfigd_repository::Error;
 use git2::{DiffOptions, Patch};
 
 use super::code::{SourceFile, SourceLine};
-use crate::repository::Error;
 
 /// The rows of a difference, before any of them is made.
 pub(in crate::server::console) struct DiffRows<'a> {

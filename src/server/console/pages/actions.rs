@@ -2,12 +2,12 @@
 
 use ecconfigd_fleet::rollout::Order;
 use ecconfigd_git::protocol::{Id, NEEDS_APPROVAL, RefCommand};
+use ecconfigd_repository::{self as repository, ChangeSource, NewFiles};
 use ecconfigd_validation::counted;
 use hyper::Response;
 
 use super::changes::add_changes;
 use super::phrases::revisions;
-use crate::repository::{self, ChangeSource, NewFiles};
 use crate::server::console::html::{HtmlForm, Page, Paragraph, see_other};
 use crate::server::console::parameters::address;
 use crate::server::console::visit::{Location, Visit};

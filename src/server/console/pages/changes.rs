@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+use ecconfigd_repository::BrowsedPath;
 use ecconfigd_validation::counted;
 
-use crate::repository::BrowsedPath;
 use crate::server::console::html::{DiffRows, Heading, HtmlForm, Page, Paragraph, Phrase};
 use crate::server::console::visit::{Location, Visit};
 use crate::server::error::Error;

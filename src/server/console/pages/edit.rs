@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use ecconfigd_repository::{self as repository, BrowsedPath, NewFiles};
 use hyper::Response;
 
 use super::actions::commit;
 use super::changes::ROWS;
-use crate::repository::{self, BrowsedPath, NewFiles};
 use crate::server::console::html::{
     DiffRows, HtmlForm, Page, Paragraph, Phrase, SourceFile, SourceLines,
 };

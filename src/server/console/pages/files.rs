@@ -1,8 +1,9 @@
 //! Directories and files of a revision, and the search in them.
 
+use ecconfigd_repository::{self as repository, BrowsedPath, SearchHit};
+
 use super::edit::is_editable;
 use super::phrases::revision_link;
-use crate::repository::{self, BrowsedPath, SearchHit};
 use crate::server::console::html::{
     FactList, HtmlForm, HtmlTable, Page, Paragraph, Phrase, SourceFile, SourceLines,
 };

@@ -1,10 +1,10 @@
 //! One node: what it runs, why it has failed, and its drift.
 
 use ecconfigd_momentum::{GLOBAL, IncludeTarget};
+use ecconfigd_repository::{self as repository, BrowsedPath, MAX_TEXT, PathContent};
 use ecconfigd_validation::{EDITS_FILE, RUNNING_FILE, drifted_options};
 
 use super::phrases::{self, ago, revision_of};
-use crate::repository::{self, BrowsedPath, MAX_TEXT, PathContent};
 use crate::server::console::html::{FactList, HtmlTable, Page, Paragraph, Phrase, Preformatted};
 use crate::server::console::visit::Visit;
 use crate::server::error::Error;

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use std::time::SystemTime;
 
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_repository::{RevisionFacts, Snapshot};
 use ecconfigd_validation::counted;
 use strum::VariantArray;
 
 use super::cluster::member_table;
 use super::phrases::{self, ago, node_link, revision_link};
-use crate::repository::{RevisionFacts, Snapshot};
 use crate::server::console::html::{HtmlTable, Page, Paragraph, Phrase};
 use crate::server::console::parameters::address;
 use crate::server::console::visit::Visit;

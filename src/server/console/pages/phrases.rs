@@ -3,8 +3,8 @@
 use std::time::UNIX_EPOCH;
 
 use ecconfigd_base::print::utc;
+use ecconfigd_repository::{RevisionFacts, Snapshot};
 
-use crate::repository::{RevisionFacts, Snapshot};
 use crate::server::console::html::{HtmlTable, Page, Paragraph, Phrase};
 use crate::server::console::parameters::address;
 use crate::server::console::visit::Visit;

@@ -1,11 +1,11 @@
 //! One revision: who and why, where it runs, and what it changes.
 
 use ecconfigd_base::print::utc;
+use ecconfigd_repository::RevisionFacts;
 use ecconfigd_validation::{CommitRules, counted};
 
 use super::changes::add_changes;
 use super::{actions, phrases};
-use crate::repository::RevisionFacts;
 use crate::server::console::html::{FactList, Page, Paragraph, Phrase, Preformatted};
 use crate::server::console::parameters::address;
 use crate::server::console::visit::{Location, Visit};

@@ -14,13 +14,15 @@
 //! (`objects::consolidate`). Damaged repositories are found and repaired in `repair`. What people look at is read in
 //! `browse`.
 
+#![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
+
 mod browse;
 mod changes;
 mod checks;
 mod error;
 mod fetch;
-#[cfg(any(test, fuzzing))]
-pub(crate) mod fuzzing;
+#[doc(hidden)]
+pub mod fuzzing;
 mod incoming;
 mod objects;
 mod policy;
