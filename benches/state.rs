@@ -4,9 +4,9 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use criterion::{BenchmarkId, Criterion, criterion_group, criterion_main};
-use ecconfigd::replication::{Log, Setting};
 use ecconfigd_accounts::{self as accounts, Role, StoredAccount, StoredAccounts};
 use ecconfigd_base::layout::Layout;
+use ecconfigd_replication::{Log, Setting};
 use ecconfigd_repository::{
     Author, BOOT, Operation, RefTransaction, RefUpdate, Store, SubclusterChange,
 };

@@ -10,13 +10,13 @@ use ecconfigd_git::protocol::{
     self, Id, ObjectLookup, Pkt, PktReader, PushRequest, ShallowUpdate, pkt,
 };
 use ecconfigd_momentum::{ClusterBoot, config, peers};
+pub use ecconfigd_replication::fuzzing::member_message;
 pub use ecconfigd_repository::fuzzing::{pack_copy, pack_objects};
 use ecconfigd_validation::{
     self as validation, Examined, Files, Format, Policy, Site, human, judge_all,
 };
 
 pub use crate::import::svn_dump;
-pub use crate::replication::fuzzing::member_message;
 pub use crate::server::fuzzing::http_request;
 
 /// Packet lines that have been read are the same when they are written and read again.

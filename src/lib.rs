@@ -67,6 +67,5 @@ pub mod daemon;
 pub mod fuzzing;
 mod import;
 pub mod node;
-pub mod replication;
 pub mod server;
 mod takeover;

@@ -10,6 +10,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use ecconfigd_accounts as accounts;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_git::protocol::Id;
+use ecconfigd_replication as replication;
 use ecconfigd_repository::{
     self as repository, RepositoryFiles, RepositoryState, SubclusterName, pack_ids,
 };
@@ -18,7 +19,6 @@ use super::file_rules::{self, INTRODUCTION, PLAIN, PRIVATE, STATE, in_repository
 use super::manifest::{self, ArchiveFormat, ArchivedMember, SubclusterSummary};
 use super::writer::Writer;
 use super::{Error, incremental};
-use crate::replication;
 
 /// Maximum number of passes over the objects of a repository. Packs may be consolidated during a
 /// pass, and the next one finds the new pack.

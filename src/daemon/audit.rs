@@ -5,11 +5,11 @@ use std::fmt::Display;
 use ecconfigd_base::audit::{AuditNotes, AuditRecord};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
+use ecconfigd_replication as replication;
 
 use super::args::Args;
 use super::failure::Failure;
 use super::{local_server, members};
-use crate::replication;
 
 /// Lists who changed what, the newest last.
 ///

@@ -9,6 +9,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use ecconfigd_base::layout::Layout;
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_replication::{self as replication, Log};
 use ecconfigd_repository::{
     Author, Operation, PreparedChange, Store, SubclusterChange, SubclusterName,
 };
@@ -16,7 +17,6 @@ use nix::sys::stat::{Mode, umask};
 
 use super::failure::Failure;
 use crate::import::IMPORT_TAG;
-use crate::replication::{self, Log};
 
 /// The subclusters that every installation has.
 const REPOSITORIES: [&str; 2] = ["global", "default"];

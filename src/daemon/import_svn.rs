@@ -9,6 +9,7 @@ use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
 use ecconfigd_git::libgit2;
+use ecconfigd_replication as replication;
 use ecconfigd_repository::{Author, ImportedHistory, SubclusterName};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
@@ -17,7 +18,6 @@ use super::failure::Failure;
 use super::opened_state::OpenedState;
 use super::{audit, local_server, system_limits, user};
 use crate::import::{self, AuthorMap, Conversion, DumpSource, ImportSettings};
-use crate::replication;
 use crate::takeover::is_original_in_place;
 
 /// Imports a history, through the server if it runs.

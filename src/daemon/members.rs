@@ -6,13 +6,13 @@ use std::process::ExitCode;
 
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print::{self, OutputFormat};
+use ecconfigd_replication::{self as replication, Admitted, Impairment, MemberStatus};
 use serde_json::json;
 
 use super::args::Args;
 use super::failure::Failure;
 use super::local_server::address;
 use super::{audit, lock};
-use crate::replication::{self, Admitted, Impairment, MemberStatus};
 
 /// Lists the members. The exit code tells whether all of them answer and work.
 ///

@@ -4,13 +4,13 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use ecconfigd_base::print;
+use ecconfigd_replication::{self as replication, MemberStatus};
 
 use super::args::Args;
 use super::failure::Failure;
 use super::local_server;
 use super::members::no_answer;
 use super::ping::readiness;
-use crate::replication::{self, MemberStatus};
 
 /// The result of a check. Its number is the exit code.
 #[derive(Clone, Copy, strum::Display)]

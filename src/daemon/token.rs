@@ -6,11 +6,11 @@ use ecconfigd_accounts::{JoinTokenHash, new_join_token};
 use ecconfigd_base::audit as records;
 use ecconfigd_base::print;
 use ecconfigd_momentum::is_node_name;
+use ecconfigd_replication::{self as replication, NodeKeyChange};
 
 use super::args::Args;
 use super::failure::Failure;
 use super::{audit, local_server, members};
-use crate::replication::{self, NodeKeyChange};
 
 /// Maximum time for which a token may be valid.
 const MAX_TIME: Duration = Duration::from_secs(30 * 24 * 60 * 60);

@@ -12,8 +12,8 @@ use tokio::task;
 use tokio::time::sleep;
 
 use super::member::Member;
-use crate::replication::proposal::entry::StateChange;
-use crate::replication::state_machine::AppliedState;
+use crate::proposal::entry::StateChange;
+use crate::state_machine::AppliedState;
 
 /// How soon what could not be done is tried again.
 const PAUSE: Duration = Duration::from_secs(1);

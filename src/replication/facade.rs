@@ -379,7 +379,7 @@ impl Log {
     }
 
     /// Lets members go first whose last commit to the live branch of a subcluster came too late. Blocks.
-    pub(crate) fn wait_for_turn(&self, subcluster: &str) {
+    pub fn wait_for_turn(&self, subcluster: &str) {
         self.member.machine.turns.wait(subcluster, &self.member.name);
     }
 

@@ -18,9 +18,9 @@ use super::log::{Database, IDENTITY, IfDamaged, LogStore, discard, fact, journal
 use super::member::{Member, MemberParts};
 use super::raft::Types;
 use super::stale_log::StaleLog;
-use crate::replication::membership::{Introduction, KeyRights, LocalMembership};
-use crate::replication::state_machine::{StateMachine, StateStore, carry_over};
-use crate::replication::transport::Peers;
+use crate::membership::{Introduction, KeyRights, LocalMembership};
+use crate::state_machine::{StateMachine, StateStore, carry_over};
+use crate::transport::Peers;
 
 /// What a member is, beside its log.
 #[derive(Clone, Debug, Serialize, Deserialize)]

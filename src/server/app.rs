@@ -10,6 +10,7 @@ use ecconfigd_accounts::{self as accounts, Accounts, LastLogins};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_notify::EventReceiver;
+use ecconfigd_replication::Log;
 use ecconfigd_repository::{RevisionFacts, Store, Subcluster};
 use ecconfigd_tls::ServerTls;
 use ecconfigd_validation::{AccessSettings, read_receivers};
@@ -43,7 +44,6 @@ use super::saved_files::SaveQueue;
 use super::shared_keys::SharedKeys;
 use super::subclusters::ChangeListener;
 use super::work_pool::WorkPool;
-use crate::replication::Log;
 
 /// The state that all requests share.
 pub struct App {

@@ -241,10 +241,10 @@ pub const HASH_BYTES: usize = 19 << 20;
 #[cfg(test)]
 mod tests {
     use ecconfigd_git::libgit2::MAX_OBJECT;
+    use ecconfigd_replication::{MAX_PUSHERS, PUSHER_BYTES};
     use ecconfigd_repository::{MAX_EXAMINED_BYTES, MAX_SITE_BYTES, PackLimits};
 
     use super::*;
-    use crate::replication::{MAX_PUSHERS, PUSHER_BYTES};
     use crate::server::login_throttle::REFUSED_BYTES;
 
     /// The base and the result of a delta, as large as nodes may push them.

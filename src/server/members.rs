@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ecconfigd_momentum::is_node_name;
+use ecconfigd_replication::{Admitted, MemberStatus};
 use ecconfigd_tls::KeyId;
 use hyper::{Method, Request, Response, StatusCode};
 use serde::{Deserialize, Serialize};
@@ -13,7 +14,6 @@ use super::error::Error;
 use super::json;
 use super::request_body::RequestBody;
 use super::response::Body;
-use crate::replication::{Admitted, MemberStatus};
 
 /// The body of a request to admit a server.
 #[derive(Deserialize)]

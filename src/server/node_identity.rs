@@ -7,12 +7,12 @@ use std::sync::Arc;
 use ecconfigd_accounts::{Account, Role, SERVICE};
 use ecconfigd_git::protocol::KEY_OF_OTHER_SUBCLUSTER;
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_replication::NodeKey;
 use hyper::HeaderMap;
 
 use super::app::App;
 use super::caller::Caller;
 use super::error::Error;
-use crate::replication::NodeKey;
 
 /// A node whose key the connection has proved.
 #[derive(Clone, Debug)]

@@ -7,6 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use ecconfigd_accounts::JoinTokenHash;
 use ecconfigd_base::audit::AuditRecord;
 use ecconfigd_momentum::is_node_name;
+use ecconfigd_replication::{ANY_KEY, NodeKey, NodeKeyChange};
 use ecconfigd_repository::{self as repository, SubclusterName};
 use ecconfigd_tls::KeyId;
 use headers::authorization::{Authorization, Bearer};
@@ -21,7 +22,6 @@ use super::json;
 use super::password_check;
 use super::response::Body;
 use super::route::Route;
-use crate::replication::{ANY_KEY, NodeKey, NodeKeyChange};
 
 /// The node that a request is about, and what it says of it.
 #[derive(Debug, PartialEq, Eq)]

@@ -6,12 +6,12 @@ use std::path::Path;
 use ecconfigd_base::files::{self, ActingAsOwner, AtomicFile};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
+use ecconfigd_replication as replication;
 
 use super::switch;
 use crate::daemon::failure::Failure;
 use crate::daemon::lock;
 use crate::import;
-use crate::replication;
 use crate::takeover::TakeoverRecord;
 
 pub(super) fn undo(

@@ -4,7 +4,7 @@ use std::sync::{Mutex, PoisonError};
 
 use openraft::error::Fatal;
 
-use crate::replication::raft::Raft;
+use crate::raft::Raft;
 
 /// What keeps this member from being the leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

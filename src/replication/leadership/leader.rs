@@ -9,10 +9,10 @@ use tokio::sync::RwLock;
 use tokio::time::sleep;
 
 use super::candidacy::Candidacy;
-use crate::replication::membership::MembershipView;
-use crate::replication::raft::{MemberInfo, Raft};
-use crate::replication::state_machine::StateStore;
-use crate::replication::transport::Peers;
+use crate::membership::MembershipView;
+use crate::raft::{MemberInfo, Raft};
+use crate::state_machine::StateStore;
+use crate::transport::Peers;
 
 /// Time between two checks whether this member should lead.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

@@ -8,8 +8,8 @@ use openraft::{CommittedLeaderId, Vote};
 use tokio::task::JoinSet;
 
 use super::leader::Leadership;
-use crate::replication::raft::{LogId, Types};
-use crate::replication::transport::{APPEND, LinkPurpose};
+use crate::raft::{LogId, Types};
+use crate::transport::{APPEND, LinkPurpose};
 
 /// Time limit for a voter's answer.
 const ASK_TIME: Duration = Duration::from_millis(500);

@@ -9,8 +9,8 @@ use tokio::sync::watch;
 use tokio::time::{sleep_until, timeout};
 
 use super::leader::Leadership;
-use crate::replication::raft::{LEASE, MemberInfo};
-use crate::replication::transport::{HAND_OVER, LEAD, LinkPurpose};
+use crate::raft::{LEASE, MemberInfo};
+use crate::transport::{HAND_OVER, LEAD, LinkPurpose};
 
 /// Time limit for the successor to have the whole log, and to answer.
 const ASK_TIME: Duration = Duration::from_secs(1);
@@ -114,7 +114,7 @@ impl Leadership {
 
     /// openraft's metrics with all entries that have been appended until now: it publishes them a moment
     /// later.
-    pub(in crate::replication) async fn newest_metrics(
+    pub(crate) async fn newest_metrics(
         &self,
     ) -> Option<watch::Receiver<RaftMetrics<u64, MemberInfo>>> {
         self.raft.with_raft_state(|_| ()).await.ok()?;

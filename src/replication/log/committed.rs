@@ -9,7 +9,7 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use super::entry_cache::EntryCache;
-use crate::replication::raft::Types;
+use crate::raft::Types;
 
 /// With more entries than these waiting to be applied, a new one would have to wait in any case.
 const BACKLOG: u64 = 3;
@@ -18,7 +18,7 @@ const MAX_HOLD: Duration = Duration::from_millis(50);
 
 /// A view of the newest entries of the log.
 #[derive(Clone, Default)]
-pub(in crate::replication) struct CommittedEntries {
+pub(crate) struct CommittedEntries {
     cache: Arc<Mutex<EntryCache>>,
     drained: Arc<Notify>,
     grown: Arc<Notify>,
@@ -36,7 +36,7 @@ impl CommittedEntries {
     }
 
     /// The entry of this index, as soon as it is committed; none if it is not in memory.
-    pub(in crate::replication) async fn wait_for(&self, index: u64) -> Option<Entry<Types>> {
+    pub(crate) async fn wait_for(&self, index: u64) -> Option<Entry<Types>> {
         loop {
             let grown = self.grown.notified();
             if self.cache().committed >= index {
@@ -47,14 +47,14 @@ impl CommittedEntries {
     }
 
     /// Up to `count` committed entries from this index on; none if they are not in memory.
-    pub(in crate::replication) fn starting_at(&self, index: u64, count: u64) -> Vec<Entry<Types>> {
+    pub(crate) fn starting_at(&self, index: u64, count: u64) -> Vec<Entry<Types>> {
         let cache = self.cache();
         cache.get(&(index..(index + count).min(cache.committed + 1))).unwrap_or_default()
     }
 
     /// Holds a new entry back while others wait behind the index `applied`. All that are held then go on together, and
     /// share their writes and messages.
-    pub(in crate::replication) async fn wait_for_backlog(&self, applied: u64) {
+    pub(crate) async fn wait_for_backlog(&self, applied: u64) {
         let drained = self.drained.notified();
         if self.has_backlog(applied) {
             let _ = timeout(MAX_HOLD, drained).await;
@@ -62,7 +62,7 @@ impl CommittedEntries {
     }
 
     /// Notes that the entry of this index has been applied.
-    pub(in crate::replication) fn note_applied(&self, index: u64) {
+    pub(crate) fn note_applied(&self, index: u64) {
         if !self.has_backlog(index) {
             self.drained.notify_waiters();
         }

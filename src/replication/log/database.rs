@@ -20,10 +20,10 @@ use super::open;
 use super::replay;
 use super::space_reserve::SpaceReserve;
 use super::tables::{self, FACTS, Row};
-use crate::replication::raft::LogId;
+use crate::raft::LogId;
 
 /// The fact that says what this member is.
-pub(in crate::replication) const IDENTITY: &str = "identity";
+pub(crate) const IDENTITY: &str = "identity";
 /// The fact that says for whom this member has voted.
 pub(super) const VOTE: &str = "vote";
 /// The facts without which this would be another member: they are in every record of the journal.
@@ -34,7 +34,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// One redb file, and the journal beside it. A write is on the disk in both when it returns. A write
 /// that the disk refuses is retried until it succeeds: openraft would never go on after a failure, and
 /// a full disk has room again some time. All functions block.
-pub(in crate::replication) struct Database {
+pub(crate) struct Database {
     path: PathBuf,
     /// None while the file could not be opened again after a failure.
     open: RwLock<Option<redb::Database>>,
@@ -59,7 +59,7 @@ struct LogWriter {
 ///
 /// # Errors
 /// If the value has no form in JSON.
-pub(in crate::replication) fn fact(name: &str, value: &impl Serialize) -> io::Result<Row> {
+pub(crate) fn fact(name: &str, value: &impl Serialize) -> io::Result<Row> {
     Ok(Row::new(FACTS, name, Some(value))?)
 }
 
@@ -79,7 +79,7 @@ impl Database {
     ///
     /// # Errors
     /// `InvalidData` if the file is damaged.
-    pub(in crate::replication) fn open(path: &Path) -> io::Result<Self> {
+    pub(crate) fn open(path: &Path) -> io::Result<Self> {
         open::open(path)
     }
 
@@ -118,17 +118,17 @@ impl Database {
     ///
     /// # Errors
     /// If the disk is full.
-    pub(in crate::replication) fn reserve_space(&self) -> io::Result<()> {
+    pub(crate) fn reserve_space(&self) -> io::Result<()> {
         self.reserve.fill()
     }
 
     /// Whether the disk has room for what is accepted next. A reserve that was given up is filled again.
-    pub(in crate::replication) fn has_space(&self) -> bool {
+    pub(crate) fn has_space(&self) -> bool {
         self.reserve.fill().is_ok() && self.reserve.has_room_beside()
     }
 
     /// The path of the redb file.
-    pub(in crate::replication) fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         &self.path
     }
 
@@ -136,10 +136,7 @@ impl Database {
     ///
     /// # Errors
     /// If the value has another form than `T`.
-    pub(in crate::replication) fn get<T: DeserializeOwned>(
-        &self,
-        name: &str,
-    ) -> io::Result<Option<T>> {
+    pub(crate) fn get<T: DeserializeOwned>(&self, name: &str) -> io::Result<Option<T>> {
         self.row((FACTS, name))
     }
 
@@ -147,7 +144,7 @@ impl Database {
     ///
     /// # Errors
     /// If the value has another form than `T`.
-    pub(in crate::replication) fn row<T: DeserializeOwned>(
+    pub(crate) fn row<T: DeserializeOwned>(
         &self,
         (table, key): (&str, &str),
     ) -> io::Result<Option<T>> {
@@ -159,16 +156,13 @@ impl Database {
     ///
     /// # Errors
     /// If a value has another form than `T`.
-    pub(in crate::replication) fn rows<T: DeserializeOwned>(
-        &self,
-        table: &str,
-    ) -> io::Result<Vec<(String, T)>> {
+    pub(crate) fn rows<T: DeserializeOwned>(&self, table: &str) -> io::Result<Vec<(String, T)>> {
         let rows = self.retry(|database| tables::rows(database, table));
         rows.into_iter().map(|(key, value)| Ok((key, serde_json::from_slice(&value)?))).collect()
     }
 
     /// Writes rows in one transaction.
-    pub(in crate::replication) fn put(&self, rows: &[Row]) {
+    pub(crate) fn put(&self, rows: &[Row]) {
         self.write(LogChange::None, rows, Box::new(|| ()));
     }
 
@@ -198,7 +192,7 @@ impl Database {
     ///
     /// # Errors
     /// `InvalidData` if the checksum of an entry is wrong.
-    pub(in crate::replication) fn entries<T: DeserializeOwned>(
+    pub(crate) fn entries<T: DeserializeOwned>(
         &self,
         range: impl RangeBounds<u64>,
     ) -> io::Result<Vec<T>> {
@@ -212,7 +206,7 @@ impl Database {
     ///
     /// # Errors
     /// `InvalidData` if its checksum is wrong.
-    pub(in crate::replication) fn last<T: DeserializeOwned>(&self) -> io::Result<Option<T>> {
+    pub(crate) fn last<T: DeserializeOwned>(&self) -> io::Result<Option<T>> {
         self.finish_write();
         self.retry(tables::last).map(|(_, entry)| self.parse(&entry)).transpose()
     }
@@ -250,7 +244,7 @@ impl Database {
     }
 
     /// Returns why this log cannot be used before the server is started again, once that is so.
-    pub(in crate::replication) async fn failed(&self) -> String {
+    pub(crate) async fn failed(&self) -> String {
         let mut failure = self.failure.subscribe();
         match failure.wait_for(Option::is_some).await {
             Ok(cause) => cause.clone().unwrap_or_default(),
@@ -341,12 +335,12 @@ mod tests {
 
     impl Database {
         /// Nobody else writes while what this returns is there.
-        pub(in crate::replication) fn keep_from_writing(&self) -> impl Drop {
+        pub(crate) fn keep_from_writing(&self) -> impl Drop {
             self.writer()
         }
 
         /// Has whoever writes next panic, as after a panic of the journal's thread.
-        pub(in crate::replication) fn end_journal(&self) {
+        pub(crate) fn end_journal(&self) {
             self.writer.lock().unwrap().journal = Journal::ended();
         }
     }

@@ -6,7 +6,7 @@ use std::ops::{Bound, RangeBounds};
 
 use openraft::Entry;
 
-use crate::replication::raft::Types;
+use crate::raft::Types;
 
 /// Maximum number of cached entries.
 const MAX_CACHED_ENTRIES: usize = 256;
@@ -56,7 +56,7 @@ mod tests {
     use openraft::{CommittedLeaderId, EntryPayload};
 
     use super::*;
-    use crate::replication::raft::LogId;
+    use crate::raft::LogId;
 
     fn entries(indexes: impl IntoIterator<Item = u64>) -> Vec<Entry<Types>> {
         let log_id = |index| LogId::new(CommittedLeaderId::new(1, 1), index);

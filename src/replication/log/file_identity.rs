@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 /// Inode and time of creation of a file, which a copy of it does not share.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::replication) struct FileIdentity {
+pub(crate) struct FileIdentity {
     inode: u64,
     /// None where the file system does not record it.
     #[serde(rename = "made")]
@@ -19,7 +19,7 @@ pub(in crate::replication) struct FileIdentity {
 
 impl FileIdentity {
     /// The identity of the file at this path.
-    pub(in crate::replication) fn of(path: &Path) -> io::Result<Self> {
+    pub(crate) fn of(path: &Path) -> io::Result<Self> {
         let file = fs::metadata(path)?;
         Ok(Self { inode: file.ino(), created: file.created().ok() })
     }

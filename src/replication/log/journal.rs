@@ -17,7 +17,7 @@ use ecconfigd_base::metrics::METRICS;
 use super::file_identity::FileIdentity;
 use super::journal_record::{Record, SECTOR};
 use super::space_reserve::SpaceReserve;
-use crate::replication::raft::LogId;
+use crate::raft::LogId;
 
 /// Bytes of each file from the start: a write within that length does not change the length, which would
 /// have to be written too.
@@ -26,13 +26,13 @@ const FILE_LENGTH: u64 = 256 << 10;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// The paths of the two files, beside the log.
-pub(in crate::replication) fn paths(log: &Path) -> [PathBuf; 2] {
+pub(crate) fn paths(log: &Path) -> [PathBuf; 2] {
     [1, 2].map(|number| log.with_file_name(format!("journal-{number}")))
 }
 
 /// What the files hold when the log is opened.
 #[derive(Default)]
-pub(in crate::replication) struct JournalContent {
+pub(crate) struct JournalContent {
     /// The records that are intact, in the order in which they were written.
     pub(super) records: Vec<Record>,
     /// Whether records are damaged or missing. One that was being written when the power failed does not
@@ -49,7 +49,7 @@ impl JournalContent {
     ///
     /// # Errors
     /// If a file is there and cannot be read.
-    pub(in crate::replication) fn read(log: &Path) -> io::Result<Self> {
+    pub(crate) fn read(log: &Path) -> io::Result<Self> {
         let mut found = Self { is_own: true, ..Self::default() };
         let mut missing = 0;
         for (number, path) in paths(log).into_iter().enumerate() {
@@ -86,7 +86,7 @@ impl JournalContent {
     }
 
     /// Whether there are records, and they are of the log beside which they lie.
-    pub(in crate::replication) fn is_valid(&self) -> bool {
+    pub(crate) fn is_valid(&self) -> bool {
         self.is_own && !self.records.is_empty()
     }
 

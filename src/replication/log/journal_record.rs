@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::database::LogChange;
 use super::file_identity::FileIdentity;
 use super::tables::{FACTS, Row};
-use crate::replication::raft::LogId;
+use crate::raft::LogId;
 
 /// Bytes that a disk writes as a whole or not at all.
 pub(super) const SECTOR: usize = 512;

@@ -6,14 +6,14 @@ use serde::Deserialize;
 use super::database::LogChange;
 use super::store::PURGED;
 use super::tables::{self, FACTS, Row};
-use crate::replication::raft::LogId;
+use crate::raft::LogId;
 
 /// The fact that holds the id of the last entry that this log has lost.
-pub(in crate::replication) const LOST: &str = "lost";
+pub(crate) const LOST: &str = "lost";
 /// Table and key of the row that holds the id of the last entry that the state machine has applied.
-pub(in crate::replication) const APPLIED: (&str, &str) = ("state", "applied");
+pub(crate) const APPLIED: (&str, &str) = ("state", "applied");
 /// The fact in which programs before the state's tables kept all of the state.
-pub(in crate::replication) const STATE_BEFORE_TABLES: &str = "state";
+pub(crate) const STATE_BEFORE_TABLES: &str = "state";
 
 /// What an entry begins with.
 #[derive(Deserialize)]

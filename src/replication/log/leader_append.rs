@@ -21,7 +21,7 @@ pub(super) const MAX_QUEUED_ENTRIES: usize = 32;
 pub(super) type EncodedEntry = (u64, Vec<u8>);
 
 /// The entries on their way to the disk.
-pub(in crate::replication) struct LeaderAppend {
+pub(crate) struct LeaderAppend {
     queue: mpsc::Sender<Vec<EncodedEntry>>,
     /// The index of the first entry that is not durable yet, and the one after the last.
     range: watch::Sender<Option<(u64, u64)>>,
@@ -29,7 +29,7 @@ pub(in crate::replication) struct LeaderAppend {
 
 impl LeaderAppend {
     /// Starts the thread that writes the entries. It ends with what this returns.
-    pub(in crate::replication) fn start(database: Arc<Database>) -> io::Result<Arc<Self>> {
+    pub(crate) fn start(database: Arc<Database>) -> io::Result<Arc<Self>> {
         let (queue, entries) = mpsc::channel(MAX_QUEUED_ENTRIES);
         let this = Arc::new(Self { queue, range: watch::Sender::new(None) });
         let range = this.range.clone();
@@ -55,7 +55,7 @@ impl LeaderAppend {
     }
 
     /// Returns when the entry of this index is on the disk, if it is in the log.
-    pub(in crate::replication) async fn written(&self, index: u64) {
+    pub(crate) async fn written(&self, index: u64) {
         // The sender lives as long as this.
         let _ = self
             .range
@@ -65,7 +65,7 @@ impl LeaderAppend {
     }
 
     /// Whether the entry of this index is on the disk, if it is in the log.
-    pub(in crate::replication) fn is_written(&self, index: u64) -> bool {
+    pub(crate) fn is_written(&self, index: u64) -> bool {
         self.range.borrow().is_none_or(|(from, _)| from > index)
     }
 

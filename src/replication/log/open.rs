@@ -14,7 +14,7 @@ use super::tables;
 
 /// What becomes of a log that is damaged beyond what its journal can repair.
 #[derive(Clone, Copy, PartialEq)]
-pub(in crate::replication) enum IfDamaged {
+pub(crate) enum IfDamaged {
     /// Other members have it: it is renamed, and an empty one begins that knows how far this one had come.
     BeginAgain,
     /// Nobody else has it.
@@ -33,7 +33,7 @@ enum LogFile {
 ///
 /// # Errors
 /// `InvalidData` if it is damaged.
-pub(in crate::replication) fn open(path: &Path) -> io::Result<Database> {
+pub(crate) fn open(path: &Path) -> io::Result<Database> {
     open_or(path, IfDamaged::Fail)
 }
 
@@ -41,7 +41,7 @@ pub(in crate::replication) fn open(path: &Path) -> io::Result<Database> {
 ///
 /// # Errors
 /// `InvalidData` if it is damaged and no other member has it.
-pub(in crate::replication) fn open_or(path: &Path, if_damaged: IfDamaged) -> io::Result<Database> {
+pub(crate) fn open_or(path: &Path, if_damaged: IfDamaged) -> io::Result<Database> {
     let needs_space = |error: &io::Error| {
         error.get_ref().and_then(|cause| cause.downcast_ref()).is_some_and(is_disk_full)
     };
@@ -190,7 +190,7 @@ fn start_over(path: &Path, found: &JournalContent, why: &str) -> io::Result<Data
 ///
 /// # Errors
 /// If a file cannot be renamed.
-pub(in crate::replication) fn discard(path: &Path) -> io::Result<()> {
+pub(crate) fn discard(path: &Path) -> io::Result<()> {
     put_aside(path)?;
     journal::paths(path).iter().try_for_each(|path| put_aside(path).map(drop))
 }
@@ -223,10 +223,10 @@ mod tests {
     use tempfile::TempDir;
 
     use super::*;
-    use crate::replication::log::database::{IDENTITY, VOTE, fact};
-    use crate::replication::log::last_entry::LOST;
-    use crate::replication::log::store::PURGED;
-    use crate::replication::raft::{LogId, Types};
+    use crate::log::database::{IDENTITY, VOTE, fact};
+    use crate::log::last_entry::LOST;
+    use crate::log::store::PURGED;
+    use crate::raft::{LogId, Types};
 
     const PAGE: usize = 4096;
     const ENTRIES: u64 = 6;

@@ -10,7 +10,7 @@ use super::journal_record::{NamedValue, Record};
 use super::last_entry::{self, LOST};
 use super::store::PURGED;
 use super::tables::{self, FACTS, Row};
-use crate::replication::raft::LogId;
+use crate::raft::LogId;
 
 /// The fact that says how many writes the database has had: the number of the last [`Record`].
 const WRITTEN: &str = "written";

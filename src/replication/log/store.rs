@@ -18,7 +18,7 @@ use super::committed::CommittedEntries;
 use super::database::{Database, VOTE, fact};
 use super::entry_cache::EntryCache;
 use super::leader_append::{EncodedEntry, LeaderAppend, MAX_QUEUED_ENTRIES};
-use crate::replication::raft::{LogId, StorageError, Types};
+use crate::raft::{LogId, StorageError, Types};
 
 /// The fact that holds the id of the last entry that has been purged.
 pub(super) const PURGED: &str = "purged";
@@ -27,7 +27,7 @@ const MAX_SENT_PACK_BYTES: usize = 64 << 10;
 
 /// The entries, the vote, and how far they are committed.
 #[derive(Clone)]
-pub(in crate::replication) struct LogStore {
+pub(crate) struct LogStore {
     database: Arc<Database>,
     cache: Arc<Mutex<EntryCache>>,
     committed: CommittedEntries,
@@ -41,11 +41,7 @@ pub(in crate::replication) struct LogStore {
 impl LogStore {
     /// The log of the member `id`. Packs in `inbox` are kept for as long as the entries that name
     /// them.
-    pub(in crate::replication) fn new(
-        id: u64,
-        database: Arc<Database>,
-        inbox: Arc<Inbox>,
-    ) -> io::Result<Self> {
+    pub(crate) fn new(id: u64, database: Arc<Database>, inbox: Arc<Inbox>) -> io::Result<Self> {
         let leader_append = LeaderAppend::start(database.clone())?;
         let cache: Arc<Mutex<EntryCache>> = Arc::default();
         let committed = CommittedEntries::new(cache.clone());
@@ -53,12 +49,12 @@ impl LogStore {
     }
 
     /// What a leader has not written yet.
-    pub(in crate::replication) fn leader_append(&self) -> Arc<LeaderAppend> {
+    pub(crate) fn leader_append(&self) -> Arc<LeaderAppend> {
         self.leader_append.clone()
     }
 
     /// The entries that wait to be applied.
-    pub(in crate::replication) fn committed(&self) -> CommittedEntries {
+    pub(crate) fn committed(&self) -> CommittedEntries {
         self.committed.clone()
     }
 
@@ -230,7 +226,7 @@ impl RaftLogStorage<Types> for LogStore {
 }
 
 /// The end of the log.
-pub(in crate::replication) fn last_log_id(database: &Database) -> io::Result<Option<LogId>> {
+pub(crate) fn last_log_id(database: &Database) -> io::Result<Option<LogId>> {
     let last: Option<Entry<Types>> = database.last()?;
     match last {
         Some(entry) => Ok(Some(*entry.get_log_id())),
@@ -253,7 +249,7 @@ fn encode(entries: &[Entry<Types>]) -> io::Result<Vec<EncodedEntry>> {
 }
 
 /// The packs that entries name and do not bring with them.
-pub(in crate::replication) fn packs(entries: &[Entry<Types>]) -> HashSet<&str> {
+pub(crate) fn packs(entries: &[Entry<Types>]) -> HashSet<&str> {
     let packs = entries.iter().filter_map(|entry| match &entry.payload {
         EntryPayload::Normal(proposal) if proposal.small().is_none() => proposal.pack(),
         _ => None,
@@ -275,10 +271,10 @@ mod tests {
     use tokio::time::timeout;
 
     use super::*;
-    use crate::replication::proposal::entry::{Proposal, StateChange};
-    use crate::replication::raft::MemberInfo;
-    use crate::replication::tests::openraft_suite::Builder;
-    use crate::replication::transport::NetworkFactory;
+    use crate::proposal::entry::{Proposal, StateChange};
+    use crate::raft::MemberInfo;
+    use crate::tests::openraft_suite::Builder;
+    use crate::transport::NetworkFactory;
 
     /// Enough for whatever waits for nobody.
     const SOON: Duration = Duration::from_millis(100);

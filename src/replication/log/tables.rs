@@ -29,11 +29,11 @@ const CACHE_BYTES: usize = 2 << 20;
 
 /// A row as it is written.
 #[derive(Clone, Debug, PartialEq)]
-pub(in crate::replication) struct Row {
-    pub(in crate::replication) table: String,
-    pub(in crate::replication) key: String,
+pub(crate) struct Row {
+    pub(crate) table: String,
+    pub(crate) key: String,
     /// JSON; none removes the row.
-    pub(in crate::replication) value: Option<Vec<u8>>,
+    pub(crate) value: Option<Vec<u8>>,
 }
 
 impl Row {
@@ -41,7 +41,7 @@ impl Row {
     ///
     /// # Errors
     /// If the value has no form in JSON.
-    pub(in crate::replication) fn new(
+    pub(crate) fn new(
         table: &str,
         key: &str,
         value: Option<&impl Serialize>,

@@ -20,8 +20,8 @@ use ecconfigd_tls::{KeyId, KnownKeys};
 use openraft::RaftMetrics;
 use tokio::sync::{Notify, watch};
 
-use crate::replication::raft::{MemberInfo, Membership};
-use crate::replication::state_machine::StateStore;
+use crate::raft::{MemberInfo, Membership};
+use crate::state_machine::StateStore;
 
 /// What a key may request, from the least.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -156,9 +156,9 @@ mod tests {
     use tempfile::TempDir;
 
     use super::*;
-    use crate::replication::log::database::Database;
-    use crate::replication::raft::LogId;
-    use crate::replication::state_machine::AppliedState;
+    use crate::log::database::Database;
+    use crate::raft::LogId;
+    use crate::state_machine::AppliedState;
 
     fn key(number: u8) -> KeyId {
         format!("sha256//{}", STANDARD.encode([number; 32])).parse().unwrap()

@@ -10,7 +10,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::replication::raft::MemberInfo;
+use crate::raft::MemberInfo;
 
 /// The addresses that are not in the log, by the members' keys.
 #[derive(Default)]

@@ -3,11 +3,11 @@
 use ecconfigd_momentum::is_same_node;
 use serde::{Deserialize, Serialize};
 
-use crate::replication::state_machine::StateTable;
+use crate::state_machine::StateTable;
 
 /// The admitted servers, by host name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Admissions(pub(in crate::replication) StateTable<Admission>);
+pub struct Admissions(pub(crate) StateTable<Admission>);
 
 /// One of them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,7 +56,7 @@ impl Admissions {
     }
 
     /// Whether nobody has ever been admitted.
-    pub(in crate::replication) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 

@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::introduction::Introduction;
-use crate::replication::member::Member;
-use crate::replication::proposal::entry::StateChange;
-use crate::replication::raft::MemberInfo;
+use crate::member::Member;
+use crate::proposal::entry::StateChange;
+use crate::raft::MemberInfo;
 
 /// Time limit for the leader to take away a vote and then the member.
 const REMOVAL_TIME: Duration = Duration::from_secs(15);

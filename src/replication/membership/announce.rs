@@ -10,10 +10,10 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::introduction::Introduction;
-use crate::replication::member::Member;
-use crate::replication::proposal::entry::StateChange;
-use crate::replication::raft::MemberInfo;
-use crate::replication::transport::{ANNOUNCE, LinkPurpose, PeerError};
+use crate::member::Member;
+use crate::proposal::entry::StateChange;
+use crate::raft::MemberInfo;
+use crate::transport::{ANNOUNCE, LinkPurpose, PeerError};
 
 /// Time between two announcements of a server that is no member yet.
 const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);

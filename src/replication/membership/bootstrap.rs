@@ -11,13 +11,13 @@ use tokio::task;
 
 use super::introduction::Introduction;
 use super::listed::{address_of, listed_peers};
-use crate::replication::member::Member;
-use crate::replication::node_keys;
-use crate::replication::proposal::entry::StateChange;
-use crate::replication::raft::MemberInfo;
-use crate::replication::state_machine::pushers::{MAX_PUSHERS, Pushers};
-use crate::replication::state_machine::snapshot::subcluster_states_of;
-use crate::replication::state_machine::state::AppliedState;
+use crate::member::Member;
+use crate::node_keys;
+use crate::proposal::entry::StateChange;
+use crate::raft::MemberInfo;
+use crate::state_machine::pushers::{MAX_PUSHERS, Pushers};
+use crate::state_machine::snapshot::subcluster_states_of;
+use crate::state_machine::state::AppliedState;
 
 /// Time limit for the first member to elect itself.
 const ELECTION_TIME: Duration = Duration::from_secs(30);

@@ -9,8 +9,8 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::replication::raft::MemberInfo;
-use crate::replication::transport::Peers;
+use crate::raft::MemberInfo;
+use crate::transport::Peers;
 
 /// Time until an address is checked again at which nobody answered.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);

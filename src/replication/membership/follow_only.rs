@@ -8,9 +8,9 @@ use ecconfigd_base::print;
 use tokio::task::JoinSet;
 
 use super::plan::MembershipView;
-use crate::replication::member::Member;
-use crate::replication::transport::{LinkPurpose, OwnStatus, STATUS};
-use crate::replication::{Impairment, Log};
+use crate::member::Member;
+use crate::transport::{LinkPurpose, OwnStatus, STATUS};
+use crate::{Impairment, Log};
 
 /// Time after which a member is asked again: it may have been started with other arguments.
 const ASK_INTERVAL: Duration = Duration::from_secs(10);

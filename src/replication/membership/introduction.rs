@@ -8,7 +8,7 @@ use std::sync::{Mutex, PoisonError};
 use ecconfigd_base::files;
 use serde::{Deserialize, Serialize};
 
-use crate::replication::raft::MemberInfo;
+use crate::raft::MemberInfo;
 
 /// A server's own host name in the cluster, and the members.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,11 +18,11 @@ pub struct Introduction {
 }
 
 impl Introduction {
-    pub(in crate::replication) fn members(&self) -> &[MemberInfo] {
+    pub(crate) fn members(&self) -> &[MemberInfo] {
         &self.members
     }
 
-    pub(in crate::replication) fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         &self.name
     }
 }

@@ -7,7 +7,7 @@ use ecconfigd_momentum::{GLOBAL, is_same_node};
 use ecconfigd_repository::{PathContent, Store};
 
 use super::admissions::{Admission, Admissions};
-use crate::replication::raft::MemberInfo;
+use crate::raft::MemberInfo;
 
 /// Maximum size in bytes of a file that lists members: each is a line of it.
 const MAX_FILE: usize = 1 << 20;

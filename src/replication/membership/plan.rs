@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::RaftMetrics;
 
-use crate::replication::raft::MemberInfo;
+use crate::raft::MemberInfo;
 
 /// Maximum number of voters: more would make each commit slower, and seven survive the loss of three.
 const MAX_VOTERS: usize = 7;

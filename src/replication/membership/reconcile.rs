@@ -13,8 +13,8 @@ use super::confirm_address::AddressChecks;
 use super::follow_only::FollowOnlyAnswers;
 use super::listed::{listed_addresses, listed_peers, wanted_members};
 use super::plan::{MembershipStep, MembershipView, next_step};
-use crate::replication::member::Member;
-use crate::replication::transport::{LinkPurpose, STATUS};
+use crate::member::Member;
+use crate::transport::{LinkPurpose, STATUS};
 
 /// Time between two steps.
 const INTERVAL: Duration = Duration::from_secs(1);

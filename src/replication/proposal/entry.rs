@@ -11,19 +11,19 @@ use ecconfigd_repository::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::replication::state_machine::node_keys::NodeKeyChange;
-use crate::replication::state_machine::outbox::OutboxChange;
+use crate::state_machine::node_keys::NodeKeyChange;
+use crate::state_machine::outbox::OutboxChange;
 
 /// An entry of the log.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(in crate::replication) enum Proposal {
+pub(crate) enum Proposal {
     /// The first form.
     V1(StateChange),
 }
 
 /// A change that all members apply.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(in crate::replication) enum StateChange {
+pub(crate) enum StateChange {
     /// A change of a subcluster.
     Subcluster {
         /// What changes.
@@ -89,19 +89,19 @@ pub(in crate::replication) enum StateChange {
 
 impl StateChange {
     /// A change of an account.
-    pub(in crate::replication) fn account(change: accounts::AccountChange) -> Self {
+    pub(crate) fn account(change: accounts::AccountChange) -> Self {
         let accounts::AccountChange { name, from, account } = change;
         Self::Account { name, from, account, record: None, outbox: None }
     }
 
     /// The deletion of a subcluster.
-    pub(in crate::replication) fn remove(subcluster: &str) -> Self {
+    pub(crate) fn remove(subcluster: &str) -> Self {
         let (subcluster, overrides) = (subcluster.to_owned(), Overrides::default());
         Self::Adopt { subcluster, refs: None, overrides }
     }
 
     /// A record of something that was changed elsewhere.
-    pub(in crate::replication) fn record(record: AuditRecord) -> Self {
+    pub(crate) fn record(record: AuditRecord) -> Self {
         Self::Account {
             name: String::new(),
             from: None,
@@ -112,7 +112,7 @@ impl StateChange {
     }
 
     /// A change of the notifications.
-    pub(in crate::replication) fn outbox(change: OutboxChange) -> Self {
+    pub(crate) fn outbox(change: OutboxChange) -> Self {
         Self::Account {
             name: String::new(),
             from: None,
@@ -129,7 +129,7 @@ fn is_zero(ticket: &u64) -> bool {
 
 /// The outcome of an entry.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(in crate::replication) enum Outcome {
+pub(crate) enum Outcome {
     /// Applied, with nothing to report.
     Done,
     /// A subcluster has been changed.
@@ -140,7 +140,7 @@ pub(in crate::replication) enum Outcome {
 
 /// Why a change of a subcluster was refused: the same on every member.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(in crate::replication) enum Refusal {
+pub(crate) enum Refusal {
     NoSubcluster(String),
     Exists(String),
     Stale(String),
@@ -156,12 +156,12 @@ pub(in crate::replication) enum Refusal {
 }
 
 impl Proposal {
-    pub(in crate::replication) fn new(change: StateChange) -> Self {
+    pub(crate) fn new(change: StateChange) -> Self {
         Self::V1(change)
     }
 
     /// The subcluster that this entry removes, if it does.
-    pub(in crate::replication) fn removed(&self) -> Option<&str> {
+    pub(crate) fn removed(&self) -> Option<&str> {
         match self {
             Self::V1(StateChange::Adopt { subcluster, refs: None, .. }) => Some(subcluster),
             Self::V1(_) => None,
@@ -169,7 +169,7 @@ impl Proposal {
     }
 
     /// Its pack, if that is small.
-    pub(in crate::replication) fn small(&self) -> Option<&InlinePack> {
+    pub(crate) fn small(&self) -> Option<&InlinePack> {
         match self {
             Self::V1(StateChange::Subcluster { small, .. }) => small.as_ref(),
             Self::V1(_) => None,
@@ -177,7 +177,7 @@ impl Proposal {
     }
 
     /// The pack that the entry names.
-    pub(in crate::replication) fn pack(&self) -> Option<&str> {
+    pub(crate) fn pack(&self) -> Option<&str> {
         use ecconfigd_repository::Operation::{Create, Move};
         let Self::V1(StateChange::Subcluster { entry, .. }) = self else { return None };
         match &entry.change {

@@ -11,13 +11,11 @@ use tokio::sync::oneshot;
 use super::entry::Outcome;
 
 /// The ticket of a change for which no request on this member waits.
-pub(in crate::replication) const NO_TICKET: u64 = 0;
+pub(crate) const NO_TICKET: u64 = 0;
 
 /// All pending requests, by the tickets in their log entries.
 #[derive(Default)]
-pub(in crate::replication) struct PendingProposals(
-    Mutex<HashMap<u64, oneshot::Sender<Result<Outcome, Error>>>>,
-);
+pub(crate) struct PendingProposals(Mutex<HashMap<u64, oneshot::Sender<Result<Outcome, Error>>>>);
 
 /// One pending request. Dropping it ends the wait.
 pub(super) struct PendingProposal {
@@ -37,7 +35,7 @@ impl PendingProposals {
     }
 
     /// Answers the request with this ticket, if it waits on this member.
-    pub(in crate::replication) fn resolve(&self, ticket: u64, outcome: Result<Outcome, Error>) {
+    pub(crate) fn resolve(&self, ticket: u64, outcome: Result<Outcome, Error>) {
         if let Some(sender) = self.senders().remove(&ticket) {
             // The client may have gone a moment ago.
             let _ = sender.send(outcome);

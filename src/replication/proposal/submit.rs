@@ -18,11 +18,9 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::entry::{Outcome, Proposal, Refusal, StateChange};
-use crate::replication::member::Member;
-use crate::replication::raft::MemberInfo;
-use crate::replication::transport::{
-    FORWARD, Forward, LinkPurpose, PROPOSE, PeerError, Propose, Proposed,
-};
+use crate::member::Member;
+use crate::raft::MemberInfo;
+use crate::transport::{FORWARD, Forward, LinkPurpose, PROPOSE, PeerError, Propose, Proposed};
 
 /// Time limit for the commit of a change. After it, whoever waits is told that the outcome is unknown.
 const COMMIT_TIME: Duration = Duration::from_secs(20);
@@ -38,7 +36,7 @@ const APPLY_TIME: Duration = Duration::from_secs(10);
 
 impl Member {
     /// Proposes a change of a subcluster. Blocks.
-    pub(in crate::replication) fn propose(
+    pub(crate) fn propose(
         &self,
         entry: &SubclusterChange,
         quarantine: Option<&Quarantine>,
@@ -104,10 +102,7 @@ impl Member {
 
     /// Submits a change to the leader. Returns its outcome and the index of its entry when it is
     /// committed and applied on this member.
-    pub(in crate::replication) async fn submit(
-        &self,
-        change: StateChange,
-    ) -> Result<(Outcome, u64), Error> {
+    pub(crate) async fn submit(&self, change: StateChange) -> Result<(Outcome, u64), Error> {
         let proposal = Proposal::new(change);
         let _pending = METRICS.pending_proposal();
         let mut is_sent = false;
@@ -160,10 +155,7 @@ impl Member {
     }
 
     /// Appends a change to the log, if this member leads. Returns when the entry is committed and applied.
-    pub(in crate::replication) async fn append(
-        &self,
-        proposal: Proposal,
-    ) -> Result<Proposed, Error> {
+    pub(crate) async fn append(&self, proposal: Proposal) -> Result<Proposed, Error> {
         let closed = |error: &dyn Display| Error::Unreplicated(error.to_string());
         self.machine.committed.wait_for_backlog(self.machine.furthest_applied()).await;
         let gate = self.leadership.append_gate.read().await;
@@ -188,7 +180,7 @@ impl Member {
 
     /// Sends a request to the leader and waits for as long as no other member leads: a connection to a
     /// host that has fallen silent ends much later.
-    pub(in crate::replication) async fn ask_leader(
+    pub(crate) async fn ask_leader(
         &self,
         (id, leader): &(u64, MemberInfo),
         path: &str,
@@ -208,12 +200,12 @@ impl Member {
     }
 
     /// Returns when this member has applied the log up to `index`, or false after the time limit.
-    pub(in crate::replication) async fn applied(&self, index: u64, limit: Duration) -> bool {
+    pub(crate) async fn applied(&self, index: u64, limit: Duration) -> bool {
         timeout(limit, self.wait_applied_to(index)).await.unwrap_or(false)
     }
 
     /// Returns when this member has applied the log up to `index`; false if the log has been closed.
-    pub(in crate::replication) async fn wait_applied_to(&self, index: u64) -> bool {
+    pub(crate) async fn wait_applied_to(&self, index: u64) -> bool {
         let mut metrics = self.raft.metrics();
         let come = metrics.wait_for(|now| now.last_applied.map_or(0, |id| id.index) >= index);
         come.await.is_ok()

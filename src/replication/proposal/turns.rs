@@ -16,7 +16,7 @@ const TURN_TIME: Duration = Duration::from_millis(500);
 
 /// The members whose last commit came too late, in the order in which that happened.
 #[derive(Default)]
-pub(in crate::replication) struct MemberTurns {
+pub(crate) struct MemberTurns {
     queue: Mutex<Vec<WaitingMember>>,
     advanced: Condvar,
 }
@@ -29,7 +29,7 @@ struct WaitingMember {
 
 impl MemberTurns {
     /// Notes the outcome of an entry.
-    pub(in crate::replication) fn note(&self, Proposal::V1(change): &Proposal, outcome: &Outcome) {
+    pub(crate) fn note(&self, Proposal::V1(change): &Proposal, outcome: &Outcome) {
         if let StateChange::Subcluster { entry, through, .. } = change
             && let Operation::Move(moved) = &entry.change
             && moved.updates.iter().any(|update| update.name == BOOT)
@@ -57,7 +57,7 @@ impl MemberTurns {
     }
 
     /// Returns when no other member is ahead of the one with this name. Blocks.
-    pub(in crate::replication) fn wait(&self, subcluster: &str, name: &str) {
+    pub(crate) fn wait(&self, subcluster: &str, name: &str) {
         let (mut queue, deadline) = (self.queue(), Instant::now() + TURN_TIME);
         while let Some(until) = other_ahead(&queue, subcluster, name, Instant::now())
             && let Some(time) = until.min(deadline).checked_duration_since(Instant::now())

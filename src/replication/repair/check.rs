@@ -13,9 +13,9 @@ use tokio::sync::Notify;
 use tokio::task;
 use tokio::time::{Instant, timeout};
 
-use crate::replication::state_machine::apply::chain;
-use crate::replication::state_machine::machine::StateMachine;
-use crate::replication::state_machine::state::AppliedState;
+use crate::state_machine::apply::chain;
+use crate::state_machine::machine::StateMachine;
+use crate::state_machine::state::AppliedState;
 
 /// Time limit for the comparison of one repository.
 pub const COMPARE_TIME: Duration = Duration::from_secs(60);
@@ -225,7 +225,7 @@ mod tests {
     use openraft::testing::StoreBuilder;
 
     use super::*;
-    use crate::replication::tests::openraft_suite::Builder;
+    use crate::tests::openraft_suite::Builder;
 
     #[tokio::test]
     async fn a_failure_is_logged_once_and_again_after_a_repair() {

@@ -5,9 +5,9 @@ use std::io;
 use ecconfigd_repository::Error;
 
 use super::check::COMPARE_TIME;
-use crate::replication::member::Member;
-use crate::replication::raft::MemberInfo;
-use crate::replication::transport::{COMPARE, LinkPurpose};
+use crate::member::Member;
+use crate::raft::MemberInfo;
+use crate::transport::{COMPARE, LinkPurpose};
 
 impl Member {
     /// Has every member compare its repository of a subcluster with the log, and repair it.

@@ -5,8 +5,8 @@ use std::io;
 use ecconfigd_repository::{Error, Overrides, Ref, RepairedRefs, Store};
 use tokio::task;
 
-use crate::replication::state_machine::apply::log_manual_change;
-use crate::replication::state_machine::machine::StateMachine;
+use crate::state_machine::apply::log_manual_change;
+use crate::state_machine::machine::StateMachine;
 
 /// What was wrong with the objects and files of a repository.
 #[derive(Default)]

@@ -76,8 +76,8 @@ mod tests {
     use openraft::testing::StoreBuilder;
 
     use super::*;
-    use crate::replication::tests::decided_twice::{commits, moves, outcomes};
-    use crate::replication::tests::openraft_suite::Builder;
+    use crate::tests::decided_twice::{commits, moves, outcomes};
+    use crate::tests::openraft_suite::Builder;
 
     #[tokio::test]
     async fn a_rotten_object_is_found_though_nobody_reads_it() {

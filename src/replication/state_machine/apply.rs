@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::machine::StateMachine;
 use super::state::RefsCheck;
-use crate::replication::proposal::entry::{Outcome, Proposal, Refusal, StateChange};
+use crate::proposal::entry::{Outcome, Proposal, Refusal, StateChange};
 
 /// Time between two attempts to apply an entry.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -270,7 +270,7 @@ impl StateMachine {
 
     /// Whether readers of a subcluster see something else than the replicated state, apart from the change
     /// that is being applied.
-    pub(in crate::replication) fn differs_from_log(&self, name: &str) -> bool {
+    pub(crate) fn differs_from_log(&self, name: &str) -> bool {
         let Ok(subcluster) = self.store.get(name) else { return true };
         let (overrides, state) = (&subcluster.snapshot().overrides, self.state.now());
         *overrides != state.overrides_of(name)
@@ -322,7 +322,7 @@ fn subcluster_name(change: &StateChange) -> Option<&str> {
 }
 
 /// An error with its causes.
-pub(in crate::replication) fn chain(error: &Error) -> String {
+pub(crate) fn chain(error: &Error) -> String {
     let cause = std::error::Error::source(error).map(|cause| format!(": {cause}"));
     format!("{error}{}", cause.unwrap_or_default())
 }
@@ -340,7 +340,7 @@ pub(super) fn refusal_by_overrides(
     Some(Refusal::Pinned { subcluster: subcluster.to_owned(), to })
 }
 
-pub(in crate::replication) fn log_manual_change(name: &str) {
+pub(crate) fn log_manual_change(name: &str) {
     tracing::error!(
         subcluster = name,
         "somebody has written into the repository of subcluster {name} on this server, past the cluster: its references are set back to what the cluster has; commit with git push or eccfg",

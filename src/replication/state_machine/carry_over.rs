@@ -10,9 +10,9 @@ use serde_json::Value;
 
 use super::snapshot::SubclusterState;
 use super::state::{AppliedState, Refs};
-use crate::replication::log::{Database, IDENTITY, STATE_BEFORE_TABLES, fact};
-use crate::replication::membership::Admissions;
-use crate::replication::raft::{LogId, Membership};
+use crate::log::{Database, IDENTITY, STATE_BEFORE_TABLES, fact};
+use crate::membership::Admissions;
+use crate::raft::{LogId, Membership};
 
 /// The fact in which earlier programs kept what this member is.
 const IDENTITY_BEFORE_TABLES: &str = "self";
@@ -56,7 +56,7 @@ impl From<StateBeforeTables> for AppliedState {
 ///
 /// # Errors
 /// If the state has a form that no program has written.
-pub(in crate::replication) fn carry_over(database: &Database) -> io::Result<()> {
+pub(crate) fn carry_over(database: &Database) -> io::Result<()> {
     let identity: Option<Value> = database.get(IDENTITY_BEFORE_TABLES)?;
     if identity.as_ref().is_some_and(|identity| *identity == REFUSAL) {
         return Ok(());

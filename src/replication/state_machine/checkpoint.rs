@@ -19,7 +19,7 @@ pub(super) const MAX_UNSAVED: u64 = 500;
 
 impl StateMachine {
     /// Makes checkpoints for as long as the server runs.
-    pub(in crate::replication) async fn checkpoint_loop(self) {
+    pub(crate) async fn checkpoint_loop(self) {
         loop {
             self.state.advanced().await;
             sleep(DELAY.get()).await;
@@ -37,7 +37,7 @@ impl StateMachine {
     /// # Errors
     /// If the disk fails, at this or an earlier checkpoint. The server must be restarted then: what was
     /// written may be lost, though it can still be read.
-    pub(in crate::replication) async fn checkpoint(&self) -> io::Result<()> {
+    pub(crate) async fn checkpoint(&self) -> io::Result<()> {
         let (state, store) = (self.state.clone(), self.store.clone());
         let saved = move || state.save(|| store.sync().map_err(io::Error::other));
         task::spawn_blocking(saved).await.map_err(io::Error::other)?

@@ -19,32 +19,32 @@ use super::out_of_order::AppliedAhead;
 use super::snapshot::{self, SnapshotManifest, SubclusterState};
 use super::state::AppliedState;
 use super::state_store::StateStore;
-use crate::replication::log::{CommittedEntries, LeaderAppend};
-use crate::replication::proposal::entry::{Outcome, Refusal};
-use crate::replication::proposal::pending::PendingProposals;
-use crate::replication::proposal::turns::MemberTurns;
-use crate::replication::raft::{LogId, MemberInfo, Membership, StorageError, Types};
-use crate::replication::transport::Peers;
+use crate::log::{CommittedEntries, LeaderAppend};
+use crate::proposal::entry::{Outcome, Refusal};
+use crate::proposal::pending::PendingProposals;
+use crate::proposal::turns::MemberTurns;
+use crate::raft::{LogId, MemberInfo, Membership, StorageError, Types};
+use crate::transport::Peers;
 
 /// The parts of this server that entries change.
 #[derive(Clone)]
-pub(in crate::replication) struct StateMachine {
-    pub(in crate::replication) store: Arc<Store>,
-    pub(in crate::replication) accounts: accounts::AccountsFile,
-    pub(in crate::replication) inbox: Arc<Inbox>,
-    pub(in crate::replication) state: Arc<StateStore>,
-    pub(in crate::replication) peers: Arc<Peers>,
-    pub(in crate::replication) pending: Arc<PendingProposals>,
-    pub(in crate::replication) turns: Arc<MemberTurns>,
-    pub(in crate::replication) leader_append: Arc<LeaderAppend>,
-    pub(in crate::replication) committed: CommittedEntries,
+pub(crate) struct StateMachine {
+    pub(crate) store: Arc<Store>,
+    pub(crate) accounts: accounts::AccountsFile,
+    pub(crate) inbox: Arc<Inbox>,
+    pub(crate) state: Arc<StateStore>,
+    pub(crate) peers: Arc<Peers>,
+    pub(crate) pending: Arc<PendingProposals>,
+    pub(crate) turns: Arc<MemberTurns>,
+    pub(crate) leader_append: Arc<LeaderAppend>,
+    pub(crate) committed: CommittedEntries,
     /// Held while an entry is made and written down, and while a repository is compared with what was
     /// written down.
-    pub(in crate::replication) apply_lock: Arc<Mutex<()>>,
+    pub(crate) apply_lock: Arc<Mutex<()>>,
     /// The entries that have passed a slow one.
-    pub(in crate::replication) ahead: Arc<AppliedAhead>,
+    pub(crate) ahead: Arc<AppliedAhead>,
     /// Whether there is a snapshot to be told of.
-    pub(in crate::replication) has_snapshot: bool,
+    pub(crate) has_snapshot: bool,
 }
 
 impl StateMachine {
@@ -200,7 +200,7 @@ impl RaftStateMachine<Types> for StateMachine {
 }
 
 /// A snapshot that has been taken.
-pub(in crate::replication) struct SnapshotBuilder(io::Result<SnapshotParts>);
+pub(crate) struct SnapshotBuilder(io::Result<SnapshotParts>);
 
 type SnapshotParts = (SnapshotManifest, SnapshotMeta<u64, MemberInfo>);
 

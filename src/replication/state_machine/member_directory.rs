@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::state_store::StateStore;
-use crate::replication::raft::{LogId, MemberInfo, Membership};
+use crate::raft::{LogId, MemberInfo, Membership};
 
 /// Members that this server has been told of.
 #[derive(Debug, Default)]
@@ -18,7 +18,7 @@ pub(super) struct AnnouncedMembers {
 
 impl StateStore {
     /// All members that can be asked for something, as far as this server knows.
-    pub(in crate::replication) fn members(&self) -> Vec<MemberInfo> {
+    pub(crate) fn members(&self) -> Vec<MemberInfo> {
         let state = self.now.load();
         let mut known: Vec<MemberInfo> =
             state.membership.nodes().map(|(_, node)| node.clone()).collect();
@@ -32,13 +32,13 @@ impl StateStore {
 
     /// Takes up who the members are, told by one of them to this server, which is not a member yet: any of
     /// them may lead by now and send it the log.
-    pub(in crate::replication) fn learn_members(&self, members: Vec<MemberInfo>) {
+    pub(crate) fn learn_members(&self, members: Vec<MemberInfo>) {
         self.announced.store(Arc::new(AnnouncedMembers { members, until: None }));
     }
 
     /// Takes up who the members are, told by members to this one. It counts until `end`, and while `newest`
     /// is the newest membership in this member's log.
-    pub(in crate::replication) fn learn_members_until(
+    pub(crate) fn learn_members_until(
         &self,
         end: Instant,
         newest: Option<LogId>,
@@ -50,11 +50,7 @@ impl StateStore {
 
     /// The member with this key of which this server was told, while `newest` is the newest membership in
     /// its log.
-    pub(in crate::replication) fn learned_member(
-        &self,
-        key: &str,
-        newest: &Membership,
-    ) -> Option<MemberInfo> {
+    pub(crate) fn learned_member(&self, key: &str, newest: &Membership) -> Option<MemberInfo> {
         let announced = self.announced.load();
         let counts = match announced.until {
             None => !self.is_member(),
@@ -64,7 +60,7 @@ impl StateStore {
     }
 
     /// Whether this server is a member, as far as it has applied the log.
-    pub(in crate::replication) fn is_member(&self) -> bool {
+    pub(crate) fn is_member(&self) -> bool {
         is_in(self.id, &self.now.load().membership)
     }
 }

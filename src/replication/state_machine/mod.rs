@@ -17,7 +17,7 @@ pub(super) mod outbox;
 mod pack_batch;
 pub(super) mod pack_fetch;
 pub(super) mod pushers;
-pub(in crate::replication) mod snapshot;
+pub(crate) mod snapshot;
 pub(super) mod state;
 pub(super) mod state_store;
 mod table;

@@ -41,7 +41,7 @@ impl NodeKey {
 
 /// Lets somebody without a password register a node, once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::replication) struct JoinToken {
+pub(crate) struct JoinToken {
     node: String,
     /// Who has made it.
     by: String,
@@ -92,33 +92,33 @@ pub enum NodeKeyChange {
 
 /// All keys by their ids, and all tokens by their hashes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::replication) struct NodeKeys {
+pub(crate) struct NodeKeys {
     pub(super) keys: StateTable<NodeKey>,
     #[serde(default)]
     pub(super) tokens: StateTable<JoinToken>,
 }
 
 impl NodeKeys {
-    pub(in crate::replication) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.keys.is_empty() && self.tokens.is_empty()
     }
 
-    pub(in crate::replication) fn without_tokens(self) -> Self {
+    pub(crate) fn without_tokens(self) -> Self {
         Self { tokens: StateTable::default(), ..self }
     }
 
     /// Whose key this is, even if it was revoked.
-    pub(in crate::replication) fn get(&self, key: &str) -> Option<&NodeKey> {
+    pub(crate) fn get(&self, key: &str) -> Option<&NodeKey> {
         self.keys.get(key)
     }
 
     /// The keys that are not revoked, with their ids.
-    pub(in crate::replication) fn valid(&self) -> impl Iterator<Item = (&String, &NodeKey)> {
+    pub(crate) fn valid(&self) -> impl Iterator<Item = (&String, &NodeKey)> {
         self.keys.iter().filter(|(_, key)| key.revoked.is_none())
     }
 
     /// Whether a token with this hash can be used at this time, or has been used for this key.
-    pub(in crate::replication) fn allows(&self, hash: &str, key: &str, when: i64) -> bool {
+    pub(crate) fn allows(&self, hash: &str, key: &str, when: i64) -> bool {
         self.tokens.get(hash).is_some_and(|token| match &token.used_by {
             Some(used_by) => used_by == key,
             None => when <= token.until,
@@ -129,7 +129,7 @@ impl NodeKeys {
     ///
     /// # Errors
     /// Why it is refused, as a sentence for whoever wants it. Nothing has changed then.
-    pub(in crate::replication) fn apply(&mut self, change: &NodeKeyChange) -> Result<(), String> {
+    pub(crate) fn apply(&mut self, change: &NodeKeyChange) -> Result<(), String> {
         match change {
             NodeKeyChange::Register { key, of, replaces, token } => {
                 match token {

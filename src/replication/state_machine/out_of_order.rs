@@ -21,7 +21,7 @@ use super::apply::refusal_by_overrides;
 use super::machine::StateMachine;
 use super::pushers::Pushers;
 use super::state::{AppliedState, RefsCheck};
-use crate::replication::proposal::entry::{Outcome, Proposal, StateChange};
+use crate::proposal::entry::{Outcome, Proposal, StateChange};
 
 /// An entry that takes longer is slow. Most take a tenth of this, and have nothing applied beside them.
 const SLOW: Duration = Duration::from_millis(10);
@@ -30,7 +30,7 @@ const MAX_AHEAD: u64 = 256;
 
 /// The entries that the repositories have and the replicated state has not yet.
 #[derive(Default)]
-pub(in crate::replication) struct AppliedAhead {
+pub(crate) struct AppliedAhead {
     results: Mutex<BTreeMap<u64, Applied>>,
     /// Who has pushed their revisions: readers must not see a revision without that.
     pushers: Mutex<Pushers>,
@@ -40,14 +40,14 @@ pub(in crate::replication) struct AppliedAhead {
 
 impl StateMachine {
     /// The account that pushed this revision of a subcluster, if the revision names another author.
-    pub(in crate::replication) fn pusher(&self, subcluster: &str, commit: Id) -> Option<String> {
+    pub(crate) fn pusher(&self, subcluster: &str, commit: Id) -> Option<String> {
         // First, because it is cleared after the state has taken it up.
         let ahead = locked(&self.ahead.pushers).get(subcluster, commit).map(str::to_owned);
         ahead.or_else(|| self.state.now().pushers.get(subcluster, commit).map(str::to_owned))
     }
 
     /// The index of the last entry that a repository has.
-    pub(in crate::replication) fn furthest_applied(&self) -> u64 {
+    pub(crate) fn furthest_applied(&self) -> u64 {
         let ahead = locked(&self.ahead.results).last_key_value().map(|(index, _)| *index);
         ahead.unwrap_or_else(|| self.state.now().applied.map_or(0, |id| id.index))
     }

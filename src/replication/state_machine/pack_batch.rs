@@ -7,7 +7,7 @@ use openraft::EntryPayload;
 use super::apply::refusal_by_overrides;
 use super::machine::StateMachine;
 use super::state::RefsCheck;
-use crate::replication::proposal::entry::{Proposal, StateChange};
+use crate::proposal::entry::{Proposal, StateChange};
 
 /// Maximum number of entries that are looked at.
 const MAX_ENTRIES: u64 = 64;

@@ -8,7 +8,7 @@ use tokio::time::sleep;
 
 use super::apply::named_pack;
 use super::machine::StateMachine;
-use crate::replication::proposal::entry::{Proposal, StateChange};
+use crate::proposal::entry::{Proposal, StateChange};
 
 /// How soon the others are asked again.
 const PAUSE: Duration = Duration::from_secs(1);

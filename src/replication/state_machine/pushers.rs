@@ -15,11 +15,11 @@ const FORGOTTEN_AT_ONCE: usize = MAX_PUSHERS / 10;
 
 /// The accounts, by `SUBCLUSTER/COMMIT`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::replication) struct Pushers(pub(super) StateTable<Pushed>);
+pub(crate) struct Pushers(pub(super) StateTable<Pushed>);
 
 /// Who has pushed a revision.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::replication) struct Pushed {
+pub(crate) struct Pushed {
     /// The name of the account.
     who: String,
     /// The index of the entry that brought the revision.
@@ -27,12 +27,12 @@ pub(in crate::replication) struct Pushed {
 }
 
 impl Pushers {
-    pub(in crate::replication) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     /// The account that pushed a revision, if it is not the author.
-    pub(in crate::replication) fn get(&self, subcluster: &str, commit: Id) -> Option<&str> {
+    pub(crate) fn get(&self, subcluster: &str, commit: Id) -> Option<&str> {
         self.0.get(&format!("{subcluster}/{commit}")).map(|pushed| pushed.who.as_str())
     }
 

@@ -8,22 +8,22 @@ use ecconfigd_base::audit::AuditRecord;
 use ecconfigd_repository::{Overrides, Ref, Snapshot, Store, SubclusterName};
 use serde::{Deserialize, Serialize};
 
-use crate::replication::membership::Admissions;
-use crate::replication::state_machine::StateTable;
-use crate::replication::state_machine::node_keys::NodeKeys;
-use crate::replication::state_machine::outbox::Outbox;
-use crate::replication::state_machine::pushers::Pushers;
+use crate::membership::Admissions;
+use crate::state_machine::StateTable;
+use crate::state_machine::node_keys::NodeKeys;
+use crate::state_machine::outbox::Outbox;
+use crate::state_machine::pushers::Pushers;
 
 /// The newest version of this form.
-pub(in crate::replication) const VERSION: u32 = 2;
+pub(crate) const VERSION: u32 = 2;
 /// The version of a snapshot without keys of nodes, which earlier programs read, too.
 const WITHOUT_NODE_KEYS: u32 = 1;
 
 /// The replicated state but for the members, whom openraft sends beside it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::replication) struct SnapshotManifest {
-    pub(in crate::replication) version: u32,
-    pub(in crate::replication) subclusters: Vec<SubclusterState>,
+pub(crate) struct SnapshotManifest {
+    pub(crate) version: u32,
+    pub(crate) subclusters: Vec<SubclusterState>,
     pub(super) accounts: StoredAccounts,
     #[serde(rename = "roster")]
     pub(super) admissions: Admissions,
@@ -48,15 +48,15 @@ pub(super) fn version_with(node_keys: &NodeKeys) -> u32 {
 
 /// The references and overrides of a subcluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::replication) struct SubclusterState {
-    pub(in crate::replication) name: String,
-    pub(in crate::replication) refs: Vec<Ref>,
+pub(crate) struct SubclusterState {
+    pub(crate) name: String,
+    pub(crate) refs: Vec<Ref>,
     #[serde(rename = "orders")]
-    pub(in crate::replication) overrides: Overrides,
+    pub(crate) overrides: Overrides,
 }
 
 /// The subclusters of a server that stands alone, when it begins a cluster.
-pub(in crate::replication) fn subcluster_states_of(store: &Store) -> Vec<SubclusterState> {
+pub(crate) fn subcluster_states_of(store: &Store) -> Vec<SubclusterState> {
     let of = |(name, snapshot): (SubclusterName, Arc<Snapshot>)| {
         let refs = snapshot.refs().iter().map(|r| (r.name.clone(), r.target)).collect();
         SubclusterState { name: name.to_string(), refs, overrides: snapshot.overrides.clone() }

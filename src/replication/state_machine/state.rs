@@ -15,10 +15,10 @@ use super::outbox::Outbox;
 use super::pushers::Pushers;
 use super::snapshot::SubclusterState;
 use super::table::{StateTable, StoredTable};
-use crate::replication::log::{APPLIED, Database, Row};
-use crate::replication::membership::Admissions;
-use crate::replication::proposal::entry::{Proposal, StateChange};
-use crate::replication::raft::{LogId, Membership};
+use crate::log::{APPLIED, Database, Row};
+use crate::membership::Admissions;
+use crate::proposal::entry::{Proposal, StateChange};
+use crate::raft::{LogId, Membership};
 
 /// Table and key of the row that says who the members are.
 const MEMBERSHIP: (&str, &str) = ("state", "membership");
@@ -33,33 +33,33 @@ const MAX_AUDIT_RECORDS: usize = 10_000;
 /// A new table needs a field here and a line in [`Self::tables`]: it is then read, written and replaced
 /// like the others.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(in crate::replication) struct AppliedState {
+pub(crate) struct AppliedState {
     /// The last entry that was applied.
-    pub(in crate::replication) applied: Option<LogId>,
+    pub(crate) applied: Option<LogId>,
     /// The members as of that entry.
-    pub(in crate::replication) membership: Membership,
+    pub(crate) membership: Membership,
     /// The servers that administrators have admitted.
-    pub(in crate::replication) admissions: Admissions,
+    pub(crate) admissions: Admissions,
     /// The subclusters that there are.
-    pub(in crate::replication) subclusters: StateTable<()>,
+    pub(crate) subclusters: StateTable<()>,
     /// The values of references, by `SUBCLUSTER/REFERENCE`.
-    pub(in crate::replication) refs: StateTable<Id>,
+    pub(crate) refs: StateTable<Id>,
     /// What administrators have ordered for subclusters, where they have.
-    pub(in crate::replication) overrides: StateTable<Overrides>,
+    pub(crate) overrides: StateTable<Overrides>,
     /// The accounts. This server's file of them is a copy (`account_sync`).
-    pub(in crate::replication) accounts: StateTable<StoredAccount>,
+    pub(crate) accounts: StateTable<StoredAccount>,
     /// Who changed what, by the index of the entry, with leading zeros.
-    pub(in crate::replication) audit: StateTable<AuditRecord>,
+    pub(crate) audit: StateTable<AuditRecord>,
     /// Who has pushed revisions of other authors.
-    pub(in crate::replication) pushers: Pushers,
+    pub(crate) pushers: Pushers,
     /// The keys of nodes.
-    pub(in crate::replication) node_keys: NodeKeys,
+    pub(crate) node_keys: NodeKeys,
     /// The notifications.
-    pub(in crate::replication) outbox: Outbox,
+    pub(crate) outbox: Outbox,
 }
 
 /// The references of one subcluster, with their values.
-pub(in crate::replication) type Refs = BTreeMap<String, Id>;
+pub(crate) type Refs = BTreeMap<String, Id>;
 
 impl AppliedState {
     /// All tables, with their names on the disk.
@@ -83,7 +83,7 @@ impl AppliedState {
     ///
     /// # Errors
     /// If a row has another form than this program knows.
-    pub(in crate::replication) fn load(database: &Database) -> io::Result<Self> {
+    pub(crate) fn load(database: &Database) -> io::Result<Self> {
         let mut state = Self {
             applied: database.row(APPLIED)?.flatten(),
             membership: database.row(MEMBERSHIP)?.unwrap_or_default(),
@@ -115,7 +115,7 @@ impl AppliedState {
     }
 
     /// A state with these subclusters, and nothing else.
-    pub(in crate::replication) fn of_subclusters(subclusters: Vec<SubclusterState>) -> Self {
+    pub(crate) fn of_subclusters(subclusters: Vec<SubclusterState>) -> Self {
         let mut state = Self::default();
         for SubclusterState { name, refs, overrides } in subclusters {
             for (reference, id) in refs {
@@ -140,7 +140,7 @@ impl AppliedState {
     }
 
     /// The references of a subcluster; none if there is no such subcluster.
-    pub(in crate::replication) fn refs_of(&self, subcluster: &str) -> Option<Refs> {
+    pub(crate) fn refs_of(&self, subcluster: &str) -> Option<Refs> {
         let refs = || {
             let prefix = format!("{subcluster}/");
             self.refs.below(&prefix).map(|(name, id)| (name.to_owned(), *id)).collect()
@@ -167,7 +167,7 @@ impl AppliedState {
 
     /// Takes up a change of a subcluster that has been applied. One that is decided again, after others
     /// have followed, counts as applied too, and moves nothing.
-    pub(in crate::replication) fn record_applied(&mut self, proposal: &Proposal) {
+    pub(crate) fn record_applied(&mut self, proposal: &Proposal) {
         let Proposal::V1(StateChange::Subcluster { entry, .. }) = proposal else { return };
         let SubclusterChange { subcluster, change, .. } = entry;
         self.take_up_override(entry);
@@ -209,11 +209,7 @@ impl AppliedState {
     }
 
     /// Why these revisions of a subcluster went live although they were invalid, by their commits.
-    pub(in crate::replication) fn forced(
-        &self,
-        subcluster: &str,
-        commits: &[Id],
-    ) -> BTreeMap<Id, String> {
+    pub(crate) fn forced(&self, subcluster: &str, commits: &[Id]) -> BTreeMap<Id, String> {
         let forced = self.audit.iter().filter_map(|(_, record)| record.forced.as_ref());
         let forced = forced.filter(|forced| forced.subcluster == subcluster);
         let forced = forced.filter_map(|forced| {
@@ -263,7 +259,7 @@ impl AppliedState {
 
     /// What has been ordered for a subcluster. Nobody looks at the disk for that either: an entry that is
     /// applied again must find what it found the first time.
-    pub(in crate::replication) fn overrides_of(&self, subcluster: &str) -> Overrides {
+    pub(crate) fn overrides_of(&self, subcluster: &str) -> Overrides {
         self.overrides.get(subcluster).cloned().unwrap_or_default()
     }
 

@@ -11,14 +11,14 @@ use tokio::sync::{Notify, watch};
 
 use super::member_directory::AnnouncedMembers;
 use super::state::{ACCOUNTS, AppliedState, changes_members, changes_node_keys};
-use crate::replication::log::{Database, Row, fact};
-use crate::replication::raft::{LogId, MemberInfo, Types};
+use crate::log::{Database, Row, fact};
+use crate::raft::{LogId, MemberInfo, Types};
 
 /// The fact that holds the names in the original's password file.
 const OLD_NAMES: &str = "old-names";
 
 /// The state, whom it is told to, and what belongs to this member alone.
-pub(in crate::replication) struct StateStore {
+pub(crate) struct StateStore {
     database: Arc<Database>,
     pub(super) now: ArcSwap<AppliedState>,
     /// The number of this member.
@@ -43,7 +43,7 @@ pub(in crate::replication) struct StateStore {
     /// See [`ecconfigd_accounts::OfCluster`].
     old_names: ArcSwap<BTreeSet<String>>,
     /// Has an entry that could not be applied be retried at once.
-    pub(in crate::replication) retry_now: Notify,
+    pub(crate) retry_now: Notify,
 }
 
 impl StateStore {
@@ -52,7 +52,7 @@ impl StateStore {
     ///
     /// # Errors
     /// If the database holds something that this program cannot read.
-    pub(in crate::replication) fn open(
+    pub(crate) fn open(
         database: Arc<Database>,
         id: u64,
         announced: Vec<MemberInfo>,
@@ -93,16 +93,12 @@ impl StateStore {
 
     /// The store as it is after a restart that has found this state, and a log up to this index.
     #[cfg(test)]
-    pub(in crate::replication) fn restarted(
-        &self,
-        state: Arc<AppliedState>,
-        last_index_at_start: u64,
-    ) -> Self {
+    pub(crate) fn restarted(&self, state: Arc<AppliedState>, last_index_at_start: u64) -> Self {
         Self::with(self.database.clone(), self.id, state, last_index_at_start)
     }
 
     /// The newest state.
-    pub(in crate::replication) fn now(&self) -> Arc<AppliedState> {
+    pub(crate) fn now(&self) -> Arc<AppliedState> {
         self.now.load_full()
     }
 
@@ -174,12 +170,12 @@ impl StateStore {
     ///
     /// # Errors
     /// If the disk is full.
-    pub(in crate::replication) fn reserve_space(&self) -> io::Result<()> {
+    pub(crate) fn reserve_space(&self) -> io::Result<()> {
         self.database.reserve_space()
     }
 
     /// Whether the disk has room for another change. Blocks.
-    pub(in crate::replication) fn has_space(&self) -> bool {
+    pub(crate) fn has_space(&self) -> bool {
         self.database.has_space()
     }
 
@@ -188,7 +184,7 @@ impl StateStore {
     ///
     /// # Errors
     /// If a row has no form in JSON.
-    pub(in crate::replication) fn put(&self, mut state: AppliedState) -> io::Result<()> {
+    pub(crate) fn put(&self, mut state: AppliedState) -> io::Result<()> {
         let _one_at_a_time = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
         let before = self.now();
         state.replace((*before).clone());
@@ -215,32 +211,32 @@ impl StateStore {
     }
 
     /// Returns why the log cannot be used before the server is started again, once that is so.
-    pub(in crate::replication) async fn log_failed(&self) -> String {
+    pub(crate) async fn log_failed(&self) -> String {
         self.database.failed().await
     }
 
     /// Tells those who watch that the members, or those who were admitted, have changed.
-    pub(in crate::replication) fn notify_members_changed(&self) {
+    pub(crate) fn notify_members_changed(&self) {
         self.members_changed.send_replace(());
     }
 
     /// Notified when the members, or those who were admitted, have changed.
-    pub(in crate::replication) fn members_changed(&self) -> watch::Receiver<()> {
+    pub(crate) fn members_changed(&self) -> watch::Receiver<()> {
         self.members_changed.subscribe()
     }
 
     /// Notified when accounts have changed.
-    pub(in crate::replication) fn watch_accounts(&self) -> watch::Receiver<()> {
+    pub(crate) fn watch_accounts(&self) -> watch::Receiver<()> {
         self.accounts_changed.subscribe()
     }
 
     /// Notified when keys of nodes have changed.
-    pub(in crate::replication) fn watch_node_keys(&self) -> watch::Receiver<()> {
+    pub(crate) fn watch_node_keys(&self) -> watch::Receiver<()> {
         self.node_keys_changed.subscribe()
     }
 
     /// See [`ecconfigd_accounts::OfCluster`].
-    pub(in crate::replication) fn old_names(&self) -> BTreeSet<String> {
+    pub(crate) fn old_names(&self) -> BTreeSet<String> {
         (**self.old_names.load()).clone()
     }
 
@@ -250,10 +246,7 @@ impl StateStore {
     ///
     /// # Errors
     /// If the database holds something that this program cannot read.
-    pub(in crate::replication) fn store_old_names(
-        &self,
-        in_file: BTreeSet<String>,
-    ) -> io::Result<()> {
+    pub(crate) fn store_old_names(&self, in_file: BTreeSet<String>) -> io::Result<()> {
         let known: Option<BTreeSet<String>> = self.database.get(OLD_NAMES)?;
         let mut names = known.clone().unwrap_or(in_file);
         names.retain(|name| !self.now.load().accounts.contains_key(name));
@@ -269,13 +262,13 @@ impl StateStore {
     ///
     /// # Errors
     /// `InvalidData` if an entry is damaged.
-    pub(in crate::replication) fn unapplied_entries(&self) -> io::Result<Vec<Entry<Types>>> {
+    pub(crate) fn unapplied_entries(&self) -> io::Result<Vec<Entry<Types>>> {
         let applied = self.now().applied.map_or(0, |id| id.index);
         self.database.entries(applied + 1..)
     }
 
     /// The index of the last entry that was in the log when this server was started.
-    pub(in crate::replication) fn last_index_at_start(&self) -> u64 {
+    pub(crate) fn last_index_at_start(&self) -> u64 {
         self.last_index_at_start
     }
 
@@ -286,7 +279,7 @@ impl StateStore {
     }
 
     /// Whether an entry cannot be applied, for a reason of this host's.
-    pub(in crate::replication) fn is_stuck(&self) -> bool {
+    pub(crate) fn is_stuck(&self) -> bool {
         self.stuck.load(Ordering::Relaxed)
     }
 
@@ -314,8 +307,8 @@ mod tests {
     };
 
     use super::*;
-    use crate::replication::proposal::entry::{Proposal, StateChange};
-    use crate::replication::state_machine::node_keys::{NodeKey, NodeKeyChange};
+    use crate::proposal::entry::{Proposal, StateChange};
+    use crate::state_machine::node_keys::{NodeKey, NodeKeyChange};
 
     fn of_subcluster(change: Operation) -> Proposal {
         let author = Author { who: "admin".into(), from: "localhost".into(), when: 0 };

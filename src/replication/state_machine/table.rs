@@ -8,7 +8,7 @@ use rpds::RedBlackTreeMapSync;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::replication::log::{Database, Row};
+use crate::log::{Database, Row};
 
 /// Rows by key. Copies share their rows, so that a copy and a change cost the same however many rows there
 /// are. The table knows which of its rows have changed since they were written to the disk.
@@ -18,30 +18,30 @@ use crate::replication::log::{Database, Row};
     into = "BTreeMap<String, V>",
     bound(serialize = "V: Clone + Serialize", deserialize = "V: PartialEq + Deserialize<'de>")
 )]
-pub(in crate::replication) struct StateTable<V> {
+pub(crate) struct StateTable<V> {
     rows: RedBlackTreeMapSync<String, V>,
     changed: BTreeSet<String>,
 }
 
 impl<V> StateTable<V> {
-    pub(in crate::replication) fn get(&self, key: &str) -> Option<&V> {
+    pub(crate) fn get(&self, key: &str) -> Option<&V> {
         self.rows.get(key)
     }
 
-    pub(in crate::replication) fn contains_key(&self, key: &str) -> bool {
+    pub(crate) fn contains_key(&self, key: &str) -> bool {
         self.rows.contains_key(key)
     }
 
-    pub(in crate::replication) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.rows.is_empty()
     }
 
-    pub(in crate::replication) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.rows.size()
     }
 
     /// All rows in the order of their keys.
-    pub(in crate::replication) fn iter(&self) -> impl Iterator<Item = (&String, &V)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&String, &V)> {
         self.rows.iter()
     }
 
@@ -51,7 +51,7 @@ impl<V> StateTable<V> {
         rows.map_while(move |(key, value)| Some((key.strip_prefix(prefix)?, value)))
     }
 
-    pub(in crate::replication) fn remove(&mut self, key: &str) {
+    pub(crate) fn remove(&mut self, key: &str) {
         if self.rows.remove_mut(key) {
             self.changed.insert(key.to_owned());
         }
@@ -59,7 +59,7 @@ impl<V> StateTable<V> {
 }
 
 impl<V: PartialEq> StateTable<V> {
-    pub(in crate::replication) fn insert(&mut self, key: String, value: V) {
+    pub(crate) fn insert(&mut self, key: String, value: V) {
         if self.rows.get(&key) != Some(&value) {
             self.changed.insert(key.clone());
             self.rows.insert_mut(key, value);

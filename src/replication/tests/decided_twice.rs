@@ -13,14 +13,14 @@ use openraft::testing::StoreBuilder;
 use openraft::{CommittedLeaderId, Entry, EntryPayload};
 
 use super::openraft_suite::Builder;
-use crate::replication::proposal::entry::{Outcome, Proposal, Refusal, StateChange};
-use crate::replication::raft::LogId;
-use crate::replication::state_machine::machine::StateMachine;
+use crate::proposal::entry::{Outcome, Proposal, Refusal, StateChange};
+use crate::raft::LogId;
+use crate::state_machine::machine::StateMachine;
 
 const BOOT: &str = "refs/heads/boot";
 
 /// What comes of these changes of `default`, one after the other.
-pub(in crate::replication) async fn outcomes(
+pub(crate) async fn outcomes(
     machine: &mut StateMachine,
     changes: &[repository::Operation],
 ) -> Vec<Outcome> {
@@ -50,13 +50,13 @@ pub(super) async fn decide(
     machine.apply(changes.enumerate().map(entry).collect::<Vec<_>>()).await.unwrap()
 }
 
-pub(in crate::replication) fn moves(old: Id, new: Id) -> repository::Operation {
+pub(crate) fn moves(old: Id, new: Id) -> repository::Operation {
     let updates = vec![RefUpdate { name: BOOT.into(), old, new }];
     repository::Operation::Move(RefTransaction { updates, ..Default::default() })
 }
 
 /// Four commits, one upon the other, that no reference names yet.
-pub(in crate::replication) fn commits(store: &Store) -> [Id; 4] {
+pub(crate) fn commits(store: &Store) -> [Id; 4] {
     let repository = Repository::open(store.dir().join("default")).unwrap();
     let tree = repository.treebuilder(None).unwrap().write().unwrap();
     let tree = repository.find_tree(tree).unwrap();

@@ -7,7 +7,7 @@ use openraft::{RaftSnapshotBuilder, Snapshot};
 
 use super::decided_twice::decide;
 use super::openraft_suite::Builder;
-use crate::replication::proposal::entry::StateChange;
+use crate::proposal::entry::StateChange;
 
 fn create(name: &str) -> StateChange {
     let change = Operation::Create(RefTransaction::default());

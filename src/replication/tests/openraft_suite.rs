@@ -9,14 +9,14 @@ use ecconfigd_tls::{Names, ServerTls, ensure};
 use openraft::testing::{StoreBuilder, Suite};
 use tempfile::TempDir;
 
-use crate::replication::log::database::Database;
-use crate::replication::log::store::LogStore;
-use crate::replication::raft::{StorageError, Types};
-use crate::replication::state_machine::StateStore;
-use crate::replication::state_machine::machine::StateMachine;
-use crate::replication::transport::Peers;
+use crate::log::database::Database;
+use crate::log::store::LogStore;
+use crate::raft::{StorageError, Types};
+use crate::state_machine::StateStore;
+use crate::state_machine::machine::StateMachine;
+use crate::transport::Peers;
 
-pub(in crate::replication) struct Builder;
+pub(crate) struct Builder;
 
 impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for Builder {
     async fn build(&self) -> Result<(TempDir, LogStore, StateMachine), StorageError> {

@@ -11,7 +11,7 @@ use super::wire::{
     ADMITTED, ANNOUNCE, APPEND, AUDIT, IMPORT, MAX_QUESTION, MEMBERS, NODE_KEY, REVOKE, SNAPSHOT,
     TRY_ADDRESS, VOTE,
 };
-use crate::replication::membership::{KeyRight, KeyRights};
+use crate::membership::{KeyRight, KeyRights};
 
 /// Requests to one log, whose number follows the path.
 const TO_LOG: [&str; 3] = [APPEND, VOTE, SNAPSHOT];

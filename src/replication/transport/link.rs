@@ -22,8 +22,8 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use super::wire::{MAX_ANSWER, MemberBody, PORT};
-use crate::replication::membership::Addresses;
-use crate::replication::raft::MemberInfo;
+use crate::membership::Addresses;
+use crate::raft::MemberInfo;
 
 /// Time limit for a new connection.
 const CONNECT_TIME: Duration = Duration::from_secs(3);

@@ -17,9 +17,9 @@ use tokio::time::timeout;
 use super::body;
 use super::link::{PeerError, PeerLink};
 use super::wire::{MissingObjects, OBJECTS, PACKS, STATUS};
-use crate::replication::membership::Addresses;
-use crate::replication::raft::MemberInfo;
-use crate::replication::state_machine::snapshot::SubclusterState;
+use crate::membership::Addresses;
+use crate::raft::MemberInfo;
+use crate::state_machine::snapshot::SubclusterState;
 
 /// Time limit for the transfer of a pack, or of a repository's objects.
 const TRANSFER_TIME: Duration = Duration::from_secs(15 * 60);

@@ -20,9 +20,9 @@ use serde::de::DeserializeOwned;
 use super::link::PeerError;
 use super::peers::{LinkPurpose, Peers};
 use super::wire::{APPEND, SNAPSHOT, SnapshotSent, VOTE};
-use crate::replication::log::LeaderAppend;
-use crate::replication::raft::{MemberInfo, SNAPSHOT_TIME, Types};
-use crate::replication::raft_runtime::RPC_TIME;
+use crate::log::LeaderAppend;
+use crate::raft::{MemberInfo, SNAPSHOT_TIME, Types};
+use crate::raft_runtime::RPC_TIME;
 
 /// Makes openraft's connections to members.
 pub struct NetworkFactory {

@@ -24,12 +24,12 @@ use super::wire::{
     Propose, READ, REVOKE, ReadIndex, SNAPSHOT, STATUS, SnapshotSent, TRY_ADDRESS, VOTE,
 };
 use super::{body, transfer};
-use crate::replication::member::Member;
-use crate::replication::membership::KeyRight;
-use crate::replication::proposal::pending::NO_TICKET;
-use crate::replication::raft::{MemberInfo, Types};
-use crate::replication::state_machine::machine::StateMachine;
-use crate::replication::state_machine::node_keys::NodeKeyChange;
+use crate::member::Member;
+use crate::membership::KeyRight;
+use crate::proposal::pending::NO_TICKET;
+use crate::raft::{MemberInfo, Types};
+use crate::state_machine::machine::StateMachine;
+use crate::state_machine::node_keys::NodeKeyChange;
 
 const STALE_LOG: &str = "this server's log may be an old copy";
 

@@ -4,9 +4,9 @@ use ecconfigd_repository::Error;
 use openraft::{Snapshot, Vote};
 
 use super::wire::SnapshotSent;
-use crate::replication::member::Member;
-use crate::replication::raft::MemberInfo;
-use crate::replication::state_machine::snapshot::{SubclusterState, VERSION};
+use crate::member::Member;
+use crate::raft::MemberInfo;
+use crate::state_machine::snapshot::{SubclusterState, VERSION};
 
 impl Member {
     /// Fetches the objects that a snapshot names from the leader that sends it, and hands the snapshot

@@ -10,10 +10,10 @@ use http_body_util::combinators::UnsyncBoxBody;
 use openraft::{SnapshotMeta, Vote};
 use serde::{Deserialize, Serialize};
 
-use crate::replication::impairment::Impairment;
-use crate::replication::proposal::entry::{Outcome, Proposal, StateChange};
-use crate::replication::raft::{LogId, MemberInfo};
-use crate::replication::state_machine::snapshot::SnapshotManifest;
+use crate::impairment::Impairment;
+use crate::proposal::entry::{Outcome, Proposal, StateChange};
+use crate::raft::{LogId, MemberInfo};
+use crate::state_machine::snapshot::SnapshotManifest;
 
 /// Entries for the log, and heartbeats. The number of the log that is meant follows this path and the
 /// next two.

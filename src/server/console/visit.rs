@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use ecconfigd_replication::MemberStatus;
 use ecconfigd_repository::Subcluster;
 use hyper::Request;
 use hyper::header::HOST;
@@ -10,7 +11,6 @@ use hyper::header::HOST;
 use super::html::{HtmlForm, Paragraph, Phrase};
 use super::login::Visitor;
 use super::parameters::{Parameters, address};
-use crate::replication::MemberStatus;
 use crate::server::app::App;
 use crate::server::error::Error;
 use crate::server::fleet::{self, FleetRow};

@@ -2,6 +2,7 @@
 
 use std::time::UNIX_EPOCH;
 
+use ecconfigd_replication::{LogStatus, MemberStatus};
 use nix::sys::statvfs::statvfs;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::family::Family;
@@ -10,7 +11,6 @@ use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
 use strum::VariantArray;
 
-use crate::replication::{LogStatus, MemberStatus};
 use crate::server::app::App;
 use crate::server::fleet::{self, NodeCondition};
 use crate::server::health;

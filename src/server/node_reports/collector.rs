@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use ecconfigd_replication::{Log, NodeReportAnswers};
 use serde_json::json;
 use tokio::sync::Mutex;
 use tokio::task;
@@ -14,7 +15,6 @@ use super::exchange::{Question, read_deliveries, read_reports};
 use super::newest::newest_of_each;
 use super::received::ReceivedReport;
 use super::registry::NodeRegistry;
-use crate::replication::{Log, NodeReportAnswers};
 
 /// How old the reports of a cluster may be for those who only look at them.
 const RECENT: Duration = Duration::from_secs(1);

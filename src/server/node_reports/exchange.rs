@@ -3,6 +3,7 @@
 
 use std::time::SystemTime;
 
+use ecconfigd_replication::MAX_ANSWER;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -11,7 +12,6 @@ use super::deliveries::RevisionDelivery;
 use super::received::ReceivedReport;
 use super::registry::NodeRegistry;
 use super::timestamp::Timestamp;
-use crate::replication::MAX_ANSWER;
 
 /// A member's question.
 #[derive(Serialize, Deserialize)]

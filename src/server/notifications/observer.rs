@@ -6,10 +6,10 @@ use std::time::SystemTime;
 
 use ecconfigd_fleet::rollout::RolloutState;
 use ecconfigd_notify::{Event, EventKind, EventReceiver};
+use ecconfigd_replication::{Observation, Outbox, OutboxChange};
 use ecconfigd_repository::{Head, RevisionFacts, Subcluster};
 use strum::VariantArray;
 
-use crate::replication::{Observation, Outbox, OutboxChange};
 use crate::server::app::App;
 use crate::server::fleet::{self, FleetRow, NodeCondition};
 use crate::server::node_reports::AllReports;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use ecconfigd_notify::{Event, EventReceiver};
+use ecconfigd_replication::{Notification, OutboxChange};
 use tokio::task::{self, JoinSet};
 
-use crate::replication::{Notification, OutboxChange};
 use crate::server::app::App;
 
 /// The pause after the first attempt, which doubles up to the second value.

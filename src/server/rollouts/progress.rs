@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use ecconfigd_fleet::rollout::{NodeState, Progress, Rollout, Rollouts};
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_replication::NodeKey;
 use ecconfigd_repository::Subcluster;
 
 use super::watched::Watched;
-use crate::replication::NodeKey;
 use crate::server::app::App;
 use crate::server::limits::NODE_GONE_AFTER;
 use crate::server::node_reports::{AllReports, ReceivedReport, ReloadResult, Timestamp};

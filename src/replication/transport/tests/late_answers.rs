@@ -18,8 +18,8 @@ use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
-use crate::replication::raft::MemberInfo;
-use crate::replication::transport::link::{PeerError, PeerLink, SUSPECT_AFTER};
+use crate::raft::MemberInfo;
+use crate::transport::link::{PeerError, PeerLink, SUSPECT_AFTER};
 
 /// Less time than a slow disk takes.
 const SHORT: Duration = Duration::from_millis(10);

@@ -14,10 +14,10 @@ use openraft::testing::StoreBuilder;
 use openraft::{RaftSnapshotBuilder, Snapshot, Vote};
 use tokio::runtime::Runtime;
 
-use crate::replication::Setting;
-use crate::replication::tests::decided_twice::commits;
-use crate::replication::tests::openraft_suite::Builder;
-use crate::replication::transport::wire::SnapshotSent;
+use crate::Setting;
+use crate::tests::decided_twice::commits;
+use crate::tests::openraft_suite::Builder;
+use crate::transport::wire::SnapshotSent;
 
 /// Makes the subcluster `default`, without any reference.
 fn create_default(store: &Store) {

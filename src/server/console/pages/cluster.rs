@@ -2,9 +2,9 @@
 
 use ecconfigd_base::audit::AuditRecord;
 use ecconfigd_base::print::utc;
+use ecconfigd_replication::{MemberStatus, Notification};
 
 use super::phrases::ago;
-use crate::replication::{MemberStatus, Notification};
 use crate::server::console::html::{HtmlTable, Page, Paragraph, Phrase, Preformatted};
 use crate::server::console::visit::Visit;
 use crate::server::error::Error;

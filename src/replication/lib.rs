@@ -32,13 +32,15 @@
 //!    A checkpoint syncs the repositories from time to time (`state_machine/checkpoint`).
 //! 5. Whoever waits at the member that proposed it is told the outcome.
 
+#![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
+
 mod account_sync;
 mod audit_log;
 mod control;
 mod facade;
 mod forget_node;
-#[cfg(any(test, fuzzing))]
-pub(crate) mod fuzzing;
+#[doc(hidden)]
+pub mod fuzzing;
 mod host_names;
 mod impairment;
 mod import;
