@@ -60,7 +60,6 @@
 // They panic when the reader has gone: see `ecconfigd_base::print`.
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
-mod backup;
 pub mod daemon;
 #[cfg(any(test, fuzzing))]
 #[doc(hidden)]

@@ -3,6 +3,7 @@
 use std::io::{BufWriter, Write};
 use std::path::Path;
 
+use ecconfigd_backup as backup;
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
@@ -11,7 +12,6 @@ use ecconfigd_git::libgit2;
 use super::backup_file::{self, BackupTarget};
 use super::failure::Failure;
 use super::system_limits;
-use crate::backup;
 
 /// Bytes that are written to the file at a time.
 const BUFFER: usize = 1 << 20;

@@ -4,10 +4,10 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind, IsTerminal, Read, Write, stdin, stdout};
 use std::path::{Path, PathBuf};
 
+use ecconfigd_backup::Error;
 use ecconfigd_base::files::AtomicFile;
 
 use super::failure::Failure;
-use crate::backup::Error;
 
 /// The name that stands for the standard input or output.
 const STREAM: &str = "-";

@@ -9,12 +9,12 @@ use std::process::ExitCode;
 
 use ecconfigd_accounts as accounts;
 use ecconfigd_accounts::SERVICE;
+use ecconfigd_backup as backup;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
 use ecconfigd_repository as repository;
 use ecconfigd_tls as tls;
 
-use crate::backup;
 use crate::import;
 use crate::takeover;
 

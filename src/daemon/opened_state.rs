@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicU16;
 use std::time::SystemTime;
 
 use ecconfigd_accounts as accounts;
+use ecconfigd_backup as backup;
 use ecconfigd_replication::{Log, Setting};
 use ecconfigd_repository::Store;
 use tokio::runtime::{self, Runtime};
@@ -15,7 +16,6 @@ use super::cluster_name::cluster_name;
 use super::failure::Failure;
 use super::lock::{self, ServerLock};
 use super::{first_start, initial_accounts, system_limits};
-use crate::backup;
 
 pub(super) struct OpenedState {
     pub(super) log: Log,

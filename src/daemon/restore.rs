@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use ecconfigd_backup::{self as backup, RestoreMode};
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
@@ -11,7 +12,6 @@ use nix::unistd::geteuid;
 use super::cluster_name::cluster_name;
 use super::failure::Failure;
 use super::{audit, backup_file, lock, system_limits, user, verify};
-use crate::backup::{self, RestoreMode};
 
 /// Restores a backup into the directory of this layout.
 ///

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use ecconfigd_backup::{self as backup, CheckReport, SubclusterSummary};
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
@@ -9,7 +10,6 @@ use ecconfigd_git::libgit2;
 
 use super::failure::Failure;
 use super::{backup_file, system_limits};
-use crate::backup::{self, CheckReport, SubclusterSummary};
 
 /// Checks a backup or a directory, and prints the newest revision of each subcluster in it.
 ///

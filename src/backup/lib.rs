@@ -12,6 +12,8 @@
 //! is read, an archive is treated as hostile (`reader`, `file_rules`, `limits`): no file is
 //! extracted that a backup cannot contain.
 
+#![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
+
 mod check;
 mod checksum;
 mod create;
