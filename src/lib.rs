@@ -64,7 +64,5 @@ pub mod daemon;
 #[cfg(any(test, fuzzing))]
 #[doc(hidden)]
 pub mod fuzzing;
-mod import;
 pub mod node;
 pub mod server;
-mod takeover;

@@ -13,10 +13,9 @@ use ecconfigd_backup as backup;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
 use ecconfigd_repository as repository;
+use ecconfigd_subversion::import;
+use ecconfigd_subversion::takeover;
 use ecconfigd_tls as tls;
-
-use crate::import;
-use crate::takeover;
 
 /// The target of the log line with the message. It is logged at all log levels.
 pub(super) const TARGET: &str = module_path!();

@@ -13,10 +13,10 @@ use ecconfigd_replication::{self as replication, Log};
 use ecconfigd_repository::{
     Author, Operation, PreparedChange, Store, SubclusterChange, SubclusterName,
 };
+use ecconfigd_subversion::import::IMPORT_TAG;
 use nix::sys::stat::{Mode, umask};
 
 use super::failure::Failure;
-use crate::import::IMPORT_TAG;
 
 /// The subclusters that every installation has.
 const REPOSITORIES: [&str; 2] = ["global", "default"];

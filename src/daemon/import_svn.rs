@@ -11,14 +11,14 @@ use ecconfigd_base::print;
 use ecconfigd_git::libgit2;
 use ecconfigd_replication as replication;
 use ecconfigd_repository::{Author, ImportedHistory, SubclusterName};
+use ecconfigd_subversion::import::{self, AuthorMap, Conversion, DumpSource, ImportSettings};
+use ecconfigd_subversion::takeover::is_original_in_place;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
 use super::args::{Args, ConversionOptions, ImportOptions};
 use super::failure::Failure;
 use super::opened_state::OpenedState;
 use super::{audit, local_server, system_limits, user};
-use crate::import::{self, AuthorMap, Conversion, DumpSource, ImportSettings};
-use crate::takeover::is_original_in_place;
 
 /// Imports a history, through the server if it runs.
 ///

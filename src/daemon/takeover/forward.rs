@@ -14,6 +14,8 @@ use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::{
     self as repository, Author, Operation, Store, SubclusterChange, SubclusterName,
 };
+use ecconfigd_subversion::import::{AuthorMap, DumpSource, ImportSettings};
+use ecconfigd_subversion::takeover::{OriginalRepository, OriginalSite, Staging, TakeoverRecord};
 use ecconfigd_tls as tls;
 use nix::unistd::geteuid;
 
@@ -22,8 +24,6 @@ use super::{fail_if_any, switch, undo};
 use crate::daemon::args::{Args, ConversionOptions};
 use crate::daemon::failure::Failure;
 use crate::daemon::{first_start, import_svn};
-use crate::import::{AuthorMap, DumpSource, ImportSettings};
-use crate::takeover::{OriginalRepository, OriginalSite, Staging, TakeoverRecord};
 
 pub(super) fn take_over(
     args: &Args,

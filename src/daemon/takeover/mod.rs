@@ -11,12 +11,12 @@ use ecconfigd_base::layout::Layout;
 use ecconfigd_base::package_switch::{self, SwitchStep};
 use ecconfigd_base::print;
 use ecconfigd_git::libgit2;
+use ecconfigd_subversion::takeover::TakeoverRecord;
 use nix::unistd::geteuid;
 
 use super::args::{Args, TakeoverOptions};
 use super::failure::Failure;
 use super::system_limits;
-use crate::takeover::TakeoverRecord;
 
 /// Plans, does, undoes or finishes the takeover of this host.
 ///

@@ -8,13 +8,15 @@ use ecconfigd_accounts::{ADMIN, Role, SERVICE};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::package_switch;
 use ecconfigd_base::print;
+use ecconfigd_subversion::takeover::{
+    OriginalRepository, OriginalSite, RoleSource, SiteOptions, TakeoverRecord,
+};
 use nix::sys::statvfs::statvfs;
 use nix::unistd::{AccessFlags, access};
 
 use crate::daemon::args::{Args, TakeoverOptions};
 use crate::daemon::extra_args::ExtraArgs;
 use crate::daemon::failure::Failure;
-use crate::takeover::{OriginalRepository, OriginalSite, RoleSource, SiteOptions, TakeoverRecord};
 
 /// A cautious speed of an import with its verification: see docs/performance.md.
 const REVISIONS_PER_SECOND: u64 = 100;

@@ -7,12 +7,12 @@ use ecconfigd_base::files::{self, ActingAsOwner, AtomicFile};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
 use ecconfigd_replication as replication;
+use ecconfigd_subversion::import;
+use ecconfigd_subversion::takeover::TakeoverRecord;
 
 use super::switch;
 use crate::daemon::failure::Failure;
 use crate::daemon::lock;
-use crate::import;
-use crate::takeover::TakeoverRecord;
 
 pub(super) fn undo(
     layout: &Layout,

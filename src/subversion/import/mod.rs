@@ -40,7 +40,7 @@ pub use import_tag::IMPORT_TAG;
 pub use source::DumpSource;
 
 /// Reads any bytes as a dump, and builds the files of its revisions.
-#[cfg(any(test, fuzzing))]
+#[doc(hidden)]
 pub fn svn_dump(data: &[u8]) {
     let Ok(mut dump) = dump::DumpReader::new(data) else { return };
     let Ok(mut files) = file_system::FileSystem::new(&std::env::temp_dir()) else { return };

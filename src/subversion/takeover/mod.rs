@@ -26,7 +26,14 @@ pub enum Error {
     File(PathBuf, io::Error),
     /// An option names a repository or an account that the original does not have.
     #[error("unknown {kind} {name:?}\n  the original has: {known:?}")]
-    UnknownName { kind: &'static str, name: String, known: Vec<String> },
+    UnknownName {
+        /// `repository` or `account`.
+        kind: &'static str,
+        /// The value of the option.
+        name: String,
+        /// The names of this kind that exist.
+        known: Vec<String>,
+    },
     /// The accounts cannot be written.
     #[error(transparent)]
     Accounts(#[from] ecconfigd_accounts::Error),

@@ -8,6 +8,7 @@ use git2::{ErrorCode, Oid, Repository};
 
 use super::Error;
 
+/// Marks the last revision that came from Subversion.
 pub const IMPORT_TAG: &str = "refs/tags/svn-import";
 const REVISION: &str = "Imported from Subversion up to revision ";
 const LIVE_DIRECTORY: &str = "Live directory: ";

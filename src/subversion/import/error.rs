@@ -15,7 +15,12 @@ pub enum Error {
     Refused(String),
     /// The newest revision lacks the directory that nodes check out.
     #[error("the newest revision has no directory {directory}\n  top-level entries: {found:?}")]
-    NoLiveDirectory { directory: LiveDirectory, found: Vec<String> },
+    NoLiveDirectory {
+        /// The directory that was expected.
+        directory: LiveDirectory,
+        /// The top-level entries that the revision has.
+        found: Vec<String>,
+    },
     /// A file on this host failed.
     #[error("a file cannot be written or read: {0}")]
     Io(#[from] io::Error),
