@@ -12,12 +12,11 @@ use ecconfigd_git::protocol::{
 use ecconfigd_momentum::{ClusterBoot, config, peers};
 pub use ecconfigd_replication::fuzzing::member_message;
 pub use ecconfigd_repository::fuzzing::{pack_copy, pack_objects};
+pub use ecconfigd_server::fuzzing::http_request;
 pub use ecconfigd_subversion::import::svn_dump;
 use ecconfigd_validation::{
     self as validation, Examined, Files, Format, Policy, Site, human, judge_all,
 };
-
-pub use crate::server::fuzzing::http_request;
 
 /// Packet lines that have been read are the same when they are written and read again.
 pub fn pkt_line(data: &[u8]) {

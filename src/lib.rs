@@ -65,4 +65,3 @@ pub mod daemon;
 #[doc(hidden)]
 pub mod fuzzing;
 pub mod node;
-pub mod server;

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use ecconfigd_server::App;
 use tokio::task;
 
 use super::certificate::Certificate;
-use crate::server::App;
 
 /// The parts of the server that can be reloaded.
 pub(super) struct Reload {

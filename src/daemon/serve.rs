@@ -9,6 +9,7 @@ use std::time::Duration;
 use ecconfigd_base::events;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_git::libgit2;
+use ecconfigd_server::{Acceptor, App, ConnectionSlots, Drain, Listener, Ping};
 use tokio::sync::{mpsc, watch as signal};
 use tokio::task::{self, JoinSet};
 use tokio::time::timeout;
@@ -25,7 +26,6 @@ use super::status::Status;
 use super::{
     banner, first_start, logging, notify, state_directory, system_limits, watch, watchdog,
 };
-use crate::server::{Acceptor, App, ConnectionSlots, Drain, Listener, Ping};
 
 /// Starts the server, and runs it until it is told to stop.
 ///

@@ -6,6 +6,7 @@ use std::os::fd::AsRawFd;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use ecconfigd_server::Listener;
 use listenfd::ListenFd;
 use nix::sys::socket::sockopt::{AcceptConn, Ipv6V6Only, ReuseAddr};
 use nix::sys::socket::{
@@ -15,7 +16,6 @@ use nix::sys::socket::{
 use super::args::Args;
 use super::failure::Failure;
 use super::socket_unit;
-use crate::server::Listener;
 
 /// The shortest time between two starts that clients trigger while the configuration is wrong.
 const RETRIGGER_INTERVAL: Duration = Duration::from_secs(2);

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ecconfigd_repository::{Snapshot, SubclusterName};
+use ecconfigd_server::App;
 use tokio::time::sleep;
 
 use super::certificate::Certificate;
 use super::notify;
-use crate::server::App;
 
 /// Maximum number of subclusters that the line names. The others are counted.
 const MAX_NAMED: usize = 8;

@@ -4,12 +4,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ecconfigd_server::{App, Drain, Ping};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task;
 use tokio::time::{interval, timeout};
 
 use super::notify;
-use crate::server::{App, Drain, Ping};
 
 /// Resets the watchdog twice within its time, if the service has one.
 pub(super) async fn run(app: Arc<App>, mut acceptors: Vec<mpsc::Sender<Ping>>, drain: Drain) {

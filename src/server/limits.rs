@@ -245,7 +245,7 @@ mod tests {
     use ecconfigd_repository::{MAX_EXAMINED_BYTES, MAX_SITE_BYTES, PackLimits};
 
     use super::*;
-    use crate::server::login_throttle::REFUSED_BYTES;
+    use crate::login_throttle::REFUSED_BYTES;
 
     /// The base and the result of a delta, as large as nodes may push them.
     const DELTA_BYTES: usize = 2 * PackLimits::NODE.object as usize;

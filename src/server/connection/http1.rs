@@ -14,9 +14,9 @@ use tokio::time::timeout;
 use super::parking::{self, Parking, PendingAnswer};
 use super::poll_once::poll_once;
 use super::{Connection, Stream, all_answered};
-use crate::server::delivery::Delivery;
-use crate::server::in_flight::RequestsInFlight;
-use crate::server::limits::{HEAD_TIMEOUT, HTTP1_BUFFER, WRITE_TIMEOUT};
+use crate::delivery::Delivery;
+use crate::in_flight::RequestsInFlight;
+use crate::limits::{HEAD_TIMEOUT, HTTP1_BUFFER, WRITE_TIMEOUT};
 
 const CLOSE: HeaderValue = HeaderValue::from_static("close");
 

@@ -19,9 +19,9 @@ use hyper::{Method, Request, Response, Version};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncWrite};
 
-use crate::server::answer_body::AnswerBody;
-use crate::server::in_flight::RequestsInFlight;
-use crate::server::limits::HTTP1_BUFFER;
+use crate::answer_body::AnswerBody;
+use crate::in_flight::RequestsInFlight;
+use crate::limits::HTTP1_BUFFER;
 
 type Answered = Result<Response<AnswerBody>, Infallible>;
 

@@ -12,12 +12,12 @@ use subtle::ConstantTimeEq;
 use super::html::{HtmlForm, Page, see_other};
 use super::is_page;
 use super::parameters::{Parameters, address};
-use crate::server::app::App;
-use crate::server::auth;
-use crate::server::caller::Caller;
-use crate::server::error::Error;
-use crate::server::request_body::{RequestBody, request_bytes};
-use crate::server::response::Body;
+use crate::app::App;
+use crate::auth;
+use crate::caller::Caller;
+use crate::error::Error;
+use crate::request_body::{RequestBody, request_bytes};
+use crate::response::Body;
 
 /// With this prefix browsers take the cookie from this host only (RFC 6265bis, section 4.1.3.2).
 const COOKIE: &str = "__Host-ecconfigd";

@@ -8,9 +8,9 @@ use hyper::{Request, Uri};
 use tokio::time::timeout;
 
 use super::PREFIX;
-use crate::server::error::Error;
-use crate::server::limits::BODY_IDLE_TIMEOUT;
-use crate::server::request_body::RequestBody;
+use crate::error::Error;
+use crate::limits::BODY_IDLE_TIMEOUT;
+use crate::request_body::RequestBody;
 
 /// No page has more values.
 const MAX_VALUES: usize = 16;

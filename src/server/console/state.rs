@@ -21,7 +21,7 @@ const MAX_SESSIONS: usize = 32;
 const MAX_REFUSED: usize = 100;
 
 /// The state of the console.
-pub(in crate::server) struct ConsoleState {
+pub(crate) struct ConsoleState {
     mac: Hmac<Sha256>,
     /// By the tags of their cookies, so that the time of a look-up tells nothing of a cookie.
     sessions: Mutex<HashMap<String, ConsoleSession>>,
@@ -38,7 +38,7 @@ pub(super) struct ConsoleSession {
 }
 
 impl ConsoleState {
-    pub(in crate::server) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let mac = Hmac::new_from_slice(&random()).expect("any length is a key");
         Self { mac, sessions: Mutex::default(), refused: Mutex::default() }
     }
@@ -91,7 +91,7 @@ impl ConsoleState {
     }
 
     /// An unknown name is not kept: it may be a password that was typed into the wrong field.
-    pub(in crate::server) fn note_refused_login(&self, name: &str, is_known: bool, client: IpAddr) {
+    pub(crate) fn note_refused_login(&self, name: &str, is_known: bool, client: IpAddr) {
         let who = if is_known { name } else { "an unknown name" };
         let mut refused = lock(&self.refused);
         refused.truncate(MAX_REFUSED - 1);

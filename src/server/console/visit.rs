@@ -11,10 +11,10 @@ use hyper::header::HOST;
 use super::html::{HtmlForm, Paragraph, Phrase};
 use super::login::Visitor;
 use super::parameters::{Parameters, address};
-use crate::server::app::App;
-use crate::server::error::Error;
-use crate::server::fleet::{self, FleetRow};
-use crate::server::node_reports::{AllReports, RevisionDelivery};
+use crate::app::App;
+use crate::error::Error;
+use crate::fleet::{self, FleetRow};
+use crate::node_reports::{AllReports, RevisionDelivery};
 
 /// What a page needs of the other members.
 #[derive(PartialEq, Eq)]

@@ -11,11 +11,11 @@ use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
 use strum::VariantArray;
 
-use crate::server::app::App;
-use crate::server::fleet::{self, NodeCondition};
-use crate::server::health;
-use crate::server::node_reports::AllReports;
-use crate::server::subclusters::RolloutStatus;
+use crate::app::App;
+use crate::fleet::{self, NodeCondition};
+use crate::health;
+use crate::node_reports::AllReports;
+use crate::subclusters::RolloutStatus;
 
 pub(super) fn of_log(
     registry: &mut Registry,

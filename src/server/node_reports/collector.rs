@@ -20,17 +20,17 @@ use super::registry::NodeRegistry;
 const RECENT: Duration = Duration::from_secs(1);
 
 /// The last report of each node, whichever member it asked.
-pub(in crate::server) struct AllReports {
+pub(crate) struct AllReports {
     /// Sorted by the names of the nodes.
-    pub(in crate::server) reports: Vec<ReceivedReport>,
+    pub(crate) reports: Vec<ReceivedReport>,
     /// The members that did not answer.
-    pub(in crate::server) silent: Vec<String>,
+    pub(crate) silent: Vec<String>,
 }
 
 /// Asks the other members. Requests that come while they are asked share the next answer, so that many requests
 /// take no more memory than one.
 #[derive(Default)]
-pub(in crate::server) struct ReportCollector {
+pub(crate) struct ReportCollector {
     /// When the members were asked last, from the question to the answer, and what came of it.
     last: Mutex<Option<(Range<Instant>, Weak<AllReports>)>>,
     /// Held while they are asked for deliveries. Rollouts must not wait for those who look at these.
@@ -40,20 +40,12 @@ pub(in crate::server) struct ReportCollector {
 impl ReportCollector {
     /// Everything that has been reported anywhere before this call, except to members that do not answer
     /// within a second.
-    pub(in crate::server) async fn collect(
-        &self,
-        log: &Log,
-        nodes: &Arc<NodeRegistry>,
-    ) -> Arc<AllReports> {
+    pub(crate) async fn collect(&self, log: &Log, nodes: &Arc<NodeRegistry>) -> Arc<AllReports> {
         self.collect_within(log, nodes, Duration::ZERO).await
     }
 
     /// The same as it was up to a second ago, so that many who look do not keep the members busy.
-    pub(in crate::server) async fn recent(
-        &self,
-        log: &Log,
-        nodes: &Arc<NodeRegistry>,
-    ) -> Arc<AllReports> {
+    pub(crate) async fn recent(&self, log: &Log, nodes: &Arc<NodeRegistry>) -> Arc<AllReports> {
         self.collect_within(log, nodes, if log.is_member() { RECENT } else { Duration::ZERO }).await
     }
 
@@ -87,7 +79,7 @@ impl ReportCollector {
     }
 
     /// How the last revisions of a subcluster have reached the nodes, as far as members answer within a second.
-    pub(in crate::server) async fn deliveries(
+    pub(crate) async fn deliveries(
         &self,
         log: &Log,
         nodes: &Arc<NodeRegistry>,

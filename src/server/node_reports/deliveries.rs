@@ -9,15 +9,15 @@ use serde::{Deserialize, Serialize};
 
 use super::received::{ReceivedReport, Sender};
 use super::timestamp::Timestamp;
-use crate::server::limits::{MAX_DELIVERIES, MAX_NODES, NODE_GONE_AFTER};
+use crate::limits::{MAX_DELIVERIES, MAX_NODES, NODE_GONE_AFTER};
 
 /// One revision on its way to the nodes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(in crate::server) struct RevisionDelivery {
+pub(crate) struct RevisionDelivery {
     pub(super) subcluster: String,
-    pub(in crate::server) commit: Id,
+    pub(crate) commit: Id,
     /// When the server made the revision known.
-    pub(in crate::server) known: Timestamp,
+    pub(crate) known: Timestamp,
     /// When nodes first ran it. A node that went back and came again is there twice.
     arrivals: Vec<(Sender, Timestamp)>,
 }
@@ -91,7 +91,7 @@ impl RevisionDelivery {
     }
 
     /// How many milliseconds after the revision was made known each node ran it, and its name. Ascending.
-    pub(in crate::server) fn delays(&self) -> Vec<(u64, &str)> {
+    pub(crate) fn delays(&self) -> Vec<(u64, &str)> {
         let mut first = BTreeMap::new();
         for (sender, time) in &self.arrivals {
             let earliest = first.entry(sender).or_insert(*time);

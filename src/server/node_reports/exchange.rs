@@ -32,7 +32,7 @@ struct End {
 
 /// Answers another member. None if it asks something that this version does not know, or if the answer were longer
 /// than members accept.
-pub(in crate::server) fn answer(nodes: &NodeRegistry, question: Value) -> Option<Vec<u8>> {
+pub(crate) fn answer(nodes: &NodeRegistry, question: Value) -> Option<Vec<u8>> {
     match serde_json::from_value(question).ok()? {
         Question::Reports => write(&nodes.all()),
         Question::Deliveries(subcluster) => write(&nodes.deliveries(&subcluster)),

@@ -2,7 +2,7 @@
 
 use super::received::ReceivedReport;
 use super::timestamp::Timestamp;
-use crate::server::limits::NODE_GONE_AFTER;
+use crate::limits::NODE_GONE_AFTER;
 
 /// Keeps the newest report of each node, sorted as [`ReceivedReport::key`] is.
 pub(super) fn newest_of_each(mut reports: Vec<ReceivedReport>) -> Vec<ReceivedReport> {
@@ -47,7 +47,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::server::node_reports::report::NodeReport;
+    use crate::node_reports::report::NodeReport;
 
     fn received(node: &str, instance: u64, from: &str, seconds_ago: u64) -> ReceivedReport {
         let report =

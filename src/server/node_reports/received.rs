@@ -24,17 +24,17 @@ impl Sender {
 
 /// A report, and when it came from where.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::server) struct ReceivedReport {
+pub(crate) struct ReceivedReport {
     #[serde(flatten)]
-    pub(in crate::server) report: NodeReport,
+    pub(crate) report: NodeReport,
     /// When it came.
-    pub(in crate::server) seen: Timestamp,
+    pub(crate) seen: Timestamp,
     /// When the node was first heard of. Earlier versions did not record it.
     #[serde(default)]
     pub(super) since: Timestamp,
     /// The network that it came from; none if earlier versions did not record it.
     #[serde(default)]
-    pub(in crate::server) from: Option<IpAddr>,
+    pub(crate) from: Option<IpAddr>,
 }
 
 impl ReceivedReport {

@@ -24,13 +24,13 @@ use super::file;
 use super::received::{ReceivedReport, Sender};
 use super::report::NodeReport;
 use super::timestamp::Timestamp;
-use crate::server::limits::{
+use crate::limits::{
     MAX_NODES, MAX_NODES_PER_ADDRESS, NODE_FORGOTTEN_AFTER, NODE_GONE_AFTER, NODES_SAVE_DELAY,
 };
-use crate::server::network::network;
+use crate::network::network;
 
 /// The last reports of all nodes.
-pub(in crate::server) struct NodeRegistry {
+pub(crate) struct NodeRegistry {
     reports: Mutex<Reports>,
     changed: Notify,
     is_unsaved: AtomicBool,
@@ -49,7 +49,7 @@ struct Reports {
 
 impl NodeRegistry {
     /// The nodes that this file has, which need not be there. Blocks.
-    pub(in crate::server) fn load(file: PathBuf) -> Self {
+    pub(crate) fn load(file: PathBuf) -> Self {
         let mut reports = Reports::default();
         let now = Timestamp::now();
         for mut received in file::read(&file) {
@@ -62,7 +62,7 @@ impl NodeRegistry {
     }
 
     /// Keeps a report in the place of the one that the node sent before.
-    pub(in crate::server) fn receive(&self, mut report: NodeReport, client: IpAddr) {
+    pub(crate) fn receive(&self, mut report: NodeReport, client: IpAddr) {
         let now = Timestamp::now();
         report.parts.iter_mut().for_each(|part| part.since = now);
         let received =
@@ -73,7 +73,7 @@ impl NodeRegistry {
     }
 
     /// Forgets what a node has said. Returns whether it had said anything.
-    pub(in crate::server) fn forget(&self, node: &str) -> bool {
+    pub(crate) fn forget(&self, node: &str) -> bool {
         let mut reports = self.lock();
         let senders: Vec<Sender> = reports
             .by_sender
@@ -92,14 +92,14 @@ impl NodeRegistry {
     }
 
     /// The reports of all nodes that are not forgotten yet, sorted by the names of the nodes.
-    pub(in crate::server) fn all(&self) -> Vec<ReceivedReport> {
+    pub(crate) fn all(&self) -> Vec<ReceivedReport> {
         let mut reports = self.lock();
         reports.remove_silent();
         reports.by_sender.values().cloned().collect()
     }
 
     /// This server has just made a revision of a subcluster known.
-    pub(in crate::server) fn revision_made_known(&self, subcluster: &str, commit: Id) {
+    pub(crate) fn revision_made_known(&self, subcluster: &str, commit: Id) {
         let Reports { deliveries, by_sender, .. } = &mut *self.lock();
         deliveries.begin(subcluster, commit, by_sender.values());
     }
@@ -110,7 +110,7 @@ impl NodeRegistry {
     }
 
     /// Saves changes for as long as the process runs, each a while after it was made.
-    pub(in crate::server) async fn save_changes(self: Arc<Self>) {
+    pub(crate) async fn save_changes(self: Arc<Self>) {
         loop {
             self.changed.notified().await;
             sleep(NODES_SAVE_DELAY).await;
@@ -120,7 +120,7 @@ impl NodeRegistry {
     }
 
     /// Writes the file if anything has changed since it was written. Blocks.
-    pub(in crate::server) fn save(&self) {
+    pub(crate) fn save(&self) {
         let file = self.file.lock().unwrap_or_else(PoisonError::into_inner);
         if self.is_unsaved.swap(false, Ordering::Relaxed) {
             file::write(&file, &self.all());

@@ -6,70 +6,68 @@ use ecconfigd_momentum::is_node_name;
 use serde::{Deserialize, Serialize};
 
 use super::timestamp::Timestamp;
-use crate::server::error::Error;
-use crate::server::limits::{
-    MAX_NODE_ERROR, MAX_NODE_OPTIONS, MAX_NODE_SUBCLUSTERS, MAX_NODE_VERSION,
-};
-use crate::server::query::{parameter, parameters};
+use crate::error::Error;
+use crate::limits::{MAX_NODE_ERROR, MAX_NODE_OPTIONS, MAX_NODE_SUBCLUSTERS, MAX_NODE_VERSION};
+use crate::query::{parameter, parameters};
 
 /// One node's report.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::server) struct NodeReport {
+pub(crate) struct NodeReport {
     /// The node's name, in lower case.
-    pub(in crate::server) node: String,
+    pub(crate) node: String,
     /// A number that no other working copy on the node's machine has; none if the node does not tell.
     #[serde(default)]
-    pub(in crate::server) instance: Option<u64>,
+    pub(crate) instance: Option<u64>,
     /// The subclusters that it pulls.
-    pub(in crate::server) parts: Vec<ReportedSubcluster>,
+    pub(crate) parts: Vec<ReportedSubcluster>,
     /// Whether the mail server took the configuration when it last reloaded it; none if the node
     /// does not tell.
-    pub(in crate::server) reload: Option<ReloadResult>,
+    pub(crate) reload: Option<ReloadResult>,
     /// Whether the node tells no mail server to reload. Then `reload` means nothing.
     #[serde(default)]
-    pub(in crate::server) no_reload: bool,
+    pub(crate) no_reload: bool,
     /// The last failure, if there was one since the last success.
-    pub(in crate::server) error: Option<String>,
+    pub(crate) error: Option<String>,
     /// Whether the mail server has confirmed what the node has; none if the node does not tell.
     #[serde(default)]
-    pub(in crate::server) confirmed: Option<bool>,
+    pub(crate) confirmed: Option<bool>,
     /// Whether a failed reload says nothing of what the node has, because the mail server was not healthy before.
     #[serde(default)]
-    pub(in crate::server) unjudged: bool,
+    pub(crate) unjudged: bool,
     /// Why the mail server must be started again, if it must.
     #[serde(default)]
-    pub(in crate::server) restart: Option<String>,
+    pub(crate) restart: Option<String>,
     /// Which files have local changes on the node, if any.
     #[serde(default)]
-    pub(in crate::server) edited: Option<String>,
+    pub(crate) edited: Option<String>,
     /// In which options the running configuration differs from the committed files, if in any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(in crate::server) differs: Option<String>,
+    pub(crate) differs: Option<String>,
     /// The version of the node's eccfg; none if it does not tell.
     #[serde(default)]
-    pub(in crate::server) version: Option<String>,
+    pub(crate) version: Option<String>,
 }
 
 /// A subcluster that a node pulls, and the commit of it that the node has.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::server) struct ReportedSubcluster {
-    pub(in crate::server) subcluster: String,
-    pub(in crate::server) commit: Option<Id>,
+pub(crate) struct ReportedSubcluster {
+    pub(crate) subcluster: String,
+    pub(crate) commit: Option<Id>,
     /// When a report first showed this commit. Earlier versions did not record it.
     #[serde(default)]
-    pub(in crate::server) since: Timestamp,
+    pub(crate) since: Timestamp,
     /// The commit that the node has last refused or taken back, if nothing newer has come since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(in crate::server) refused: Option<Id>,
+    pub(crate) refused: Option<Id>,
     /// How often that had begun to go out again by then.
     #[serde(default)]
-    pub(in crate::server) attempt: u32,
+    pub(crate) attempt: u32,
 }
 
 /// The result of a node's last reload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(in crate::server) enum ReloadResult {
+pub(crate) enum ReloadResult {
     Ok,
     Failed,
 }
@@ -82,10 +80,7 @@ impl NodeReport {
     ///
     /// # Errors
     /// [`Error::BadRequest`] and [`Error::BadUrl`] if a value is malformed or too long.
-    pub(in crate::server) fn parse(
-        query: Option<&str>,
-        names: &[String],
-    ) -> Result<Option<Self>, Error> {
+    pub(crate) fn parse(query: Option<&str>, names: &[String]) -> Result<Option<Self>, Error> {
         let Some(node) = parameter(query, "node")? else { return Ok(None) };
         let present = commits(query, "commit", names)?;
         let refused = commits(query, "refused", names)?;

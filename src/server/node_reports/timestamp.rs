@@ -11,29 +11,29 @@ const FIRST_IN_MILLISECONDS: u64 = 100_000_000_000;
 /// in the same second.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(transparent)]
-pub(in crate::server) struct Timestamp(u64);
+pub(crate) struct Timestamp(u64);
 
 impl Timestamp {
-    pub(in crate::server) fn now() -> Self {
+    pub(crate) fn now() -> Self {
         SystemTime::now().into()
     }
 
-    pub(in crate::server) fn is_known(self) -> bool {
+    pub(crate) fn is_known(self) -> bool {
         self.0 != 0
     }
 
     /// In whole seconds since 1970.
-    pub(in crate::server) fn seconds(self) -> u64 {
+    pub(crate) fn seconds(self) -> u64 {
         self.0 / 1000
     }
 
     /// The time from another moment to this one; zero if that is later.
-    pub(in crate::server) fn after(self, earlier: Self) -> Duration {
+    pub(crate) fn after(self, earlier: Self) -> Duration {
         Duration::from_millis(self.0.saturating_sub(earlier.0))
     }
 
     /// The moment that was this much earlier.
-    pub(in crate::server) fn minus(self, time: Duration) -> Self {
+    pub(crate) fn minus(self, time: Duration) -> Self {
         Self(self.0.saturating_sub(milliseconds(time)))
     }
 

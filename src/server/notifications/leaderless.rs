@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::INTERVAL;
-use crate::server::app::App;
+use crate::app::App;
 
 /// No election takes so long.
 const PATIENCE: Duration = Duration::from_secs(15);

@@ -10,9 +10,9 @@ use ecconfigd_replication::{Observation, Outbox, OutboxChange};
 use ecconfigd_repository::{Head, RevisionFacts, Subcluster};
 use strum::VariantArray;
 
-use crate::server::app::App;
-use crate::server::fleet::{self, FleetRow, NodeCondition};
-use crate::server::node_reports::AllReports;
+use crate::app::App;
+use crate::fleet::{self, FleetRow, NodeCondition};
+use crate::node_reports::AllReports;
 
 /// More new revisions than this are one event.
 const MAX_SINGLE_COMMITS: u64 = 20;

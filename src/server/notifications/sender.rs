@@ -8,7 +8,7 @@ use ecconfigd_notify::{Event, EventReceiver};
 use ecconfigd_replication::{Notification, OutboxChange};
 use tokio::task::{self, JoinSet};
 
-use crate::server::app::App;
+use crate::app::App;
 
 /// The pause after the first attempt, which doubles up to the second value.
 const PAUSES: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(600)];

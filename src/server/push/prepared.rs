@@ -7,8 +7,8 @@ use ecconfigd_repository::{
 };
 
 use super::{Push, Pushed};
-use crate::server::error::Error;
-use crate::server::push_options::PushOptions;
+use crate::error::Error;
+use crate::push_options::PushOptions;
 
 impl Push<'_> {
     /// Commits a change that the server itself has prepared. It is judged and logged like a push.
@@ -16,7 +16,7 @@ impl Push<'_> {
     ///
     /// # Errors
     /// If the change is refused or could not be committed.
-    pub(in crate::server) fn commit(&self, prepared: &PreparedChange) -> Result<(), Error> {
+    pub(crate) fn commit(&self, prepared: &PreparedChange) -> Result<(), Error> {
         let PreparedChange { change, quarantine } = prepared;
         let command = |RefUpdate { name, old, new }| RefCommand { old, new, name };
         let commands: Vec<RefCommand> = change.updates.iter().cloned().map(command).collect();
@@ -33,7 +33,7 @@ impl Push<'_> {
     ///
     /// # Errors
     /// If one is refused, or they could not be committed.
-    pub(in crate::server) fn commit_commands(
+    pub(crate) fn commit_commands(
         &self,
         commands: &[RefCommand],
         quarantine: Option<&Quarantine>,

@@ -9,7 +9,7 @@ use ecconfigd_repository::{Pusher, Quarantine, SubclusterName};
 use tokio::sync::OwnedMutexGuard;
 
 use super::{FETCH_FIRST, Push};
-use crate::server::push_options::PushOptions;
+use crate::push_options::PushOptions;
 
 /// How often a commit is rebased because others come through other members meanwhile.
 const MAX_ATTEMPTS: usize = 20;
@@ -18,15 +18,10 @@ const TURN_TIME: Duration = Duration::from_secs(20);
 
 /// Who waits to commit to each subcluster. tokio's lock is handed on in the order of arrival.
 #[derive(Default)]
-pub(in crate::server) struct CommitQueues(
-    Mutex<HashMap<SubclusterName, Arc<tokio::sync::Mutex<()>>>>,
-);
+pub(crate) struct CommitQueues(Mutex<HashMap<SubclusterName, Arc<tokio::sync::Mutex<()>>>>);
 
 impl CommitQueues {
-    pub(in crate::server) async fn turn(
-        &self,
-        name: &SubclusterName,
-    ) -> Option<OwnedMutexGuard<()>> {
+    pub(crate) async fn turn(&self, name: &SubclusterName) -> Option<OwnedMutexGuard<()>> {
         let queue = self
             .0
             .lock()

@@ -15,9 +15,9 @@ use super::journal::tell;
 use super::orders::{newest, propose, rollouts_of};
 use super::progress::{count_nodes, has_registered_node, node_state, trusted_reports};
 use super::watched::Watched;
-use crate::server::app::App;
-use crate::server::node_reports::ReceivedReport;
-use crate::server::subclusters::ChangeListener;
+use crate::app::App;
+use crate::node_reports::ReceivedReport;
+use crate::subclusters::ChangeListener;
 
 /// How often the nodes are looked at while a revision is on its way.
 const ACTIVE_INTERVAL: Duration = Duration::from_millis(500);
@@ -25,7 +25,7 @@ const ACTIVE_INTERVAL: Duration = Duration::from_millis(500);
 const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Drives the rollouts of all subclusters whenever this server leads, for as long as the process runs.
-pub(in crate::server) async fn drive(app: Arc<App>) {
+pub(crate) async fn drive(app: Arc<App>) {
     let mut seen: HashMap<String, Watched> = HashMap::new();
     loop {
         // Listens before it looks, so that no change between the two is missed.

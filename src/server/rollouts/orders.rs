@@ -7,14 +7,14 @@ use ecconfigd_repository::{
 };
 use ecconfigd_validation::requested_plan;
 
-use crate::server::app::App;
+use crate::app::App;
 
 /// Has all nodes keep what they have when the live configuration is about to move, if revisions go out in waves. The
 /// leader then decides who gets the new one. Blocks.
 ///
 /// # Errors
 /// If the settings cannot be read, the request does not fit them, or the state could not be changed.
-pub(in crate::server) fn hold_nodes(
+pub(crate) fn hold_nodes(
     app: &App,
     subcluster: &Subcluster,
     boot: &RefCommand,
@@ -40,7 +40,7 @@ pub(in crate::server) fn hold_nodes(
 ///
 /// # Errors
 /// If the state could not be changed.
-pub(in crate::server) fn skip_waves(
+pub(crate) fn skip_waves(
     app: &App,
     subcluster: &Subcluster,
     commit: Id,
@@ -56,7 +56,7 @@ pub(in crate::server) fn skip_waves(
 ///
 /// # Errors
 /// If the state could not be changed.
-pub(in crate::server) fn unhold(app: &App, node: &str, author: &Author) -> Result<(), Error> {
+pub(crate) fn unhold(app: &App, node: &str, author: &Author) -> Result<(), Error> {
     for name in app.store.names() {
         let Some(Ok(subcluster)) = app.store.get_if_open(name.as_str()) else { continue };
         change(app, &subcluster, author, |rollouts, _| {
@@ -87,7 +87,7 @@ fn change(
 ///
 /// # Errors
 /// If it could not be committed.
-pub(in crate::server) fn propose(
+pub(crate) fn propose(
     app: &App,
     subcluster: &Subcluster,
     next: Rollouts,

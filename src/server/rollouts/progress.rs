@@ -9,9 +9,9 @@ use ecconfigd_replication::NodeKey;
 use ecconfigd_repository::Subcluster;
 
 use super::watched::Watched;
-use crate::server::app::App;
-use crate::server::limits::NODE_GONE_AFTER;
-use crate::server::node_reports::{AllReports, ReceivedReport, ReloadResult, Timestamp};
+use crate::app::App;
+use crate::limits::NODE_GONE_AFTER;
+use crate::node_reports::{AllReports, ReceivedReport, ReloadResult, Timestamp};
 
 /// The reports that count. Where nodes have keys, anybody with the password that the others share could stop a rollout.
 /// Held nodes take no part.

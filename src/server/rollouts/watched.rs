@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use ecconfigd_fleet::rollout::{Rollout, Target};
 
-use crate::server::node_reports::{ReceivedReport, Timestamp};
+use crate::node_reports::{ReceivedReport, Timestamp};
 
 /// A node that does not wait for changes asks within this time.
 const NEXT_QUESTION: Duration = Duration::from_secs(120);

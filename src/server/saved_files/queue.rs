@@ -12,19 +12,19 @@ use tokio::sync::Notify;
 use tokio::sync::oneshot::{self, Sender};
 
 use super::pace::Pace;
-use crate::server::app::App;
-use crate::server::caller::Caller;
-use crate::server::error::Error;
-use crate::server::limits::MAX_SAVED_TOGETHER;
-use crate::server::push::Push;
-use crate::server::quota::QuotaShare;
+use crate::app::App;
+use crate::caller::Caller;
+use crate::error::Error;
+use crate::limits::MAX_SAVED_TOGETHER;
+use crate::push::Push;
+use crate::quota::QuotaShare;
 
 /// How often a commit is made again because another server has committed meanwhile.
 const MAX_ATTEMPTS: usize = 50;
 
 /// The files that wait, by what they have in common.
 #[derive(Default)]
-pub(in crate::server) struct SaveQueue {
+pub(crate) struct SaveQueue {
     /// There is an entry while somebody commits the files in it.
     waiting: Mutex<HashMap<Together, Vec<Waiting>>>,
     paces: Mutex<HashMap<Together, Pace>>,

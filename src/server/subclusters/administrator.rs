@@ -6,9 +6,9 @@ use ecconfigd_repository::{
     Applied, Author, Operation, Quarantine, SubclusterChange, SubclusterName,
 };
 
-use crate::server::app::App;
-use crate::server::caller::Caller;
-use crate::server::error::Error;
+use crate::app::App;
+use crate::caller::Caller;
+use crate::error::Error;
 
 /// An administrator who changes subclusters.
 #[derive(Clone)]

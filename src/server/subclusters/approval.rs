@@ -10,12 +10,12 @@ use serde::Deserialize;
 
 use super::administrator::Administrator;
 use super::proposals::{ProposalStatus, find};
-use crate::server::error::Error;
-use crate::server::json;
-use crate::server::push::Push;
-use crate::server::push_options::PushOptions;
-use crate::server::request_body::RequestBody;
-use crate::server::response::Body;
+use crate::error::Error;
+use crate::json;
+use crate::push::Push;
+use crate::push_options::PushOptions;
+use crate::request_body::RequestBody;
+use crate::response::Body;
 
 /// How often an approval is tried, because others commit or approve at the same moment.
 const MAX_ATTEMPTS: usize = 6;

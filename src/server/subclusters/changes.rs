@@ -6,15 +6,15 @@ use std::task::Poll;
 
 use tokio::sync::futures::OwnedNotified;
 
-use crate::server::app::App;
+use crate::app::App;
 
 /// Everything that can change the state of some subclusters, from the moment when this was made.
 /// Nothing runs while nothing changes.
-pub(in crate::server) struct ChangeListener(Vec<Pin<Box<OwnedNotified>>>);
+pub(crate) struct ChangeListener(Vec<Pin<Box<OwnedNotified>>>);
 
 impl ChangeListener {
     /// Listens for changes of these subclusters, or of all if none is named.
-    pub(in crate::server) fn new(app: &App, names: &[String]) -> Self {
+    pub(crate) fn new(app: &App, names: &[String]) -> Self {
         let store = &app.store;
         let mut sources = vec![Box::pin(store.changed())];
         let mut add = |name: &str| {
@@ -31,7 +31,7 @@ impl ChangeListener {
     }
 
     /// Returns when something may have changed.
-    pub(in crate::server) async fn changed(&mut self) {
+    pub(crate) async fn changed(&mut self) {
         poll_fn(|context| {
             let mut polled = self.0.iter_mut().map(|source| source.as_mut().poll(context));
             if polled.any(|polled| polled.is_ready()) { Poll::Ready(()) } else { Poll::Pending }

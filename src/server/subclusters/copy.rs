@@ -6,11 +6,11 @@ use serde::Deserialize;
 
 use super::administrator::{Administrator, new_name};
 use super::{create, status};
-use crate::server::error::Error;
-use crate::server::json;
-use crate::server::push::Push;
-use crate::server::request_body::RequestBody;
-use crate::server::response::Body;
+use crate::error::Error;
+use crate::json;
+use crate::push::Push;
+use crate::request_body::RequestBody;
+use crate::response::Body;
 
 /// How often a copy is made again because somebody has committed to the destination meanwhile.
 const MAX_ATTEMPTS: usize = 5;

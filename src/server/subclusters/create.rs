@@ -7,8 +7,8 @@ use hyper::{Response, StatusCode};
 
 use super::administrator::{Administrator, new_name};
 use super::status;
-use crate::server::error::Error;
-use crate::server::response::Body;
+use crate::error::Error;
+use crate::response::Body;
 
 /// Creates the subcluster.
 ///

@@ -8,9 +8,9 @@ use serde_json::json;
 
 use super::administrator::{Administrator, new_name};
 use super::{create, status};
-use crate::server::error::Error;
-use crate::server::json;
-use crate::server::response::Body;
+use crate::error::Error;
+use crate::json;
+use crate::response::Body;
 
 /// The subcluster that nodes get if nobody says otherwise.
 const DEFAULT: &str = "default";

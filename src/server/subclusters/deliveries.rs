@@ -7,12 +7,12 @@ use ecconfigd_repository::Subcluster;
 use hyper::{Response, StatusCode};
 use serde::Serialize;
 
-use crate::server::app::App;
-use crate::server::caller::Caller;
-use crate::server::error::Error;
-use crate::server::json;
-use crate::server::node_reports::RevisionDelivery;
-use crate::server::response::Body;
+use crate::app::App;
+use crate::caller::Caller;
+use crate::error::Error;
+use crate::json;
+use crate::node_reports::RevisionDelivery;
+use crate::response::Body;
 
 /// The times of one revision. All are milliseconds from when a server made it known until nodes said that they run
 /// it, and none if no node has.

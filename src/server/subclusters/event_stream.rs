@@ -16,14 +16,14 @@ use tokio::time::{Instant, timeout_at};
 
 use super::long_poll::wait_for_change;
 use super::status_list::status_list;
-use crate::server::app::App;
-use crate::server::caller::Caller;
-use crate::server::conditional::TaggedContent;
-use crate::server::error::Error;
-use crate::server::limits::{KEEP_ALIVE_INTERVAL, MAX_EVENT_STREAM};
-use crate::server::node_identity;
-use crate::server::quota::QuotaShare;
-use crate::server::response::{Body, EVENTS, answer};
+use crate::app::App;
+use crate::caller::Caller;
+use crate::conditional::TaggedContent;
+use crate::error::Error;
+use crate::limits::{KEEP_ALIVE_INTERVAL, MAX_EVENT_STREAM};
+use crate::node_identity;
+use crate::quota::QuotaShare;
+use crate::response::{Body, EVENTS, answer};
 
 /// A comment, which tells nothing but that the connection is alive.
 const COMMENT: &[u8] = b":\n\n";
@@ -55,7 +55,7 @@ pub(super) fn respond(
 ///
 /// # Errors
 /// [`Error::Busy`] if too many requests wait.
-pub(in crate::server) fn all_events(
+pub(crate) fn all_events(
     app: &Arc<App>,
     caller: &Caller,
     headers: &HeaderMap,

@@ -7,9 +7,9 @@ use tokio::time::sleep;
 
 use super::changes::ChangeListener;
 use super::status_list::status_list;
-use crate::server::app::App;
-use crate::server::conditional::TaggedContent;
-use crate::server::error::Error;
+use crate::app::App;
+use crate::conditional::TaggedContent;
+use crate::error::Error;
 
 /// Returns the state of these subclusters as soon as it has another tag than `known`, and the
 /// unchanged state when the time is over or the server stops.

@@ -9,12 +9,12 @@ use hyper::{Request, Response, StatusCode};
 use serde::{Deserialize, Serialize};
 
 use super::administrator::Administrator;
-use crate::server::app::App;
-use crate::server::caller::Caller;
-use crate::server::error::Error;
-use crate::server::json;
-use crate::server::request_body::RequestBody;
-use crate::server::response::Body;
+use crate::app::App;
+use crate::caller::Caller;
+use crate::error::Error;
+use crate::json;
+use crate::request_body::RequestBody;
+use crate::response::Body;
 
 /// The body of a request for an override: the member that is meant.
 #[derive(Deserialize)]

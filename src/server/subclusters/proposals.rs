@@ -8,11 +8,11 @@ use ecconfigd_validation::CommitRules;
 use hyper::{Response, StatusCode};
 use serde::Serialize;
 
-use crate::server::app::App;
-use crate::server::caller::Caller;
-use crate::server::error::Error;
-use crate::server::response::Body;
-use crate::server::{json, node_identity};
+use crate::app::App;
+use crate::caller::Caller;
+use crate::error::Error;
+use crate::response::Body;
+use crate::{json, node_identity};
 
 /// Maximum number of proposals of one subcluster that are listed.
 const MAX_LISTED: usize = 200;

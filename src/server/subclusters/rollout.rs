@@ -9,29 +9,29 @@ use hyper::{Method, Request, Response, StatusCode};
 use serde::{Deserialize, Serialize};
 
 use super::administrator::Administrator;
-use crate::server::app::App;
-use crate::server::caller::Caller;
-use crate::server::error::Error;
-use crate::server::request_body::RequestBody;
-use crate::server::response::Body;
-use crate::server::{json, rollouts};
+use crate::app::App;
+use crate::caller::Caller;
+use crate::error::Error;
+use crate::request_body::RequestBody;
+use crate::response::Body;
+use crate::{json, rollouts};
 
 /// How often an order is given again because the leader has just decided something.
 const MAX_ATTEMPTS: usize = 10;
 
 /// The state, as clients are told.
 #[derive(Serialize)]
-pub(in crate::server) struct RolloutStatus {
+pub(crate) struct RolloutStatus {
     /// The newest revision; none in an empty repository.
     revision: Option<u64>,
     commit: Option<Id>,
     /// `none` if revisions go to all nodes at once, `finished`, `running`, `paused` or `stopped`.
-    pub(in crate::server) state: &'static str,
+    pub(crate) state: &'static str,
     /// Why it has stopped.
-    pub(in crate::server) reason: Option<String>,
+    pub(crate) reason: Option<String>,
     /// The current wave, from 1, and how many there are.
-    pub(in crate::server) wave: Option<usize>,
-    pub(in crate::server) waves: Option<usize>,
+    pub(crate) wave: Option<usize>,
+    pub(crate) waves: Option<usize>,
     /// The newest revision that is for all nodes.
     finished: Option<u64>,
 }
@@ -60,7 +60,7 @@ enum RolloutOrder {
 }
 
 impl RolloutStatus {
-    pub(in crate::server) fn of(snapshot: &repository::Snapshot) -> Self {
+    pub(crate) fn of(snapshot: &repository::Snapshot) -> Self {
         let rollouts = snapshot.overrides.rollouts.as_ref();
         let head = snapshot.head.map(|head| head.commit);
         // How the revision before has fared says nothing of one that the leader has not taken up yet.
@@ -171,7 +171,7 @@ async fn present_revision(
 ///
 /// # Errors
 /// If it makes no sense now, or could not be committed.
-pub(in crate::server) fn give_order(
+pub(crate) fn give_order(
     (app, caller): (&App, &Caller),
     subcluster: &repository::Subcluster,
     what: &str,

@@ -1,11 +1,11 @@
 //! The addresses below `/subclusters`.
 
 use super::status_query::StatusQuery;
-use crate::server::error::Error;
+use crate::error::Error;
 
 /// An address below `/subclusters`.
 #[derive(Debug, PartialEq, Eq)]
-pub(in crate::server) enum SubclustersRoute {
+pub(crate) enum SubclustersRoute {
     /// `/subclusters?name=NAME&name=…`: the state of these, or of all if none is named.
     Status(Box<StatusQuery>),
     /// `/subclusters/NAME…`: something of one.
@@ -14,7 +14,7 @@ pub(in crate::server) enum SubclustersRoute {
 
 /// What is asked of one subcluster.
 #[derive(Debug, PartialEq, Eq)]
-pub(in crate::server) enum SubclusterResource {
+pub(crate) enum SubclusterResource {
     /// `/subclusters/NAME`
     Status,
     /// `/subclusters/NAME/undelete`
@@ -44,7 +44,7 @@ impl SubclustersRoute {
     ///
     /// # Errors
     /// [`Error::NoRoute`] if there is no such address, and those of [`StatusQuery::parse`].
-    pub(in crate::server) fn parse(below: &str, query: Option<&str>) -> Result<Self, Error> {
+    pub(crate) fn parse(below: &str, query: Option<&str>) -> Result<Self, Error> {
         let Some(below) = below.strip_prefix('/') else {
             return match below {
                 "" => StatusQuery::parse(query).map(|query| Self::Status(query.into())),

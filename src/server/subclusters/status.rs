@@ -8,11 +8,11 @@ use ecconfigd_repository::{RUNNING, Snapshot};
 use hyper::{Request, Response, StatusCode};
 use serde::Serialize;
 
-use crate::server::app::App;
-use crate::server::error::{Error, unreadable};
-use crate::server::json;
-use crate::server::query::parameters;
-use crate::server::response::Body;
+use crate::app::App;
+use crate::error::{Error, unreadable};
+use crate::json;
+use crate::query::parameters;
+use crate::response::Body;
 
 /// One subcluster.
 #[derive(Serialize)]

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use tokio::task;
 
 use super::status::SubclusterStatus;
-use crate::server::app::App;
-use crate::server::conditional::TaggedContent;
-use crate::server::error::Error;
-use crate::server::json;
+use crate::app::App;
+use crate::conditional::TaggedContent;
+use crate::error::Error;
+use crate::json;
 
 /// The state of these subclusters as JSON, or of all if none is named; as it is for this node, if one asks that
 /// follows rollouts. Never blocks.

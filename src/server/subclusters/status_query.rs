@@ -11,22 +11,22 @@ use hyper::{Method, Request, Response};
 use super::event_stream;
 use super::long_poll::wait_for_change;
 use super::status_list::status_list;
-use crate::server::answer_quota::CountedStream;
-use crate::server::app::App;
-use crate::server::caller::Caller;
-use crate::server::cross_site::is_no_browser;
-use crate::server::error::Error;
-use crate::server::limits::{MAX_LONG_POLL, MAX_QUERY_SUBCLUSTERS};
-use crate::server::member_list::{self, MemberListTag};
-use crate::server::node_identity;
-use crate::server::node_reports::NodeReport;
-use crate::server::query::{parameter, parameters};
-use crate::server::request_body::RequestBody;
-use crate::server::response::{Body, JSON};
+use crate::answer_quota::CountedStream;
+use crate::app::App;
+use crate::caller::Caller;
+use crate::cross_site::is_no_browser;
+use crate::error::Error;
+use crate::limits::{MAX_LONG_POLL, MAX_QUERY_SUBCLUSTERS};
+use crate::member_list::{self, MemberListTag};
+use crate::node_identity;
+use crate::node_reports::NodeReport;
+use crate::query::{parameter, parameters};
+use crate::request_body::RequestBody;
+use crate::response::{Body, JSON};
 
 /// A question for the state of subclusters.
 #[derive(Debug, PartialEq, Eq)]
-pub(in crate::server) struct StatusQuery {
+pub(crate) struct StatusQuery {
     /// The subclusters that are meant; all if none is named.
     pub(super) names: Vec<String>,
     /// How long the answer may take if there is nothing new.

@@ -17,7 +17,7 @@ use ecconfigd_base::print::harmless;
 {%- else if class.is_empty() %}{{ text }}
 {%- else %}<span class="{{ class }}">{{ text }}</span>{% endif %}"#
 )]
-pub(in crate::server::console) struct Phrase {
+pub(in crate::console) struct Phrase {
     text: String,
     href: Option<String>,
     class: &'static str,
@@ -38,16 +38,16 @@ impl From<String> for Phrase {
 }
 
 impl Phrase {
-    pub(in crate::server::console) fn link(text: impl Display, href: String) -> Self {
+    pub(in crate::console) fn link(text: impl Display, href: String) -> Self {
         Self { href: Some(href), ..text.to_string().into() }
     }
 
-    pub(in crate::server::console) fn marked(class: &'static str, text: &str) -> Self {
+    pub(in crate::console) fn marked(class: &'static str, text: &str) -> Self {
         Self { class, ..text.into() }
     }
 
     /// Adds a bar of these classes and numbers. One of thousands is still seen.
-    pub(in crate::server::console) fn with_bar(self, parts: &[(&'static str, usize)]) -> Self {
+    pub(in crate::console) fn with_bar(self, parts: &[(&'static str, usize)]) -> Self {
         let all = parts.iter().map(|(_, count)| count).sum::<usize>().max(1);
         let ends = parts.iter().scan(0, |end, (class, count)| {
             *end += (100 * count).div_ceil(all).max(2);
@@ -66,14 +66,14 @@ pub(super) fn shown(text: &str) -> String {
 
 #[derive(Template)]
 #[template(ext = "html", source = "<h2>{{ phrase|safe }}</h2>")]
-pub(in crate::server::console) struct Heading {
-    pub(in crate::server::console) phrase: Phrase,
+pub(in crate::console) struct Heading {
+    pub(in crate::console) phrase: Phrase,
 }
 
 #[derive(Template)]
 #[template(ext = "html", source = "<pre>{{ text|safe }}</pre>")]
-pub(in crate::server::console) struct Preformatted {
-    pub(in crate::server::console) text: Phrase,
+pub(in crate::console) struct Preformatted {
+    pub(in crate::console) text: Phrase,
 }
 
 #[derive(Template)]
@@ -83,21 +83,21 @@ pub(in crate::server::console) struct Preformatted {
 {%- if !phrases.is_empty() %}<p class="{{ class }}"{% if class.contains("alert") %} role="alert"{% endif %}>
 {%- for phrase in phrases %}{{ phrase|safe }} {% endfor %}</p>{% endif %}"#
 )]
-pub(in crate::server::console) struct Paragraph {
+pub(in crate::console) struct Paragraph {
     class: &'static str,
     phrases: Vec<Phrase>,
 }
 
 impl Paragraph {
-    pub(in crate::server::console) fn of(text: &str) -> Self {
+    pub(in crate::console) fn of(text: &str) -> Self {
         Self::marked("", text)
     }
 
-    pub(in crate::server::console) fn marked(class: &'static str, text: &str) -> Self {
+    pub(in crate::console) fn marked(class: &'static str, text: &str) -> Self {
         Self { class, phrases: vec![text.into()] }
     }
 
-    pub(in crate::server::console) fn links(phrases: impl IntoIterator<Item = Phrase>) -> Self {
+    pub(in crate::console) fn links(phrases: impl IntoIterator<Item = Phrase>) -> Self {
         Self { class: "links", phrases: phrases.into_iter().collect() }
     }
 }
@@ -112,13 +112,13 @@ impl Paragraph {
 {% for row in rows %}<tr>{% for cell in row %}<td data-label="{{ head[loop.index0] }}">{{ cell|safe }}</td>{% endfor %}</tr>
 {% endfor %}</tbody></table>{% endif %}"#
 )]
-pub(in crate::server::console) struct HtmlTable {
+pub(in crate::console) struct HtmlTable {
     head: Vec<&'static str>,
     rows: Vec<Vec<Phrase>>,
 }
 
 impl HtmlTable {
-    pub(in crate::server::console) fn new<const N: usize>(
+    pub(in crate::console) fn new<const N: usize>(
         head: [&'static str; N],
         rows: impl IntoIterator<Item = [Phrase; N]>,
     ) -> Self {
@@ -131,15 +131,13 @@ impl HtmlTable {
     ext = "html",
     source = "<dl>{% for (label, value) in facts %}<dt>{{ label }}</dt><dd>{{ value|safe }}</dd>{% endfor %}</dl>"
 )]
-pub(in crate::server::console) struct FactList {
+pub(in crate::console) struct FactList {
     facts: Vec<(&'static str, Phrase)>,
 }
 
 impl FactList {
     /// Those without a text are left out.
-    pub(in crate::server::console) fn new(
-        facts: impl IntoIterator<Item = (&'static str, Phrase)>,
-    ) -> Self {
+    pub(in crate::console) fn new(facts: impl IntoIterator<Item = (&'static str, Phrase)>) -> Self {
         Self { facts: facts.into_iter().filter(|(_, value)| !value.text.is_empty()).collect() }
     }
 }

@@ -17,7 +17,7 @@ const MAX_LINE: usize = 2_000;
 const MAX_NOTES: usize = 3;
 
 /// A text, ready to give its lines.
-pub(in crate::server::console) struct SourceFile<'a> {
+pub(in crate::console) struct SourceFile<'a> {
     pub(super) text: &'a str,
     /// Where each line begins.
     starts: Vec<usize>,
@@ -34,7 +34,7 @@ pub(in crate::server::console) struct SourceFile<'a> {
 {%- for (is_marked, piece) in pieces %}{% if *is_marked %}<mark>{{ piece|safe }}</mark>{% else %}{{ piece|safe }}{% endif %}{% endfor -%}
 {%- for note in notes %}<em>{{ note }}</em>{% endfor %}</code>"#
 )]
-pub(in crate::server::console) struct SourceLine {
+pub(in crate::console) struct SourceLine {
     number: usize,
     pieces: Vec<(bool, Phrase)>,
     notes: Vec<String>,
@@ -49,13 +49,13 @@ pub(in crate::server::console) struct SourceLine {
 <div class="line" id="L{{ line.number }}">{{ line|safe }}</div>
 {% endfor %}</div>"#
 )]
-pub(in crate::server::console) struct SourceLines {
-    pub(in crate::server::console) lines: Vec<(Option<Phrase>, SourceLine)>,
+pub(in crate::console) struct SourceLines {
+    pub(in crate::console) lines: Vec<(Option<Phrase>, SourceLine)>,
 }
 
 impl<'a> SourceFile<'a> {
     /// `path` has the name of the subcluster in front.
-    pub(in crate::server::console) fn new(path: &str, text: &'a str) -> Self {
+    pub(in crate::console) fn new(path: &str, text: &'a str) -> Self {
         let starts = text
             .split_inclusive('\n')
             .scan(0, |at, line| Some(std::mem::replace(at, *at + line.len())));
@@ -72,12 +72,12 @@ impl<'a> SourceFile<'a> {
         }
     }
 
-    pub(in crate::server::console) fn count_lines(&self) -> usize {
+    pub(in crate::console) fn count_lines(&self) -> usize {
         self.starts.len()
     }
 
     /// The indexes of the lines of which the checks say something.
-    pub(in crate::server::console) fn noted_lines(&self) -> impl Iterator<Item = usize> {
+    pub(in crate::console) fn noted_lines(&self) -> impl Iterator<Item = usize> {
         self.diagnostics.iter().filter_map(|it| self.index_of(it))
     }
 
@@ -90,11 +90,7 @@ impl<'a> SourceFile<'a> {
     }
 
     /// The line with this index, in which these bytes are marked.
-    pub(in crate::server::console) fn line(
-        &self,
-        index: usize,
-        marked: Range<usize>,
-    ) -> SourceLine {
+    pub(in crate::console) fn line(&self, index: usize, marked: Range<usize>) -> SourceLine {
         let (start, whole) = (self.starts[index], self.text_of(index));
         let text = &whole[..whole.floor_char_boundary(MAX_LINE)];
         let (mut pieces, mut at) = (Vec::new(), 0);

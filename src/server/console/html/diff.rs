@@ -9,7 +9,7 @@ use git2::{DiffOptions, Patch};
 use super::code::{SourceFile, SourceLine};
 
 /// The rows of a difference, before any of them is made.
-pub(in crate::server::console) struct DiffRows<'a> {
+pub(in crate::console) struct DiffRows<'a> {
     files: [SourceFile<'a>; 2],
     rows: Vec<RowIndexes>,
 }
@@ -40,11 +40,7 @@ struct DiffTable {
 impl<'a> DiffRows<'a> {
     /// # Errors
     /// If libgit2 has no memory.
-    pub(in crate::server::console) fn new(
-        path: &str,
-        old: &'a str,
-        new: &'a str,
-    ) -> Result<Self, Error> {
+    pub(in crate::console) fn new(path: &str, old: &'a str, new: &'a str) -> Result<Self, Error> {
         let patch = Patch::from_buffers(
             old.as_bytes(),
             None,
@@ -77,12 +73,12 @@ impl<'a> DiffRows<'a> {
         Ok(Self { files: [old, new].map(|text| SourceFile::new(path, text)), rows })
     }
 
-    pub(in crate::server::console) fn count(&self) -> usize {
+    pub(in crate::console) fn count(&self) -> usize {
         self.rows.len()
     }
 
     /// These of the rows.
-    pub(in crate::server::console) fn block(&self, range: Range<usize>) -> impl Template + use<> {
+    pub(in crate::console) fn block(&self, range: Range<usize>) -> impl Template + use<> {
         let [old, new] = &self.files;
         let row = |&RowIndexes { is_changed, lines: [before, after] }: &RowIndexes| {
             let both = before

@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use askama::Template;
 
-use crate::server::console::parameters::address;
+use crate::console::parameters::address;
 
 /// Browsers drop the line feed behind the tag of a text area, so one at the beginning of a file stays.
 #[derive(Template)]
@@ -23,7 +23,7 @@ use crate::server::console::parameters::address;
 {% endif %}</label>{% endif %}{% endfor %}
 {% for (value, label) in buttons %}<button name="do" value="{{ value }}">{{ label }}</button> {% endfor %}</form>"#
 )]
-pub(in crate::server::console) struct HtmlForm {
+pub(in crate::console) struct HtmlForm {
     method: &'static str,
     action: String,
     fields: Vec<Field>,
@@ -46,17 +46,17 @@ impl Field {
 
 impl HtmlForm {
     /// One that leads to a page.
-    pub(in crate::server::console) fn get(page: &str) -> Self {
+    pub(in crate::console) fn get(page: &str) -> Self {
         Self { method: "get", action: address(page, &[]), fields: Vec::new(), buttons: Vec::new() }
     }
 
     /// One that changes something.
-    pub(in crate::server::console) fn post(page: &str, token: &str) -> Self {
+    pub(in crate::console) fn post(page: &str, token: &str) -> Self {
         Self { method: "post", ..Self::get(page) }.hidden("token", token)
     }
 
     /// `kind` is a type of `input`, or `area`.
-    pub(in crate::server::console) fn field(
+    pub(in crate::console) fn field(
         mut self,
         kind: &'static str,
         name: &'static str,
@@ -73,15 +73,11 @@ impl HtmlForm {
         self
     }
 
-    pub(in crate::server::console) fn hidden(
-        self,
-        name: &'static str,
-        value: impl Display,
-    ) -> Self {
+    pub(in crate::console) fn hidden(self, name: &'static str, value: impl Display) -> Self {
         self.field("hidden", name, "", value)
     }
 
-    pub(in crate::server::console) fn select(
+    pub(in crate::console) fn select(
         mut self,
         name: &'static str,
         label: &'static str,
@@ -93,11 +89,7 @@ impl HtmlForm {
         self
     }
 
-    pub(in crate::server::console) fn button(
-        mut self,
-        value: &'static str,
-        label: &'static str,
-    ) -> Self {
+    pub(in crate::console) fn button(mut self, value: &'static str, label: &'static str) -> Self {
         self.buttons.push((value, label));
         self
     }

@@ -5,16 +5,16 @@ use hyper::header::{CONTENT_SECURITY_POLICY, HeaderValue, REFERRER_POLICY};
 use hyper::{Response, StatusCode};
 
 use super::{Heading, Paragraph};
-use crate::server::console::login::Visitor;
-use crate::server::error::Error;
-use crate::server::file::redirect;
-use crate::server::response::{Body, answer, full};
+use crate::console::login::Visitor;
+use crate::error::Error;
+use crate::file::redirect;
+use crate::response::{Body, answer, full};
 
 const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src data:; \
                       form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
 /// A page that is being made.
-pub(in crate::server::console) struct Page {
+pub(in crate::console) struct Page {
     title: String,
     status: StatusCode,
     is_live: bool,
@@ -48,44 +48,44 @@ struct Frame<'a> {
 }
 
 impl Page {
-    pub(in crate::server::console) fn new(title: impl Into<String>) -> Self {
+    pub(in crate::console) fn new(title: impl Into<String>) -> Self {
         Self { title: title.into(), status: StatusCode::OK, is_live: false, blocks: String::new() }
     }
 
     /// One that updates itself.
-    pub(in crate::server::console) fn live(title: impl Into<String>) -> Self {
+    pub(in crate::console) fn live(title: impl Into<String>) -> Self {
         Self { is_live: true, ..Self::new(title) }
     }
 
-    pub(in crate::server::console) fn of_error(error: &Error) -> Self {
+    pub(in crate::console) fn of_error(error: &Error) -> Self {
         let mut page = Self::new(error.status().canonical_reason().unwrap_or("Failed"));
         page.fail(error.status(), &error.public());
         page
     }
 
-    pub(in crate::server::console) fn add(&mut self, block: impl Template) {
+    pub(in crate::console) fn add(&mut self, block: impl Template) {
         block.render_into(&mut self.blocks).expect("writing to a string cannot fail");
         self.blocks.push('\n');
     }
 
     /// Adds a block below a heading.
-    pub(in crate::server::console) fn section(&mut self, heading: &str, block: impl Template) {
+    pub(in crate::console) fn section(&mut self, heading: &str, block: impl Template) {
         self.add(Heading { phrase: heading.into() });
         self.add(block);
     }
 
     /// Says why something was not done.
-    pub(in crate::server::console) fn fail(&mut self, status: StatusCode, sentence: &str) {
+    pub(in crate::console) fn fail(&mut self, status: StatusCode, sentence: &str) {
         self.status = status;
         self.add(Paragraph::marked("alert", sentence));
     }
 
     /// The bytes of markup so far.
-    pub(in crate::server::console) fn bytes(&self) -> usize {
+    pub(in crate::console) fn bytes(&self) -> usize {
         self.blocks.len()
     }
 
-    pub(in crate::server::console) fn respond(&self, visitor: Option<&Visitor>) -> Response<Body> {
+    pub(in crate::console) fn respond(&self, visitor: Option<&Visitor>) -> Response<Body> {
         let html = Frame { page: self, visitor }.to_string();
         let mut response = answer(self.status, "text/html; charset=utf-8", full(html));
         response.headers_mut().insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY));
@@ -95,7 +95,7 @@ impl Page {
 }
 
 /// Has the browser get another page.
-pub(in crate::server::console) fn see_other(address: &str) -> Response<Body> {
+pub(in crate::console) fn see_other(address: &str) -> Response<Body> {
     let mut response = redirect(address);
     *response.status_mut() = StatusCode::SEE_OTHER;
     response

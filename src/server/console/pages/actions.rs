@@ -8,14 +8,14 @@ use hyper::Response;
 
 use super::changes::add_changes;
 use super::phrases::revisions;
-use crate::server::console::html::{HtmlForm, Page, Paragraph, see_other};
-use crate::server::console::parameters::address;
-use crate::server::console::visit::{Location, Visit};
-use crate::server::error::Error;
-use crate::server::push::Push;
-use crate::server::push_options::PushOptions;
-use crate::server::response::Body;
-use crate::server::subclusters::{RolloutStatus, give_order};
+use crate::console::html::{HtmlForm, Page, Paragraph, see_other};
+use crate::console::parameters::address;
+use crate::console::visit::{Location, Visit};
+use crate::error::Error;
+use crate::push::Push;
+use crate::push_options::PushOptions;
+use crate::response::Body;
+use crate::subclusters::{RolloutStatus, give_order};
 
 /// How many of the revisions that a rollback undoes are listed.
 const LISTED: usize = 50;

@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 use ecconfigd_repository::BrowsedPath;
 use ecconfigd_validation::counted;
 
-use crate::server::console::html::{DiffRows, Heading, HtmlForm, Page, Paragraph, Phrase};
-use crate::server::console::visit::{Location, Visit};
-use crate::server::error::Error;
+use crate::console::html::{DiffRows, Heading, HtmlForm, Page, Paragraph, Phrase};
+use crate::console::visit::{Location, Visit};
+use crate::error::Error;
 
 /// How many files a page compares.
 const FILES: usize = 20;

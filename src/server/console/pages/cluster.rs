@@ -5,9 +5,9 @@ use ecconfigd_base::print::utc;
 use ecconfigd_replication::{MemberStatus, Notification};
 
 use super::phrases::ago;
-use crate::server::console::html::{HtmlTable, Page, Paragraph, Phrase, Preformatted};
-use crate::server::console::visit::Visit;
-use crate::server::error::Error;
+use crate::console::html::{HtmlTable, Page, Paragraph, Phrase, Preformatted};
+use crate::console::visit::Visit;
+use crate::error::Error;
 
 /// How many rows a page has.
 const ROWS: usize = 100;

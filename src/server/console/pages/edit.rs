@@ -7,13 +7,11 @@ use hyper::Response;
 
 use super::actions::commit;
 use super::changes::ROWS;
-use crate::server::console::html::{
-    DiffRows, HtmlForm, Page, Paragraph, Phrase, SourceFile, SourceLines,
-};
-use crate::server::console::parameters::address;
-use crate::server::console::visit::{Location, Visit};
-use crate::server::error::Error;
-use crate::server::response::Body;
+use crate::console::html::{DiffRows, HtmlForm, Page, Paragraph, Phrase, SourceFile, SourceLines};
+use crate::console::parameters::address;
+use crate::console::visit::{Location, Visit};
+use crate::error::Error;
+use crate::response::Body;
 
 /// Maximum number of bytes of a file that can be edited.
 const MAX_FILE: usize = 128 << 10;

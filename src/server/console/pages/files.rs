@@ -4,11 +4,11 @@ use ecconfigd_repository::{self as repository, BrowsedPath, SearchHit};
 
 use super::edit::is_editable;
 use super::phrases::revision_link;
-use crate::server::console::html::{
+use crate::console::html::{
     FactList, HtmlForm, HtmlTable, Page, Paragraph, Phrase, SourceFile, SourceLines,
 };
-use crate::server::console::visit::{Location, Visit};
-use crate::server::error::Error;
+use crate::console::visit::{Location, Visit};
+use crate::error::Error;
 
 /// How many entries of a directory a page has.
 const ENTRIES: usize = 200;

@@ -4,10 +4,10 @@ use ecconfigd_base::print::utc;
 
 use super::files::add_lines;
 use super::phrases::revisions;
-use crate::server::console::html::{Page, Paragraph, Phrase};
-use crate::server::console::parameters::address;
-use crate::server::console::visit::Visit;
-use crate::server::error::Error;
+use crate::console::html::{Page, Paragraph, Phrase};
+use crate::console::parameters::address;
+use crate::console::visit::Visit;
+use crate::error::Error;
 
 /// How many revisions a page lists.
 const REVISIONS: usize = 50;

@@ -14,10 +14,10 @@ mod revision;
 
 use hyper::Response;
 
-use crate::server::console::html::Page;
-use crate::server::console::visit::{Need, Visit};
-use crate::server::error::Error;
-use crate::server::response::Body;
+use crate::console::html::Page;
+use crate::console::visit::{Need, Visit};
+use crate::error::Error;
+use crate::response::Body;
 
 type PageFunction = fn(&Visit) -> Result<Page, Error>;
 type ActionFunction = fn(&Visit) -> Result<Response<Body>, Error>;

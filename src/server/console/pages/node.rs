@@ -5,10 +5,10 @@ use ecconfigd_repository::{self as repository, BrowsedPath, MAX_TEXT, PathConten
 use ecconfigd_validation::{EDITS_FILE, RUNNING_FILE, drifted_options};
 
 use super::phrases::{self, ago, revision_of};
-use crate::server::console::html::{FactList, HtmlTable, Page, Paragraph, Phrase, Preformatted};
-use crate::server::console::visit::Visit;
-use crate::server::error::Error;
-use crate::server::fleet::{FleetRow, NodeCondition};
+use crate::console::html::{FactList, HtmlTable, Page, Paragraph, Phrase, Preformatted};
+use crate::console::visit::Visit;
+use crate::error::Error;
+use crate::fleet::{FleetRow, NodeCondition};
 
 /// How many machines with one name are shown.
 const MACHINES: usize = 4;

@@ -4,10 +4,10 @@ use ecconfigd_momentum::GLOBAL;
 use strum::VariantArray;
 
 use super::phrases::{self, ago, node_link, revision_of};
-use crate::server::console::html::{HtmlForm, HtmlTable, Page};
-use crate::server::console::visit::Visit;
-use crate::server::error::Error;
-use crate::server::fleet::{FleetRow, NodeCondition};
+use crate::console::html::{HtmlForm, HtmlTable, Page};
+use crate::console::visit::Visit;
+use crate::error::Error;
+use crate::fleet::{FleetRow, NodeCondition};
 
 /// How many nodes a page lists.
 const NODES: usize = 100;

@@ -11,13 +11,13 @@ use strum::VariantArray;
 
 use super::cluster::member_table;
 use super::phrases::{self, ago, node_link, revision_link};
-use crate::server::console::html::{HtmlTable, Page, Paragraph, Phrase};
-use crate::server::console::parameters::address;
-use crate::server::console::visit::Visit;
-use crate::server::error::Error;
-use crate::server::fleet::NodeCondition;
-use crate::server::fleet::{self, ConditionCounts};
-use crate::server::subclusters::RolloutStatus;
+use crate::console::html::{HtmlTable, Page, Paragraph, Phrase};
+use crate::console::parameters::address;
+use crate::console::visit::Visit;
+use crate::error::Error;
+use crate::fleet::NodeCondition;
+use crate::fleet::{self, ConditionCounts};
+use crate::subclusters::RolloutStatus;
 
 /// How many failed nodes are named, and how many proposals of a subcluster.
 const NAMED: usize = 5;

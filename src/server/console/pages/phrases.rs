@@ -5,11 +5,11 @@ use std::time::UNIX_EPOCH;
 use ecconfigd_base::print::utc;
 use ecconfigd_repository::{RevisionFacts, Snapshot};
 
-use crate::server::console::html::{HtmlTable, Page, Paragraph, Phrase};
-use crate::server::console::parameters::address;
-use crate::server::console::visit::Visit;
-use crate::server::fleet::{FleetRow, NodeCondition};
-use crate::server::subclusters::RolloutStatus;
+use crate::console::html::{HtmlTable, Page, Paragraph, Phrase};
+use crate::console::parameters::address;
+use crate::console::visit::Visit;
+use crate::fleet::{FleetRow, NodeCondition};
+use crate::subclusters::RolloutStatus;
 
 pub(super) fn revision_link(subcluster: &str, number: u64) -> Phrase {
     Phrase::link(

@@ -6,11 +6,11 @@ use ecconfigd_validation::{CommitRules, counted};
 
 use super::changes::add_changes;
 use super::{actions, phrases};
-use crate::server::console::html::{FactList, Page, Paragraph, Phrase, Preformatted};
-use crate::server::console::parameters::address;
-use crate::server::console::visit::{Location, Visit};
-use crate::server::error::Error;
-use crate::server::subclusters::RolloutStatus;
+use crate::console::html::{FactList, Page, Paragraph, Phrase, Preformatted};
+use crate::console::parameters::address;
+use crate::console::visit::{Location, Visit};
+use crate::error::Error;
+use crate::subclusters::RolloutStatus;
 
 pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     let at = visit.location()?;

@@ -9,6 +9,8 @@
 //! shares out memory, `work_pool` places for blocking work, `login_throttle` slows down guesses,
 //! and `delivery` notices clients that take nothing.
 
+#![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
+
 mod accept;
 mod answer_body;
 mod answer_quota;
@@ -29,8 +31,8 @@ mod file;
 mod file_body;
 mod file_cache;
 mod fleet;
-#[cfg(any(test, fuzzing))]
-pub(crate) mod fuzzing;
+#[doc(hidden)]
+pub mod fuzzing;
 mod git;
 mod health;
 mod host;
