@@ -59,7 +59,7 @@ fn the_page_on_logging_lists_every_field_and_no_other() {
     let mut logged = BTreeSet::new();
     // eccfg tells people at a terminal, not the journal.
     let server = sources(Path::new("src")).into_iter();
-    for file in server.filter(|file| !file.starts_with("src/node")) {
+    for file in server.filter(|file| !file.starts_with("src/eccfg")) {
         let source = fs::read_to_string(file).unwrap();
         for call in source.split("tracing::").skip(1).filter(|call| is_log_call(call)) {
             logged.extend(fields(call));
@@ -86,7 +86,7 @@ fn every_option_is_in_the_manual_page_and_no_other() {
     let told = helps.flat_map(|words| options(&help(ecconfigd, &words))).collect();
     assert_eq!(page_options("ecconfigd"), told);
     let eccfg = env!("CARGO_BIN_EXE_eccfg");
-    let commands = ecconfigd::node::command();
+    let commands = ecconfigd_eccfg::command();
     let helps = commands.get_subcommands().map(|command| format!("{} --help", command.get_name()));
     let told = helps.chain([
         "--help".to_owned(),
@@ -109,7 +109,7 @@ fn every_exit_code_is_in_the_manual_page_and_no_other() {
     // Commands that look after something end with 1 if it is not well.
     assert_eq!(exit_codes("ecconfigd"), numbers(codes.chain(["1;"])));
     let sources =
-        [include_str!("../src/node/error.rs"), include_str!("../src/node/remote/error.rs")];
+        [include_str!("../src/eccfg/error.rs"), include_str!("../src/eccfg/remote/error.rs")];
     let codes = sources.iter().flat_map(|source| {
         let body = source.split("fn exit_code").nth(1).unwrap().split("\n    }\n").next().unwrap();
         let codes = body.lines().filter_map(|line| line.split_once(" => "));

@@ -11,7 +11,7 @@ pub fn all() -> [(Command, &'static str); 4] {
             ecconfigd_tls::create_ssl_cert::Arguments::command(),
             include_str!("../../docs/man/create_ssl_cert.8"),
         ),
-        (ecconfigd::node::command(), include_str!("../../docs/man/eccfg.8")),
+        (ecconfigd_eccfg::command(), include_str!("../../docs/man/eccfg.8")),
         (ecconfigd_ctl(), include_str!("../../docs/man/ecconfigd_ctl.8")),
     ]
 }

@@ -10,7 +10,7 @@ use std::{env, fs, io};
 
 use clap_complete::env::{Bash, EnvCompleter, Fish, Zsh};
 use clap_complete::{Shell, generate};
-use ecconfigd::node::COMPLETION_VARIABLE;
+use ecconfigd_eccfg::COMPLETION_VARIABLE;
 
 /// Where the packages have eccfg, which the shell asks for completions.
 const ECCFG: &str = "/opt/msys/ecelerity/bin/eccfg";

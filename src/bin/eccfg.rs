@@ -1,8 +1,8 @@
-//! eccfg, the command on the nodes: see [`ecconfigd::node`].
+//! eccfg, the command on the nodes: see [`ecconfigd_eccfg`].
 
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
     ecconfigd_base::version::init(env!("ECCONFIGD_VERSION"));
-    ecconfigd::node::main()
+    ecconfigd_eccfg::main()
 }

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use ecconfigd::node::Credentials;
-use ecconfigd::node::remote::{Error, HeadsAnswer, HeadsQuery};
+use ecconfigd_eccfg::Credentials;
+use ecconfigd_eccfg::remote::{Error, HeadsAnswer, HeadsQuery};
 use git2::Oid;
 
 use crate::fake_server::{Fake, answer, json, text};

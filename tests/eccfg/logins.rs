@@ -5,8 +5,8 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use ecconfigd::node::password::store_service_password;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_eccfg::password::store_service_password;
 use tempfile::TempDir;
 
 use crate::fake_server::{Fake, answer, json};

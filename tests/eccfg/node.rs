@@ -4,10 +4,10 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use ecconfigd::node::Credentials;
-use ecconfigd::node::remote::{Error, Remote};
-use ecconfigd::node::trust::{ServerVerification, TrustStore};
 use ecconfigd_base::layout::Layout;
+use ecconfigd_eccfg::Credentials;
+use ecconfigd_eccfg::remote::{Error, Remote};
+use ecconfigd_eccfg::trust::{ServerVerification, TrustStore};
 use ecconfigd_momentum::Address;
 use ecconfigd_tls::Fingerprint;
 use git2::{Oid, Repository, Signature};
@@ -130,7 +130,7 @@ pub fn fsck(node: &Node, commit: Oid) {
     }
 }
 
-pub fn quiet(_: ecconfigd::node::remote::TransferProgress<'_>) {}
+pub fn quiet(_: ecconfigd_eccfg::remote::TransferProgress<'_>) {}
 
 fn entry(path: &str, id: Oid) -> git2::IndexEntry {
     let never = git2::IndexTime::new(0, 0);

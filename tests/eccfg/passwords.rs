@@ -5,9 +5,9 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::process::{Command, Stdio};
 use std::sync::mpsc::channel;
 
-use ecconfigd::node::password::{load_service_credentials, store_service_password};
-use ecconfigd::node::trust::{ServerVerification, TrustStore};
 use ecconfigd_base::layout::Layout;
+use ecconfigd_eccfg::password::{load_service_credentials, store_service_password};
+use ecconfigd_eccfg::trust::{ServerVerification, TrustStore};
 use headers::authorization::Credentials;
 use tempfile::TempDir;
 

@@ -1,6 +1,6 @@
 //! Pushes commits to the server.
 
-use ecconfigd::node::remote::{Error, TransferProgress};
+use ecconfigd_eccfg::remote::{Error, TransferProgress};
 
 use crate::fake_server::{Fake, answer};
 use crate::fixture::Server;

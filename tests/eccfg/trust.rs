@@ -6,9 +6,9 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, SystemTime};
 
-use ecconfigd::node::remote::{Error, Remote};
-use ecconfigd::node::trust::{ServerVerification, TrustStore};
 use ecconfigd_base::layout::Layout;
+use ecconfigd_eccfg::remote::{Error, Remote};
+use ecconfigd_eccfg::trust::{ServerVerification, TrustStore};
 use ecconfigd_momentum::Address;
 use ecconfigd_tls::{Fingerprint, fingerprint};
 use nix::unistd::{User, geteuid};

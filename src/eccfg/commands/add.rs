@@ -1,0 +1,31 @@
+//! `eccfg add`: takes new files into the next commit.
+
+use std::path::PathBuf;
+
+use super::selected_changes::selected_changes;
+use crate::Error;
+use crate::args::AddOptions;
+use crate::path_argument::resolve;
+use crate::printable::printable;
+use crate::session::Session;
+use crate::working_copy::{FileStatus, LocalChange};
+
+pub fn run(session: &Session, options: &AddOptions) -> Result<(), Error> {
+    let (lock, working_copy) = session.lock_working_copy()?;
+    let mut changes = selected_changes(&working_copy, &options.files)?;
+    let resolve = |file: &PathBuf| resolve(&working_copy, file);
+    let named: Vec<Vec<u8>> = options.files.iter().map(resolve).collect::<Result<_, _>>()?;
+    let is_named = |change: &LocalChange| named.contains(&working_copy.path_of(change));
+    changes.extend(working_copy.ignored_files()?.into_iter().filter(is_named));
+    changes.retain(|it| matches!(it.status, FileStatus::Unknown | FileStatus::Ignored));
+    for change in &changes {
+        working_copy.add(&lock, change)?;
+        let path = working_copy.path_of(change);
+        session.output.info(format_args!("A    {}", printable(&path)));
+    }
+    session.output.info(match changes.is_empty() {
+        true => "There is nothing new to add: eccfg commit takes changed files by itself.",
+        false => "eccfg commit sends them to the server.",
+    });
+    Ok(())
+}

@@ -1,0 +1,282 @@
+//! `eccfg commit`: commits the local changes.
+
+use ecconfigd_validation::{CommitRules, SETTINGS_FILE};
+use git2::Oid;
+
+use super::commit_selection::changes_to_commit;
+use crate::Error;
+use crate::args::{CommitOptions, GoingLiveOptions};
+use crate::check::Comparison;
+use crate::commit_and_push::{NewCommit, commit_and_push, print_revision};
+use crate::commit_message::message_or_prompt;
+use crate::fetch::fetch_newest;
+use crate::login::LoginAs;
+use crate::mistakes::tell_mistakes;
+use crate::node_status::is_of_node;
+use crate::printable::{printable, printable_beginning, printable_list};
+use crate::reload::reload_command;
+use crate::remote::Remote;
+use crate::session::Session;
+use crate::working_copy::{
+    BOOT, Checkout, FileEdits, FileStatus, FileVersion, LocalChange, TreeFiles, WorkingCopy,
+    WorkingCopyLock, blocking_file, with_edits,
+};
+
+pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
+    let (lock, working_copy) = session.lock_working_copy()?;
+    working_copy.refuse_conflicts()?;
+    let changes = changes_to_commit(session, options, &working_copy)?;
+    if changes.is_empty() {
+        session.output.info("Nothing to commit");
+        return Ok(());
+    }
+    judge_changes(session, options, &working_copy, &changes)?;
+    let default = default_message(&working_copy, &changes);
+    let summary = summary(&working_copy, &changes);
+    let message = options.message.as_deref();
+    let (message, lock, working_copy) = match message.is_none() && session.output.can_prompt() {
+        false => (message_or_prompt(session, message, default, &summary)?, lock, working_copy),
+        true => {
+            let heads = working_copy.heads()?;
+            // Updates need not wait while a person writes.
+            drop(lock);
+            let message = message_or_prompt(session, None, default, &summary)?;
+            let (lock, working_copy) = session.lock_working_copy()?;
+            refuse_update(&heads, &working_copy)?;
+            (message, lock, working_copy)
+        }
+    };
+    let of_checkout = |number| changes.iter().filter(|c| c.checkout == number).collect();
+    let mut parts: Vec<Vec<&LocalChange>> =
+        (0..working_copy.checkouts.len()).map(of_checkout).collect();
+    parts.retain(|changes| !changes.is_empty());
+    let needs_approval = parts.len() > 1 && check_all_parts(session, &working_copy, &parts)?;
+    session.proposes.set(options.propose || needs_approval);
+    let mut proposals = Vec::new();
+    for changes in parts {
+        match commit_checkout(session, options, &lock, &working_copy, &changes, &message) {
+            Err(Error::Proposed(sentence)) => {
+                proposals.push(sentence + &options.going_live.as_typed())
+            }
+            committed => committed?,
+        }
+    }
+    match proposals.is_empty() {
+        true => tell_how_to_reload(session, &working_copy),
+        false => Err(Error::Proposed(proposals.join("\neccfg: "))),
+    }
+}
+
+/// Shows the mistakes in the changes.
+///
+/// # Errors
+/// [`Error::Invalid`] if the mail server could not read them, unless the person wants that.
+fn judge_changes(
+    session: &Session,
+    options: &CommitOptions,
+    working_copy: &WorkingCopy,
+    changes: &[LocalChange],
+) -> Result<(), Error> {
+    let comparison = Comparison::of_changes(working_copy, changes)?;
+    let report = comparison.judge_change()?;
+    tell_mistakes(session, &comparison, &report);
+    match report.has_errors() && options.going_live.force_invalid.is_none() {
+        false => Ok(()),
+        true => Err(Error::Invalid(
+            "nothing was committed, because the mail server cannot read this: correct the files and repeat the \
+             command; if it must go live all the same, add --force-invalid REASON"
+                .to_owned(),
+        )),
+    }
+}
+
+fn refuse_update(heads: &[Option<Oid>], working_copy: &WorkingCopy) -> Result<(), Error> {
+    match working_copy.heads()? == heads {
+        true => Ok(()),
+        false => Err(Error::Refused(
+            "nothing was committed, because an update came while the reason was written: look at eccfg \
+             status, and repeat the command with --message"
+                .to_owned(),
+        )),
+    }
+}
+
+/// The other nodes reload by themselves. The one on which somebody commits does not, as in the original: whoever
+/// has tried the change there has told the mail server already.
+fn tell_how_to_reload(session: &Session, working_copy: &WorkingCopy) -> Result<(), Error> {
+    // For people only: scripts know the output as it is.
+    if session.output.can_prompt()
+        && is_of_node(session, working_copy)?
+        && let Some(command) = reload_command(session)?
+    {
+        session.output.info(format_args!(
+            "The mail server of this node reads the change when it reloads: {command}"
+        ));
+    }
+    Ok(())
+}
+
+/// Refuses changes of several checkouts, each of which gets a commit of its own, if one of them overlaps
+/// with what others have committed or is not for this account to make: half of the change would go live. For the
+/// same reason all of them wait for approval if one does; returns whether one does.
+fn check_all_parts(
+    session: &Session,
+    working_copy: &WorkingCopy,
+    parts: &[Vec<&LocalChange>],
+) -> Result<bool, Error> {
+    let checkout = &working_copy.checkouts[0];
+    let mut remote = session.connect(working_copy, checkout, LoginAs::Caller)?;
+    let newest = fetch_newest(session, &mut remote, working_copy)?;
+    let settings = working_copy.content_at(&newest, SETTINGS_FILE.as_bytes()).unwrap_or_default();
+    let mut needs_approval = false;
+    for changes in parts {
+        let number = changes[0].checkout;
+        let checkout = &working_copy.checkouts[number];
+        let base = checkout.files(Some(working_copy.head(checkout)?))?;
+        let edits = store_edits(working_copy, changes)?;
+        apply_edits(checkout, &base, &checkout.files(Some(newest[number]))?, &edits)?;
+        let rules = CommitRules::read(&settings, &checkout.subcluster);
+        let paths: Vec<String> =
+            edits.keys().map(|path| String::from_utf8_lossy(path).into()).collect();
+        if let Some(reason) = rules.refuse_writer(session.author(), &paths) {
+            return Err(Error::Refused(format!("nothing was committed, because {reason}")));
+        }
+        needs_approval |= paths.iter().any(|path| rules.approvals_for(path) > 0);
+    }
+    Ok(needs_approval)
+}
+
+/// What is recorded as the reason where nobody can be asked: the first of the changed files.
+fn default_message(working_copy: &WorkingCopy, changes: &[LocalChange]) -> String {
+    const LISTED: usize = 3;
+    let paths: Vec<_> = changes.iter().map(|change| working_copy.path_of(change)).collect();
+    format!("Change {}", printable_beginning(&paths, LISTED))
+}
+
+/// The changes as `eccfg status` lists them, for the person to see what the reason is asked for.
+fn summary(working_copy: &WorkingCopy, changes: &[LocalChange]) -> Vec<String> {
+    let line = |change: &LocalChange| {
+        let status = match change.status {
+            FileStatus::Unknown | FileStatus::Ignored => FileStatus::Added,
+            FileStatus::Missing => FileStatus::Deleted,
+            status => status,
+        };
+        format!("{status}    {}", printable(&working_copy.path_of(change)))
+    };
+    changes.iter().map(line).collect()
+}
+
+/// Commits the changes of one checkout.
+fn commit_checkout(
+    session: &Session,
+    options: &CommitOptions,
+    lock: &WorkingCopyLock,
+    working_copy: &WorkingCopy,
+    changes: &[&LocalChange],
+    message: &str,
+) -> Result<(), Error> {
+    let checkout = &working_copy.checkouts[changes[0].checkout];
+    let base = checkout.files(Some(working_copy.head(checkout)?))?;
+    let edits = store_edits(working_copy, changes)?;
+    let mut remote = session.connect(working_copy, checkout, LoginAs::Caller)?;
+    set_push_options(session, &mut remote, checkout, &options.going_live)?;
+    let new = NewCommit { checkout, branch: BOOT, author: session.author(), message };
+    // It changes these files whatever the others are, which is not so for a rollback or a copy.
+    remote.may_rebase = true;
+    let mut is_printed = false;
+    let pushed = commit_and_push(session, &mut remote, &new, |newest| {
+        let files = apply_edits(checkout, &base, newest, &edits)?;
+        if !std::mem::replace(&mut is_printed, true) && files != *newest {
+            print_changes(session, working_copy, changes);
+        }
+        Ok(files)
+    })?;
+    let Some(pushed) = pushed else {
+        session.output.info("Nothing to commit: the server has these changes already");
+        return working_copy.record_commit(lock, checkout, &edits, None);
+    };
+    // If others have committed as well, the new commit holds files that this node does not have
+    // until the next pull. It cannot be recorded as the one that is checked out.
+    let head = (pushed.before == base && !pushed.is_rebased).then_some(pushed.commit);
+    working_copy.record_commit(lock, checkout, &edits, head)?;
+    if let Some(revision) = pushed.revision {
+        print_revision(session.output, checkout, revision);
+    }
+    if head.is_none() {
+        session.output.info("Others have committed as well: eccfg pull brings their changes here.");
+    }
+    Ok(())
+}
+
+/// Tells the server how the change is to go live, if it understands that.
+fn set_push_options(
+    session: &Session,
+    remote: &mut Remote,
+    checkout: &Checkout,
+    options: &GoingLiveOptions,
+) -> Result<(), Error> {
+    let words = options.push_options();
+    if words.is_empty() || remote.set_push_options(&checkout.subcluster, words)? {
+        return Ok(());
+    }
+    let server = remote.address();
+    if options.waves.is_some() || options.bake.is_some() {
+        return Err(Error::Refused(format!(
+            "nothing was committed, because {server} has an older ecconfigd, which knows no waves: upgrade it first"
+        )));
+    }
+    if options.force_invalid.is_some() {
+        session.output.warn(format_args!(
+            "{server} has an older ecconfigd, which checks nothing and does not record the reason for --force-invalid"
+        ));
+    }
+    Ok(())
+}
+
+fn print_changes(session: &Session, working_copy: &WorkingCopy, changes: &[&LocalChange]) {
+    for change in changes {
+        let path = working_copy.path_of(change);
+        session.output.info(format_args!("{:<15}{}", verb(change.status), printable(&path)));
+    }
+    session.output.info("Transmitting file data.");
+}
+
+fn verb(status: FileStatus) -> &'static str {
+    match status {
+        FileStatus::Added | FileStatus::Unknown | FileStatus::Ignored => "Adding",
+        FileStatus::Deleted | FileStatus::Missing => "Deleting",
+        _ => "Sending",
+    }
+}
+
+/// Writes the changed files into the repository.
+fn store_edits(working_copy: &WorkingCopy, changes: &[&LocalChange]) -> Result<FileEdits, Error> {
+    let edit = |change: &&LocalChange| Ok((change.path.clone(), working_copy.store(change)?));
+    changes.iter().map(edit).collect()
+}
+
+/// The newest files with the edits applied. Fails if somebody else has changed the same files since
+/// `base`, the commit that is checked out.
+fn apply_edits(
+    checkout: &Checkout,
+    base: &TreeFiles,
+    newest: &TreeFiles,
+    edits: &FileEdits,
+) -> Result<TreeFiles, Error> {
+    let overlapping_path = |(path, edited): (&Vec<u8>, &Option<FileVersion>)| {
+        let current = newest.get(path);
+        let is_changed_by_others = current != edited.as_ref() && current != base.get(path);
+        let stays = |other: &[u8]| !matches!(edits.get(other), Some(None));
+        let is_blocked = edited.is_some() && blocking_file(newest, path).is_some_and(stays);
+        (is_changed_by_others || is_blocked).then(|| checkout.tree_path(path))
+    };
+    let overlapping: Vec<Vec<u8>> = edits.iter().filter_map(overlapping_path).collect();
+    if !overlapping.is_empty() {
+        return Err(Error::Refused(format!(
+            "nothing was committed, for the server has newer changes to the same files: {}; eccfg pull \
+             brings them here, or eccfg pull --now --retry if they are not for this node yet",
+            printable_list(overlapping.iter().map(Vec::as_slice))
+        )));
+    }
+    Ok(with_edits(newest, edits))
+}

@@ -1,0 +1,115 @@
+//! `eccfg drift`: shows where nodes are not as their revisions say.
+
+use std::collections::HashMap;
+
+use ecconfigd_momentum::{GLOBAL, IncludeTarget};
+use ecconfigd_validation::{EDITS_FILE, RUNNING_FILE, drifted_options};
+
+use super::reported_node::{ReportedNode, count_nodes, read_rows};
+use super::{keep_wanted, warn_of_silent_members};
+use crate::Error;
+use crate::login::LoginAs;
+use crate::patch::foreign_patch;
+use crate::remote::{self, Remote};
+use crate::session::Session;
+
+/// Shows the drift of all nodes, of those of a subcluster, or of one.
+///
+/// # Errors
+/// [`Error::Refused`] if there is any.
+pub fn drift(session: &Session, wanted: Option<&str>) -> Result<(), Error> {
+    let (mut remote, subclusters) = session.connect_to_any(LoginAs::Reader)?;
+    let mut list = remote.nodes(None)?;
+    let all = read_rows(&list.rows)?;
+    if let Some(wanted) = wanted.filter(|wanted| *wanted != GLOBAL) {
+        keep_wanted(&mut list, wanted, &subclusters)?;
+    }
+    let mut rows = read_rows(&list.rows)?;
+    let total = count_nodes(&rows);
+    rows.retain(|row| row.subcluster != GLOBAL && (row.edited.is_some() || row.differs.is_some()));
+    let mut files = ServerFiles { remote, known: HashMap::new() };
+    for row in &rows {
+        let global = all.iter().find(|other| other.node == row.node && other.subcluster == GLOBAL);
+        let mut text = String::new();
+        if let Some(paths) = &row.edited {
+            text +=
+                &format!("{}: edited there: {paths}\n{}", row.node, or_why_not(files.edits(row))?);
+        }
+        if let Some(options) = &row.differs {
+            text += &format!(
+                "{}: runs other options: {options}\n{}",
+                row.node,
+                or_why_not(files.options(row, global))?
+            );
+        }
+        session.output.print_bytes(&foreign_patch(&text, session.output.colours))?;
+    }
+    warn_of_silent_members(session, &list.silent);
+    if !rows.is_empty() {
+        return Err(Error::Refused(format!("there is drift on {} of {total} nodes", rows.len())));
+    }
+    session.output.info("No drift has been reported. Nodes look for it every five minutes.");
+    Ok(())
+}
+
+/// One node whose files cannot be had does not hide the others.
+fn or_why_not(lines: Result<Option<String>, remote::Error>) -> Result<String, Error> {
+    match lines {
+        Ok(Some(lines)) => Ok(lines),
+        Ok(None) => Ok("The node has not saved the lines at the server yet.\n".to_owned()),
+        Err(remote::Error::UnknownNode(_)) => {
+            Ok("Name your account with --username to see the lines.\n".to_owned())
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// The files at a server. Most nodes have the same ones, which are asked for once.
+struct ServerFiles {
+    remote: Remote,
+    known: HashMap<(String, Option<String>), Option<IncludeTarget>>,
+}
+
+impl ServerFiles {
+    fn edits(&mut self, row: &ReportedNode) -> Result<Option<String>, remote::Error> {
+        Ok(self.saved(row, EDITS_FILE)?.map(|patch| String::from_utf8_lossy(&patch).into()))
+    }
+
+    fn options(
+        &mut self,
+        row: &ReportedNode,
+        global: Option<&ReportedNode>,
+    ) -> Result<Option<String>, remote::Error> {
+        let Some(running) = self.saved(row, RUNNING_FILE)? else { return Ok(None) };
+        let mut failure = None;
+        let drifted = drifted_options(&running, &row.node, &mut |path| {
+            let (of, path) =
+                path.strip_prefix("global/").map_or((Some(row), path), |path| (global, path));
+            self.committed(of.filter(|_| failure.is_none())?, path)
+                .map_err(|error| failure = Some(error))
+                .ok()?
+        });
+        let lines: String = drifted.iter().map(ToString::to_string).collect();
+        failure.map_or(Ok(Some(format!("--- committed\n+++ running\n{lines}"))), Err)
+    }
+
+    fn saved(&mut self, row: &ReportedNode, name: &str) -> Result<Option<Vec<u8>>, remote::Error> {
+        let path = format!("{}/running/{}/{name}", row.subcluster, row.node);
+        Ok(match self.remote.read_path(&path, None)? {
+            Some(IncludeTarget::File(content)) => Some(content),
+            _ => None,
+        })
+    }
+
+    fn committed(
+        &mut self,
+        row: &ReportedNode,
+        path: &str,
+    ) -> Result<Option<IncludeTarget>, remote::Error> {
+        let key = (format!("{}/boot/{path}", row.subcluster), row.commit.clone());
+        if !self.known.contains_key(&key) {
+            self.known.insert(key.clone(), self.remote.read_path(&key.0, key.1.as_deref())?);
+        }
+        Ok(self.known[&key].clone())
+    }
+}

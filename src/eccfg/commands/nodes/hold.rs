@@ -1,0 +1,38 @@
+//! `eccfg nodes hold` and `unhold`: a node keeps the revisions that it has.
+
+use hyper::Method;
+use serde_json::json;
+
+use crate::Error;
+use crate::login::LoginAs;
+use crate::remote::percent_encode;
+use crate::session::Session;
+
+/// Holds a node in all of its subclusters, or lets it go.
+///
+/// # Errors
+/// [`Error::Refused`] if no node of this name has asked yet.
+pub fn hold(session: &Session, node: &str, is_held: bool) -> Result<(), Error> {
+    let (mut remote, _) = session.connect_to_any(LoginAs::Caller)?;
+    let list = remote.nodes(None)?;
+    let is_meant = |name: &str| name.eq_ignore_ascii_case(node);
+    let rows = list.rows.iter().filter(|row| row["node"].as_str().is_some_and(is_meant));
+    let mut subclusters: Vec<&str> = rows.filter_map(|row| row["subcluster"].as_str()).collect();
+    subclusters.sort_unstable();
+    subclusters.dedup();
+    if subclusters.is_empty() {
+        return Err(Error::Refused(format!(
+            "no node {node} has asked yet: eccfg nodes lists all nodes"
+        )));
+    }
+    let order = json!({ "order": if is_held { "hold" } else { "unhold" }, "node": node });
+    for subcluster in subclusters {
+        let path = format!("/subclusters/{}/rollout", percent_encode(subcluster));
+        remote.call(Method::POST, &path, Some(&order))?;
+    }
+    session.output.info(match is_held {
+        true => format!("{node} keeps what it has: eccfg nodes unhold {node} lets it go."),
+        false => format!("{node} gets the newest revisions again."),
+    });
+    Ok(())
+}

@@ -1,0 +1,129 @@
+//! `eccfg nodes wait`: for scripts that go on when all nodes run a revision.
+
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use super::reported_node::{ReportedNode, read_rows};
+use super::table::print_table;
+use super::warn_of_silent_members;
+use crate::args::WaitOptions;
+use crate::login::LoginAs;
+use crate::remote::{NodeList, Remote};
+use crate::session::Session;
+use crate::{Error, remote};
+
+/// The shortest pause between two questions.
+const MIN_PAUSE: Duration = Duration::from_millis(250);
+/// The pause between two requests, as a multiple of the time that an answer takes: the server has other work.
+const PAUSE_FACTOR: u32 = 10;
+
+/// Returns when all nodes that are there run a revision, or a later one.
+///
+/// # Errors
+/// [`Error::Refused`] as soon as a node has refused it or taken it back, and when the time is over.
+pub fn wait(session: &Session, options: &WaitOptions) -> Result<(), Error> {
+    let begun = Instant::now();
+    let (mut remote, _) = session.connect_to_any(LoginAs::Reader)?;
+    let subcluster = session.subcluster_or_own(options.cluster.as_deref())?;
+    let revision = awaited_revision(&mut remote, &subcluster, options.revision.as_deref())?;
+    let target = Target { subcluster, revision };
+    loop {
+        let asked = Instant::now();
+        let list = match remote.nodes(Some(&target.subcluster)) {
+            Err(remote::Error::Connection(_)) => {
+                (remote, _) = session.connect_to_any(LoginAs::Reader)?;
+                remote.nodes(Some(&target.subcluster))?
+            }
+            list => list?,
+        };
+        let pause = MIN_PAUSE.max(asked.elapsed() * PAUSE_FACTOR);
+        let left = Duration::from_secs(options.timeout).saturating_sub(begun.elapsed());
+        if let Some(result) = target.judge(session, &list, left.is_zero())? {
+            return result;
+        }
+        sleep(pause.min(left));
+    }
+}
+
+/// The number of the revision that was named, or of the newest.
+///
+/// # Errors
+/// If there is no such revision yet.
+pub fn awaited_revision(
+    remote: &mut Remote,
+    subcluster: &str,
+    named: Option<&str>,
+) -> Result<u64, Error> {
+    // The revision may have been made through another server a moment ago.
+    let heads = remote.confirmed_subclusters(&[subcluster], None)?;
+    let newest = heads.first().and_then(|head| head.revision).unwrap_or_default();
+    let revision = match named {
+        None => newest,
+        Some(head) if head.eq_ignore_ascii_case("HEAD") => newest,
+        Some(number) => number.trim_start_matches('r').parse().map_err(|_| {
+            Error::Usage(format!("{number} is not the number of a revision, nor HEAD"))
+        })?,
+    };
+    match revision > newest {
+        true => Err(Error::Refused(format!(
+            "there is no revision {revision} of {subcluster} yet: the newest is {newest}"
+        ))),
+        false => Ok(revision),
+    }
+}
+
+/// What is waited for.
+struct Target {
+    subcluster: String,
+    revision: u64,
+}
+
+impl Target {
+    /// How the waiting ends, if it does.
+    fn judge(
+        &self,
+        session: &Session,
+        list: &NodeList,
+        is_time_over: bool,
+    ) -> Result<Option<Result<(), Error>>, Error> {
+        let Self { subcluster, revision } = self;
+        let mut nodes = read_rows(&list.rows)?;
+        nodes.retain(|node| !node.gone && !node.held);
+        let late: Vec<&ReportedNode> = nodes.iter().filter(|node| !self.is_run_by(node)).collect();
+        let refused = late.iter().filter(|node| self.is_refused_by(node)).count();
+        let total = nodes.len();
+        let why = match (total, refused) {
+            (1.., _) if late.is_empty() => {
+                warn_of_silent_members(session, &list.silent);
+                session.output.info(match total {
+                    1 => format!("The only node of {subcluster} runs revision {revision}."),
+                    _ => format!("All {total} nodes of {subcluster} run revision {revision}."),
+                });
+                return Ok(Some(Ok(())));
+            }
+            (_, 1..) => format!(
+                "{refused} of {total} nodes did not accept revision {revision} of {subcluster}"
+            ),
+            _ if !is_time_over => return Ok(None),
+            (0, _) => format!("no node of {subcluster} has asked within the last minutes"),
+            _ => format!(
+                "{} of {total} nodes still do not run revision {revision} of {subcluster}",
+                late.len()
+            ),
+        };
+        if !late.is_empty() {
+            print_table(session, &late, &nodes);
+        }
+        warn_of_silent_members(session, &list.silent);
+        Ok(Some(Err(Error::Refused(why))))
+    }
+
+    fn is_run_by(&self, node: &ReportedNode) -> bool {
+        node.revision >= Some(self.revision) && !node.has_not_reloaded()
+    }
+
+    /// Whether it will not run the revision, nor is there a newer one that it has not tried yet.
+    fn is_refused_by(&self, node: &ReportedNode) -> bool {
+        node.refused >= Some(self.revision) && node.refused == node.wanted
+    }
+}

@@ -1,0 +1,63 @@
+//! `eccfg pull`: updates the working copy to the newest revision.
+
+use crate::Error;
+use crate::args::PullOptions;
+use crate::printable::printable_beginning;
+use crate::pull::pull;
+use crate::pull_preview::preview_pull;
+use crate::registration::warn_of_other_name;
+use crate::session::Session;
+use crate::update::UpdateMode;
+use crate::working_copy::{FileStatus, MergeStrategy};
+
+/// How many missing files are named.
+const LISTED: usize = 3;
+
+pub fn run(session: &Session, options: &PullOptions) -> Result<(), Error> {
+    if let Some(revision) = &options.revision {
+        return Err(Error::Usage(format!(
+            "nodes always have the newest revision: eccfg rollback {revision} goes back for all of them, \
+             and eccfg restore -r {revision} FILE brings older files here"
+        )));
+    }
+    let strategy = match options {
+        PullOptions { mine: true, .. } => MergeStrategy::Mine,
+        PullOptions { theirs: true, .. } => MergeStrategy::Theirs,
+        PullOptions { manual: true, .. } => MergeStrategy::Manual,
+        _ => MergeStrategy::Refuse,
+    };
+    if options.dry_run {
+        return preview_pull(session, strategy);
+    }
+    session.skips_waves.set(options.now);
+    let mode = UpdateMode {
+        is_automatic: options.auto,
+        gives_way: options.auto,
+        strategy,
+        allows_older: options.allow_older,
+        retries_refused: options.retry,
+    };
+    pull(session, mode)?;
+    // For people only: scripts know the output as it is.
+    if !session.output.can_prompt() {
+        return Ok(());
+    }
+    warn_of_other_name(session)?;
+    warn_of_missing_files(session)
+}
+
+/// Subversion's update brings missing files back. Here they are a change that the next commit makes for all
+/// nodes, if the person agrees.
+fn warn_of_missing_files(session: &Session) -> Result<(), Error> {
+    let working_copy = session.working_copy()?;
+    let mut missing = working_copy.changes()?;
+    missing.retain(|change| change.status == FileStatus::Missing);
+    let paths: Vec<Vec<u8>> = missing.iter().map(|change| working_copy.path_of(change)).collect();
+    if !paths.is_empty() {
+        session.output.warn(format_args!(
+            "missing here: {}; eccfg revert FILE brings a file back",
+            printable_beginning(&paths, LISTED)
+        ));
+    }
+    Ok(())
+}

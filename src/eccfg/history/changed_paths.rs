@@ -1,0 +1,76 @@
+//! The files that a revision changed.
+
+use git2::{Commit, Delta, DiffDelta, DiffFindOptions, DiffOptions, ObjectType, Oid, Repository};
+
+use crate::working_copy::FileStatus;
+
+/// What a revision did to a file.
+pub struct ChangedPath {
+    /// Whether it was added, deleted or changed.
+    pub status: FileStatus,
+    /// Its path in the repository.
+    pub path: Vec<u8>,
+    /// The name that it had before, if it was renamed.
+    pub renamed_from: Option<Vec<u8>>,
+}
+
+/// The files that differ between a commit and its first parent, sorted by path. A renamed file is deleted
+/// under its old name and added under the new one.
+pub fn changed_paths(
+    repository: &Repository,
+    commit: &Commit<'_>,
+) -> Result<Vec<ChangedPath>, git2::Error> {
+    let before = commit.parents().next().map(|parent| parent.tree()).transpose()?;
+    let mut diff = repository.diff_tree_to_tree(before.as_ref(), Some(&commit.tree()?), None)?;
+    diff.find_similar(Some(DiffFindOptions::new().renames(true)))?;
+    // All empty files are equal, which does not make one of them the new name of another.
+    let empty = Oid::hash_object(ObjectType::Blob, b"")?;
+    let mut changed = Vec::new();
+    for delta in diff.deltas() {
+        let (old, new) = paths(&delta);
+        let mut add = |status, path: &[u8], renamed_from| {
+            changed.push(ChangedPath { status, path: path.to_vec(), renamed_from });
+        };
+        match delta.status() {
+            Delta::Added => add(FileStatus::Added, new, None),
+            Delta::Deleted => add(FileStatus::Deleted, old, None),
+            Delta::Renamed => {
+                let is_empty = delta.new_file().id() == empty;
+                add(FileStatus::Deleted, old, None);
+                add(FileStatus::Added, new, (!is_empty).then(|| old.to_vec()));
+            }
+            _ => add(FileStatus::Modified, new, None),
+        }
+    }
+    changed.sort_by(|one, other| one.path.cmp(&other.path));
+    Ok(changed)
+}
+
+/// The file of which a new one is a copy, by their similarity, as `git log --follow` finds it.
+pub fn copied_from(
+    repository: &Repository,
+    commit: &Commit<'_>,
+    path: &[u8],
+) -> Result<Option<Vec<u8>>, git2::Error> {
+    /// Maximum number of files that are compared with each new one.
+    const MAX_SOURCES: usize = 20_000;
+    let before = commit.parents().next().map(|parent| parent.tree()).transpose()?;
+    let mut diff = repository.diff_tree_to_tree(
+        before.as_ref(),
+        Some(&commit.tree()?),
+        Some(DiffOptions::new().include_unmodified(true)),
+    )?;
+    diff.find_similar(Some(
+        DiffFindOptions::new().copies(true).copies_from_unmodified(true).rename_limit(MAX_SOURCES),
+    ))?;
+    let empty = Oid::hash_object(ObjectType::Blob, b"")?;
+    let copies = diff
+        .deltas()
+        .filter(|delta| delta.status() == Delta::Copied && delta.new_file().id() != empty);
+    Ok(copies.map(|delta| paths(&delta)).find(|(_, new)| *new == path).map(|(old, _)| old.to_vec()))
+}
+
+fn paths<'d>(delta: &DiffDelta<'d>) -> (&'d [u8], &'d [u8]) {
+    let path = |file: git2::DiffFile<'d>| file.path_bytes().unwrap_or_default();
+    (path(delta.old_file()), path(delta.new_file()))
+}

@@ -1,0 +1,257 @@
+//! An update that changes the content or the mode of one file and nothing else, as most updates do.
+//!
+//! The new file is exchanged with the old one in one system call, so that readers see one revision
+//! or the other, as if the whole tree had been exchanged. The replaced file gets the place that a
+//! replaced tree gets, and is searched for concurrent edits in the same way. If the file is not as
+//! it was checked out, or anything stands in the way, the whole tree is exchanged instead.
+//!
+//! One directory takes the same steps: see [`super::single_directory`].
+
+use std::collections::BTreeMap;
+use std::fs::{DirBuilder, File, Metadata, OpenOptions};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+
+use git2::Oid;
+use nix::errno::Errno;
+use nix::fcntl::{OFlag, openat};
+use nix::sys::stat::Mode;
+use rustix::fs::{CWD, RenameFlags, renameat_with};
+
+use super::difference::Difference;
+use super::file_stat::FileStat;
+use super::generation::Generation;
+use super::journal::{SingleFileChange, UpdateJournal};
+use super::new_file::NewFile;
+use super::remove_tree::discard_other_tree;
+use super::tree_files::{is_git_internal, parent_directories};
+use super::{Checkout, FileStatus, Judges, UpdatedFiles, WorkingCopy, concurrent_edits, disk};
+use crate::Error;
+use crate::logging::timed;
+
+impl WorkingCopy {
+    /// Checks `targets` out if that changes a single file or directory, which is on disk as it was checked out.
+    /// Returns `None`, with nothing changed, if the whole tree must be exchanged. Judges see
+    /// all files, with the new one among them.
+    ///
+    /// # Errors
+    /// As [`WorkingCopy::apply`].
+    pub(super) fn update_single_file(
+        &self,
+        targets: &[Oid],
+        judges: Judges<'_>,
+    ) -> Result<Option<UpdatedFiles>, Error> {
+        let Some(change) = self.single_change(targets)? else { return Ok(None) };
+        // Such a judge needs a whole tree, which may as well be the new one.
+        if judges.hidden.is_some() && change.is_directory() {
+            return Ok(None);
+        }
+        if let Some(judge) = judges.hidden
+            && !self.judge_copy(&change, judge)?
+        {
+            return Ok(None);
+        }
+        let is_trial = !judges.live.is_empty() || change.is_directory();
+        let changed = self.difference_of(&change)?;
+        let exchanged =
+            timed("exchange one file", || self.exchange_file(&change, &changed, is_trial));
+        let Ok(Some(directory)) = exchanged else {
+            // If the obstacle also prevents the exchange of the tree, that reports it.
+            exchanged
+                .inspect_err(|error| tracing::debug!("one file cannot be exchanged: {error}"))
+                .ok();
+            UpdateJournal::clear(&self.paths)?;
+            discard_other_tree(&self.paths)?;
+            return Ok(None);
+        };
+        let (generation, repository) = self.git_state(&change);
+        // Before anything on the disk says that the exchange is done.
+        directory.sync_all().map_err(Error::file(&self.paths.tree))?;
+        if is_trial {
+            judges.judge_live(&self.paths.tree)?;
+            UpdateJournal::SingleFile(generation, change.clone()).write(&self.paths)?;
+        }
+        generation.install_index(repository)?;
+        generation.install_head(repository)?;
+        let set_aside = timed("look for a concurrent edit", || self.carry_over_edit(&change))?;
+        UpdateJournal::clear(&self.paths)?;
+        discard_other_tree(&self.paths)?;
+        let checkout = &self.checkouts[change.checkout];
+        let files = file_statuses(checkout, &changed);
+        let exchanged = Some(self.file_on_disk(checkout, &change));
+        Ok(Some(UpdatedFiles { files, set_aside, exchanged, ..UpdatedFiles::default() }))
+    }
+
+    /// Exchanges the old file with the new one and returns their directory. Any other result means
+    /// that nothing was exchanged.
+    fn exchange_file(
+        &self,
+        change: &SingleFileChange,
+        changed: &Difference,
+        is_trial: bool,
+    ) -> Result<Option<File>, Error> {
+        let checkout = &self.checkouts[change.checkout];
+        if self.open_directory(checkout, change)?.is_none() {
+            return Ok(None);
+        }
+        let new = match change.is_directory() {
+            true if self.build_directory(change)? => self.waiting_file(change),
+            true => return Ok(None),
+            false => match self.unchanged_file(checkout, change)? {
+                Some(metadata) => self.write_new_file(checkout, change, metadata)?,
+                None => return Ok(None),
+            },
+        };
+        let (generation, repository) = self.git_state(change);
+        // The index gets no times for the file: it is so new that git could not tell by them
+        // whether it was changed again.
+        generation.prepare_entries(repository, changed)?;
+        generation.prepare_head(repository, change.target)?;
+        match is_trial {
+            true => self.write_trial(change.clone(), false)?,
+            false => UpdateJournal::SingleFile(generation, change.clone()).write(&self.paths)?,
+        }
+        // Somebody may have moved the directory while the disk was waited for.
+        let Some(directory) = self.open_directory(checkout, change)? else { return Ok(None) };
+        let name = disk::join("".as_ref(), &change.path);
+        let name = name.file_name().expect("a path of a file ends with a name");
+        renameat_with(CWD, &new, &directory, name, RenameFlags::EXCHANGE)
+            .map_err(|errno| Error::file(&new)(errno.into()))?;
+        Ok(Some(directory))
+    }
+
+    fn file_on_disk(&self, checkout: &Checkout, change: &SingleFileChange) -> PathBuf {
+        disk::join(&self.paths.tree, &checkout.tree_path(&change.path))
+    }
+
+    /// The file on disk, if it is as it was checked out and no other change of it is scheduled.
+    pub(super) fn unchanged_file(
+        &self,
+        checkout: &Checkout,
+        change: &SingleFileChange,
+    ) -> Result<Option<Metadata>, Error> {
+        let path = checkout.tree_path(&change.path);
+        if is_git_internal(&path) {
+            return Ok(None);
+        }
+        let index = checkout.index(self.generation)?;
+        let entry = index.get_path(&disk::join("".as_ref(), &change.path), 0);
+        let (Some(entry), Some(metadata)) = (entry, disk::file_at(&self.paths.tree, &path)?) else {
+            return Ok(None);
+        };
+        if disk::git_mode(&metadata) != Some(change.before.mode) {
+            return Ok(None);
+        }
+        let id = match FileStat::of(&metadata).matches_index_entry(&entry) {
+            true => entry.id,
+            false => disk::blob_id(&self.file_on_disk(checkout, change), change.before.mode)?,
+        };
+        Ok((id == change.before.id).then_some(metadata))
+    }
+
+    /// Opens the directory of the file, without following links: whatever somebody does to the tree
+    /// meanwhile, nothing outside of it is changed.
+    pub(super) fn open_directory(
+        &self,
+        checkout: &Checkout,
+        change: &SingleFileChange,
+    ) -> Result<Option<File>, Error> {
+        let tree = &self.paths.tree;
+        let flags = OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
+        let mut directory = OpenOptions::new()
+            .read(true)
+            .custom_flags(flags.bits())
+            .open(tree)
+            .map_err(Error::file(tree))?;
+        let path = checkout.tree_path(&change.path);
+        for parent in parent_directories(&path) {
+            let parent = disk::join(tree, parent);
+            let name = parent.file_name().expect("a path of a directory ends with a name");
+            match openat(&directory, name, flags, Mode::empty()) {
+                Ok(next) => directory = next.into(),
+                Err(Errno::ENOENT | Errno::ENOTDIR | Errno::ELOOP) => return Ok(None),
+                Err(errno) => return Err(Error::file(&parent)(errno.into())),
+            }
+        }
+        Ok(Some(directory))
+    }
+
+    /// Writes the new file durably, outside of the tree.
+    pub(super) fn write_new_file(
+        &self,
+        checkout: &Checkout,
+        change: &SingleFileChange,
+        metadata: Metadata,
+    ) -> Result<PathBuf, Error> {
+        discard_other_tree(&self.paths)?;
+        let file = self.waiting_file(change);
+        let directory = file.parent().expect("a file of a tree lies in a directory");
+        create_waiting_directory(directory)?;
+        let content = checkout.repository.find_blob(change.after.id)?.content().to_vec();
+        let replaces = Some((self.file_on_disk(checkout, change), metadata));
+        NewFile { file: file.clone(), version: change.after, content, replaces }.write()?;
+        sync(&file)?;
+        Ok(file)
+    }
+
+    /// The file outside of the tree: the new one, and after the exchange the old one.
+    pub(super) fn waiting_file(&self, change: &SingleFileChange) -> PathBuf {
+        let root = self.checkouts[change.checkout].root_in(&self.paths.other_tree);
+        disk::join(&root, &change.path)
+    }
+
+    /// Git's record of the tree, and the repository that it is in.
+    pub(super) fn git_state(&self, change: &SingleFileChange) -> (Generation, &Path) {
+        let generation = self.generation.expect("an opened working copy has a generation");
+        (generation, self.checkouts[change.checkout].repository.path())
+    }
+
+    pub(super) fn carry_over_edit(&self, change: &SingleFileChange) -> Result<Vec<Vec<u8>>, Error> {
+        let tracked = self.files_of(change, change.before)?;
+        let checkout = &self.checkouts[change.checkout];
+        concurrent_edits::carry_over(&self.paths, checkout, &tracked, &BTreeMap::new())
+    }
+
+    /// Finishes an update that was killed after the exchange. Does nothing if it was killed before.
+    pub(super) fn recover_single_file(
+        &self,
+        change: &SingleFileChange,
+    ) -> Result<Vec<Vec<u8>>, Error> {
+        let replaced = self.waiting_file(change);
+        let is_exchanged = match disk::metadata(&replaced)? {
+            _ if change.is_directory() => true,
+            None => false,
+            // If a person has edited the old file into the new version, the next update notices
+            // that.
+            Some(metadata) => disk::version(&replaced, &metadata)? != Some(change.after),
+        };
+        if !is_exchanged {
+            return Ok(Vec::new());
+        }
+        let (generation, repository) = self.git_state(change);
+        generation.prepare_entries(repository, &self.difference_of(change)?)?;
+        generation.install_index(repository)?;
+        generation.set_head(repository, change.target)?;
+        self.carry_over_edit(change)
+    }
+}
+
+/// Creates a directory outside of the tree, and those above it. Nobody else may look into them.
+pub(super) fn create_waiting_directory(directory: &Path) -> Result<(), Error> {
+    const OWNER_ONLY: u32 = 0o700;
+    let created = DirBuilder::new().recursive(true).mode(OWNER_ONLY).create(directory);
+    created.map_err(Error::file(directory))
+}
+
+fn file_statuses(checkout: &Checkout, changed: &Difference) -> Vec<(FileStatus, Vec<u8>)> {
+    let status = |sides: [Option<_>; 2]| match sides {
+        [None, _] => FileStatus::Added,
+        [_, None] => FileStatus::Deleted,
+        _ => FileStatus::Updated,
+    };
+    changed.iter().map(|(path, &sides)| (status(sides), checkout.tree_path(path))).collect()
+}
+
+fn sync(path: &Path) -> Result<(), Error> {
+    File::open(path).and_then(|opened| opened.sync_all()).map_err(Error::file(path))
+}
