@@ -198,7 +198,7 @@ impl Log {
 
     /// The account that pushed this revision of a subcluster, if the revision names another author.
     pub fn pusher(&self, subcluster: &str, commit: Id) -> Option<String> {
-        self.member.machine.pusher(subcluster, commit)
+        self.member.machine.state.now().pushers.get(subcluster, commit).map(str::to_owned)
     }
 
     /// Why administrators have had these revisions of a subcluster go live although they were invalid.

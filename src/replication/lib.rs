@@ -28,8 +28,7 @@
 //! 2. The entry goes to the leader, which appends it and sends it to the others at the same time.
 //! 3. A majority has it on disk: it is committed.
 //! 4. Every member applies it in the order of the log, without waiting for its disk again, and readers
-//!    there see it. Only a slow entry is passed, by commits to other subclusters (`state_machine/out_of_order`).
-//!    A checkpoint syncs the repositories from time to time (`state_machine/checkpoint`).
+//!    there see it. A checkpoint syncs the repositories from time to time (`state_machine/checkpoint`).
 //! 5. Whoever waits at the member that proposed it is told the outcome.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]

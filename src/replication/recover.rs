@@ -127,7 +127,6 @@ fn machine(
         turns: Arc::default(),
         committed: Default::default(),
         apply_lock: Arc::default(),
-        ahead: Arc::default(),
         has_snapshot: false,
     })
 }

@@ -112,7 +112,6 @@ impl Setting {
                 turns: Arc::default(),
                 committed: log.committed(),
                 apply_lock: Arc::default(),
-                ahead: Arc::default(),
                 has_snapshot: false,
             },
             log,

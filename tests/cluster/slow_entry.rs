@@ -1,4 +1,4 @@
-//! An entry that takes long to apply is passed by commits to other subclusters.
+//! An entry that takes long to apply delays those behind it, and none of them is lost.
 
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -69,45 +69,41 @@ fn seen(machines: &Machines, member: usize, subcluster: &str) -> Option<String> 
 }
 
 #[test]
-fn commits_to_another_subcluster_pass_it_and_are_there_after_a_kill() {
+fn it_is_applied_after_a_kill() {
     let mut machines = with_west(Machines::alone(1));
-    let slow = SlowPush::begin(&machines, 0, "default");
-    for content in ["# one\n", "# two\n"] {
-        commit(&machines, 0, "west", content);
-        assert_eq!(seen(&machines, 0, "west").unwrap(), content);
-    }
+    commit(&machines, 0, "west", "# one\n");
     let reply = machines.curl(0, "/config/west/boot/").send().text();
     assert!(reply.contains("Jane (by admin)"), "{reply}");
+    let slow = SlowPush::begin(&machines, 0, "default");
     machines.kill(0);
     assert!(!slow.end());
     machines.start(0);
-    assert_eq!(seen(&machines, 0, "west").unwrap(), "# two\n");
+    assert_eq!(seen(&machines, 0, "west").unwrap(), "# one\n");
     assert_eq!(machines.read(0, "default/boot/slow.conf"), "# slow\n");
-    commit(&machines, 0, "west", "# three\n");
+    commit(&machines, 0, "west", "# two\n");
     assert!(!machines.all[0].log().contains("by hand"), "{}", machines.all[0].log());
 }
 
 #[test]
-fn nothing_passes_a_commit_to_global_that_waits() {
+fn later_commits_wait_for_it_on_that_member_only() {
     let machines = with_west(Machines::cluster(3));
     let (leader, follower) = (machines.leader(), machines.follower());
     let slow = SlowPush::begin(&machines, follower, "default");
-    commit(&machines, follower, "west", "# one\n");
-    commit(&machines, leader, "default", "# behind the slow one\n");
-    commit(&machines, leader, "west", "# two\n");
+    commit(&machines, leader, "west", "# one\n");
     commit(&machines, leader, "global", "# new\n");
     commit(&machines, leader, "west", "# needs what is new in global\n");
     // With this entry the follower learns that those before it are committed.
     commit(&machines, leader, "default", "# the last one\n");
     eventually("the follower has all entries", || {
-        let log = |name: usize| {
-            let members = machines.members();
-            members.iter().find(|it| it["name"] == machines.all[name].name).unwrap()["standing"]["log"].as_u64().unwrap()
+        let members = machines.members();
+        let log = |number: usize| {
+            let member = members.iter().find(|it| it["name"] == machines.all[number].name);
+            member.unwrap()["standing"]["log"].as_u64().unwrap()
         };
-        log(follower) == log(leader) && seen(&machines, follower, "west").unwrap() != "# one\n"
+        log(follower) == log(leader)
     });
     let all = || ["default", "global", "west"].map(|name| seen(&machines, follower, name));
-    assert_eq!(all(), [None, None, Some("# two\n".into())]);
+    assert_eq!(all(), [None, None, None]);
 
     assert!(slow.end());
     ["default", "global", "west"].iter().for_each(|name| machines.assert_same(name));
@@ -115,49 +111,30 @@ fn nothing_passes_a_commit_to_global_that_waits() {
 }
 
 #[test]
-fn one_that_passes_may_be_slow_itself_and_either_may_end_first() {
-    for is_first_done_first in [true, false] {
-        let machines = with_west(Machines::alone(1));
-        let first = SlowPush::begin(&machines, 0, "default");
-        let second = SlowPush::begin(&machines, 0, "west");
-        if is_first_done_first {
-            first.release();
-        }
-        assert!(second.end() && first.end());
-        for name in ["default", "west"] {
-            commit(&machines, 0, name, "# after\n");
-            assert_eq!(machines.read(0, &format!("{name}/boot/slow.conf")), "# slow\n");
-            machines.all[0].running().fsck(name);
-        }
-        assert!(!machines.all[0].log().contains("by hand"), "{}", machines.all[0].log());
-    }
-}
-
-#[test]
-fn a_check_of_the_repositories_does_not_take_back_what_has_passed() {
+fn a_check_of_the_repositories_does_not_revert_it() {
     let machines = with_west(Machines::cluster(3));
     let follower = machines.follower();
     let server = machines.all[follower].running();
     let slow = SlowPush::begin(&machines, follower, "west");
-    commit(&machines, follower, "default", "# one\n");
+    commit(&machines, machines.leader(), "default", "# one\n");
     server.signal(Signal::SIGHUP);
     server.wait_for_log("accounts, certificate and repositories have been read again");
     assert!(slow.end());
-    machines.assert_same("default");
+    ["default", "west"].iter().for_each(|name| machines.assert_same(name));
     assert_eq!(seen(&machines, follower, "default").unwrap(), "# one\n");
     assert!(!server.log().contains("past the cluster"), "{}", server.log());
 }
 
 #[test]
-fn what_has_passed_stays_when_a_member_is_restarted_and_reloaded_without_the_others() {
+fn an_applied_commit_stays_when_a_member_is_restarted_and_reloaded_without_the_others() {
     let mut machines = with_west(Machines::cluster(3));
     let follower = machines.follower();
     // The stop writes the state to the disk, with the new subcluster in it.
     machines.stop(follower);
     machines.start(follower);
     machines.catch_up(follower);
-    let slow = SlowPush::begin(&machines, follower, "default");
     commit(&machines, follower, "west", "# one\n");
+    let slow = SlowPush::begin(&machines, follower, "default");
     (0..3).for_each(|number| machines.kill(number));
     slow.end();
     machines.start(follower);

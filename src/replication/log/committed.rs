@@ -21,29 +21,11 @@ const MAX_HOLD: Duration = Duration::from_millis(50);
 pub(crate) struct CommittedEntries {
     cache: Arc<Mutex<EntryCache>>,
     drained: Arc<Notify>,
-    grown: Arc<Notify>,
 }
 
 impl CommittedEntries {
     pub(super) fn new(cache: Arc<Mutex<EntryCache>>) -> Self {
-        Self { cache, ..Self::default() }
-    }
-
-    /// Notes that all entries up to this index are committed.
-    pub(super) fn note_committed(&self, index: u64) {
-        self.cache().committed = index;
-        self.grown.notify_waiters();
-    }
-
-    /// The entry of this index, as soon as it is committed; none if it is not in memory.
-    pub(crate) async fn wait_for(&self, index: u64) -> Option<Entry<Types>> {
-        loop {
-            let grown = self.grown.notified();
-            if self.cache().committed >= index {
-                return self.starting_at(index, 1).pop();
-            }
-            grown.await;
-        }
+        Self { cache, drained: Arc::default() }
     }
 
     /// Up to `count` committed entries from this index on; none if they are not in memory.

@@ -30,7 +30,6 @@ const MAX_SENT_PACK_BYTES: usize = 64 << 10;
 pub(crate) struct LogStore {
     database: Arc<Database>,
     cache: Arc<Mutex<EntryCache>>,
-    committed: CommittedEntries,
     leader_append: Arc<LeaderAppend>,
     /// This member's number, and the vote it has written down.
     id: u64,
@@ -43,9 +42,7 @@ impl LogStore {
     /// them.
     pub(crate) fn new(id: u64, database: Arc<Database>, inbox: Arc<Inbox>) -> io::Result<Self> {
         let leader_append = LeaderAppend::start(database.clone())?;
-        let cache: Arc<Mutex<EntryCache>> = Arc::default();
-        let committed = CommittedEntries::new(cache.clone());
-        Ok(Self { database, cache, committed, leader_append, id, vote: Arc::default(), inbox })
+        Ok(Self { database, cache: Arc::default(), leader_append, id, vote: Arc::default(), inbox })
     }
 
     /// What a leader has not written yet.
@@ -55,7 +52,7 @@ impl LogStore {
 
     /// The entries that wait to be applied.
     pub(crate) fn committed(&self) -> CommittedEntries {
-        self.committed.clone()
+        CommittedEntries::new(self.cache.clone())
     }
 
     /// Whether this member leads and these are its own: it alone makes entries of its term.
@@ -165,7 +162,7 @@ impl RaftLogStorage<Types> for LogStore {
 
     /// In memory only: after a restart, the leader tells it again.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), StorageError> {
-        self.committed.note_committed(committed.map_or(0, |id| id.index));
+        self.cache().committed = committed.map_or(0, |id| id.index);
         Ok(())
     }
 

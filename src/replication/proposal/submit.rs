@@ -157,7 +157,8 @@ impl Member {
     /// Appends a change to the log, if this member leads. Returns when the entry is committed and applied.
     pub(crate) async fn append(&self, proposal: Proposal) -> Result<Proposed, Error> {
         let closed = |error: &dyn Display| Error::Unreplicated(error.to_string());
-        self.machine.committed.wait_for_backlog(self.machine.furthest_applied()).await;
+        let applied = self.machine.state.now().applied.map_or(0, |id| id.index);
+        self.machine.committed.wait_for_backlog(applied).await;
         let gate = self.leadership.append_gate.read().await;
         let appended = self.raft.client_write_ff(proposal).await.map_err(|e| closed(&e))?;
         drop(gate);

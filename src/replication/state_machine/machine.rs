@@ -15,7 +15,6 @@ use tokio::sync::Mutex;
 use tokio::task;
 
 use super::checkpoint::MAX_UNSAVED;
-use super::out_of_order::AppliedAhead;
 use super::snapshot::{self, SnapshotManifest, SubclusterState};
 use super::state::AppliedState;
 use super::state_store::StateStore;
@@ -41,8 +40,6 @@ pub(crate) struct StateMachine {
     /// Held while an entry is made and written down, and while a repository is compared with what was
     /// written down.
     pub(crate) apply_lock: Arc<Mutex<()>>,
-    /// The entries that have passed a slow one.
-    pub(crate) ahead: Arc<AppliedAhead>,
     /// Whether there is a snapshot to be told of.
     pub(crate) has_snapshot: bool,
 }
@@ -119,7 +116,7 @@ impl RaftStateMachine<Types> for StateMachine {
         let mut outcomes = Vec::new();
         for Entry { log_id, payload } in entries {
             self.leader_append.written(log_id.index).await;
-            let lock = self.lock_for_entry().await;
+            let _lock = self.apply_lock.lock().await;
             let mut state = (*self.state.now()).clone();
             state.applied = Some(log_id);
             // Earlier entries cannot be applied again without the repository, and this one must not find
@@ -138,7 +135,7 @@ impl RaftStateMachine<Types> for StateMachine {
                     }
                     state.change(&proposal);
                     let is_old = self.state.may_be_applied(&log_id);
-                    let outcome = self.apply_next(log_id.index, &proposal, is_old).await;
+                    let outcome = self.apply_entry(proposal.clone(), is_old).await;
                     if !is_old {
                         self.turns.note(&proposal, &outcome);
                     }
@@ -157,7 +154,6 @@ impl RaftStateMachine<Types> for StateMachine {
                 self.checkpoint().await.map_err(write_error)?;
             }
             self.state.must_be_synced().map_err(write_error)?;
-            self.unlock_after_entry(lock);
             outcomes.push(outcome);
         }
         Ok(outcomes)

@@ -1,7 +1,7 @@
 //! What the entries of the log do on this member: they change repositories and the replicated state.
 //!
-//! [`StateMachine`] is what openraft calls (`machine`). It applies entries (`apply`, `pack_fetch`), some of
-//! them beside a slow one (`out_of_order`), and makes and installs snapshots (`snapshot`).
+//! [`StateMachine`] is what openraft calls (`machine`). It applies entries (`apply`, `pack_fetch`) in the
+//! order of the log, and makes and installs snapshots (`snapshot`).
 //! [`AppliedState`] is the state that is the same at every member:
 //! tables in memory (`table`), each with a table in the log's database to which [`StateStore`] writes the
 //! rows that an entry changes. `carry_over` reads what earlier programs have written.
@@ -12,7 +12,6 @@ mod checkpoint;
 pub(super) mod machine;
 mod member_directory;
 pub(super) mod node_keys;
-mod out_of_order;
 pub(super) mod outbox;
 mod pack_batch;
 pub(super) mod pack_fetch;

@@ -40,7 +40,6 @@ impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for Builder {
             turns: Arc::default(),
             committed: Default::default(),
             apply_lock: Arc::default(),
-            ahead: Arc::default(),
             has_snapshot: false,
         };
         Ok((dir, log, machine))
