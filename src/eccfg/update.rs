@@ -298,9 +298,7 @@ impl<'a> Update<'a> {
                 if updated.conflicts.is_empty() {
                     update_messages::print_revisions(output, &targets.heads);
                 }
-                let directory = directory.filter(|directory| {
-                    updated.exchanged.as_ref().is_some_and(|old| directory.starts_with(old))
-                });
+                let directory = directory.filter(|_| updated.is_new_tree);
                 update_messages::print_invalidated_directory(output, working_copy, directory);
                 let needs_reload = was_pending
                     || self.reloads() && !updated.files.is_empty() && !acceptance.is_confirmed();

@@ -1,7 +1,9 @@
-//! Updates of a large tree whose changes all lie in one directory, which alone is exchanged.
+//! Updates of a large tree whose changes all lie in one directory.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
+
+use serde_json::json;
 
 use crate::fixture::{Clone, Server, succeeds, text};
 use crate::machine::Machine;
@@ -45,7 +47,7 @@ fn files_are_changed_added_and_deleted_and_all_else_stays_what_it_is() {
         let path = |below: &str| format!("{root}{below}");
         machine.chmod(&path("site/mta"), 0o750);
         machine.chmod(&path(CHANGED[0]), 0o640);
-        let kept = || ["site", SAME].map(|below| inode(&machine, &path(below)));
+        let kept = || inode(&machine, &path(SAME));
         let before = kept();
         publish(&clone, "second");
         machine.ok("pull");
@@ -108,12 +110,10 @@ fn a_pull_killed_at_any_step_leaves_one_revision_and_loses_no_edit() {
         for step in 1.. {
             let (old, new) = (content(&machine), format!("{verdict} {step}"));
             publish(&clone, &new);
-            let above = inode(&machine, "site");
             let mut pull = WatchedProcess::begin(&machine, &["pull"]);
             let is_over = !pull.wait_for_changes(step);
             pull.child.kill().unwrap();
             pull.child.wait().unwrap();
-            assert_eq!(inode(&machine, "site"), above, "{new}");
             assert!([&old, &new].contains(&&content(&machine)), "{new}");
             machine.write("site/mta/late", &new);
             let output = machine.run("pull");
@@ -131,11 +131,51 @@ fn a_pull_killed_at_any_step_leaves_one_revision_and_loses_no_edit() {
 }
 
 #[test]
-fn only_a_shell_that_stands_in_it_is_told_to_move() {
+fn a_shell_that_stands_in_the_tree_is_told_to_move() {
     let (_server, clone, machine) = site("default");
-    for (here, is_told) in [("site", false), ("site/mta", true)] {
+    for here in ["site", "site/mta"] {
         publish(&clone, here);
         let output = machine.eccfg(&["pull"]).current_dir(machine.conf.join(here)).output();
-        assert_eq!(text(&output.unwrap()).contains("has been invalidated"), is_told, "{here}");
+        assert!(text(&output.unwrap()).contains("has been invalidated"), "{here}");
+    }
+}
+
+/// The state is the one that commit 7db2718 leaves if it is killed right after it has exchanged the directory.
+#[test]
+fn an_interrupted_exchange_of_the_directory_is_recovered_after_an_upgrade() {
+    for is_trial in [true, false] {
+        let (_server, clone, machine) = site("default");
+        let version = || json!([clone.rev("HEAD:site/mta"), 0o040000]);
+        let before = version();
+        publish(&clone, "second");
+        machine.git(".", &["fetch", "--quiet", clone.path.to_str().unwrap(), "HEAD"]);
+        let replaced = machine.etc(".conf.new/site");
+        fs::create_dir_all(&replaced).unwrap();
+        fs::rename(machine.conf.join("site/mta"), replaced.join("mta")).unwrap();
+        fs::create_dir_all(machine.conf.join("site/mta/inner")).unwrap();
+        CHANGED.iter().for_each(|path| machine.write(path, "second"));
+        machine.write(SAME, "same\n");
+        fs::write(replaced.join("mta/late"), "late\n").unwrap();
+        let link = machine.read(".git");
+        let record = json!({
+            "generation": link.trim_end().chars().last(),
+            "seen": [{"local": "newer eccfg", "untracked": []}],
+            "file": null,
+            "directory": {
+                "part": 0,
+                "path": b"site/mta",
+                "before": before,
+                "after": version(),
+                "target": clone.rev("HEAD"),
+            },
+            "trial": null,
+            "is_return": false,
+            "waiting": is_trial.then(|| inode(&machine, "site/mta")),
+        });
+        fs::write(machine.etc(".eccfg/conf/pending"), record.to_string()).unwrap();
+        succeeds(machine.run("pull"));
+        assert_eq!(content(&machine), "second");
+        assert_eq!(machine.ok("status"), "?    site/mta/late\n");
+        machine.assert_tidy();
     }
 }

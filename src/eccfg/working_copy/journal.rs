@@ -42,7 +42,7 @@ pub enum UpdateJournal {
         /// What the new tree held, one for each checkout.
         seen: Vec<SeenFiles>,
     },
-    /// One file of the tree that this generation describes. Or one directory, which has been exchanged then.
+    /// One file of the tree that this generation describes.
     SingleFile(Generation, SingleFileChange),
     /// One file that is judged at its place, and changes places with the old one again if it is not accepted.
     SingleTrial {
@@ -67,7 +67,7 @@ pub struct SeenFiles {
     pub untracked: BTreeMap<Vec<u8>, FileStat>,
 }
 
-/// An update that exchanges one file, or one directory, whose versions are trees.
+/// An update that exchanges one file.
 #[derive(Clone, Debug)]
 pub struct SingleFileChange {
     /// The index of its checkout.
@@ -83,7 +83,8 @@ pub struct SingleFileChange {
 }
 
 impl SingleFileChange {
-    /// Whether a directory is exchanged.
+    /// Whether the path is a directory, whose versions are trees. Only recovery meets one: eccfg 4.2 and
+    /// earlier may have been killed while exchanging it, and that update must not lose edits.
     pub fn is_directory(&self) -> bool {
         self.after.mode == DIRECTORY
     }
@@ -97,8 +98,8 @@ struct JournalRecord {
     seen: Vec<SeenRecord>,
     #[serde(default)]
     file: Option<SingleFileRecord>,
-    /// Not in `file`, where earlier versions would take it for one.
-    #[serde(default)]
+    /// See [`SingleFileChange::is_directory`].
+    #[serde(skip_serializing)]
     directory: Option<SingleFileRecord>,
     /// What the new tree holds while it is judged at its place.
     #[serde(default)]
@@ -168,17 +169,9 @@ impl JournalRecord {
             is_return: false,
             waiting: None,
         };
-        let single = |generation, change: &SingleFileChange| {
-            let exchanged = Some(SingleFileRecord::of(change));
-            match change.is_directory() {
-                // Earlier versions stop at a tree that has no id. Otherwise they would delete what was replaced.
-                true => Self {
-                    directory: exchanged,
-                    seen: vec![SeenRecord { local: "newer eccfg".into(), untracked: Vec::new() }],
-                    ..record(generation, &[])
-                },
-                false => Self { file: exchanged, ..record(generation, &[]) },
-            }
+        let single = |generation, change: &SingleFileChange| Self {
+            file: Some(SingleFileRecord::of(change)),
+            ..record(generation, &[])
         };
         match journal {
             UpdateJournal::Trees { generation, seen } => record(generation, seen),

@@ -6,8 +6,7 @@
 //! Edits that were made in the old tree meanwhile are carried over into the new one
 //! ([`concurrent_edits`]). What git records about a tree is exchanged with it ([`generation`]), so
 //! a crash leaves either the old state or the new one. Where only one file changes, that file alone
-//! is exchanged ([`single_file`]), and so is a directory that holds all changes of a large tree
-//! ([`single_directory`]). The [`journal`] lets the next command finish an update that was
+//! is exchanged ([`single_file`]). The [`journal`] lets the next command finish an update that was
 //! killed ([`recovery`]). What judges a new tree may need it at its place ([`trial`]).
 
 mod changes;
@@ -47,7 +46,6 @@ mod scan;
 mod set_aside;
 mod settle;
 mod single_change;
-mod single_directory;
 mod single_file;
 mod single_trial;
 mod tree_builder;

@@ -1,7 +1,5 @@
 //! The result of an update, for the person who asked for it.
 
-use std::path::PathBuf;
-
 use super::{FileStatus, MergeConflict};
 use crate::Error;
 
@@ -30,6 +28,6 @@ pub struct UpdatedFiles {
     pub conflicts: Vec<MergeConflict>,
     /// The files in which concurrent edits were set aside, because they could not be merged.
     pub set_aside: Vec<Vec<u8>>,
-    /// What was exchanged: the whole tree, or one directory or file in it.
-    pub exchanged: Option<PathBuf>,
+    /// Whether the whole tree was exchanged, and not one file in it.
+    pub is_new_tree: bool,
 }

@@ -145,7 +145,7 @@ fn refuse_file_in_place_of_directory(
 }
 
 /// Refuses a revision that came to the server before it refused such a push.
-pub(super) fn refuse_obstacles(checkout: &Checkout, upstream: &TreeFiles) -> Result<(), Error> {
+fn refuse_obstacles(checkout: &Checkout, upstream: &TreeFiles) -> Result<(), Error> {
     for (path, version) in upstream {
         let link = match version.is_link() {
             true => Some(checkout.repository.find_blob(version.id)?),

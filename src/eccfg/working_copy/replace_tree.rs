@@ -42,8 +42,7 @@ impl WorkingCopy {
         let statuses = self.checkouts.iter().zip(&plans);
         let files = statuses.flat_map(|(checkout, plan)| plan.file_statuses(checkout)).collect();
         let set_aside = self.replace_tree(&plans, judges)?;
-        let exchanged = Some(self.paths.tree.clone());
-        Ok(UpdatedFiles { files, conflicts, set_aside, exchanged })
+        Ok(UpdatedFiles { files, conflicts, set_aside, is_new_tree: true })
     }
 
     /// Builds the new tree and exchanges it with the old one. Returns the files in which concurrent

@@ -10,7 +10,7 @@ use git2::{Index, IndexEntry};
 use super::disk;
 use super::file_stat::{FileStat, now};
 use super::tree_files::{FileVersion, TreeFiles};
-use super::walk::{DirectoryWalk, walk, walk_directory};
+use super::walk::walk;
 use crate::Error;
 
 /// The files of one checkout as they are on disk.
@@ -49,27 +49,7 @@ pub fn scan(
     index: &Index,
 ) -> Result<ScannedTree, Error> {
     let index = index.iter().map(|entry| (entry.path.clone(), entry)).collect();
-    scan_found(root, walk(root, excluded)?, base, index)
-}
-
-/// Scans one directory below `root`. A file is tracked if it is in `base`.
-pub fn scan_directory(
-    root: &Path,
-    directory: &[u8],
-    base: &TreeFiles,
-    index: &Index,
-) -> Result<ScannedTree, Error> {
-    let entries = base.keys().filter_map(|path| index.get_path(&disk::join("".as_ref(), path), 0));
-    let index = entries.map(|entry| (entry.path.clone(), entry)).collect();
-    scan_found(root, walk_directory(root, directory)?, base, index)
-}
-
-fn scan_found(
-    root: &Path,
-    found: DirectoryWalk,
-    base: &TreeFiles,
-    index: BTreeMap<Vec<u8>, IndexEntry>,
-) -> Result<ScannedTree, Error> {
+    let found = walk(root, excluded)?;
     let scanner = Scanner { root, base, index, now: now() };
     let mut scanned = ScannedTree { directories: found.directories, ..ScannedTree::default() };
     for (path, metadata) in found.files {

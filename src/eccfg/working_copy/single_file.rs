@@ -4,8 +4,6 @@
 //! or the other, as if the whole tree had been exchanged. The replaced file gets the place that a
 //! replaced tree gets, and is searched for concurrent edits in the same way. If the file is not as
 //! it was checked out, or anything stands in the way, the whole tree is exchanged instead.
-//!
-//! One directory takes the same steps: see [`super::single_directory`].
 
 use std::collections::BTreeMap;
 use std::fs::{DirBuilder, File, Metadata, OpenOptions};
@@ -18,19 +16,19 @@ use nix::fcntl::{OFlag, openat};
 use nix::sys::stat::Mode;
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
-use super::difference::Difference;
+use super::difference::{Difference, difference};
 use super::file_stat::FileStat;
 use super::generation::Generation;
 use super::journal::{SingleFileChange, UpdateJournal};
 use super::new_file::NewFile;
 use super::remove_tree::discard_other_tree;
-use super::tree_files::{is_git_internal, parent_directories};
+use super::tree_files::{TreeFiles, is_git_internal, parent_directories, read_directory};
 use super::{Checkout, FileStatus, Judges, UpdatedFiles, WorkingCopy, concurrent_edits, disk};
 use crate::Error;
 use crate::logging::timed;
 
 impl WorkingCopy {
-    /// Checks `targets` out if that changes a single file or directory, which is on disk as it was checked out.
+    /// Checks `targets` out if that changes a single file, which is on disk as it was checked out.
     /// Returns `None`, with nothing changed, if the whole tree must be exchanged. Judges see
     /// all files, with the new one among them.
     ///
@@ -42,19 +40,13 @@ impl WorkingCopy {
         judges: Judges<'_>,
     ) -> Result<Option<UpdatedFiles>, Error> {
         let Some(change) = self.single_change(targets)? else { return Ok(None) };
-        // Such a judge needs a whole tree, which may as well be the new one.
-        if judges.hidden.is_some() && change.is_directory() {
-            return Ok(None);
-        }
         if let Some(judge) = judges.hidden
             && !self.judge_copy(&change, judge)?
         {
             return Ok(None);
         }
-        let is_trial = !judges.live.is_empty() || change.is_directory();
-        let changed = self.difference_of(&change)?;
-        let exchanged =
-            timed("exchange one file", || self.exchange_file(&change, &changed, is_trial));
+        let is_trial = !judges.live.is_empty();
+        let exchanged = timed("exchange one file", || self.exchange_file(&change, is_trial));
         let Ok(Some(directory)) = exchanged else {
             // If the obstacle also prevents the exchange of the tree, that reports it.
             exchanged
@@ -76,10 +68,9 @@ impl WorkingCopy {
         let set_aside = timed("look for a concurrent edit", || self.carry_over_edit(&change))?;
         UpdateJournal::clear(&self.paths)?;
         discard_other_tree(&self.paths)?;
-        let checkout = &self.checkouts[change.checkout];
-        let files = file_statuses(checkout, &changed);
-        let exchanged = Some(self.file_on_disk(checkout, &change));
-        Ok(Some(UpdatedFiles { files, set_aside, exchanged, ..UpdatedFiles::default() }))
+        let path = self.checkouts[change.checkout].tree_path(&change.path);
+        let files = vec![(FileStatus::Updated, path)];
+        Ok(Some(UpdatedFiles { files, set_aside, ..UpdatedFiles::default() }))
     }
 
     /// Exchanges the old file with the new one and returns their directory. Any other result means
@@ -87,25 +78,18 @@ impl WorkingCopy {
     fn exchange_file(
         &self,
         change: &SingleFileChange,
-        changed: &Difference,
         is_trial: bool,
     ) -> Result<Option<File>, Error> {
         let checkout = &self.checkouts[change.checkout];
         if self.open_directory(checkout, change)?.is_none() {
             return Ok(None);
         }
-        let new = match change.is_directory() {
-            true if self.build_directory(change)? => self.waiting_file(change),
-            true => return Ok(None),
-            false => match self.unchanged_file(checkout, change)? {
-                Some(metadata) => self.write_new_file(checkout, change, metadata)?,
-                None => return Ok(None),
-            },
-        };
+        let Some(metadata) = self.unchanged_file(checkout, change)? else { return Ok(None) };
+        let new = self.write_new_file(checkout, change, metadata)?;
         let (generation, repository) = self.git_state(change);
         // The index gets no times for the file: it is so new that git could not tell by them
         // whether it was changed again.
-        generation.prepare_entries(repository, changed)?;
+        generation.prepare_entries(repository, &self.difference_of(change)?)?;
         generation.prepare_head(repository, change.target)?;
         match is_trial {
             true => self.write_trial(change.clone(), false)?,
@@ -207,9 +191,26 @@ impl WorkingCopy {
     }
 
     pub(super) fn carry_over_edit(&self, change: &SingleFileChange) -> Result<Vec<Vec<u8>>, Error> {
-        let tracked = self.files_of(change, change.before)?;
-        let checkout = &self.checkouts[change.checkout];
+        let SingleFileChange { checkout, path, before, .. } = change;
+        let checkout = &self.checkouts[*checkout];
+        let tracked = match change.is_directory() {
+            true => read_directory(&checkout.repository, before.id, &[path, &b"/"[..]].concat())?,
+            false => TreeFiles::from([(path.clone(), *before)]),
+        };
         concurrent_edits::carry_over(&self.paths, checkout, &tracked, &BTreeMap::new())
+    }
+
+    /// The files in which the two sides of a change differ, by their paths in the checkout.
+    fn difference_of(&self, change: &SingleFileChange) -> Result<Difference, Error> {
+        let SingleFileChange { checkout, path, before, after, .. } = change;
+        if !change.is_directory() {
+            return Ok(Difference::from([(path.clone(), [Some(*before), Some(*after)])]));
+        }
+        let inside = difference(&self.checkouts[*checkout].repository, [before.id, after.id])?;
+        Ok(inside
+            .into_iter()
+            .map(|(below, sides)| ([path, &below[..]].join(&b'/'), sides))
+            .collect())
     }
 
     /// Finishes an update that was killed after the exchange. Does nothing if it was killed before.
@@ -237,19 +238,10 @@ impl WorkingCopy {
 }
 
 /// Creates a directory outside of the tree, and those above it. Nobody else may look into them.
-pub(super) fn create_waiting_directory(directory: &Path) -> Result<(), Error> {
+fn create_waiting_directory(directory: &Path) -> Result<(), Error> {
     const OWNER_ONLY: u32 = 0o700;
     let created = DirBuilder::new().recursive(true).mode(OWNER_ONLY).create(directory);
     created.map_err(Error::file(directory))
-}
-
-fn file_statuses(checkout: &Checkout, changed: &Difference) -> Vec<(FileStatus, Vec<u8>)> {
-    let status = |sides: [Option<_>; 2]| match sides {
-        [None, _] => FileStatus::Added,
-        [_, None] => FileStatus::Deleted,
-        _ => FileStatus::Updated,
-    };
-    changed.iter().map(|(path, &sides)| (status(sides), checkout.tree_path(path))).collect()
 }
 
 fn sync(path: &Path) -> Result<(), Error> {

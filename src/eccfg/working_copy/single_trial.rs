@@ -1,4 +1,4 @@
-//! One new file or directory that is judged at its place, as [`super::trial`] does it with the whole tree.
+//! One new file that is judged at its place, as [`super::trial`] does it with the whole tree.
 
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;

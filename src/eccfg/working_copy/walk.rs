@@ -29,15 +29,6 @@ pub fn walk(root: &Path, excluded: Option<&str>) -> Result<DirectoryWalk, Error>
     Ok(walk)
 }
 
-/// Lists everything in one directory below `root`, by its path below `root`.
-pub fn walk_directory(root: &Path, directory: &[u8]) -> Result<DirectoryWalk, Error> {
-    let mut walk = DirectoryWalk::default();
-    for entry in entries(&disk::join(root, directory))? {
-        walk.add(&entry, [directory, b"/", entry.file_name().as_bytes()].concat())?;
-    }
-    Ok(walk)
-}
-
 impl DirectoryWalk {
     /// Adds a file, or a directory with everything in it.
     fn add(&mut self, entry: &DirEntry, path: Vec<u8>) -> Result<(), Error> {
