@@ -169,7 +169,7 @@ fn relative_path(from: &Path, to: &Path) -> PathBuf {
 }
 
 /// Writes a file that will replace another one: it must not be found empty after a loss of power.
-pub fn write_durably(file: &Path, content: &[u8]) -> io::Result<()> {
+fn write_durably(file: &Path, content: &[u8]) -> io::Result<()> {
     let mut file = File::create(file)?;
     file.write_all(content)?;
     file.sync_all()

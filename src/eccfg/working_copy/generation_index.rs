@@ -10,10 +10,9 @@ use git2::Index;
 
 use super::difference::Difference;
 use super::disk;
-use super::generation::{Generation, write_durably};
-use super::index_patch;
+use super::generation::Generation;
 use super::paths::remove_file;
-use super::tree_files::{TreeFiles, index_entry};
+use super::tree_files::index_entry;
 use crate::Error;
 
 impl Generation {
@@ -57,23 +56,15 @@ impl Generation {
 
     /// Does the same as [`Generation::prepare_index`] for files that a revision changes.
     pub fn prepare_entries(self, repository: &Path, changed: &Difference) -> Result<(), Error> {
-        let directory = self.directory(repository);
-        let index = fs::read(directory.join("index")).unwrap_or_default();
-        let new = directory.join("index.new");
-        let versions: Option<TreeFiles> =
-            changed.iter().map(|(path, &[_, after])| Some((path.clone(), after?))).collect();
-        match versions.and_then(|versions| index_patch::with_entries(&index, &versions)) {
-            Some(changed) => write_durably(&new, &changed).map_err(Error::file(&new)),
-            None => self.prepare_index(repository, |index| {
-                for (path, [_, after]) in changed {
-                    match after {
-                        Some(version) => index.add(&index_entry(path.clone(), *version, 0))?,
-                        None => index.remove_path(&disk::join("".as_ref(), path))?,
-                    }
+        self.prepare_index(repository, |index| {
+            for (path, [_, after]) in changed {
+                match after {
+                    Some(version) => index.add(&index_entry(path.clone(), *version, 0))?,
+                    None => index.remove_path(&disk::join("".as_ref(), path))?,
                 }
-                Ok(())
-            }),
-        }
+            }
+            Ok(())
+        })
     }
 
     /// Makes the prepared index the current one.

@@ -24,7 +24,6 @@ mod from_subversion;
 mod generation;
 mod generation_index;
 mod ignore;
-mod index_patch;
 mod journal;
 mod judged_copy;
 mod last_directory;
