@@ -6,9 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::disk_reserve::DiskReserve;
 use super::journal::{self, JournalEntry};
-use super::loose_ref::LooseRefLock;
 use super::write_refs::{self, check_name_conflicts, commit_refs};
-use crate::refs::ref_log;
 use crate::refs::snapshot::ref_on_disk;
 use crate::{Author, Error, Head, Quarantine, RefTransaction, RefUpdate, Subcluster};
 
@@ -72,19 +70,17 @@ impl Subcluster {
         quarantine: Option<&Quarantine>,
     ) -> Result<(), Error> {
         let updates = &change.updates[..];
-        let written = if let [update] = updates
-            && let Some(lock) = LooseRefLock::take(self.path(), update)
-        {
-            self.publish_pack(quarantine)?;
-            // No reference may point to an object that is not there.
-            self.read(|repository| Ok(repository.odb()?.read_header(update.new.into())?))?;
-            let who = author.signature()?;
-            lock.commit().map(|()| ref_log::append_update(repository, update, &who))
-        } else {
-            let transaction = self.lock_and_compare(repository, updates)?;
-            self.publish_pack(quarantine)?;
-            self.write(repository, transaction, change, author)
-        };
+        let transaction = self.lock_and_compare(repository, updates)?;
+        self.publish_pack(quarantine)?;
+        // A transaction of libgit2 does not check that the object of a reference exists.
+        self.read(|repository| {
+            let odb = repository.odb()?;
+            for update in updates.iter().filter(|update| !update.new.is_zero()) {
+                odb.read_header(update.new.into())?;
+            }
+            Ok(())
+        })?;
+        let written = self.write(repository, transaction, change, author);
         self.note_unsynced(updates);
         written
     }

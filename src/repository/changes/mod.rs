@@ -1,8 +1,8 @@
 //! Changes of subclusters: their one form, the changes that this server prepares itself, and how a
 //! change is applied.
 //!
-//! References move only in `write_refs` and `loose_ref`, which compare their old values under the lock that writes the
-//! new ones, and do not wait for the disk (`unsynced`). Overrides, which administrators set beside the
+//! References move only in `write_refs`, which compares their old values under the lock that writes the
+//! new ones, and does not wait for the disk (`unsynced`). Overrides, which administrators set beside the
 //! content, are applied in `overrides`.
 
 mod apply;
@@ -14,7 +14,6 @@ mod first_revision;
 mod imported_history;
 mod interrupted;
 pub(super) mod journal;
-mod loose_ref;
 pub(super) mod new_objects;
 mod operations;
 mod overlay;

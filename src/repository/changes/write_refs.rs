@@ -1,4 +1,4 @@
-//! Writes references through libgit2. `loose_ref` has a shorter way for the usual commit.
+//! Writes references through libgit2.
 
 use std::collections::BTreeSet;
 use std::path::Path;
