@@ -1,25 +1,33 @@
 //! `ecconfigd ping`: whether the server on this machine works. Scripts use it, such as the init
 //! script while it waits for the start.
 
-use std::io::{self, Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::io;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use ecconfigd_base::print;
 use ecconfigd_tls::{self as tls, Fingerprint};
-use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, ClientConnection, StreamOwned};
+use http_body_util::{BodyExt, Empty, Limited};
+use hyper::client::conn::http1;
+use hyper::header::HOST;
+use hyper::{Request, StatusCode};
+use hyper_util::rt::TokioIo;
+use rustls::ClientConfig;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
 
 use super::args::Args;
 use super::failure::Failure;
 use super::local_server;
 
-/// Connecting, writing and reading must each be done within this time.
+/// Timeout for each step: connecting, the TLS handshake, the response header and the body.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// Maximum number of bytes that are read of the answer.
-const MAX_ANSWER: u64 = 4096;
+/// Maximum size of a response body, in bytes.
+const MAX_BODY: usize = 4096;
 
 /// Asks `/livez` over TLS, and `/readyz` for a line about what it can do. Only the certificate on this
 /// machine is trusted.
@@ -28,11 +36,10 @@ const MAX_ANSWER: u64 = 4096;
 /// If the server does not answer, or answers that it does not work.
 pub(super) fn ping(args: &Args, quiet: bool) -> Result<(), Failure> {
     let address = local_server::address(args);
-    let answer = get(args, address, "/livez")?;
-    if status(&answer) != Some("200") {
+    let (status, _) = get(args, address, "/livez")?;
+    if status != StatusCode::OK {
         return Err(Failure::unavailable(format!(
-            "ecconfigd on {address} is not well: {}",
-            answer.lines().next().unwrap_or("it says nothing").escape_default(),
+            "ecconfigd on {address} is not well: HTTP/1.1 {status}"
         )));
     }
     if !quiet {
@@ -58,19 +65,17 @@ pub(super) fn ping(args: &Args, quiet: bool) -> Result<(), Failure> {
 /// # Errors
 /// If the server does not answer.
 pub(super) fn readiness(args: &Args, address: SocketAddr) -> Result<(bool, String), Failure> {
-    let answer = get(args, address, "/readyz")?;
-    let (_, said) = answer.split_once("\r\n\r\n").unwrap_or_default();
-    Ok((status(&answer) == Some("200"), said.trim().to_owned()))
+    let (status, body) = get(args, address, "/readyz")?;
+    Ok((status == StatusCode::OK, String::from_utf8_lossy(&body).trim().to_owned()))
 }
 
-fn get(args: &Args, address: SocketAddr, path: &str) -> Result<String, Failure> {
+fn get(args: &Args, address: SocketAddr, path: &str) -> Result<(StatusCode, Bytes), Failure> {
     let certificate = known_certificate(&args.layout().certificates())?;
-    let config = Arc::new(tls::trust_only(certificate)?);
-    ask(address, &config, path).map_err(|error| no_answer(address, &error))
-}
-
-fn status(answer: &str) -> Option<&str> {
-    answer.split(' ').nth(1)
+    let config = tls::trust_only(certificate)?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime
+        .and_then(|runtime| runtime.block_on(request(address, config, path)))
+        .map_err(|error| no_answer(address, &error))
 }
 
 /// The certificate that the first start of the server made.
@@ -86,9 +91,7 @@ fn known_certificate(prefix: &Path) -> Result<Fingerprint, Failure> {
 
 fn no_answer(address: SocketAddr, error: &io::Error) -> Failure {
     Failure::unavailable(match error.kind() {
-        // Reading and writing fail with the first when the time is over, and connecting with the
-        // second.
-        io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => format!(
+        io::ErrorKind::TimedOut => format!(
             "ecconfigd on {address} has not answered within {} s: look at `systemctl status ecconfigd` and its log, and at the disk it may wait for",
             TIMEOUT.as_secs(),
         ),
@@ -96,15 +99,20 @@ fn no_answer(address: SocketAddr, error: &io::Error) -> Failure {
     })
 }
 
-fn ask(address: SocketAddr, config: &Arc<ClientConfig>, path: &str) -> io::Result<String> {
-    let stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
-    stream.set_read_timeout(Some(TIMEOUT))?;
-    stream.set_write_timeout(Some(TIMEOUT))?;
-    let name = ServerName::from(address.ip());
-    let tls = ClientConnection::new(config.clone(), name).map_err(io::Error::other)?;
-    let mut stream = StreamOwned::new(tls, stream);
-    write!(stream, "GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")?;
-    let mut answer = Vec::new();
-    stream.take(MAX_ANSWER).read_to_end(&mut answer)?;
-    Ok(String::from_utf8_lossy(&answer).into_owned())
+async fn request(
+    address: SocketAddr,
+    config: ClientConfig,
+    path: &str,
+) -> io::Result<(StatusCode, Bytes)> {
+    let stream = timeout(TIMEOUT, TcpStream::connect(address)).await??;
+    let handshake = TlsConnector::from(Arc::new(config)).connect(address.ip().into(), stream);
+    let stream = TokioIo::new(timeout(TIMEOUT, handshake).await??);
+    let (mut sender, connection) = http1::handshake(stream).await.map_err(io::Error::other)?;
+    // The task ends with the runtime, and its errors reach the sender.
+    tokio::spawn(connection);
+    let request = Request::get(path).header(HOST, "localhost").body(Empty::<Bytes>::new());
+    let response = sender.send_request(request.map_err(io::Error::other)?);
+    let (head, body) = timeout(TIMEOUT, response).await?.map_err(io::Error::other)?.into_parts();
+    let body = timeout(TIMEOUT, Limited::new(body, MAX_BODY).collect()).await?;
+    Ok((head.status, body.map_err(io::Error::other)?.to_bytes()))
 }
