@@ -17,7 +17,7 @@ use super::account_sync::with_local_changes;
 use super::log::{Database, LOST, LeaderAppend, journal};
 use super::node_keys;
 use super::raft::LogId;
-use super::state_machine::{AppliedState, StateMachine, StateStore, carry_over};
+use super::state_machine::{AppliedState, StateMachine, StateStore};
 use super::transport::Peers;
 
 /// An entry that cannot be applied within this time is given up, with those after it.
@@ -47,7 +47,6 @@ pub fn recover(layout: &Layout) -> io::Result<Option<Recovered>> {
     let not_applied = match has_log.then(|| Database::open(&log)) {
         None => None,
         Some(Ok(database)) => {
-            carry_over(&database)?;
             let database = Arc::new(database);
             let state = Arc::new(StateStore::open(database.clone(), 0, Vec::new())?);
             let is_complete = database.get::<Option<LogId>>(LOST)?.flatten().is_none();

@@ -19,7 +19,7 @@ use super::member::{Member, MemberParts};
 use super::raft::Types;
 use super::stale_log::StaleLog;
 use crate::membership::{Introduction, KeyRights, LocalMembership};
-use crate::state_machine::{StateMachine, StateStore, carry_over};
+use crate::state_machine::{StateMachine, StateStore};
 use crate::transport::Peers;
 
 /// What a member is, beside its log.
@@ -66,7 +66,6 @@ impl Setting {
             discard(&self.layout.cluster_log())?;
             database = Arc::new(Database::open(&self.layout.cluster_log())?);
         }
-        carry_over(&database)?;
         let name = match introduction.name() {
             "" => name,
             name => name,

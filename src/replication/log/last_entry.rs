@@ -12,19 +12,11 @@ use crate::raft::LogId;
 pub(crate) const LOST: &str = "lost";
 /// Table and key of the row that holds the id of the last entry that the state machine has applied.
 pub(crate) const APPLIED: (&str, &str) = ("state", "applied");
-/// The fact in which programs before the state's tables kept all of the state.
-pub(crate) const STATE_BEFORE_TABLES: &str = "state";
 
 /// What an entry begins with.
 #[derive(Deserialize)]
 struct EntryId {
     log_id: LogId,
-}
-
-/// What the state before its tables says of entries.
-#[derive(Deserialize)]
-struct StateBeforeTables {
-    applied: Option<LogId>,
 }
 
 /// The last entry that a write tells of.
@@ -48,7 +40,7 @@ pub(super) fn of_database(database: &Database) -> Result<Option<LogId>, Error> {
 
 /// The last entry that the state machine has applied.
 pub(super) fn applied(database: &Database) -> Result<Option<LogId>, Error> {
-    Ok(at(database, APPLIED)?.max(at(database, (FACTS, STATE_BEFORE_TABLES))?))
+    at(database, APPLIED)
 }
 
 fn at(database: &Database, (table, key): (&str, &str)) -> Result<Option<LogId>, Error> {
@@ -63,9 +55,6 @@ fn of_entry(entry: &[u8]) -> Option<LogId> {
 fn of_value(table: &str, key: &str, value: &[u8]) -> Option<LogId> {
     match (table, key) {
         APPLIED | (FACTS, PURGED | LOST) => serde_json::from_slice(value).ok()?,
-        (FACTS, STATE_BEFORE_TABLES) => {
-            serde_json::from_slice::<StateBeforeTables>(value).ok()?.applied
-        }
         _ => None,
     }
 }

@@ -24,7 +24,7 @@ pub(super) mod tables;
 pub(super) use committed::CommittedEntries;
 pub(super) use database::{Database, IDENTITY, fact};
 pub(super) use file_identity::FileIdentity;
-pub(super) use last_entry::{APPLIED, LOST, STATE_BEFORE_TABLES};
+pub(super) use last_entry::{APPLIED, LOST};
 pub(super) use leader_append::LeaderAppend;
 pub(super) use open::{IfDamaged, discard, open_or};
 pub(super) use store::{LogStore, last_log_id, packs};

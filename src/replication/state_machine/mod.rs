@@ -4,10 +4,9 @@
 //! order of the log, and makes and installs snapshots (`snapshot`).
 //! [`AppliedState`] is the state that is the same at every member:
 //! tables in memory (`table`), each with a table in the log's database to which [`StateStore`] writes the
-//! rows that an entry changes. `carry_over` reads what earlier programs have written.
+//! rows that an entry changes.
 
 pub(super) mod apply;
-mod carry_over;
 mod checkpoint;
 pub(super) mod machine;
 mod member_directory;
@@ -21,7 +20,6 @@ pub(super) mod state;
 pub(super) mod state_store;
 mod table;
 
-pub(super) use carry_over::carry_over;
 pub(super) use machine::StateMachine;
 pub(super) use state::AppliedState;
 pub(super) use state_store::StateStore;
