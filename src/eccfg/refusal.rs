@@ -21,10 +21,8 @@ pub struct RefusedRevision {
     /// What the check has said, or the mail server.
     why: String,
     /// Whether it was the mail server, and not the check before.
-    #[serde(default)]
     was_live: bool,
     /// How often each of the revisions had begun to go out again by then.
-    #[serde(default)]
     pub attempts: Vec<u32>,
 }
 

@@ -16,13 +16,12 @@ use super::node_reports::{ReceivedReport, ReloadResult, ReportedSubcluster, Time
 #[derive(Serialize)]
 struct NodeStatus<'a> {
     node: &'a str,
-    /// The network that it asks from; none if an earlier version of the server did not record it.
+    /// The network that it asks from, if known.
     from: Option<IpAddr>,
     subcluster: &'a str,
     #[serde(flatten)]
     revision: &'a RevisionStatus,
-    /// When the node first said that it has this commit, in seconds since 1970; none if an earlier version of
-    /// the server did not record it.
+    /// When the node first said that it has this commit, in seconds since 1970, if known.
     since: Option<u64>,
     /// The number of the revision that the node has refused or taken back, if nothing newer has come since.
     refused: Option<u64>,

@@ -63,10 +63,6 @@ fn a_working_copy_goes_on_where_it_was_moved_to() {
     let server = Server::start();
     let mut machine = Machine::of(&server);
     machine.write("new.conf", "new\n");
-    // As an earlier version has written it.
-    let link = machine.conf.join("global/.git");
-    let repository = machine.etc(".eccfg/conf/global.git/worktrees/a");
-    fs::write(&link, format!("gitdir: {}\n", repository.display())).unwrap();
     let place = machine.root.with_file_name("an \u{f6} place");
     fs::rename(&machine.root, &place).unwrap();
     (machine.conf, machine.root) = (place.join("opt/msys/ecelerity/etc/conf"), place);

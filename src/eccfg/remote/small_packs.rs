@@ -17,7 +17,7 @@ use crate::working_copy::WorkingCopyLock;
 const LARGE: u64 = 256 << 10;
 /// Minimum number of small packs that are worth combining.
 const MIN_PACKS: usize = 16;
-/// No more are combined at once. Earlier versions may have left thousands.
+/// No more are combined at once.
 const MAX_PACKS: usize = 128;
 /// A pack with such a file beside it is git's to look after.
 const OF_GIT: [&str; 5] = ["keep", "rev", "bitmap", "mtimes", "promisor"];

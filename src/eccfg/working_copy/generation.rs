@@ -8,7 +8,6 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Component, Path, PathBuf};
 
-use ecconfigd_base::files;
 use git2::{Index, Oid};
 
 use crate::Error;
@@ -21,7 +20,7 @@ const BASE_DIRECTORY: &str = "refs/worktree";
 /// file is for git.
 const HEAD_FILES: [(&str, &str); 2] = [("new-base", BASE), ("new-head", "HEAD")];
 
-/// The file that names the subcluster that the tree is of. Earlier versions have not written it.
+/// The file that names the subcluster that the tree is of.
 const SUBCLUSTER: &str = "subcluster";
 
 /// One of the two records.
@@ -74,18 +73,6 @@ impl Generation {
     /// tree may be moved together with its repositories.
     fn link_text(self, repository: &Path, tree: &Path) -> String {
         format!("gitdir: {}\n", relative_path(tree, &self.directory(repository)).display())
-    }
-
-    /// Writes the `.git` file again if it is that of an earlier version, which has an absolute path.
-    pub fn repair_link(self, repository: &Path, tree: &Path) -> Result<(), Error> {
-        let (link, text) = (tree.join(".git"), self.link_text(repository, tree));
-        match fs::read_to_string(&link) {
-            Ok(found) if found != text => {
-                files::replace(&link, &text, 0o644, None).map_err(Error::file(&link))
-            }
-            // What is missing or cannot be read is told by those who need it.
-            _ => Ok(()),
-        }
     }
 
     /// The commit that eccfg checked out. Git's HEAD may differ: whoever commits or switches

@@ -96,19 +96,15 @@ impl SingleFileChange {
 struct JournalRecord {
     generation: char,
     seen: Vec<SeenRecord>,
-    #[serde(default)]
     file: Option<SingleFileRecord>,
     /// See [`SingleFileChange::is_directory`].
     #[serde(skip_serializing)]
     directory: Option<SingleFileRecord>,
     /// What the new tree holds while it is judged at its place.
-    #[serde(default)]
     trial: Option<Vec<SeenRecord>>,
     /// Whether the old tree or file comes back.
-    #[serde(default)]
     is_return: bool,
     /// The inode of the file that waits to be exchanged, if that is judged at its place.
-    #[serde(default)]
     waiting: Option<u64>,
 }
 

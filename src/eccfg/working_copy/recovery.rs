@@ -43,12 +43,6 @@ impl WorkingCopy {
         // A journal that was not written to its end is deleted too: nothing was exchanged yet.
         UpdateJournal::clear(&self.paths)?;
         self.checkouts.iter().try_for_each(Checkout::remove_stale_lock)?;
-        if let Some(generation) = self.generation {
-            self.checkouts.iter().try_for_each(|checkout| {
-                let root = checkout.root_in(&self.paths.tree);
-                generation.repair_link(checkout.repository.path(), &root)
-            })?;
-        }
         self.paths.clear_staged_file()?;
         discard_other_tree(&self.paths)?;
         Ok(RecoveredUpdate { set_aside, has_gone_back })

@@ -132,10 +132,7 @@ impl Member {
     pub async fn revoke_admission(&self, name: &str) -> Result<(), Error> {
         self.catch_up().await?;
         let state = self.machine.state.now();
-        let admitted: Vec<_> = state.admissions.admitted().collect();
-        // Earlier versions admitted a server with the short name beside one with the full name.
-        let exact = admitted.iter().find(|(admitted, _)| *admitted == name);
-        let found = exact.or_else(|| admitted.iter().find(|(other, _)| is_same_node(other, name)));
+        let found = state.admissions.admitted().find(|(other, _)| is_same_node(other, name));
         let Some((name, admission)) = found else {
             return Err(Error::NotFound(format!(
                 "no server {name} has been admitted to this cluster"
@@ -147,7 +144,7 @@ impl Member {
             )));
         }
         let mut changed = self.machine.state.members_changed();
-        let name = (*name).clone();
+        let name = name.clone();
         self.submit(StateChange::Admit { name: name.clone(), key: String::new() }).await?;
         let removed = async {
             while self.membership.access.is_in_membership(&admission.key) {

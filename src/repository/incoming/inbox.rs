@@ -18,8 +18,6 @@ use crate::{Error, PushedPack, Quarantine};
 const DIR: &str = ".inbox";
 /// How long a pack is kept that no entry refers to: the entry may not have arrived yet.
 const MAX_UNREFERENCED_AGE: Duration = Duration::from_secs(60 * 60);
-/// Earlier versions may have left files whose names begin with this.
-const INLINE_PREFIX: &str = "small-";
 
 /// The packs. Each is a file `NAME-OBJECTS-LENGTH.pack`, whose name tells which part of it was
 /// pushed, with its index. The index is written first.
@@ -41,7 +39,6 @@ impl Inbox {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
             _ => {}
         }
-        remove_abandoned(&dir)?;
         Ok(Self { dir, known: Mutex::default() })
     }
 
@@ -182,17 +179,6 @@ impl Inbox {
             .filter_map(|name| parse_stem(name.to_str()?.strip_suffix(".pack")?))
             .collect())
     }
-}
-
-/// Removes the files that a killed server left.
-fn remove_abandoned(dir: &Path) -> io::Result<()> {
-    for entry in fs::read_dir(dir)? {
-        let entry = entry?;
-        if entry.file_name().to_string_lossy().starts_with(INLINE_PREFIX) {
-            fs::remove_file(entry.path())?;
-        }
-    }
-    Ok(())
 }
 
 fn stem(PushedPack { pack, objects, length }: &PushedPack) -> String {

@@ -29,11 +29,9 @@ pub(crate) struct ReceivedReport {
     pub(crate) report: NodeReport,
     /// When it came.
     pub(crate) seen: Timestamp,
-    /// When the node was first heard of. Earlier versions did not record it.
-    #[serde(default)]
+    /// When the node was first heard of.
     pub(super) since: Timestamp,
-    /// The network that it came from; none if earlier versions did not record it.
-    #[serde(default)]
+    /// The network that it came from.
     pub(crate) from: Option<IpAddr>,
 }
 

@@ -338,16 +338,6 @@ mod tests {
     }
 
     #[test]
-    fn what_an_earlier_version_wrote_is_read() {
-        let line = r#"{"node":"mta1","parts":[],"reload":null,"error":null,"seen":7}"#;
-        let received: ReceivedReport = serde_json::from_str(line).unwrap();
-        assert_eq!(
-            (received.seen.seconds(), received.since.is_known(), received.from),
-            (7, false, None)
-        );
-    }
-
-    #[test]
     fn who_says_nothing_of_a_reload_takes_nothing_back() {
         let nodes = registry();
         let client = Ipv4Addr::LOCALHOST.into();

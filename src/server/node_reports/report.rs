@@ -53,8 +53,7 @@ pub(crate) struct NodeReport {
 pub(crate) struct ReportedSubcluster {
     pub(crate) subcluster: String,
     pub(crate) commit: Option<Id>,
-    /// When a report first showed this commit. Earlier versions did not record it.
-    #[serde(default)]
+    /// When a report first showed this commit.
     pub(crate) since: Timestamp,
     /// The commit that the node has last refused or taken back, if nothing newer has come since.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -2,14 +2,11 @@
 
 use std::time::{Duration, SystemTime};
 
-use serde::{Deserialize, Deserializer, Serialize};
-
-/// A smaller number is one of seconds, as earlier versions wrote them: in milliseconds, it was in 1973.
-const FIRST_IN_MILLISECONDS: u64 = 100_000_000_000;
+use serde::{Deserialize, Serialize};
 
 /// Milliseconds since 1970; 0 if the moment is not known. An update and the question that tells of it are often
 /// in the same second.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(crate) struct Timestamp(u64);
 
@@ -57,11 +54,4 @@ impl From<SystemTime> for Timestamp {
 
 fn milliseconds(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
-}
-
-impl<'de> Deserialize<'de> for Timestamp {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let number = u64::deserialize(deserializer)?;
-        Ok(Self(if number < FIRST_IN_MILLISECONDS { number * 1000 } else { number }))
-    }
 }
