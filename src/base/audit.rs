@@ -33,7 +33,7 @@ pub struct AuditRecord {
     pub from: String,
     /// What was changed, as a sentence without its subject.
     pub what: String,
-    /// The revision that went live although it was invalid. Earlier versions ignore it.
+    /// The revision that went live although it was invalid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forced: Option<ForcedRevision>,
 }

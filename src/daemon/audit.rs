@@ -19,7 +19,7 @@ pub(super) fn audit(args: &Args, count: usize) -> Result<(), Failure> {
     let address = local_server::address(args);
     let answer = replication::ask_audit(&args.layout(), address);
     let no_answer = |error| members::no_answer(address, &error);
-    let records = answer.map_err(no_answer)?.map_err(Failure::unavailable)?;
+    let records = answer.map_err(no_answer)?;
     let newest = records.len().saturating_sub(count);
     records[newest..].iter().for_each(|record| print::line(line(record)));
     Ok(())

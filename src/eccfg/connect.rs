@@ -125,11 +125,7 @@ impl Session {
         if let Some(known) = self.known_members()? {
             remote.track_members(known.tag());
         }
-        match credentials.source == PasswordSource::NodeKey && !remote.shows_key() {
-            // A server of an earlier version knows no keys.
-            true => remote.log_in(&load_service_credentials(&self.layout)?),
-            false => remote.log_in(credentials),
-        }
+        remote.log_in(credentials);
         Ok(remote)
     }
 

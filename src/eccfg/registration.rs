@@ -62,13 +62,6 @@ impl<'a> Registration<'a> {
     /// # Errors
     /// [`remote::Error::Conflict`] if there is a node of this name already, and the other errors of the server.
     pub fn submit(&self, remote: &mut Remote) -> Result<(), Error> {
-        if !remote.shows_key() {
-            return Err(remote::Error::NotFound(format!(
-                "{} runs an earlier ecconfigd, which knows no keys of nodes",
-                remote.address()
-            ))
-            .into());
-        }
         let boot = self.session.cluster_boot()?;
         let subcluster =
             boot.map(|boot| format!("subcluster={}", percent_encode(&boot.cluster_name)));

@@ -9,7 +9,6 @@ use ecconfigd_base::audit::AuditRecord;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_repository::ImportedHistory;
 use ecconfigd_tls::{Pair, ServerTls};
-use hyper::StatusCode;
 use serde::de::DeserializeOwned;
 use tokio::runtime::Runtime;
 
@@ -28,9 +27,6 @@ const CHANGE_TIME: Duration = Duration::from_secs(60);
 /// Time limit for an import: a whole history is indexed, and sent to the other members.
 const IMPORT_TIME: Duration = Duration::from_secs(3600);
 
-const EARLIER_VERSION: &str =
-    "the server that runs is of an earlier version: restart it (systemctl restart ecconfigd)";
-
 /// The members, as the server at this address of this machine knows them.
 ///
 /// # Errors
@@ -39,32 +35,20 @@ pub fn ask_members(layout: &Layout, address: SocketAddr) -> io::Result<Vec<Membe
     ask(layout, address, MEMBERS, Vec::new(), ASK_TIME).map_err(cause)
 }
 
-/// The servers that have been admitted and are no members. A server of an earlier version, which runs
-/// until it is restarted, names none.
+/// The servers that have been admitted and are no members.
 ///
 /// # Errors
 /// If the server does not answer.
 pub fn ask_admitted(layout: &Layout, address: SocketAddr) -> io::Result<Vec<Admitted>> {
-    match ask(layout, address, ADMITTED, Vec::new(), ASK_TIME) {
-        Err(PeerError::Refused { status: StatusCode::NOT_FOUND, .. }) => Ok(Vec::new()),
-        answer => answer.map_err(cause),
-    }
+    ask(layout, address, ADMITTED, Vec::new(), ASK_TIME).map_err(cause)
 }
 
-/// Who changed what, the oldest first. The inner error is the answer.
+/// Who changed what, the oldest first.
 ///
 /// # Errors
 /// If the server does not answer.
-pub fn ask_audit(
-    layout: &Layout,
-    address: SocketAddr,
-) -> io::Result<Result<Vec<AuditRecord>, String>> {
-    match ask(layout, address, AUDIT, Vec::new(), ASK_TIME) {
-        Err(PeerError::Refused { status: StatusCode::NOT_FOUND, .. }) => {
-            Ok(Err(EARLIER_VERSION.into()))
-        }
-        answer => answer.map(Ok).map_err(cause),
-    }
+pub fn ask_audit(layout: &Layout, address: SocketAddr) -> io::Result<Vec<AuditRecord>> {
+    ask(layout, address, AUDIT, Vec::new(), ASK_TIME).map_err(cause)
 }
 
 /// Revokes the admission of a server and removes it from the cluster. The inner error is the answer.
@@ -119,12 +103,7 @@ fn request_change(
     request: Vec<u8>,
     limit: Duration,
 ) -> io::Result<Result<(), String>> {
-    match ask(layout, address, path, request, limit) {
-        Err(PeerError::Refused { status: StatusCode::NOT_FOUND, .. }) => {
-            Ok(Err(EARLIER_VERSION.into()))
-        }
-        answer => answer.map_err(cause),
-    }
+    ask(layout, address, path, request, limit).map_err(cause)
 }
 
 fn ask<T: DeserializeOwned>(

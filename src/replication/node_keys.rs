@@ -47,7 +47,7 @@ impl Log {
     ///
     /// # Errors
     /// [`Error::BadRef`] with the reason if that is refused, and [`Error::Unreplicated`] if the others do not
-    /// answer or are of an earlier version.
+    /// answer.
     pub fn change_node_keys(&self, change: NodeKeyChange) -> Result<(), Error> {
         self.member.machine.state.reserve_space()?;
         let changed = self.member.change_node_keys(change);
@@ -63,27 +63,10 @@ impl Log {
 impl Member {
     /// Commits a change of the nodes' keys.
     pub(super) async fn change_node_keys(&self, change: NodeKeyChange) -> Result<(), Error> {
-        self.require_node_keys_everywhere().await?;
         match self.submit(StateChange::NodeKey(change)).await? {
             (Outcome::Refused(refusal), _) => Err(refusal.into()),
             _ => Ok(()),
         }
-    }
-
-    /// Refuses a change that a member would not understand: it would be cut off until it is upgraded.
-    async fn require_node_keys_everywhere(&self) -> Result<(), Error> {
-        if self.is_standalone() {
-            return Ok(());
-        }
-        let members = self.members_now().await;
-        let earlier = members
-            .iter()
-            .find_map(|member| Some((member.name(), member.version_without_node_keys()?)));
-        earlier.map_or(Ok(()), |(name, version)| {
-            Err(Error::Unreplicated(format!(
-                "{name} runs an earlier ecconfigd ({version}) that knows no keys of nodes: nothing was changed; upgrade all servers of the cluster first"
-            )))
-        })
     }
 
     /// Keeps the copy up to date, for as long as this server runs.

@@ -26,7 +26,7 @@ pub type NodeReportSource = Box<dyn Fn(Value) -> Option<Vec<u8>> + Send + Sync>;
 pub struct NodeReportAnswers {
     /// One for each member that has answered, and when it came: the times in it are by that member's clock.
     pub answers: Vec<(SystemTime, Bytes)>,
-    /// The names of the others: they are away, of an earlier version, or have more to tell than an answer can
+    /// The names of the others: they are away, or have more to tell than an answer can
     /// hold.
     pub silent: Vec<String>,
 }

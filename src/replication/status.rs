@@ -21,7 +21,6 @@ pub struct MemberStatus {
     name: String,
     address: String,
     /// The text of its key.
-    #[serde(default)]
     key: String,
     role: String,
     /// Its address in the list of members, if it is another one and the member has not answered there.
@@ -48,15 +47,7 @@ impl MemberStatus {
 
     /// How many committed entries it lacks, if it answers.
     pub fn behind(&self) -> Option<u64> {
-        let own = self.own.as_ref()?;
-        // A server of an earlier version counts by each member's own log.
-        Some(self.behind.unwrap_or_else(|| own.log.saturating_sub(own.applied)))
-    }
-
-    /// The version of its program, if it answers and cannot read entries about the keys of nodes.
-    pub(super) fn version_without_node_keys(&self) -> Option<&str> {
-        let own = self.own.as_ref().filter(|own| !own.knows_node_keys)?;
-        Some(&own.version)
+        self.behind
     }
 
     /// `leader`, `follower` or `learner`.
@@ -185,7 +176,6 @@ impl Member {
             applied: metrics.last_applied.map_or(0, |id| id.index),
             only_votes: self.leadership.only_votes(),
             only_follows: self.leadership.only_follows(),
-            knows_node_keys: true,
             impairment: self.impairment(),
         }
     }

@@ -2,7 +2,6 @@
 
 use ecconfigd_eccfg::remote::{Error, TransferProgress};
 
-use crate::fake_server::{Fake, answer};
 use crate::fixture::Server;
 use crate::node::{Node, quiet, tip};
 
@@ -96,17 +95,4 @@ fn only_a_subcluster_in_conflict_is_taken_for_one() {
     server.curl("/subclusters/default/conflict").method("PUT");
     let error = push("default/a.conf", "mine\n");
     assert!(matches!(&error, Error::Conflict(_)), "{error:?}");
-}
-
-#[test]
-fn only_servers_that_know_push_options_get_them() {
-    let server = Server::start();
-    let mut remote = Node::of(&server).connect(&server);
-    assert!(remote.set_push_options("default", vec!["force-invalid=it must".into()]).unwrap());
-    let line = format!("{0} {0} capabilities^{{}}\0report-status side-band-64k\n", "0".repeat(40));
-    let older = format!("001f# service=git-receive-pack\n0000{:04x}{line}0000", line.len() + 4);
-    let content_type = "application/x-git-receive-pack-advertisement";
-    let older = Fake::answering(answer("200 OK", &[], content_type, older));
-    let mut remote = older.node().connect_to(&older.address);
-    assert!(!remote.set_push_options("default", vec!["force-invalid=it must".into()]).unwrap());
 }

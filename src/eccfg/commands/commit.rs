@@ -5,7 +5,7 @@ use git2::Oid;
 
 use super::commit_selection::changes_to_commit;
 use crate::Error;
-use crate::args::{CommitOptions, GoingLiveOptions};
+use crate::args::CommitOptions;
 use crate::check::Comparison;
 use crate::commit_and_push::{NewCommit, commit_and_push, print_revision};
 use crate::commit_message::message_or_prompt;
@@ -15,7 +15,6 @@ use crate::mistakes::tell_mistakes;
 use crate::node_status::is_of_node;
 use crate::printable::{printable, printable_beginning, printable_list};
 use crate::reload::reload_command;
-use crate::remote::Remote;
 use crate::session::Session;
 use crate::working_copy::{
     BOOT, Checkout, FileEdits, FileStatus, FileVersion, LocalChange, TreeFiles, WorkingCopy,
@@ -179,7 +178,7 @@ fn commit_checkout(
     let base = checkout.files(Some(working_copy.head(checkout)?))?;
     let edits = store_edits(working_copy, changes)?;
     let mut remote = session.connect(working_copy, checkout, LoginAs::Caller)?;
-    set_push_options(session, &mut remote, checkout, &options.going_live)?;
+    remote.set_push_options(options.going_live.push_options());
     let new = NewCommit { checkout, branch: BOOT, author: session.author(), message };
     // It changes these files whatever the others are, which is not so for a rollback or a copy.
     remote.may_rebase = true;
@@ -204,31 +203,6 @@ fn commit_checkout(
     }
     if head.is_none() {
         session.output.info("Others have committed as well: eccfg pull brings their changes here.");
-    }
-    Ok(())
-}
-
-/// Tells the server how the change is to go live, if it understands that.
-fn set_push_options(
-    session: &Session,
-    remote: &mut Remote,
-    checkout: &Checkout,
-    options: &GoingLiveOptions,
-) -> Result<(), Error> {
-    let words = options.push_options();
-    if words.is_empty() || remote.set_push_options(&checkout.subcluster, words)? {
-        return Ok(());
-    }
-    let server = remote.address();
-    if options.waves.is_some() || options.bake.is_some() {
-        return Err(Error::Refused(format!(
-            "nothing was committed, because {server} has an older ecconfigd, which knows no waves: upgrade it first"
-        )));
-    }
-    if options.force_invalid.is_some() {
-        session.output.warn(format_args!(
-            "{server} has an older ecconfigd, which checks nothing and does not record the reason for --force-invalid"
-        ));
     }
     Ok(())
 }

@@ -88,17 +88,13 @@ fn put_running(session: &Session, options: &PutOptions) -> Result<(), Error> {
     if options.message.is_none() {
         let checkout = &working_copy.checkouts[0];
         let mut remote = session.connect(&working_copy, checkout, login)?;
-        let saved = remote.save_file(&checkout.subcluster, &path, &content)?;
-        match &saved {
+        match remote.save_file(&checkout.subcluster, &path, &content)? {
             SaveResult::Unchanged => session.output.info("Nothing to commit"),
             SaveResult::Committed(commit) => {
                 session.output.info(format_args!("Committed {commit:.12}."));
             }
-            SaveResult::Unsupported => {}
         }
-        if !matches!(saved, SaveResult::Unsupported) {
-            return Ok(());
-        }
+        return Ok(());
     }
     let (_lock, working_copy) = session.lock_working_copy()?;
     let checkout = &working_copy.checkouts[0];

@@ -70,8 +70,6 @@ pub fn after_bootstrap(
         Err(Error::Remote(remote::Error::Authentication(_))) => output.info(
             "An administrator can give this node a key of its own, which needs no stored password: eccfg register",
         ),
-        // A server of an earlier version.
-        Err(Error::Remote(remote::Error::NotFound(_))) => {}
         Err(why) => output.warn(format_args!(
             "this node has no key of its own yet ({why}): eccfg register gives it one"
         )),

@@ -23,7 +23,6 @@ mod pack;
 mod poll;
 mod probe;
 mod push;
-mod push_options;
 mod push_report;
 mod request;
 mod request_body;
@@ -103,9 +102,9 @@ impl Remote {
         self.client.log_in(credentials, authorization);
     }
 
-    /// Whether the server has been shown the key of this node. Earlier versions want to see none.
-    pub fn shows_key(&self) -> bool {
-        self.client.shows_key
+    /// Sends these options with the following pushes.
+    pub fn set_push_options(&mut self, options: Vec<String>) {
+        self.push_options = options;
     }
 
     /// Whether to wait for a busy server and ask it again, as is done unless this is called. If not, its

@@ -19,8 +19,6 @@ pub enum SaveResult {
     Unchanged,
     /// It is in this commit.
     Committed(Oid),
-    /// The server is of an earlier version, which does not make such commits.
-    Unsupported,
 }
 
 #[derive(Deserialize)]
@@ -61,9 +59,6 @@ impl Remote {
             ..question
         };
         let response = self.client.execute(&request, &mut |_| {})?;
-        if response.status() == StatusCode::METHOD_NOT_ALLOWED {
-            return Ok(SaveResult::Unsupported);
-        }
         let answer = serde_json::from_slice(&read_json(response)?);
         let Answer { commit } = answer.map_err(|_| not_an_ecconfigd(self.address()))?;
         Ok(commit.map_or(SaveResult::Unchanged, |id| SaveResult::Committed(to_oid(id))))

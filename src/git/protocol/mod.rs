@@ -44,7 +44,7 @@ pub use push::{
     BAKE, FORCE_INVALID, NOW, PushRequest, REBASE_HEADER, REBASED, RefCommand, Reporting, WAVES,
 };
 pub use report::{RefResult, report};
-pub use server_response::{PushReport, SidebandReader, read_capabilities, read_refs};
+pub use server_response::{PushReport, SidebandReader, read_refs};
 pub use sideband::{Band, Sideband};
 pub use version::Version;
 

@@ -9,7 +9,7 @@ use super::limits::{
 use super::{Error, Id, Pkt, PktReader, Sideband};
 
 /// The HTTP header with which a client allows the server to put its commit on top of newer ones. As a header it
-/// needs no question before, and earlier servers ignore it.
+/// needs no question before.
 pub const REBASE_HEADER: &str = "x-config-rebase";
 /// What the server says then, before the id of the commit that it has made.
 pub const REBASED: &str = "Rebased as ";

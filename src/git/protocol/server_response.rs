@@ -124,29 +124,6 @@ pub fn read_refs(input: impl Read) -> Result<Vec<(String, Id)>, Error> {
     }
 }
 
-/// Decodes the beginning of `info/refs` before version 2: what the server can do.
-///
-/// # Errors
-/// If the answer is invalid or incomplete.
-pub fn read_capabilities(input: impl Read) -> Result<Vec<String>, Error> {
-    let mut lines = PktReader::new(input);
-    loop {
-        match lines.read()? {
-            Some(Pkt::Data(line)) => {
-                not_refused(line)?;
-                if let Some(end) = line.iter().position(|&byte| byte == 0) {
-                    let words = String::from_utf8_lossy(&line[end + 1..]);
-                    return Ok(words.split_whitespace().map(str::to_owned).collect());
-                }
-            }
-            // Behind the line that names the service.
-            Some(Pkt::Flush) => {}
-            Some(other) => return Err(Error::UnexpectedLine(format!("{other:?}"))),
-            None => return Err(Error::Truncated),
-        }
-    }
-}
-
 fn not_refused(line: &[u8]) -> Result<(), Error> {
     match line.strip_prefix(b"ERR ") {
         Some(reason) => Err(Error::Refused(String::from_utf8_lossy(reason).into_owned())),
@@ -165,10 +142,7 @@ fn reference(line: &[u8]) -> Result<(String, Id), Error> {
 mod tests {
     use proptest::prelude::*;
 
-    use super::super::{
-        Advertised, LsRefs, PushRequest, Reporting, Service, Sideband, Version, advertise, pkt,
-        report,
-    };
+    use super::super::{Advertised, LsRefs, PushRequest, Reporting, Sideband, pkt, report};
     use super::*;
 
     const ONE: Id = Id::from_bytes([1; 20]);
@@ -179,18 +153,6 @@ mod tests {
             all.push((band, content.to_owned()));
         }
         Ok(all)
-    }
-
-    #[test]
-    fn the_capabilities_are_those_that_the_server_advertises() {
-        for refs in [&[][..], &[Advertised { name: "refs/heads/boot", target: ONE, peeled: None }]]
-        {
-            let refs = refs.iter().cloned();
-            let body = advertise(Service::ReceivePack, Version::V0, "refs/heads/boot", refs);
-            let capabilities = read_capabilities(&body[..]).unwrap();
-            assert!(capabilities.iter().any(|word| word == "side-band-64k"), "{capabilities:?}");
-            assert!(read_capabilities(&body[..20]).is_err());
-        }
     }
 
     #[test]

@@ -13,7 +13,7 @@ pub struct Admissions(pub(crate) StateTable<Admission>);
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Admission {
     /// The server's key, by which the members know it. Empty when the admission has been revoked: no
-    /// server has such a key, and earlier versions read it, too.
+    /// server has such a key.
     pub key: String,
     /// The number of its log, once it has announced itself.
     pub id: Option<u64>,

@@ -48,7 +48,7 @@ impl StateMachine {
     fn manifest(&self) -> io::Result<SnapshotParts> {
         let state = self.state.now();
         let manifest = SnapshotManifest {
-            version: snapshot::version_with(&state.node_keys),
+            version: snapshot::VERSION,
             subclusters: state.subcluster_states(),
             accounts: state.accounts.clone().into(),
             admissions: state.admissions.clone(),

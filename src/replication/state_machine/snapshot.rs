@@ -16,8 +16,6 @@ use crate::state_machine::pushers::Pushers;
 
 /// The newest version of this form.
 pub(crate) const VERSION: u32 = 2;
-/// The version of a snapshot without keys of nodes, which earlier programs read, too.
-const WITHOUT_NODE_KEYS: u32 = 1;
 
 /// The replicated state but for the members, whom openraft sends beside it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,23 +25,14 @@ pub(crate) struct SnapshotManifest {
     pub(super) accounts: StoredAccounts,
     #[serde(rename = "roster")]
     pub(super) admissions: Admissions,
-    /// Earlier versions send none.
     #[serde(default, skip_serializing_if = "StateTable::is_empty")]
     pub(super) audit: StateTable<AuditRecord>,
-    /// Earlier versions send none.
     #[serde(default, skip_serializing_if = "Pushers::is_empty")]
     pub(super) pushers: Pushers,
-    /// Version 1 has none.
     #[serde(default, skip_serializing_if = "NodeKeys::is_empty")]
     pub(super) node_keys: NodeKeys,
-    /// Earlier versions send none.
     #[serde(default, skip_serializing_if = "Outbox::is_empty")]
     pub(super) outbox: Outbox,
-}
-
-/// The version of a snapshot with these keys of nodes. A member that would lose them must refuse it.
-pub(super) fn version_with(node_keys: &NodeKeys) -> u32 {
-    if node_keys.is_empty() { WITHOUT_NODE_KEYS } else { VERSION }
 }
 
 /// The references and overrides of a subcluster.
@@ -68,8 +57,8 @@ pub(crate) fn subcluster_states_of(store: &Store) -> Vec<SubclusterState> {
 mod tests {
     use super::*;
 
-    /// As versions without tables for the state send it: members of neighbouring versions exchange it.
-    const SENT: &str = r#"{"version":1,"subclusters":[{"name":"default","refs":[["refs/heads/boot","86c149105d4a2b0fa0a4a01fe85c5e5a7e1c5b11"]],"orders":{"conflict":null,"master":"m2"}}],"accounts":{"jane":{"role":"reader","hash":"$argon2id$v=19$m=19456,t=2,p=1$c2FsdA$aGFzaA"}},"roster":{"m2":{"key":"sha256//AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=","id":7}}}"#;
+    /// Members of neighbouring versions exchange this form.
+    const SENT: &str = r#"{"version":2,"subclusters":[{"name":"default","refs":[["refs/heads/boot","86c149105d4a2b0fa0a4a01fe85c5e5a7e1c5b11"]],"orders":{"conflict":null,"master":"m2"}}],"accounts":{"jane":{"role":"reader","hash":"$argon2id$v=19$m=19456,t=2,p=1$c2FsdA$aGFzaA"}},"roster":{"m2":{"key":"sha256//AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=","id":7}}}"#;
 
     #[test]
     fn a_snapshot_has_the_form_that_it_has_always_had() {

@@ -57,7 +57,7 @@ pub const IMPORT: &str = "/import";
 pub const TRY_ADDRESS: &str = "/look-at";
 /// Has the member forget what the node of this name has said.
 pub const FORGET_NODE: &str = "/forget-node";
-/// What nodes have reported to the member. Earlier versions do not know this.
+/// What nodes have reported to the member.
 pub const NODE_REPORTS: &str = "/node-reports";
 /// A pack, to be stored (`PUT`) or fetched (`GET`): `/packs/NAME`.
 pub const PACKS: &str = "/packs/";
@@ -101,14 +101,9 @@ pub struct OwnStatus {
     /// The index of the last entry that it has applied.
     pub applied: u64,
     /// Whether it serves no clients.
-    #[serde(default)]
     pub only_votes: bool,
     /// Whether it is to have no vote.
-    #[serde(default)]
     pub only_follows: bool,
-    /// Whether it can read entries about the keys of nodes. Earlier versions cannot, and say nothing.
-    #[serde(default)]
-    pub knows_node_keys: bool,
     /// What keeps it from serving its clients as it should.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub impairment: Option<Impairment>,

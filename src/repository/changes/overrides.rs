@@ -22,14 +22,14 @@ pub struct Overrides {
     pub conflict: Option<Author>,
     /// The host name of the member that is MASTER without an election.
     pub master: Option<String>,
-    /// Which revisions nodes are to run, if not all of them the newest one. Earlier versions ignore it.
+    /// Which revisions nodes are to run, if not all of them the newest one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rollouts: Option<Rollouts>,
 }
 
 impl Overrides {
     /// Takes a new state of the rollouts, unless it was made of an older one than there is: two servers may
-    /// have decided at once. A server that has missed some, as it was of an earlier version, takes the next.
+    /// have decided at once. A server that has missed some takes the next.
     pub fn take_rollouts(&mut self, next: &Rollouts) {
         let serial = self.rollouts.as_ref().map_or(0, |rollouts| rollouts.serial);
         if next.serial > serial {

@@ -50,13 +50,13 @@ pub struct RefTransaction {
     pub updates: Vec<RefUpdate>,
     /// The name of the pack with the new objects. `None` if the repository has all objects already.
     pub pack: Option<String>,
-    /// Who has pushed the new revisions, where their authors do not tell. Earlier versions ignore it.
+    /// Who has pushed the new revisions, where their authors do not tell.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<Origin>,
-    /// Why an administrator has had files with errors go live. Earlier versions ignore it.
+    /// Why an administrator has had files with errors go live.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forced: Option<String>,
-    /// A new state of the rollouts. It comes alone: earlier versions see a change of nothing.
+    /// A new state of the rollouts. It comes alone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollouts: Option<Rollouts>,
 }

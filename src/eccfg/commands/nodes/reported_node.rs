@@ -7,43 +7,32 @@ use serde_json::Value;
 
 use crate::Error;
 
-/// The status of one subcluster on one node, as the server reports it. Earlier servers leave out the fields that
-/// have a default.
+/// The status of one subcluster on one node, as the server reports it.
 #[derive(Deserialize)]
 pub struct ReportedNode {
     pub node: String,
     /// Where it asks from.
-    #[serde(default)]
     pub from: Option<String>,
     pub subcluster: String,
     pub commit: Option<String>,
     pub revision: Option<u64>,
     /// The revision that it is to run now.
-    #[serde(default)]
     pub due: Option<u64>,
-    #[serde(default)]
     pub groups: Vec<String>,
     /// In which options its running configuration differs from its revisions.
-    #[serde(default)]
     pub differs: Option<String>,
     /// The newest revision of the subcluster.
-    #[serde(default)]
     pub wanted: Option<u64>,
     pub behind: Option<u64>,
     pub is_behind: bool,
     /// Who made the revision, and who pushed it if that is another.
-    #[serde(default)]
     pub author: Option<String>,
-    #[serde(default)]
     pub pushed_by: Option<String>,
     /// When it first said that it has this revision, in seconds since 1970.
-    #[serde(default)]
     pub since: Option<u64>,
     /// The revision that it has refused or taken back.
-    #[serde(default)]
     pub refused: Option<u64>,
     /// Whether an administrator has it keep its revision.
-    #[serde(default)]
     pub held: bool,
     pub seen: u64,
     pub age: u64,
@@ -51,13 +40,10 @@ pub struct ReportedNode {
     pub reload: Option<String>,
     pub error: Option<String>,
     /// Why its mail server must be started again.
-    #[serde(default)]
     pub restart: Option<String>,
     /// Which files have local changes there.
-    #[serde(default)]
     pub edited: Option<String>,
     /// The version of its eccfg.
-    #[serde(default)]
     pub version: Option<String>,
 }
 
