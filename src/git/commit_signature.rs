@@ -62,7 +62,7 @@ pub fn public_key(line: &str) -> Option<KeyData> {
     let is_usable = match &key {
         KeyData::Ed25519(_) | KeyData::SkEd25519(_) | KeyData::SkEcdsaSha2NistP256(_) => true,
         KeyData::Ecdsa(NistP256(_) | NistP384(_)) => true,
-        KeyData::Rsa(rsa) => (2048..=4096).contains(&(8 * rsa.n.as_positive_bytes()?.len())),
+        KeyData::Rsa(rsa) => (2048..=4096).contains(&rsa.key_size()),
         _ => false,
     };
     is_usable.then_some(key)
