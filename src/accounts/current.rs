@@ -1,8 +1,9 @@
 //! The accounts that a running server uses, which several threads may reload.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use parking_lot::Mutex;
 
 use super::{Accounts, Error};
 
@@ -32,7 +33,7 @@ impl CurrentAccounts {
         &self,
         read: impl FnOnce(&Accounts) -> Result<Accounts, Error>,
     ) -> Result<(), Error> {
-        let _one_at_a_time = self.reloading.lock().unwrap_or_else(PoisonError::into_inner);
+        let _one_at_a_time = self.reloading.lock();
         self.accounts.store(Arc::new(read(&self.load())?));
         Ok(())
     }

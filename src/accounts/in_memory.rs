@@ -3,10 +3,11 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;
-use std::sync::{LazyLock, Mutex};
+use std::sync::LazyLock;
 
 use ecconfigd_base::files::FileStamp;
 use hmac::{Hmac, KeyInit, Mac};
+use parking_lot::Mutex;
 use sha2::Sha256;
 
 use super::entry::{StoredAccount, StoredAccounts};
@@ -185,8 +186,8 @@ impl Accounts {
         mac
     }
 
-    fn verified(&self) -> std::sync::MutexGuard<'_, HashMap<String, [u8; 32]>> {
-        self.verified.lock().expect("no code panics while it holds the list of verified passwords")
+    fn verified(&self) -> parking_lot::MutexGuard<'_, HashMap<String, [u8; 32]>> {
+        self.verified.lock()
     }
 }
 

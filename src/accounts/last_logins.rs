@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 use std::{fs, io};
 
 use ecconfigd_base::files;
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 
 /// Seconds within which another request of the same account from the same address changes nothing, so
@@ -83,7 +83,7 @@ impl LastLogins {
 
     fn logins(&self) -> MutexGuard<'_, BTreeMap<String, LastLogin>> {
         // Each entry stands for itself, so those that a panic left are good.
-        self.by_name.lock().unwrap_or_else(PoisonError::into_inner)
+        self.by_name.lock()
     }
 }
 

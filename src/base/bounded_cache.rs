@@ -3,7 +3,8 @@
 use std::collections::HashMap;
 use std::hash::Hash;
 use std::mem;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::{Mutex, MutexGuard};
 
 /// The cache. Copies of a value should share what is large in it.
 pub struct BoundedCache<K, V> {
@@ -56,7 +57,7 @@ impl<K: Eq + Hash, V: Clone> BoundedCache<K, V> {
 
     fn lock(&self) -> MutexGuard<'_, Generations<K, V>> {
         // Each value stands for itself, so those that a panic left are good.
-        self.generations.lock().unwrap_or_else(PoisonError::into_inner)
+        self.generations.lock()
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::ffi::OsString;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, SystemTime};
 
@@ -12,6 +12,7 @@ use ecconfigd_base::files::{self, FileStamp};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_tls::{self as tls, Maintenance, Names, Pair, ServerTls};
 use nix::unistd::gethostname;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::task;
 use tokio::time::sleep;
 
@@ -67,7 +68,7 @@ impl Certificate {
 
     fn seen(&self) -> MutexGuard<'_, Seen> {
         // Each of its fields stands for itself, so those that a panic left are good.
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+        self.seen.lock()
     }
 
     fn stamps(&self) -> [FileStamp; 2] {

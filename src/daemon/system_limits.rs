@@ -1,11 +1,11 @@
 //! What the operating system allows the process: modes of new files, descriptors, threads and memory.
 
-use std::sync::RwLock;
 use std::time::Duration;
 use std::{io, thread};
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::stat::{Mode, umask};
+use parking_lot::RwLock;
 
 /// Lets only the owner and the group read new files and directories, whatever umask the process was
 /// started with. The few files that everybody may read get their modes where they are made.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ecconfigd_accounts::ClusterAccounts;
@@ -12,6 +12,7 @@ use ecconfigd_git::protocol::{Id, member_list};
 use ecconfigd_momentum::is_same_node;
 use ecconfigd_repository::{Applied, Error, InlinePack, Quarantine, SubclusterChange};
 use ecconfigd_tls::KeyId;
+use parking_lot::Mutex;
 use rustls::ServerConfig;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{Notify, broadcast, watch};
@@ -140,7 +141,7 @@ impl Log {
     /// If another server has that name, or the others do not answer.
     pub fn admit(&self, name: &str, key: KeyId) -> Result<Introduction, Error> {
         {
-            let _one_at_a_time = self.opening.lock().unwrap_or_else(PoisonError::into_inner);
+            let _one_at_a_time = self.opening.lock();
             if self.member.is_standalone() {
                 self.setting.store_old_names(&self.member.machine.state)?;
                 self.setting.runtime.block_on(self.member.open_to_others())?;

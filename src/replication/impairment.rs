@@ -3,10 +3,11 @@
 //! members.
 
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::task;
 use tokio::time::sleep;
@@ -81,28 +82,25 @@ impl SelfObservation {
 
     /// Notes what the leader says that is committed.
     pub(super) fn heard_of_commit(&self, committed: u64, applied: u64) {
-        *self.heard.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
-        let mut noted = self.committed.lock().unwrap_or_else(PoisonError::into_inner);
+        *self.heard.lock() = Some(Instant::now());
+        let mut noted = self.committed.lock();
         if noted.is_none_or(|(index, _)| index <= applied) {
             *noted = Some((committed, Instant::now()));
         }
     }
 
     pub(super) fn hears_no_leader(&self) -> bool {
-        self.heard
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .is_none_or(|at| at.elapsed() > BEHIND_AFTER)
+        self.heard.lock().is_none_or(|at| at.elapsed() > BEHIND_AFTER)
     }
 
     /// When this member was last known to lack nothing; `None` if it has heard no leader since its start.
     pub(super) fn last_current(&self) -> Option<SystemTime> {
-        let (_, at) = (*self.committed.lock().unwrap_or_else(PoisonError::into_inner))?;
+        let (_, at) = (*self.committed.lock())?;
         SystemTime::now().checked_sub(at.elapsed())
     }
 
     fn is_behind(&self, applied: u64) -> bool {
-        let noted = self.committed.lock().unwrap_or_else(PoisonError::into_inner);
+        let noted = self.committed.lock();
         noted.is_some_and(|(index, since)| index > applied && since.elapsed() > BEHIND_AFTER)
     }
 }
@@ -165,7 +163,7 @@ mod tests {
         observation.heard_of_commit(9, 4);
         assert!(!observation.is_behind(4), "it has just been told");
         let long_ago = Instant::now().checked_sub(2 * BEHIND_AFTER).unwrap();
-        *observation.committed.lock().unwrap() = Some((7, long_ago));
+        *observation.committed.lock() = Some((7, long_ago));
         assert!(observation.is_behind(6));
         assert!(!observation.is_behind(7));
         observation.heard_of_commit(9, 7);

@@ -9,12 +9,13 @@
 //! vote and the last entry that it had.
 
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use openraft::Vote;
 use openraft::raft::VoteRequest;
+use parking_lot::Mutex;
 use tokio::task;
 use tokio::time::sleep;
 
@@ -123,7 +124,7 @@ impl Member {
     /// Whether this server may follow a leader: not if it may have elected a later one with a vote that is
     /// missing here. Any majority with this server in it has one of the voters that are asked.
     pub(super) async fn may_follow(&self, vote: &Vote<u64>) -> bool {
-        let followed = || self.stale_log.followed.lock().unwrap_or_else(PoisonError::into_inner);
+        let followed = || self.stale_log.followed.lock();
         // A server whose log was damaged still knows its vote.
         if !self.stale_log.is_suspect() || !self.stale_log.is_copy {
             return true;

@@ -1,9 +1,10 @@
 //! Notices clients that ask and take nothing. The system notices a socket that nobody reads; a
 //! client of HTTP/2 can read, answer pings, and leave its answers where they are.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
@@ -60,7 +61,7 @@ impl Delivery {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.offered.lock().unwrap_or_else(PoisonError::into_inner)
+        self.offered.lock()
     }
 }
 

@@ -4,10 +4,11 @@
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use ecconfigd_git::protocol::Id;
 use ecconfigd_repository::{Spool, Subcluster};
+use parking_lot::{Mutex, MutexGuard};
 
 use super::error::Error;
 use super::limits::{MAX_LARGE_FILES, MAX_LARGE_FILES_PER_ADDRESS};
@@ -66,6 +67,6 @@ impl LargeFiles {
 
     fn lock(&self) -> MutexGuard<'_, HashMap<Id, Weak<LargeFile>>> {
         // Each copy stands for itself, so those that a panic left are good.
-        self.copies.lock().unwrap_or_else(PoisonError::into_inner)
+        self.copies.lock()
     }
 }

@@ -7,9 +7,10 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use ecconfigd_accounts::Account;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 use super::error::Error;
@@ -87,7 +88,7 @@ impl LoginAttempts {
 
     fn lock(&self) -> MutexGuard<'_, PendingLogins> {
         // Each attempt stands for itself, so those that a panic left are good.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -2,9 +2,10 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
@@ -151,8 +152,8 @@ impl LoginThrottle {
         record(&mut addresses, client).trust(account);
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, HashMap<IpAddr, Record>> {
-        self.addresses.lock().expect("no code panics while it holds the failed logins")
+    fn lock(&self) -> parking_lot::MutexGuard<'_, HashMap<IpAddr, Record>> {
+        self.addresses.lock()
     }
 }
 

@@ -5,8 +5,9 @@
 //! [`HTTP2_WINDOW`]: super::limits::HTTP2_WINDOW
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
+
+use parking_lot::{Mutex, MutexGuard};
 
 use super::limits::MAX_UNAUTHENTICATED_READ_AHEAD;
 
@@ -82,7 +83,7 @@ impl ReadAhead {
     }
 
     fn reader(&self) -> MutexGuard<'_, Option<Waker>> {
-        self.reader.lock().unwrap_or_else(PoisonError::into_inner)
+        self.reader.lock()
     }
 }
 

@@ -5,11 +5,12 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ecconfigd_base::events;
 use hyper::HeaderMap;
+use parking_lot::Mutex;
 
 use super::limits::MAX_NODES;
 
@@ -48,7 +49,7 @@ impl SharedKeys {
 
     /// Whether two machines take turns with this key, and the log does not tell yet.
     fn is_shared(&self, key: &Arc<str>, machine: &str) -> bool {
-        let mut keys = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut keys = self.0.lock();
         if keys.len() >= MAX_NODES && !keys.contains_key(key) {
             keys.clear();
         }

@@ -4,8 +4,9 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
+use parking_lot::Mutex;
 use tokio::sync::oneshot::{self, Sender};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task;
@@ -180,7 +181,7 @@ impl PlaceQueue {
 
     /// What the requests of one address take turns with.
     fn turn_of(&self, client: IpAddr) -> Arc<Semaphore> {
-        let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut turns = self.turns.lock();
         turns.retain(|_, turn| turn.strong_count() > 0);
         let known = turns.entry(network(client)).or_default();
         known.upgrade().unwrap_or_else(|| {
@@ -284,7 +285,7 @@ mod tests {
             .map(|_| {
                 let (pool, ended) = (pool.clone(), ended.clone());
                 // Until the other end is dropped.
-                let work = move || _ = ended.lock().map(|ended| ended.recv());
+                let work = move || _ = ended.lock().recv();
                 tokio::spawn(async move { pool.run_for(&caller(Role::Service), work).await })
             })
             .collect();

@@ -1,9 +1,10 @@
 //! Ends `eccfg watch` on SIGTERM and SIGINT, but not while files are being changed.
 
 use std::process::exit;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::Error;
@@ -30,7 +31,7 @@ impl Shutdown {
                     _ = interrupt.recv() => {}
                 }
             });
-            let _idle = watched.lock().unwrap_or_else(PoisonError::into_inner);
+            let _idle = watched.lock();
             exit(0);
         };
         thread::Builder::new().name("signals".into()).spawn(exit_on_signal).map_err(failed)?;
@@ -39,6 +40,6 @@ impl Shutdown {
 
     /// Keeps the process alive until the guard is dropped.
     pub fn postpone(&self) -> MutexGuard<'_, ()> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

@@ -1,8 +1,10 @@
 //! Writes many files at once: creating a file mostly means waiting for the file system.
 
+use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender, SyncSender};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{Builder, Scope};
+
+use parking_lot::Mutex;
 
 use super::new_file::NewFile;
 use super::scan::ScannedFile;
@@ -65,7 +67,7 @@ impl ParallelWriter {
 /// Writes queued files until the queue is closed or a file cannot be written.
 fn write_queued(queue: &Mutex<Receiver<Job>>, results: &Sender<JobResult>) {
     loop {
-        let next = queue.lock().unwrap_or_else(PoisonError::into_inner).recv();
+        let next = queue.lock().recv();
         let Ok((path, file)) = next else { return };
         let result = file.write();
         let has_failed = result.is_err();

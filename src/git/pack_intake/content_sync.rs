@@ -3,8 +3,10 @@
 use std::fs::File;
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread::{self, JoinHandle};
+
+use parking_lot::{Mutex, MutexGuard};
 
 /// Some open files and whether their content is on the disk yet.
 pub struct ContentSync(Mutex<State>);
@@ -56,7 +58,7 @@ impl ContentSync {
 
     fn state(&self) -> MutexGuard<'_, State> {
         // The state is replaced as a whole, so a panic leaves a valid one.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

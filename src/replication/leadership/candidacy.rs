@@ -1,8 +1,7 @@
 //! Whether this member stands for election, and whether it sends heartbeats when it leads.
 
-use std::sync::{Mutex, PoisonError};
-
 use openraft::error::Fatal;
+use parking_lot::Mutex;
 
 use crate::raft::Raft;
 
@@ -52,12 +51,12 @@ impl Candidacy {
 
     /// Whether nothing keeps this member from standing for election, if it has a vote.
     pub fn is_allowed(&self) -> bool {
-        self.obstacles.lock().unwrap_or_else(PoisonError::into_inner).allow_election()
+        self.obstacles.lock().allow_election()
     }
 
     /// Changes what is known and sets the switches by it.
     pub fn update(&self, change: impl FnOnce(&mut LeadershipObstacles)) {
-        let mut obstacles = self.obstacles.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut obstacles = self.obstacles.lock();
         change(&mut obstacles);
         self.raft.runtime_config().elect(obstacles.allow_election());
         self.raft.runtime_config().heartbeat(obstacles.allow_heartbeats());

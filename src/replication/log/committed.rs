@@ -1,10 +1,11 @@
 //! The entries that are committed and wait to be applied. openraft hands them to the state machine in the portions in
 //! which they were committed, however many of these wait.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::Entry;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
@@ -55,7 +56,7 @@ impl CommittedEntries {
     }
 
     fn cache(&self) -> MutexGuard<'_, EntryCache> {
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cache.lock()
     }
 }
 

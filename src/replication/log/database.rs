@@ -2,11 +2,12 @@
 
 use std::ops::{Bound, RangeBounds};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Duration;
 use std::{io, thread};
 
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use redb::Error;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -212,7 +213,7 @@ impl Database {
     }
 
     fn writer(&self) -> MutexGuard<'_, LogWriter> {
-        self.writer.lock().unwrap_or_else(PoisonError::into_inner)
+        self.writer.lock()
     }
 
     /// Returns when the file has what is known to be durable: the journal may have had it first.
@@ -265,7 +266,7 @@ impl Database {
     fn retry<T>(&self, work: impl Fn(&redb::Database) -> Result<T, Error>) -> T {
         let mut is_logged = false;
         loop {
-            let error = match &*self.open.read().unwrap_or_else(PoisonError::into_inner) {
+            let error = match &*self.open.read() {
                 Some(database) => match work(database) {
                     Ok(done) => return done,
                     Err(error) => error,
@@ -290,7 +291,7 @@ impl Database {
     /// Opens the file again: after a failure redb refuses all work on the open one. What damage has taken
     /// from it only a start can bring back, from the journal or from the other members.
     fn reopen(&self) {
-        let mut open = self.open.write().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.open.write();
         *open = None;
         let reopen = || open::reopen(&self.path, self.written.load(Ordering::Relaxed));
         let mut reopened = reopen();
@@ -341,7 +342,7 @@ mod tests {
 
         /// Has whoever writes next panic, as after a panic of the journal's thread.
         pub(crate) fn end_journal(&self) {
-            self.writer.lock().unwrap().journal = Journal::ended();
+            self.writer.lock().journal = Journal::ended();
         }
     }
 
@@ -356,7 +357,7 @@ mod tests {
         );
         let mut changed = checksum::add(br#"{"value":"some"}"#);
         changed[12] ^= 1;
-        tables::put_as_it_is(database.open.read().unwrap().as_ref().unwrap(), 1, &changed);
+        tables::put_as_it_is(database.open.read().as_ref().unwrap(), 1, &changed);
         let error = database.entries::<serde_json::Value>(1..2).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::InvalidData);
         assert_eq!(database.entries::<serde_json::Value>(2..).unwrap().len(), 1);
@@ -386,7 +387,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
         let database = Database::open(&path).unwrap();
-        *database.open.write().unwrap() = None;
+        *database.open.write() = None;
         std::fs::write(&path, "damaged").unwrap();
         database.reopen();
         assert!(database.failed().await.contains("is damaged"));
@@ -397,7 +398,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
         let database = Database::open(&path).unwrap();
-        *database.open.write().unwrap() = None;
+        *database.open.write() = None;
         // Another process has it, such as one that makes a backup.
         let other = tables::open(&path).unwrap();
         database.reopen();

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::fmt::Debug;
 use std::io;
 use std::ops::RangeBounds;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use ecconfigd_repository::{Inbox, InlinePack};
 use openraft::storage::{LogFlushed, RaftLogStorage};
@@ -12,6 +12,7 @@ use openraft::{
     Entry, EntryPayload, ErrorSubject, ErrorVerb, LogState, OptionalSend, RaftLogId, RaftLogReader,
     Vote,
 };
+use parking_lot::{Mutex, MutexGuard};
 use tokio::task;
 
 use super::committed::CommittedEntries;
@@ -69,12 +70,12 @@ impl LogStore {
 
     fn vote(&self) -> MutexGuard<'_, Option<Vote<u64>>> {
         // It is replaced as a whole.
-        self.vote.lock().unwrap_or_else(PoisonError::into_inner)
+        self.vote.lock()
     }
 
     fn cache(&self) -> MutexGuard<'_, EntryCache> {
         // Nothing in it panics.
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cache.lock()
     }
 
     async fn blocking<T: Send + 'static>(

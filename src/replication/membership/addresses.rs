@@ -7,8 +7,10 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::raft::MemberInfo;
 
@@ -96,7 +98,7 @@ impl Addresses {
 
     fn all(&self) -> MutexGuard<'_, BTreeMap<String, KnownAddresses>> {
         // Nothing in it panics.
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock()
     }
 }
 

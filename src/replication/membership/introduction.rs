@@ -3,9 +3,9 @@
 
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
 
 use ecconfigd_base::files;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::raft::MemberInfo;
@@ -46,7 +46,7 @@ impl IntroductionFile {
     /// # Errors
     /// If the file cannot be written; the text names it.
     pub fn update(&self, introduction: Introduction) -> io::Result<()> {
-        let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut written = self.written.lock();
         let is_needed = introduction.members.len() > 1 || self.paths[0].exists();
         if !is_needed || written.as_ref() == Some(&introduction) {
             return Ok(());

@@ -1,11 +1,12 @@
 //! What a server keeps of the membership beside the log.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use ecconfigd_repository::Error;
+use parking_lot::Mutex;
 use rustls::ServerConfig;
 
 use super::access::KeyRights;
@@ -73,7 +74,7 @@ impl AnnouncementLimit {
     /// # Errors
     /// If the last one was less than half a second ago.
     pub fn count(&self) -> Result<(), Error> {
-        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.0.lock();
         if last.is_some_and(|when| when.elapsed() < ANNOUNCEMENT_INTERVAL) {
             let text = "another server has just announced itself; try again";
             return Err(Error::Unreplicated(text.into()));
@@ -92,7 +93,7 @@ mod tests {
         let limit = AnnouncementLimit::default();
         limit.count().unwrap();
         assert!(limit.count().is_err());
-        *limit.0.lock().unwrap() = Instant::now().checked_sub(ANNOUNCEMENT_INTERVAL);
+        *limit.0.lock() = Instant::now().checked_sub(ANNOUNCEMENT_INTERVAL);
         limit.count().unwrap();
     }
 }

@@ -3,9 +3,10 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use ecconfigd_repository::Error;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 
 use super::entry::Outcome;
@@ -43,7 +44,7 @@ impl PendingProposals {
     }
 
     fn senders(&self) -> MutexGuard<'_, HashMap<u64, oneshot::Sender<Result<Outcome, Error>>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -4,10 +4,10 @@
 //! the log whose commit came too late, and lets that member go next. This is a courtesy that needs no message: whether a
 //! commit is accepted is decided by the log alone.
 
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use ecconfigd_repository::{BOOT, Operation};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::entry::{Outcome, Proposal, Refusal, StateChange};
 
@@ -62,13 +62,12 @@ impl MemberTurns {
         while let Some(until) = other_ahead(&queue, subcluster, name, Instant::now())
             && let Some(time) = until.min(deadline).checked_duration_since(Instant::now())
         {
-            queue =
-                self.advanced.wait_timeout(queue, time).unwrap_or_else(PoisonError::into_inner).0;
+            self.advanced.wait_for(&mut queue, time);
         }
     }
 
     fn queue(&self) -> MutexGuard<'_, Vec<WaitingMember>> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queue.lock()
     }
 }
 

@@ -4,11 +4,11 @@
 use std::collections::HashMap;
 use std::io;
 use std::pin::pin;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use ecconfigd_repository::{Error, SubclusterName};
 use openraft::EntryPayload;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task;
 use tokio::time::{Instant, timeout};
@@ -118,7 +118,7 @@ impl Repairer {
 
     /// The number of repositories that are damaged and could not be repaired.
     pub fn count_failures(&self) -> usize {
-        self.failures.lock().unwrap_or_else(PoisonError::into_inner).len()
+        self.failures.lock().len()
     }
 
     async fn repair_displaced(&self) {
@@ -172,7 +172,7 @@ impl Repairer {
 
     /// Notes a failure, or that there is none any more. Returns it if it is another one than before.
     fn new_failure(&self, name: &str, cause: Option<String>) -> Option<String> {
-        let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut failures = self.failures.lock();
         let before = match &cause {
             Some(cause) => failures.insert(name.to_owned(), cause.clone()),
             None => failures.remove(name),

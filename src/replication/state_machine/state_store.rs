@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use arc_swap::ArcSwap;
 use openraft::Entry;
+use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use super::member_directory::AnnouncedMembers;
@@ -113,7 +114,7 @@ impl StateStore {
         let changes_accounts = changes_accounts(&rows);
         let changes_members = changes_members(&rows);
         let changes_node_keys = changes_node_keys(&rows);
-        let mut unsaved = self.unsaved.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut unsaved = self.unsaved.lock();
         unsaved.extend(rows.into_iter().map(|row| ((row.table.clone(), row.key.clone()), row)));
         self.show(state, changes_accounts, changes_members);
         drop(unsaved);
@@ -142,10 +143,10 @@ impl StateStore {
     /// If `sync` fails, now or at an earlier call: a second attempt would succeed although something is
     /// lost (fsync(2)).
     pub(super) fn save(&self, sync: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
-        let _one_at_a_time = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
+        let _one_at_a_time = self.saving.lock();
         self.must_be_synced()?;
         let (rows, index) = {
-            let mut unsaved = self.unsaved.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut unsaved = self.unsaved.lock();
             let applied = self.now.load().applied.map_or(0, |id| id.index);
             (std::mem::take(&mut *unsaved), applied)
         };
@@ -185,11 +186,11 @@ impl StateStore {
     /// # Errors
     /// If a row has no form in JSON.
     pub(crate) fn put(&self, mut state: AppliedState) -> io::Result<()> {
-        let _one_at_a_time = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
+        let _one_at_a_time = self.saving.lock();
         let before = self.now();
         state.replace((*before).clone());
         // What entries have changed before is replaced, too.
-        self.unsaved.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        self.unsaved.lock().clear();
         self.database.put(&state.take_changed(&before)?);
         self.saved_index.store(state.applied.map_or(0, |id| id.index), Ordering::Relaxed);
         let changes_accounts = state.accounts != before.accounts;

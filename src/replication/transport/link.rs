@@ -1,6 +1,6 @@
 //! A connection to another member: HTTP/2 over TLS, kept open, and made again when it has ended.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{fmt, io};
 
@@ -57,7 +57,7 @@ struct SharedLink {
     tls: Arc<ServerTls>,
     connection: Mutex<Option<SendRequest<MemberBody>>>,
     /// When the member has answered last.
-    last_heard: std::sync::Mutex<Instant>,
+    last_heard: parking_lot::Mutex<Instant>,
 }
 
 impl PeerLink {
@@ -217,11 +217,11 @@ impl SharedLink {
     }
 
     fn note_heard(&self) {
-        *self.last_heard.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+        *self.last_heard.lock() = Instant::now();
     }
 
     fn is_silent(&self) -> bool {
-        self.last_heard.lock().unwrap_or_else(PoisonError::into_inner).elapsed() >= SUSPECT_AFTER
+        self.last_heard.lock().elapsed() >= SUSPECT_AFTER
     }
 
     fn unreachable(&self, error: io::Error) -> PeerError {

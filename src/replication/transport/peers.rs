@@ -3,14 +3,15 @@
 use std::collections::{BTreeSet, HashMap};
 use std::io::{self, BufRead};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::AtomicU16;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use ecconfigd_git::protocol::Id;
 use ecconfigd_repository::{Error, Inbox, PushedPack, Ref, Store};
 use ecconfigd_tls::ServerTls;
 use hyper::Method;
+use parking_lot::Mutex;
 use tokio::task;
 use tokio::time::timeout;
 
@@ -59,7 +60,7 @@ impl Peers {
 
     /// The link to a member. A member with another address gets a new one.
     pub fn link(&self, member: &MemberInfo, purpose: LinkPurpose) -> Arc<PeerLink> {
-        let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut links = self.links.lock();
         let key = (purpose, member.key.clone(), member.address.clone());
         let new = || {
             let addresses = self.addresses.clone();
@@ -70,7 +71,7 @@ impl Peers {
 
     /// Closes the connections to all others than these members.
     pub fn retain_links(&self, members: &[MemberInfo]) {
-        let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut links = self.links.lock();
         links.retain(|(_, key, _), _| members.iter().any(|member| member.key == *key));
     }
 

@@ -1,9 +1,9 @@
 //! Publishes the packs of changes. Those of several changes that are about to be applied become one file.
 
 use std::collections::HashSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use ecconfigd_git::pack_format::merge;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::{Error, InlinePack, Quarantine, Subcluster};
 
@@ -18,7 +18,7 @@ impl BatchedPacks {
     }
 
     fn names(&self) -> MutexGuard<'_, HashSet<String>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -6,7 +6,8 @@ use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::{Error, RefUpdate, Store, Subcluster};
 
@@ -25,7 +26,7 @@ impl UnsyncedFiles {
 
     fn paths(&self) -> MutexGuard<'_, BTreeSet<PathBuf>> {
         // Paths are added and taken as a whole, so a panic leaves a valid set.
-        self.paths.lock().unwrap_or_else(PoisonError::into_inner)
+        self.paths.lock()
     }
 }
 

@@ -1,11 +1,12 @@
 //! What has been found in files, by their content. Most files of a change are those of the revision before,
 //! and many subclusters have the same ones.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use ecconfigd_base::bounded_cache::BoundedCache;
 use ecconfigd_validation::{Examined, Format, examine, examine_size};
 use git2::{Oid, Repository};
+use parking_lot::Mutex;
 
 use crate::Error;
 
@@ -46,7 +47,7 @@ impl ExaminedFiles {
             Some(too_large) => too_large,
             None => {
                 let lock = self.one_at_a_time.lock();
-                let _one_at_a_time = lock.unwrap_or_else(PoisonError::into_inner);
+                let _one_at_a_time = lock;
                 examine(format, odb.read(blob)?.data())
             }
         };

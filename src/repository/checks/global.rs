@@ -1,7 +1,6 @@
 //! The newest files of the subcluster `global`, and what they say about the checks.
 
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
 
 use ecconfigd_fleet::rollout::Plan;
 use ecconfigd_git::libgit2;
@@ -10,6 +9,7 @@ use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::config::ParseError;
 use ecconfigd_validation::{Policy, SETTINGS_FILE, read_plan};
 use git2::{ErrorCode, ObjectType, Oid, Repository};
+use parking_lot::Mutex;
 
 use super::site_files::RevisionTree;
 use crate::{BOOT, Error, Store};
@@ -21,7 +21,7 @@ pub(crate) struct BrokenSettings(Mutex<Option<Oid>>);
 impl BrokenSettings {
     /// Whether the journal has not been told of this file.
     fn is_new(&self, file: Oid) -> bool {
-        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.0.lock();
         last.replace(file) != Some(file)
     }
 }

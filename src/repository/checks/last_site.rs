@@ -1,9 +1,10 @@
 //! The files that were judged last. Before a change, a subcluster mostly has those of the change before it.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use ecconfigd_validation::Site;
 use git2::Oid;
+use parking_lot::Mutex;
 
 use super::site_files::{RevisionTree, SiteFiles};
 use crate::Error;
@@ -25,7 +26,7 @@ impl LastSite {
         revisions: [Option<RevisionTree<'_>>; 2],
         list: impl FnOnce() -> Result<SiteFiles<'a>, Error>,
     ) -> Result<Arc<Site>, Error> {
-        let last = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let last = self.0.lock().clone();
         match last {
             Some((key, site)) if key == key_of(revisions) => Ok(site),
             _ => Ok(Arc::new(Site::read(&list()?)?)),
@@ -40,7 +41,7 @@ impl LastSite {
     ) -> Result<Arc<Site>, Error> {
         let site = Arc::new(Site::read(files)?);
         let kept = (files.size() <= MAX_SITE_BYTES).then(|| (key_of(revisions), site.clone()));
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = kept;
+        *self.0.lock() = kept;
         Ok(site)
     }
 }

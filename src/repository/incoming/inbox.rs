@@ -5,10 +5,10 @@ use std::collections::HashMap;
 use std::fs::{self, File};
 use std::io::{self, BufRead};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use ecconfigd_base::files::sync_dir;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::repair::damage::is_damaged;
 use crate::{Error, PushedPack, Quarantine};
@@ -157,7 +157,7 @@ impl Inbox {
     }
 
     fn known(&self) -> MutexGuard<'_, HashMap<String, PushedPack>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock()
     }
 
     fn remove_pack(&self, pushed: &PushedPack) -> io::Result<()> {

@@ -4,12 +4,13 @@
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufWriter, Read};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use ecconfigd_git::pack_intake::{ContentSync, PackFiles, create_incoming_dir};
 use git2::{ErrorClass, Indexer, Odb, Repository};
 use nix::sys::statvfs::statvfs;
 use nix::unistd::{AccessFlags, access};
+use parking_lot::Mutex;
 use tempfile::TempDir;
 
 use super::delta_check;
@@ -241,14 +242,14 @@ impl Quarantine {
 
     /// Notes that the repository has got the objects with another pack.
     pub(crate) fn set_published(&self, objects: PathBuf) {
-        *self.published_in.lock().unwrap_or_else(PoisonError::into_inner) = Some(objects);
+        *self.published_in.lock() = Some(objects);
     }
 
     /// Publishes the pack without waiting for the disk. The published files stay when the
     /// quarantine is dropped. Returns false if there was nothing to do.
     pub(crate) fn publish_early(&self, objects: &Path) -> Result<bool, Error> {
         let Some(pack) = self.pack() else { return Ok(false) };
-        let mut published_in = self.published_in.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut published_in = self.published_in.lock();
         if published_in.as_deref() == Some(objects) {
             return Ok(false);
         }

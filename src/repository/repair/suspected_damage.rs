@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
 
 use git2::ErrorClass;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::{Error, SubclusterName};
@@ -57,7 +57,7 @@ impl SuspectedDamage {
         Error::Unreadable { name: name.to_string(), source: error.into() }
     }
 
-    fn names(&self) -> std::sync::MutexGuard<'_, BTreeSet<SubclusterName>> {
-        self.names.lock().unwrap_or_else(PoisonError::into_inner)
+    fn names(&self) -> parking_lot::MutexGuard<'_, BTreeSet<SubclusterName>> {
+        self.names.lock()
     }
 }

@@ -1,9 +1,10 @@
 //! A cache of finished packs, which all clients with the same request share.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 
 use git2::Oid;
+use parking_lot::{Mutex, MutexGuard};
 use sha1::{Digest, Sha1};
 use tokio::sync::RwLock;
 
@@ -106,7 +107,7 @@ impl AnswerCache {
     }
 
     fn entries(&self) -> MutexGuard<'_, Entries> {
-        self.entries.lock().expect("no code panics while it changes the answers")
+        self.entries.lock()
     }
 }
 

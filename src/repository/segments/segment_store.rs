@@ -3,10 +3,11 @@
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use git2::Oid;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::pushed::PushedPack;
 use super::segment_file::{EXTENSION, Segment};
@@ -62,7 +63,7 @@ impl SegmentStore {
 
     /// What is known of the segments. The first call reads the directory.
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
-        let mut state = self.state.lock().expect("no code panics while it changes the store");
+        let mut state = self.state.lock();
         if !state.loaded {
             state.loaded = true;
             for segment in load(&self.dir) {
@@ -74,12 +75,12 @@ impl SegmentStore {
 
     /// Accepted changes without a segment. Reads no files.
     pub(super) fn pending(&self) -> MutexGuard<'_, HashMap<Oid, Pending>> {
-        self.pending.lock().expect("no code panics while it changes the list")
+        self.pending.lock()
     }
 
     /// Forgets what is known, so that the directory is read again.
     pub(super) fn reread(&self) {
-        let mut state = self.state.lock().expect("no code panics while it changes the store");
+        let mut state = self.state.lock();
         *state = State::default();
     }
 

@@ -2,11 +2,11 @@
 
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
 use git2::Repository;
+use parking_lot::Mutex;
 
 use crate::Error;
 
@@ -109,7 +109,7 @@ impl Handles {
         OldReaders(old.ended)
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, Idle> {
-        self.idle.lock().expect("no code panics while it holds the list of handles")
+    fn lock(&self) -> parking_lot::MutexGuard<'_, Idle> {
+        self.idle.lock()
     }
 }

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::Arc;
 
 use ecconfigd_base::events;
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use tokio::sync::Notify;
 use tokio::sync::futures::OwnedNotified;
 
@@ -290,17 +291,17 @@ impl Store {
 
     pub(super) fn lock_list(&self) -> MutexGuard<'_, ()> {
         // The lock protects no data of its own.
-        self.listing.lock().unwrap_or_else(PoisonError::into_inner)
+        self.listing.lock()
     }
 
-    pub(crate) fn slots(&self) -> std::sync::RwLockReadGuard<'_, BTreeMap<SubclusterName, Slot>> {
-        self.subclusters.read().expect("no code panics while it changes the list")
+    pub(crate) fn slots(&self) -> parking_lot::RwLockReadGuard<'_, BTreeMap<SubclusterName, Slot>> {
+        self.subclusters.read()
     }
 
     pub(crate) fn slots_mut(
         &self,
-    ) -> std::sync::RwLockWriteGuard<'_, BTreeMap<SubclusterName, Slot>> {
-        let slots = self.subclusters.write().expect("no code panics while it changes the list");
+    ) -> parking_lot::RwLockWriteGuard<'_, BTreeMap<SubclusterName, Slot>> {
+        let slots = self.subclusters.write();
         // Waiting tasks are woken while the lock is held, and read the list after it has been
         // released.
         self.listed.notify_waiters();

@@ -1,7 +1,7 @@
 //! One subcluster with its open repository.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use ecconfigd_base::events;
@@ -9,6 +9,7 @@ use ecconfigd_git::libgit2;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::is_subversion_repository;
 use git2::{Oid, Repository};
+use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use tokio::sync::Notify;
 use tokio::sync::futures::OwnedNotified;
 
@@ -313,17 +314,17 @@ impl Subcluster {
     pub(crate) fn writer(&self) -> MutexGuard<'_, ()> {
         // The lock protects no data of its own: after a panic, the next writer compares the
         // references with those on the disk.
-        self.writer.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+        self.writer.lock()
     }
 
     pub(crate) fn early_change(&self) -> MutexGuard<'_, Option<EarlyChange>> {
         // The value is replaced as a whole, so a panic leaves a valid one.
-        self.early_change.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+        self.early_change.lock()
     }
 
     fn restored_refs(&self) -> MutexGuard<'_, Vec<String>> {
         // The value is replaced as a whole, so a panic leaves a valid one.
-        self.restored_refs.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+        self.restored_refs.lock()
     }
 
     /// Takes the list of references that the start has set back, for the repair that sets them
@@ -333,10 +334,10 @@ impl Subcluster {
     }
 
     fn revisions(&self) -> RwLockReadGuard<'_, Revisions> {
-        self.revisions.read().expect("no code panics while it changes the revisions")
+        self.revisions.read()
     }
 
     fn revisions_mut(&self) -> RwLockWriteGuard<'_, Revisions> {
-        self.revisions.write().expect("no code panics while it changes the revisions")
+        self.revisions.write()
     }
 }

@@ -3,9 +3,11 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{io, thread};
+
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use crate::objects::consolidate::Consolidated;
 use crate::{Error, Store, Subcluster, SubclusterName};
@@ -76,20 +78,15 @@ impl Upkeep {
                     }
                 },
             };
-            const POISONED: &str = "no code panics while it changes the list";
-            all = match wait {
-                None if waited => return None,
-                None => {
-                    waited = true;
-                    self.woken.wait_timeout(all, DAY).expect(POISONED).0
-                }
-                Some(wait) => self.woken.wait_timeout(all, wait).expect(POISONED).0,
-            };
+            if wait.is_none() && std::mem::replace(&mut waited, true) {
+                return None;
+            }
+            self.woken.wait_for(&mut all, wait.unwrap_or(DAY));
         }
     }
 
     fn due(&self) -> MutexGuard<'_, BTreeMap<SubclusterName, Due>> {
-        self.due.lock().expect("no code panics while it changes the list")
+        self.due.lock()
     }
 }
 

@@ -7,8 +7,8 @@ use std::convert::Infallible;
 use std::future::{pending, poll_fn, ready};
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 
 use hyper::body::Body;
@@ -17,6 +17,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, Version};
 use hyper_util::rt::TokioIo;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncWrite};
 
 use crate::answer_body::AnswerBody;
@@ -84,7 +85,7 @@ impl Parking {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<PendingAnswer>> {
-        self.taken.lock().unwrap_or_else(PoisonError::into_inner)
+        self.taken.lock()
     }
 }
 
@@ -105,7 +106,7 @@ pub(super) async fn write_answer(
     let request = &b"GET / HTTP/1.1\r\n\r\n"[..];
     let response = Mutex::new(Some(response));
     let service = service_fn(|_| {
-        let response = response.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let response = response.lock().take();
         ready(Ok::<_, Infallible>(response.expect("hyper reads one request")))
     });
     let stream = TokioIo::new(tokio::io::join(request, KeptOpen(stream)));

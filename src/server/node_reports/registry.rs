@@ -10,10 +10,11 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use ecconfigd_git::protocol::Id;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::task;
 use tokio::time::sleep;
@@ -121,7 +122,7 @@ impl NodeRegistry {
 
     /// Writes the file if anything has changed since it was written. Blocks.
     pub(crate) fn save(&self) {
-        let file = self.file.lock().unwrap_or_else(PoisonError::into_inner);
+        let file = self.file.lock();
         if self.is_unsaved.swap(false, Ordering::Relaxed) {
             file::write(&file, &self.all());
         }
@@ -129,7 +130,7 @@ impl NodeRegistry {
 
     fn lock(&self) -> MutexGuard<'_, Reports> {
         // Each report stands for itself, so those that a panic left are good.
-        let mut reports = self.reports.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut reports = self.reports.lock();
         reports.follow_clock();
         reports
     }
@@ -333,7 +334,7 @@ mod tests {
         const YEAR: u64 = 365 * 24 * 60 * 60;
         let nodes = registry();
         insert(&nodes, received("mta1", ago(YEAR), 1));
-        nodes.reports.lock().unwrap().clock = Clock::set_by(1000 * YEAR as i64);
+        nodes.reports.lock().clock = Clock::set_by(1000 * YEAR as i64);
         assert!(nodes.all()[0].seen > ago(60));
     }
 

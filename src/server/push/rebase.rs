@@ -1,11 +1,12 @@
 //! Commits that meet on the live branch: they take turns, and each is put on top of those before it.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ecconfigd_git::protocol::{Band, PushRequest, REBASED};
 use ecconfigd_repository::{Pusher, Quarantine, SubclusterName};
+use parking_lot::Mutex;
 use tokio::sync::OwnedMutexGuard;
 
 use super::{FETCH_FIRST, Push};
@@ -22,13 +23,7 @@ pub(crate) struct CommitQueues(Mutex<HashMap<SubclusterName, Arc<tokio::sync::Mu
 
 impl CommitQueues {
     pub(crate) async fn turn(&self, name: &SubclusterName) -> Option<OwnedMutexGuard<()>> {
-        let queue = self
-            .0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .entry(name.clone())
-            .or_default()
-            .clone();
+        let queue = self.0.lock().entry(name.clone()).or_default().clone();
         tokio::time::timeout(TURN_TIME, queue.lock_owned()).await.ok()
     }
 }

@@ -3,11 +3,12 @@
 
 use std::collections::HashMap;
 use std::slice;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ecconfigd_git::protocol::Id;
 use ecconfigd_repository::{self as repository, SavedFile, Subcluster};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::sync::oneshot::{self, Sender};
 
@@ -94,8 +95,7 @@ impl SaveQueue {
     }
 
     fn with_pace<T>(&self, together: &Together, work: fn(&mut Pace, Instant) -> T) -> T {
-        let (mut paces, now) =
-            (self.paces.lock().unwrap_or_else(PoisonError::into_inner), Instant::now());
+        let (mut paces, now) = (self.paces.lock(), Instant::now());
         work(paces.entry(together.clone()).or_insert(Pace::new(now)), now)
     }
 
@@ -118,7 +118,7 @@ impl SaveQueue {
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<Together, Vec<Waiting>>> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        self.waiting.lock()
     }
 }
 
