@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::{fs, io};
 
+use data_encoding::HEXLOWER;
 use md5::{Digest, Md5};
 use subtle::ConstantTimeEq;
 
@@ -24,7 +25,7 @@ impl HtDigest {
 /// `owner` is `USER:REALM`.
 pub(super) fn digest(owner: &str, password: &str) -> String {
     let digest = Md5::digest(format!("{owner}:{password}"));
-    digest.iter().map(|byte| format!("{byte:02x}")).collect()
+    HEXLOWER.encode(&digest)
 }
 
 /// The names in the password file of the original server; none if it cannot be read.

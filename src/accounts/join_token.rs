@@ -1,6 +1,7 @@
 //! One-time tokens with which nodes are registered without a password. Servers keep their hashes only: a token
 //! has so many random bits that a fast hash is enough.
 
+use data_encoding::HEXLOWER;
 use sha2::{Digest, Sha256};
 
 /// Random bytes of a token.
@@ -24,7 +25,7 @@ impl JoinTokenHash {
 
 impl std::fmt::Display for JoinTokenHash {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&hex(&self.0))
+        f.write_str(&HEXLOWER.encode(&self.0))
     }
 }
 
@@ -35,9 +36,5 @@ impl std::fmt::Display for JoinTokenHash {
 pub fn new_join_token() -> Result<String, getrandom::Error> {
     let mut bytes = [0; TOKEN_BYTES];
     getrandom::fill(&mut bytes)?;
-    Ok(hex(&bytes))
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    Ok(HEXLOWER.encode(&bytes))
 }

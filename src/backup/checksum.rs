@@ -1,8 +1,8 @@
 //! Checksums of files, computed while they are read.
 
-use std::fmt::Write as _;
 use std::io::{self, Read};
 
+use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
 use sha1::Sha1;
 use sha2::{Digest, Sha256};
@@ -38,7 +38,9 @@ impl<R: Read> ChecksumReader<R> {
     /// The checksum. Fails if the input was shorter than expected.
     pub(super) fn finish(self) -> io::Result<Checksum> {
         match self.left {
-            0 => Ok(Checksum { bytes: self.read, sha256: hex(&self.sha256.finalize()) }),
+            0 => {
+                Ok(Checksum { bytes: self.read, sha256: HEXLOWER.encode(&self.sha256.finalize()) })
+            }
             _ => Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the file has become shorter")),
         }
     }
@@ -64,11 +66,4 @@ impl<R: Read> Read for ChecksumReader<R> {
         self.read += read as u64;
         Ok(read)
     }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        write!(text, "{byte:02x}").expect("writing to a string cannot fail");
-        text
-    })
 }

@@ -6,6 +6,7 @@ use std::io::{self, Read};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use data_encoding::HEXLOWER;
 use hmac::{Hmac, KeyInit, Mac};
 use http_body_util::Full;
 use hyper::client::conn::http1;
@@ -86,13 +87,7 @@ impl Webhook {
         if let Some(file) = &self.secret_file {
             let mac = Hmac::<Sha256>::new_from_slice(read(file)?.trim_ascii())
                 .expect("any length is a key");
-            let digits: String = mac
-                .chain_update(&body)
-                .finalize()
-                .into_bytes()
-                .iter()
-                .map(|byte| format!("{byte:02x}"))
-                .collect();
+            let digits = HEXLOWER.encode(&mac.chain_update(&body).finalize().into_bytes());
             request = request.header("x-ecconfigd-signature", format!("sha256={digits}"));
         }
         request.body(body.into()).map_err(|error| error.to_string())

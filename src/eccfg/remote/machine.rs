@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use data_encoding::HEXLOWER;
 use hyper::header::{HeaderName, HeaderValue};
 use sha2::{Digest, Sha256};
 
@@ -17,6 +18,6 @@ pub(super) fn machine_name() -> Option<HeaderValue> {
     let boot = fs::read("/proc/sys/kernel/random/boot_id").ok()?;
     let host = nix::unistd::gethostname().ok()?;
     let hash = Sha256::new().chain_update(boot).chain_update(host.as_encoded_bytes()).finalize();
-    let name: String = hash.iter().take(BYTES).map(|byte| format!("{byte:02x}")).collect();
+    let name = HEXLOWER.encode(&hash[..BYTES]);
     HeaderValue::from_str(&name).ok()
 }

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use data_encoding::HEXLOWER;
 use ecconfigd_momentum::LineEnding;
 use git2::{Oid, Repository, Signature};
 use md5::{Digest, Md5};
@@ -87,7 +88,7 @@ impl Pristine {
     }
 
     fn is_checksum_of(&self, text: &[u8]) -> bool {
-        let hex = |sum: &[u8]| sum.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+        let hex = |sum: &[u8]| HEXLOWER.encode(sum);
         self.checksum == hex(&Sha1::digest(text)) || self.checksum == hex(&Md5::digest(text))
     }
 }

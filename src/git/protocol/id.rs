@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
+
 /// A SHA-1 object id, written as 40 lower-case hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Id([u8; 20]);
@@ -24,9 +26,7 @@ impl Id {
             return None;
         }
         let mut bytes = [0; 20];
-        for (byte, pair) in bytes.iter_mut().zip(hex.chunks_exact(2)) {
-            *byte = hex_digit(pair[0])? << 4 | hex_digit(pair[1])?;
-        }
+        HEXLOWER_PERMISSIVE.decode_mut(hex, &mut bytes).ok()?;
         Some(Self(bytes))
     }
 
@@ -41,21 +41,9 @@ impl Id {
     }
 }
 
-fn hex_digit(digit: u8) -> Option<u8> {
-    char::from(digit).to_digit(16).map(|value| value as u8)
-}
-
 impl fmt::Display for Id {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Every answer contains several ids: formatting each byte separately is visible in a
-        // profile.
-        const DIGITS: [u8; 16] = *b"0123456789abcdef";
-        let mut hex = [0; Self::HEX_LEN];
-        for (pair, byte) in hex.chunks_exact_mut(2).zip(self.0) {
-            pair[0] = DIGITS[usize::from(byte >> 4)];
-            pair[1] = DIGITS[usize::from(byte & 15)];
-        }
-        f.write_str(std::str::from_utf8(&hex).expect("hexadecimal digits are ASCII"))
+        f.write_str(HEXLOWER.encode_mut_str(&self.0, &mut [0; Self::HEX_LEN]))
     }
 }
 

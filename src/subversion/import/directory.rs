@@ -80,11 +80,6 @@ fn decode_entry(input: &mut &[u8]) -> Option<(String, SvnNode)> {
     Some((name, SvnNode { text, properties, md5 }))
 }
 
-/// A checksum as dumps have it.
-pub fn hex(md5: [u8; 16]) -> String {
-    format!("{:032x}", u128::from_be_bytes(md5))
-}
-
 /// The path of an entry. That of the root is empty.
 pub fn join(directory: &str, name: &str) -> String {
     if directory.is_empty() { name.to_owned() } else { format!("{directory}/{name}") }

@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use std::ops::RangeInclusive;
 use std::path::Path;
 
+use data_encoding::HEXLOWER;
 use ecconfigd_base::print;
 use ecconfigd_momentum::{LineEnding, LiveDirectory, is_subversion_metadata};
 use ecconfigd_repository::BOOT;
@@ -12,7 +13,7 @@ use git2::{Commit, FileMode, Oid, Repository};
 use md5::{Digest, Md5};
 
 use super::Error;
-use super::directory::{hex, join};
+use super::directory::join;
 use super::dump::properties;
 use super::import_tag::ImportTag;
 use super::trees::LINK_PREFIX;
@@ -132,7 +133,7 @@ impl Writer<'_> {
         let (action, length, md5) = (
             if old.is_some() { "change" } else { "add" },
             text.len(),
-            hex(Md5::digest(&text).into()),
+            HEXLOWER.encode(&Md5::digest(&text)),
         );
         self.node(path, &format!("Node-kind: file\nNode-action: {action}\nText-content-length: {length}\nText-content-md5: {md5}\n"))?;
         if let Some((_, old)) = old {

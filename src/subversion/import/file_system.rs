@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, HashMap};
 use std::io::{self, BufRead};
 use std::path::Path;
 
+use data_encoding::HEXLOWER;
 use md5::{Digest, Md5};
 
 use super::Error;
-use super::directory::{SvnDirectory, SvnNode, hex};
+use super::directory::{SvnDirectory, SvnNode};
 use super::dump::properties::{self, Properties};
 use super::dump::{DumpReader, Headers, NodeRecord, NodeText, SvnRevision, svndiff};
 use super::text_store::{TextId, TextStore};
@@ -173,7 +174,7 @@ impl FileSystem {
 
 fn checked(node: SvnNode, expected: Option<&str>) -> Result<SvnNode, Error> {
     match node.md5.zip(expected).filter(|_| node.text != TextId::TOO_LARGE) {
-        Some((md5, expected)) if hex(md5) != expected => {
+        Some((md5, expected)) if HEXLOWER.encode(&md5) != expected => {
             Err(Error::damaged("its content does not match its checksum"))
         }
         _ => Ok(node),
