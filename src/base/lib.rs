@@ -14,6 +14,7 @@ pub mod metrics;
 pub mod package_switch;
 pub mod print;
 pub mod process;
+pub mod time;
 pub mod tunable;
 pub mod version;
 pub mod wildcard;

@@ -56,11 +56,3 @@ pub fn harmless(c: char) -> char {
 fn turns_text(c: char) -> bool {
     matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
-
-/// A time in seconds since 1970, for people anywhere.
-pub fn utc(seconds: i64) -> String {
-    let when = time::OffsetDateTime::from_unix_timestamp(seconds);
-    let when = when.unwrap_or(time::OffsetDateTime::UNIX_EPOCH);
-    let (hour, minute, second) = when.to_hms();
-    format!("{} {hour:02}:{minute:02}:{second:02} UTC", when.date())
-}

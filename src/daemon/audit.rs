@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use ecconfigd_base::audit::{AuditNotes, AuditRecord};
 use ecconfigd_base::layout::Layout;
-use ecconfigd_base::print;
+use ecconfigd_base::{print, time};
 use ecconfigd_replication as replication;
 
 use super::args::Args;
@@ -26,7 +26,7 @@ pub(super) fn audit(args: &Args, count: usize) -> Result<(), Failure> {
 }
 
 fn line(record: &AuditRecord) -> String {
-    format!("{}  {record}", print::utc(record.when))
+    format!("{}  {record}", time::utc(record.when))
 }
 
 /// Notes what the caller of this command has changed. The server logs it.

@@ -3,7 +3,7 @@
 use ecconfigd_accounts::{self as accounts, Accounts, LastLogin};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
-use time::OffsetDateTime;
+use ecconfigd_base::time::format_utc;
 
 use super::failure::Failure;
 use super::{audit, system_limits};
@@ -37,10 +37,8 @@ fn row(name: &str, role: &str, login: &str, origin: &str) -> String {
 }
 
 fn last_login(login: &LastLogin) -> String {
-    let when = OffsetDateTime::from_unix_timestamp(login.when.cast_signed());
-    let when = when.unwrap_or(OffsetDateTime::UNIX_EPOCH);
-    let (hour, minute, _) = when.to_hms();
-    format!("{} {hour:02}:{minute:02} UTC from {}", when.date(), login.from.to_canonical())
+    let when = format_utc("%F %R UTC", login.when.cast_signed());
+    format!("{when} from {}", login.from.to_canonical())
 }
 
 /// Deletes an account.

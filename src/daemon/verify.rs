@@ -6,6 +6,7 @@ use ecconfigd_backup::{self as backup, CheckReport, SubclusterSummary};
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
+use ecconfigd_base::time::format_utc;
 use ecconfigd_git::libgit2;
 
 use super::failure::Failure;
@@ -65,8 +66,5 @@ pub(super) fn line(name: &str, stand: &SubclusterSummary) -> String {
 }
 
 fn date(seconds: i64) -> String {
-    match time::OffsetDateTime::from_unix_timestamp(seconds) {
-        Ok(at) => format!("{} {:02}:{:02} UTC", at.date(), at.hour(), at.minute()),
-        Err(_) => format!("second {seconds}"),
-    }
+    format_utc("%F %R UTC", seconds)
 }

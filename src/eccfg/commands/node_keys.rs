@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use ecconfigd_base::time::format_utc;
 use hyper::Method;
 use serde::Deserialize;
-use time::OffsetDateTime;
 
 use crate::Error;
 use crate::login::LoginAs;
@@ -57,8 +57,7 @@ pub fn list(session: &Session) -> Result<(), Error> {
 
 /// The day of a time in seconds since 1970, in UTC.
 fn day(when: i64) -> String {
-    let when = OffsetDateTime::from_unix_timestamp(when).unwrap_or(OffsetDateTime::UNIX_EPOCH);
-    when.date().to_string()
+    format_utc("%F", when)
 }
 
 /// Has all servers refuse the key of a node.

@@ -9,8 +9,8 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
+use ecconfigd_base::time::format_utc;
 use git2::{Commit, Oid, Repository, Revwalk, Sort};
-use time::{OffsetDateTime, UtcOffset};
 
 pub use self::changed_paths::{ChangedPath, changed_paths};
 pub use self::followed_path::FollowedPath;
@@ -222,20 +222,8 @@ fn walk(repository: &Repository, newest: Oid) -> Result<Revwalk<'_>, git2::Error
 
 /// A time in the time zone that is recorded with it: `2026-11-22 18:03:02 +0000`.
 pub fn format_time(time: git2::Time) -> String {
-    let zone = UtcOffset::from_whole_seconds(time.offset_minutes() * 60).unwrap_or(UtcOffset::UTC);
-    let Ok(moment) = OffsetDateTime::from_unix_timestamp(time.seconds()) else {
-        return format!("{} seconds after 1970", time.seconds());
-    };
-    let moment = moment.to_offset(zone);
-    let (hours, minutes, _) = zone.as_hms();
-    format!(
-        "{} {:02}:{:02}:{:02} {}{:02}{:02}",
-        moment.date(),
-        moment.hour(),
-        moment.minute(),
-        moment.second(),
-        if zone.is_negative() { '-' } else { '+' },
-        hours.abs(),
-        minutes.abs(),
-    )
+    let offset = time.offset_minutes();
+    let local = format_utc("%F %T", time.seconds().saturating_add(i64::from(offset) * 60));
+    let (sign, minutes) = (if offset < 0 { '-' } else { '+' }, offset.unsigned_abs());
+    format!("{local} {sign}{:02}{:02}", minutes / 60, minutes % 60)
 }

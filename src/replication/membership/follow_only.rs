@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
-use ecconfigd_base::print;
+use ecconfigd_base::time;
 use tokio::task::JoinSet;
 
 use super::plan::MembershipView;
@@ -74,7 +74,7 @@ impl Log {
             .last_current()
             .and_then(|it| it.duration_since(UNIX_EPOCH).ok());
         let since =
-            since.map_or("before its start".into(), |it| print::utc(it.as_secs().cast_signed()));
+            since.map_or("before its start".into(), |it| time::utc(it.as_secs().cast_signed()));
         Some(format!("behind since {since}"))
     }
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use ecconfigd_base::files::sync_dir;
-use time::OffsetDateTime;
+use ecconfigd_base::time::{format_utc, unix_now};
 
 use crate::{Error, Store, Subcluster, SubclusterName};
 
@@ -44,9 +44,7 @@ impl Store {
     }
 
     fn move_away(&self, name: &SubclusterName) -> io::Result<()> {
-        let now = OffsetDateTime::now_utc();
-        let (hour, minute, second) = now.to_hms();
-        let time = format!("{}-{hour:02}{minute:02}{second:02}", now.date());
+        let time = format_utc("%F-%H%M%S", unix_now());
         let [beside, on_the_same_disk] = self.places().map(|place| new_directory(&place, &time));
         match move_into(&self.path(name), &beside) {
             Err(error) if error.kind() == ErrorKind::CrossesDevices => {

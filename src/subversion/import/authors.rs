@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use time::{Date, Month};
-
 use super::Error;
 use super::dump::SvnRevision;
 
@@ -85,11 +83,7 @@ fn property(revision: &SvnRevision, name: &str) -> String {
 
 /// Reads a time such as `2015-03-04T05:06:07.123456Z`.
 fn seconds(text: &str) -> Option<i64> {
-    let mut parts = text.split(['-', 'T', ':', '.', 'Z']);
-    let year = parts.next()?.parse().ok()?;
-    let mut next = || parts.next()?.parse::<u8>().ok();
-    let date = Date::from_calendar_date(year, Month::try_from(next()?).ok()?, next()?).ok()?;
-    Some(date.with_hms(next()?, next()?, next()?).ok()?.assume_utc().unix_timestamp())
+    text.parse().ok().map(jiff::Timestamp::as_second)
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 
 use data_encoding::HEXLOWER;
-use ecconfigd_base::print;
+use ecconfigd_base::time;
 use ecconfigd_momentum::{LineEnding, LiveDirectory, is_subversion_metadata};
 use ecconfigd_repository::BOOT;
 use git2::{Commit, FileMode, Oid, Repository};
@@ -75,8 +75,7 @@ type Entry = (i32, Oid);
 
 impl Writer<'_> {
     fn revision(&mut self, number: u64, commit: &Commit<'_>) -> Result<(), Error> {
-        let date =
-            print::utc(commit.time().seconds()).replace(" UTC", ".000000Z").replace(' ', "T");
+        let date = time::format_utc("%FT%T.000000Z", commit.time().seconds());
         // Subversion refuses other line ends.
         let text = |bytes| String::from_utf8_lossy(bytes).trim_end().replace('\r', "");
         let author = commit.author();

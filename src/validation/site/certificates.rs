@@ -1,10 +1,9 @@
 //! Certificates that have expired, and private keys that belong to another one.
 
 use std::collections::HashMap;
-use std::time::SystemTime;
 
+use ecconfigd_base::time::{format_utc, unix_now};
 use ecconfigd_momentum::config::{Code, Diagnostic};
-use time::OffsetDateTime;
 
 use super::Site;
 use super::findings::SiteFindings;
@@ -13,7 +12,7 @@ use crate::foreign::ExaminedCertificate;
 /// Reports them. A key belongs to the certificate in the same file, or to that in the file with the same
 /// name and another ending.
 pub(super) fn find(site: &Site, findings: &mut SiteFindings<'_>) {
-    let now = OffsetDateTime::from(SystemTime::now()).unix_timestamp();
+    let now = unix_now();
     let mut certificates: HashMap<&str, (usize, &ExaminedCertificate)> = HashMap::new();
     let files = || {
         let paths = site.tree.paths().iter().enumerate();
@@ -59,6 +58,5 @@ pub(super) fn find(site: &Site, findings: &mut SiteFindings<'_>) {
 }
 
 fn day(timestamp: i64) -> String {
-    OffsetDateTime::from_unix_timestamp(timestamp)
-        .map_or_else(|_| "?".to_owned(), |at| at.date().to_string())
+    format_utc("%F", timestamp)
 }

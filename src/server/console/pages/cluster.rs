@@ -1,7 +1,7 @@
 //! The pages about the servers themselves: members, accounts, records, notifications, and what to type.
 
 use ecconfigd_base::audit::AuditRecord;
-use ecconfigd_base::print::utc;
+use ecconfigd_base::time::utc;
 use ecconfigd_replication::{MemberStatus, Notification};
 
 use super::phrases::ago;

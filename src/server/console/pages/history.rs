@@ -1,6 +1,6 @@
 //! The revisions that have changed a path, and each line of a file.
 
-use ecconfigd_base::print::utc;
+use ecconfigd_base::time::utc;
 
 use super::files::add_lines;
 use super::phrases::revisions;

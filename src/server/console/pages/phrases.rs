@@ -2,7 +2,7 @@
 
 use std::time::UNIX_EPOCH;
 
-use ecconfigd_base::print::utc;
+use ecconfigd_base::time::utc;
 use ecconfigd_repository::{RevisionFacts, Snapshot};
 
 use crate::console::html::{HtmlTable, Page, Paragraph, Phrase};

@@ -1,6 +1,6 @@
 //! One revision: who and why, where it runs, and what it changes.
 
-use ecconfigd_base::print::utc;
+use ecconfigd_base::time::utc;
 use ecconfigd_repository::RevisionFacts;
 use ecconfigd_validation::{CommitRules, counted};
 

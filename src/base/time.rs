@@ -1,0 +1,35 @@
+//! Wall-clock time as Unix seconds, and the forms in which people read it.
+
+use jiff::Timestamp;
+
+/// Seconds since 1970 by this host's clock.
+pub fn unix_now() -> i64 {
+    Timestamp::now().as_second()
+}
+
+/// Formats Unix seconds as `2026-11-22 18:03:02 UTC`.
+pub fn utc(seconds: i64) -> String {
+    format_utc("%F %T UTC", seconds)
+}
+
+/// Formats Unix seconds with a [`strftime`](jiff::fmt::strtime) pattern.
+///
+/// Times come from commits and from other hosts, so one outside the years -9999 to 9999 is shown as its number.
+pub fn format_utc(pattern: &str, seconds: i64) -> String {
+    match Timestamp::from_second(seconds) {
+        Ok(time) => time.strftime(pattern).to_string(),
+        Err(_) => format!("@{seconds}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_number_of_seconds_can_be_formatted() {
+        assert_eq!(utc(1_795_370_582), "2026-11-22 18:03:02 UTC");
+        assert_eq!(format_utc("%F", -1), "1969-12-31");
+        assert_eq!(utc(i64::MAX), "@9223372036854775807");
+    }
+}
