@@ -5,6 +5,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use ecconfigd_base::backoff::Backoff;
 use ecconfigd_base::layout::Layout;
 
 use super::notify;
@@ -59,8 +60,7 @@ impl FailureCount {
 }
 
 fn delay(failures: u32) -> Option<Duration> {
-    let seconds = 2_u64.saturating_pow(failures.checked_sub(3)?).saturating_mul(2);
-    Some(Duration::from_secs(seconds).min(MAX_DELAY))
+    Some(Backoff::new(Duration::from_secs(2), MAX_DELAY).delay(failures.checked_sub(3)?))
 }
 
 #[cfg(test)]

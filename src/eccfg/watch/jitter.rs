@@ -4,6 +4,8 @@
 use std::thread::sleep;
 use std::time::Duration;
 
+use ecconfigd_base::backoff::Backoff;
+
 /// The delay after the first failure is at most this long. It doubles with each further failure.
 const FIRST_RETRY_DELAY: Duration = Duration::from_secs(5);
 /// The delay between attempts does not grow beyond this.
@@ -43,7 +45,7 @@ pub struct RetryDelays {
 impl RetryDelays {
     /// The delay after another failure.
     pub fn next(&mut self) -> Delay {
-        let limit = (FIRST_RETRY_DELAY * (1 << self.failures.min(4))).min(MAX_RETRY_DELAY);
+        let limit = Backoff::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY).delay(self.failures);
         self.failures += 1;
         match self.failures {
             1 => Delay::up_to(limit),

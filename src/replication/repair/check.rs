@@ -6,6 +6,7 @@ use std::io;
 use std::pin::pin;
 use std::time::Duration;
 
+use ecconfigd_base::backoff::Backoff;
 use ecconfigd_repository::{Error, SubclusterName};
 use openraft::EntryPayload;
 use parking_lot::Mutex;
@@ -21,9 +22,10 @@ use crate::state_machine::state::AppliedState;
 pub const COMPARE_TIME: Duration = Duration::from_secs(60);
 /// Time limit for repairs before clients are served.
 const START_TIME: Duration = Duration::from_secs(5);
-/// Time until a failed repair is tried again, which doubles each time.
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
-const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+/// Delays before a failed repair is retried.
+const RETRY: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
+/// A repository with suspected damage is checked at most this often.
+const SUSPECT_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Finds and repairs repositories that differ from the log.
 pub struct Repairer {
@@ -55,10 +57,9 @@ impl Repairer {
     /// that may have been applied before the start.
     pub async fn repair_loop(&self, has_caught_up: impl Future<Output = bool>) {
         let mut has_caught_up = pin!(has_caught_up);
-        let mut pause = FIRST_PAUSE;
-        while timeout(pause, &mut has_caught_up).await.is_err() {
+        let mut backoff = RETRY;
+        while timeout(backoff.next_delay(), &mut has_caught_up).await.is_err() {
             self.repair_displaced().await;
-            pause = (pause * 2).min(LONGEST_PAUSE);
         }
         loop {
             let mut are_intact = true;
@@ -67,10 +68,9 @@ impl Repairer {
             }
             if are_intact {
                 self.check_requested.notified().await;
-                pause = FIRST_PAUSE;
+                backoff.reset();
             } else {
-                let _ = timeout(pause, self.check_requested.notified()).await;
-                pause = (pause * 2).min(LONGEST_PAUSE);
+                let _ = timeout(backoff.next_delay(), self.check_requested.notified()).await;
             }
         }
     }
@@ -81,7 +81,7 @@ impl Repairer {
         let mut checked: HashMap<SubclusterName, Instant> = HashMap::new();
         loop {
             for name in self.machine.store.suspected_damage().wait().await {
-                checked.retain(|_, at| at.elapsed() < LONGEST_PAUSE);
+                checked.retain(|_, at| at.elapsed() < SUSPECT_INTERVAL);
                 if checked.insert(name.clone(), Instant::now()).is_none()
                     && !self.check_and_log(name.as_str()).await
                 {

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use ecconfigd_base::backoff::Backoff;
 use ecconfigd_momentum::is_same_node;
 use ecconfigd_repository::{
     self as repository, Applied, BOOT, Error, Head, InlinePack, Overrides, Quarantine,
@@ -17,8 +18,8 @@ use crate::proposal::entry::{Outcome, Proposal, Refusal, StateChange};
 
 /// Time between two attempts to apply an entry.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// How often the time between two checks of a repository is doubled.
-const MOST_DOUBLINGS: u32 = 5;
+/// Delays between checks of a repository to which an entry cannot be applied.
+const CHECK_BACKOFF: Backoff = Backoff::new(RETRY_INTERVAL, Duration::from_secs(32));
 
 impl StateMachine {
     /// Applies an entry. The outcome is the same on every member: what fails for a reason of this host is
@@ -297,7 +298,7 @@ impl RetrySchedule {
         if self.next.is_some_and(|next| now < next) {
             return false;
         }
-        self.next = Some(now + RETRY_INTERVAL * 2_u32.pow(self.count.min(MOST_DOUBLINGS)));
+        self.next = Some(now + CHECK_BACKOFF.delay(self.count));
         self.count += 1;
         true
     }

@@ -1,0 +1,54 @@
+//! Exponential backoff.
+
+use std::time::Duration;
+
+/// Delays that double with each failed attempt, up to a limit.
+#[derive(Clone, Copy, Debug)]
+pub struct Backoff {
+    first: Duration,
+    max: Duration,
+    failures: u32,
+}
+
+impl Backoff {
+    /// A backoff that has seen no failure yet.
+    pub const fn new(first: Duration, max: Duration) -> Self {
+        Self { first, max, failures: 0 }
+    }
+
+    /// The delay after a failure that follows `earlier_failures` others, for callers that keep their own count.
+    pub fn delay(&self, earlier_failures: u32) -> Duration {
+        self.first.saturating_mul(2_u32.saturating_pow(earlier_failures)).min(self.max)
+    }
+
+    /// Counts a failure and returns the time to wait before the next attempt.
+    pub fn next_delay(&mut self) -> Duration {
+        let delay = self.delay(self.failures);
+        self.failures = self.failures.saturating_add(1);
+        delay
+    }
+
+    /// The number of failures since the last [`reset`](Self::reset).
+    pub fn failures(&self) -> u32 {
+        self.failures
+    }
+
+    /// Returns to the first delay, after a success.
+    pub fn reset(&mut self) {
+        self.failures = 0;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_delay_doubles_up_to_the_limit_and_starts_again_after_a_reset() {
+        let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(5));
+        assert_eq!([(); 5].map(|()| backoff.next_delay().as_secs()), [1, 2, 4, 5, 5]);
+        assert_eq!(backoff.delay(u32::MAX).as_secs(), 5);
+        backoff.reset();
+        assert_eq!(backoff.next_delay().as_secs(), 1);
+    }
+}
