@@ -24,7 +24,7 @@
 //! | [`accounts`] | names, roles and hashed passwords |
 //! | [`tls`] | certificates: made, served, and, if they were made here, renewed 30 days before their end (`renewal`) |
 //! | [`node`] | eccfg: `working_copy` changes files, `remote` asks servers, `watch` waits for revisions (`watch/jitter` spreads the nodes that connect again), `confirmation` has the mail server take a revision or the node go back. Stands beside the floors below, on those above |
-//! | [`repository`] | libgit2: quarantine, compare-and-swap, packs, files. Blocks. `repository/policy` has what may be pushed: `fast_forward`, and `content`, for files that no node could check out. `repository/checks` asks `validation` about the others. `repository/proposals` has changes that wait for approval |
+//! | [`repository`] | libgit2: quarantine, compare-and-swap, packs, files. Blocks. `repository/push_rules` has what may be pushed: `fast_forward`, and `content`, for files that no node could check out. `repository/checks` asks `validation` about the others. `repository/proposals` has changes that wait for approval |
 //! | [`replication`] | the log through which every change goes, on one server or on all of a cluster. Its `mod.rs` tells what is durable before a commit is acknowledged, and `proposal/entry` has the form of an entry |
 //! | `backup` | all that a server has in one archive: made, checked, put back |
 //! | `import` | Subversion's dumps as commits, and commits as dumps |

@@ -2,7 +2,7 @@
 //! blocks; the floors above call it from threads that may block.
 //!
 //! A change takes three steps. A pushed pack is received in a *quarantine* ([`Quarantine`], in
-//! `incoming`). *Policy* judges it there ([`judge`], in `policy`). *Apply* ([`Store::apply`], in
+//! `incoming`). The *push rules* check it there ([`judge`], in `push_rules`). *Apply* ([`Store::apply`], in
 //! `changes`) publishes the pack and moves the references, after comparing their old values under
 //! the lock that writes the new ones. Readers see a [`Snapshot`] (in `refs`), which is replaced as
 //! a whole after each change; or before the change is on the disk ([`Store::publish_early`]), if a
@@ -25,8 +25,8 @@ mod fetch;
 pub mod fuzzing;
 mod incoming;
 mod objects;
-mod policy;
 mod proposals;
+mod push_rules;
 mod refs;
 mod repair;
 mod segments;
@@ -45,11 +45,11 @@ pub use error::Error;
 pub use fetch::FetchAnswer;
 pub use incoming::{Inbox, InlinePack, PackLimits, Quarantine, ReceiveOptions};
 pub use objects::{Blob, DirEntry, EntryKind, PathContent, ResolvedRevision, is_text};
-pub use policy::{
+pub use proposals::{ChangeProposal, Review};
+pub use push_rules::{
     ChangeSource, Judgement, OthersRevisions, PushRights, Pusher, Verdict, is_ordinary_ref, judge,
     refuse_entry,
 };
-pub use proposals::{ChangeProposal, Review};
 pub use refs::{BOOT, Head, RUNNING, RefValue, Snapshot};
 pub use repair::{
     FileKind, Ref, RepairedRefs, RepositoryFiles, RepositoryState, SuspectedDamage, file_kind,

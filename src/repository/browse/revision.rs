@@ -6,7 +6,7 @@ use git2::Oid;
 
 use super::patch;
 use crate::objects::authors::author_name;
-use crate::policy::changed_between;
+use crate::push_rules::changed_between;
 use crate::{Error, Subcluster};
 
 /// Maximum number of bytes of a message that are shown.

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use crate::policy::check_imported;
+use crate::push_rules::check_imported;
 use crate::{
     Author, Error, Operation, PreparedChange, Quarantine, RefUpdate, Snapshot, Store,
     SubclusterChange,

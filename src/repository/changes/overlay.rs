@@ -9,7 +9,7 @@ use git2::{ObjectType, Oid, Repository};
 
 use super::new_objects::{MEMORY_PRIORITY, pack_of};
 use crate::incoming::quarantine::add_objects;
-use crate::policy::MAX_DEPTH;
+use crate::push_rules::MAX_DEPTH;
 use crate::{Author, BOOT, Error, Head, PreparedChange, Quarantine, RefUpdate, Subcluster};
 
 impl Subcluster {

@@ -9,7 +9,7 @@ use git2::build::TreeUpdateBuilder;
 use git2::{Commit, FileMode, Oid, Repository};
 
 use super::new_objects::{MEMORY_PRIORITY, pack_of};
-use crate::policy::changed_between;
+use crate::push_rules::changed_between;
 use crate::{BOOT, Error, Quarantine, Subcluster};
 
 /// Maximum number of revisions that a commit is moved over.

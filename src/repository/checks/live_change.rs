@@ -7,7 +7,7 @@ use git2::Repository;
 
 use super::Findings;
 use super::site_files::{RevisionTree, SiteFiles};
-use crate::policy::changed_paths;
+use crate::push_rules::changed_paths;
 use crate::{Error, Store, Subcluster};
 
 /// Maximum number of revisions among which an earlier one with the same files is looked for.

@@ -12,7 +12,7 @@ use git2::{ObjectType, Oid, Repository, Tree};
 
 use super::ExaminedFiles;
 use crate::Error;
-use crate::policy::MAX_DEPTH;
+use crate::push_rules::MAX_DEPTH;
 
 /// Maximum number of files that are looked at together.
 const MAX_FILES: usize = 50_000;

@@ -8,7 +8,7 @@ use git2::{MergeOptions, Oid, Repository};
 
 use super::{ChangeProposal, base_of};
 use crate::changes::new_objects::{MEMORY_PRIORITY, pack_of};
-use crate::policy::changed_between;
+use crate::push_rules::changed_between;
 use crate::{Author, BOOT, Error, Quarantine, Snapshot, Subcluster};
 
 impl Subcluster {

@@ -5,7 +5,7 @@ use git2::{ErrorCode, Oid, Repository};
 use super::ChangeProposal;
 use crate::browse::patch;
 use crate::objects::authors::author_name;
-use crate::policy::changed_between;
+use crate::push_rules::changed_between;
 use crate::{Error, Snapshot, Subcluster};
 
 /// Maximum number of characters of a message that are shown.

@@ -1,4 +1,4 @@
-//! Policy: what may be pushed. [`judge`] applies the rules to each reference of a push, after the pack
+//! What may be pushed. [`judge`] applies the rules to each reference of a push, after the pack
 //! has been received in quarantine and before anything of it becomes part of the repository.
 //!
 //! | file | rule |
