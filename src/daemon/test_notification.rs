@@ -3,7 +3,7 @@
 use ecconfigd_base::audit;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
-use ecconfigd_notify::Event;
+use ecconfigd_notify::new_event;
 use ecconfigd_repository::settings_on_disk;
 use ecconfigd_validation::{SETTINGS_FILE, read_receivers};
 
@@ -27,7 +27,7 @@ pub(super) fn send(layout: &Layout, name: &str) -> Result<(), Failure> {
         ))
     })?;
     let server = cluster_name(layout);
-    let event = Event::new(
+    let event = new_event(
         "test",
         &server,
         &format!("This is a test by {} on {server}", audit::operator_name()),

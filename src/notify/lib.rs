@@ -15,7 +15,9 @@ mod webhook;
 
 use std::time::Duration;
 
-pub use self::event::{Event, EventKind};
+use ecconfigd_api::Event;
+
+pub use self::event::{EventKind, new_event};
 pub use self::mail::Mail;
 pub use self::webhook::Webhook;
 

@@ -1,6 +1,6 @@
 //! The notifications that are to be sent, and the last that were: a part of the replicated state.
 
-use ecconfigd_notify::Event;
+use ecconfigd_api::Event;
 use serde::{Deserialize, Serialize};
 
 use super::table::StateTable;
@@ -137,11 +137,7 @@ mod tests {
     fn notice(number: usize) -> OutboxChange {
         let observation =
             Observation { key: number.to_string(), from: None, to: Some(String::new()) };
-        OutboxChange::Notice(
-            vec![observation],
-            vec![Event::new("test", "m", "")],
-            vec!["chat".into()],
-        )
+        OutboxChange::Notice(vec![observation], vec![Event::default()], vec!["chat".into()])
     }
 
     #[test]

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ecconfigd_notify::{Event, EventKind, EventReceiver};
+use ecconfigd_api::Event;
+use ecconfigd_notify::{EventKind, EventReceiver, new_event};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -28,7 +29,7 @@ pub(super) async fn watch(app: Arc<App>) {
                 let text = format!(
                     "{name} knows no leader, so nothing can be changed there: ecconfigd members tells which servers are away"
                 );
-                let event = Event::new(EventKind::NoLeader, name, &text);
+                let event = new_event(EventKind::NoLeader, name, &text);
                 attempts = settings
                     .borrow()
                     .iter()

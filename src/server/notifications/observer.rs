@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use ecconfigd_api::Event;
 use ecconfigd_fleet::rollout::RolloutState;
-use ecconfigd_notify::{Event, EventKind, EventReceiver};
+use ecconfigd_notify::{EventKind, EventReceiver, new_event};
 use ecconfigd_replication::{Observation, Outbox, OutboxChange};
 use ecconfigd_repository::{Head, RevisionFacts, Subcluster};
 use strum::VariantArray;
@@ -212,7 +213,7 @@ impl Observer {
     }
 
     fn event(&self, kind: EventKind, text: &str, about: Option<(&str, RevisionFacts)>) -> Event {
-        let event = Event::new(kind, self.app.log.own_name(), text);
+        let event = new_event(kind, self.app.log.own_name(), text);
         let Some((name, facts)) = about else { return event };
         Event {
             subcluster: Some(name.to_owned()),

@@ -4,7 +4,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
-use ecconfigd_notify::{Event, EventReceiver};
+use ecconfigd_api::Event;
+use ecconfigd_notify::EventReceiver;
 use ecconfigd_replication::{Notification, OutboxChange};
 use tokio::task::{self, JoinSet};
 

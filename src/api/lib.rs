@@ -1,0 +1,41 @@
+//! The requests, responses, reports, events and errors that cross the network, for the server and all its clients.
+//!
+//! Invariant: pure, and each version reads what the previous one wrote. `golden/` pins the formats. Readers of
+//! responses, reports and events ignore unknown fields and accept unknown codes and states. Request bodies reject
+//! unknown fields, so that a server never carries out half of what was asked.
+
+#![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
+
+mod event;
+mod members;
+mod nodes;
+mod problem;
+mod push;
+pub mod query;
+mod report;
+mod subclusters;
+#[cfg(test)]
+mod tests;
+
+pub use event::Event;
+pub use members::{
+    AdmitRequest, Admitted, Impairment, MemberList, MemberRole, MemberStatus, OwnStatus,
+    PasswordRequest,
+};
+pub use nodes::{DeliveryTimes, NodeRemoval, NodeState, NodeStatus, RegisteredKey};
+pub use problem::{ErrorCode, PROBLEM_JSON, Problem};
+pub use push::PushNotice;
+pub use report::{NodeReport, ReloadResult, ReportedSubcluster, Timestamp};
+pub use subclusters::{
+    ApprovalRequest, CopyRequest, Followers, IndexEntry, IndexKind, Leader, OverrideRequest,
+    ProposalStatus, RolloutAction, RolloutPhase, RolloutRequest, RolloutStatus, SavedCommit,
+    SubclusterDeletion, SubclusterHead,
+};
+
+/// The body `{}` of a response that only reports success.
+#[derive(Debug, serde::Serialize, serde::Deserialize)]
+pub struct Done {}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}

@@ -1,0 +1,35 @@
+//! Percent-encoding of paths and query parameters.
+
+use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+
+use crate::{ErrorCode, Problem};
+
+/// Encodes one path segment or parameter value.
+pub fn encode(text: &str) -> String {
+    utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
+}
+
+/// Decodes one path segment or parameter value, once.
+///
+/// # Errors
+/// `invalid-request` if the result is not UTF-8 or has control characters.
+pub fn decode(encoded: &str) -> Result<String, Problem> {
+    match percent_decode_str(encoded).decode_utf8() {
+        Ok(decoded) if !decoded.chars().any(char::is_control) => Ok(decoded.into_owned()),
+        _ => Err(Problem::new(ErrorCode::InvalidRequest, "malformed address")),
+    }
+}
+
+/// The first value of a query parameter.
+///
+/// # Errors
+/// As [`decode`].
+pub fn parameter(query: Option<&str>, key: &str) -> Result<Option<String>, Problem> {
+    parameters(query, key).next().transpose()
+}
+
+/// All values of a query parameter, each decoded by [`decode`].
+pub fn parameters(query: Option<&str>, key: &str) -> impl Iterator<Item = Result<String, Problem>> {
+    let pairs = query.into_iter().flat_map(|query| query.split('&'));
+    pairs.filter_map(move |pair| pair.strip_prefix(key)?.strip_prefix('=').map(decode))
+}

@@ -1,0 +1,240 @@
+//! `/subclusters` and `/config`: revisions, rollouts, proposals and files.
+
+use std::collections::BTreeMap;
+
+use ecconfigd_git::protocol::Id;
+use serde::{Deserialize, Serialize};
+use strum::IntoStaticStr;
+
+use crate::is_default;
+
+/// The newest revision of a subcluster, or the one assigned to the node that polls. Nodes of every version pull by
+/// these fields.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SubclusterHead {
+    /// The name of the subcluster.
+    pub name: String,
+    /// `None` in an empty repository.
+    pub revision: Option<u64>,
+    /// The commit of `revision`.
+    pub commit: Option<Id>,
+    /// The newest commit of the branch `running`.
+    pub running: Option<Id>,
+    /// Whether the subcluster is in CONFLICT.
+    #[serde(default)]
+    pub conflict: bool,
+    /// Whether `revision` is assigned by a rollout or a hold, so that there may be newer ones.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub in_waves: bool,
+    /// Whether a rollout waits for this node's report on `revision`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub watched: bool,
+    /// The revisions of stopped rollouts, which the node must revert.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub withdrawn: Vec<Id>,
+    /// How often the rollout of `revision` has been retried.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub attempt: u32,
+    /// For the commits in the query: the account that pushed each, if that is not the author.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub pushed_by: BTreeMap<Id, String>,
+    /// For the commits in the query: the reason given for `force-invalid`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub forced: BTreeMap<Id, String>,
+    /// Why the repository cannot be read. The other fields are empty then.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+}
+
+/// The response to `DELETE /subclusters/NAME`.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct SubclusterDeletion {
+    /// For how long it can be undeleted.
+    pub days_kept: u64,
+}
+
+/// The body of `POST /subclusters/NAME/copy`.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, expecting = "an object with \"to\" and \"history\"")]
+pub struct CopyRequest {
+    /// The destination subcluster.
+    pub to: String,
+    /// True creates the destination with the whole history. False commits the newest files to an existing one.
+    pub history: bool,
+}
+
+/// The body of `PUT` and `DELETE /subclusters/NAME/override`.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, expecting = "an object with \"node\"")]
+pub struct OverrideRequest {
+    /// The host name of a member.
+    pub node: String,
+}
+
+/// The response to `GET /subclusters/NAME/leader`.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Leader {
+    /// The host name of the member that accepts commits. A standalone server names itself.
+    pub leader: String,
+    /// Whether an administrator has chosen it.
+    pub r#override: bool,
+}
+
+/// The response to `GET /subclusters/NAME/followers`.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Followers {
+    /// The host names of the other members that respond.
+    pub followers: Vec<String>,
+    /// How many log entries each of them lacks.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub behind: BTreeMap<String, u64>,
+}
+
+/// The response to `GET` and `POST /subclusters/NAME/rollout`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RolloutStatus {
+    /// The newest revision; `None` in an empty repository.
+    pub revision: Option<u64>,
+    /// The commit of `revision`.
+    pub commit: Option<Id>,
+    /// How far `revision` is.
+    pub state: RolloutPhase,
+    /// Why it has stopped.
+    pub reason: Option<String>,
+    /// The current wave, from 1; `None` before the first and after the last.
+    pub wave: Option<usize>,
+    /// The number of waves, while there is a current one.
+    pub waves: Option<usize>,
+    /// The newest revision whose rollout is complete.
+    pub completed: Option<u64>,
+}
+
+/// How far the rollout of the newest revision is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr)]
+#[serde(rename_all = "lowercase")]
+#[strum(serialize_all = "lowercase")]
+pub enum RolloutPhase {
+    /// Revisions go to all nodes at once.
+    None,
+    /// It is in a wave, or about to begin.
+    Running,
+    /// An administrator has paused it.
+    Paused,
+    /// Nodes failed, or an administrator aborted it.
+    Stopped,
+    /// It is assigned to all nodes that are not held.
+    Complete,
+    /// A state of a later version.
+    #[serde(other)]
+    Unknown,
+}
+
+/// The body of `POST /subclusters/NAME/rollout`.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RolloutRequest {
+    /// Version 4.0 calls this `order`.
+    #[serde(alias = "order")]
+    pub command: RolloutAction,
+    /// Required for `hold` and `unhold`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
+}
+
+/// What an administrator can do to a rollout.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum RolloutAction {
+    /// Assign the revision to no further nodes.
+    Pause,
+    /// End a pause.
+    Resume,
+    /// Stop as if nodes had failed.
+    Abort,
+    /// Assign the revision to all nodes.
+    Promote,
+    /// Restart a stopped rollout from its first wave.
+    Retry,
+    /// Keep a node on its revision.
+    Hold,
+    /// End a hold.
+    Unhold,
+}
+
+/// A change that awaits approval: an element of `GET /subclusters/NAME/proposals`.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ProposalStatus {
+    /// The subcluster that it would change.
+    pub subcluster: String,
+    /// Its branch, without `proposals/`.
+    pub name: String,
+    /// Its newest commit.
+    pub commit: Id,
+    /// The author of `commit`.
+    pub author: String,
+    /// The message of `commit`.
+    pub message: String,
+    /// How many files it changes.
+    pub files: usize,
+    /// The accounts that have pushed to it.
+    pub proposed_by: Vec<String>,
+    /// The accounts that have approved `commit`.
+    pub approved_by: Vec<String>,
+    /// How many approvals it needs in all.
+    pub required: usize,
+    /// In the response to the last approval: the revision that it became.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub revision: Option<u64>,
+    /// A unified diff, if this proposal alone was requested.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub patch: Option<String>,
+    /// False if `patch` omits large or binary files.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub patch_is_whole: Option<bool>,
+}
+
+/// The body of `POST /subclusters/NAME/proposals/PROPOSAL`.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ApprovalRequest {
+    /// The commit that the administrator has reviewed.
+    pub commit: Id,
+    /// As for `git push -o`.
+    #[serde(default)]
+    pub options: Vec<String>,
+}
+
+/// The response to `PUT /config/NAME/running/NODE/FILE`.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct SavedCommit {
+    /// `None` if the server already had this content.
+    pub commit: Option<Id>,
+}
+
+/// An element of a directory listing below `/config/`.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct IndexEntry {
+    /// Relative to the directory.
+    pub name: String,
+    /// Subclusters and branches are directories.
+    pub kind: IndexKind,
+    /// In bytes; `None` for a directory.
+    pub size: Option<u64>,
+    /// The git object, if it has one.
+    pub id: Option<Id>,
+}
+
+/// The type of an [`IndexEntry`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum IndexKind {
+    /// Mode 040000.
+    Directory,
+    /// Mode 100755.
+    Executable,
+    /// Mode 120000.
+    Link,
+    /// Mode 100644, or a type of a later version.
+    #[serde(other)]
+    File,
+}

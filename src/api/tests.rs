@@ -1,0 +1,151 @@
+//! The files in `golden/` are what released versions send. Add files; change one only by adding an optional field.
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use strum::VariantArray;
+
+use crate::*;
+
+fn golden(file: &str, name: &str) -> Value {
+    serde_json::from_str::<Value>(file).unwrap()[name].clone()
+}
+
+fn response(name: &str) -> Value {
+    golden(include_str!("golden/responses.json"), name)
+}
+
+#[track_caller]
+fn assert_round_trip<T: Serialize + DeserializeOwned>(read: &Value, written: &Value) {
+    let value: T = serde_json::from_value(read.clone()).unwrap();
+    assert_eq!(serde_json::to_value(value).unwrap(), *written);
+}
+
+#[test]
+fn responses_keep_their_format_and_tolerate_unknown_fields() {
+    fn check<T: Serialize + DeserializeOwned>(name: &str) {
+        let mut later = response(name);
+        assert_round_trip::<T>(&later, &later);
+        later["later"] = json!({ "field": [1] });
+        assert_round_trip::<T>(&later, &response(name));
+    }
+    check::<SubclusterHead>("head");
+    check::<SubclusterHead>("assigned head");
+    check::<SubclusterDeletion>("deletion");
+    check::<Leader>("leader");
+    check::<Followers>("followers");
+    check::<RolloutStatus>("rollout");
+    check::<ProposalStatus>("proposal");
+    check::<SavedCommit>("saved");
+    check::<IndexEntry>("index entry");
+    check::<NodeStatus>("node");
+    check::<NodeRemoval>("removal");
+    check::<RegisteredKey>("key");
+    check::<DeliveryTimes>("delivery");
+    check::<MemberList>("members");
+    check::<Event>("event");
+    check::<NodeReport>("report");
+    check::<Done>("done");
+}
+
+#[test]
+fn requests_keep_their_format_and_reject_unknown_fields() {
+    fn check<T: Serialize + DeserializeOwned>(name: &str) {
+        let mut request = golden(include_str!("golden/requests.json"), name);
+        assert_round_trip::<T>(&request, &request);
+        request["later"] = json!(true);
+        assert!(serde_json::from_value::<T>(request).is_err(), "{name}");
+    }
+    check::<AdmitRequest>("admit");
+    check::<ApprovalRequest>("approve");
+    check::<CopyRequest>("copy");
+    check::<OverrideRequest>("override");
+    check::<PasswordRequest>("password");
+    check::<RolloutRequest>("rollout");
+    let (old, new) = (json!({ "order": "pause" }), json!({ "command": "pause" }));
+    assert_round_trip::<RolloutRequest>(&old, &new);
+}
+
+#[test]
+fn states_keep_their_names_and_unknown_ones_are_tolerated() {
+    assert_eq!(json!(NodeState::ALL), response("node states"));
+    assert_eq!(json!(NodeState::ALL.map(NodeState::word)), response("node states"));
+    assert!(NodeState::ALL.iter().enumerate().all(|(index, state)| *state as usize == index));
+    assert_round_trip::<Vec<RolloutPhase>>(&response("phases"), &response("phases"));
+    let (later, unknown) = (json!("later"), json!("unknown"));
+    assert_round_trip::<NodeState>(&later, &unknown);
+    assert_round_trip::<RolloutPhase>(&later, &unknown);
+    assert_round_trip::<MemberRole>(&later, &unknown);
+}
+
+#[test]
+fn a_report_keeps_its_query_format() {
+    let report: NodeReport = serde_json::from_value(response("report")).unwrap();
+    let names = ["default".to_owned(), "global".to_owned()];
+    let query = include_str!("golden/report.txt").trim_end();
+    assert_eq!(report.to_query(), query);
+    assert_eq!(NodeReport::parse(Some(query), &names), Ok(Some(report.clone())));
+    let long = NodeReport { error: Some("é".repeat(999)), ..report }.to_query();
+    assert!(NodeReport::parse(Some(&long), &names).is_ok());
+}
+
+#[test]
+fn a_problem_keeps_its_format() {
+    let missing = Problem::new(ErrorCode::NoSuchSubcluster, "there is no subcluster \"west\"");
+    let missing = Problem { subcluster: Some("west".into()), ..missing };
+    assert_eq!(json!(missing.document()), response("problem"));
+    let body = response("problem").to_string();
+    assert_eq!(Problem::from_response(404, PROBLEM_JSON, body.as_bytes()), missing);
+}
+
+#[test]
+fn any_error_response_can_be_decoded() {
+    for (media_type, body, detail) in [
+        (PROBLEM_JSON, r#"{"code": "later", "status": 200, "detail": "why", "more": 1}"#, "why"),
+        (PROBLEM_JSON, r#"{"code": "stale", "det"#, ""),
+        ("text/plain", "why", "why"),
+        ("text/html", "<h1>Bad Gateway</h1>", ""),
+    ] {
+        let expected = Problem { status: 502, detail: detail.into(), ..Problem::default() };
+        assert_eq!(Problem::from_response(502, media_type, body.as_bytes()), expected);
+    }
+}
+
+#[test]
+fn the_code_of_a_push_rejection_does_not_depend_on_its_sentence() {
+    for &code in ErrorCode::VARIANTS {
+        for detail in ["why", "fetch first", "a file named x [approval-required]", ""] {
+            let problem = Problem::new(code, detail);
+            assert_eq!(Problem::from_git_reason(&problem.to_git_reason()), problem);
+        }
+    }
+    assert_eq!(Problem::new(ErrorCode::Rejected, "why").to_git_reason(), "why [rejected]");
+    assert_eq!(Problem::fetch_first().to_git_reason(), "fetch first");
+    for reason in ["why [later]", "approval is needed"] {
+        let problem = Problem::from_git_reason(reason);
+        assert_eq!((problem.code, &*problem.detail), (ErrorCode::Unknown, reason));
+    }
+}
+
+#[test]
+fn push_notices_keep_their_wording() {
+    let rebased = format!("Rebased as {}", "1".repeat(40));
+    assert_eq!(PushNotice::parse("Committed revision 47."), Some(PushNotice::Committed(47)));
+    for line in ["Committed revision 47.", &rebased] {
+        assert_eq!(PushNotice::parse(line).unwrap().to_string(), line);
+    }
+    assert_eq!(PushNotice::parse("Rebased as usual"), None);
+}
+
+#[test]
+fn the_documentation_lists_exactly_the_error_codes() {
+    let (_, chapter) = include_str!("../../docs/http.md").split_once("## Errors").unwrap();
+    let (_, table) = chapter.split_once("| code | status | meaning |\n|---|---|---|\n").unwrap();
+    let listed: Vec<&str> = table.lines().take_while(|line| !line.is_empty()).collect();
+    let codes = ErrorCode::VARIANTS.iter().filter(|code| **code != ErrorCode::Unknown);
+    let row = |code: &ErrorCode| {
+        assert_eq!(json!(code), json!(code.to_string()));
+        format!("| `{code}` | {} | {} |", code.status(), code.title())
+    };
+    assert_eq!(listed, codes.map(row).collect::<Vec<_>>());
+}
