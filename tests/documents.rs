@@ -58,8 +58,9 @@ fn the_page_on_logging_lists_every_field_and_no_other() {
         .collect();
     let mut logged = BTreeSet::new();
     // eccfg tells people at a terminal, not the journal.
+    let of_eccfg = ["src/eccfg", "src/client", "src/worktree"];
     let server = sources(Path::new("src")).into_iter();
-    for file in server.filter(|file| !file.starts_with("src/eccfg")) {
+    for file in server.filter(|file| !of_eccfg.iter().any(|it| file.starts_with(it))) {
         let source = fs::read_to_string(file).unwrap();
         for call in source.split("tracing::").skip(1).filter(|call| is_log_call(call)) {
             logged.extend(fields(call));
@@ -108,8 +109,7 @@ fn every_exit_code_is_in_the_manual_page_and_no_other() {
     let codes = failures.filter_map(|line| line.split_once(": u8 = ")).map(|(_, code)| code);
     // Commands that look after something end with 1 if it is not well.
     assert_eq!(exit_codes("ecconfigd"), numbers(codes.chain(["1;"])));
-    let sources =
-        [include_str!("../src/eccfg/error.rs"), include_str!("../src/eccfg/remote/error.rs")];
+    let sources = [include_str!("../src/eccfg/error.rs"), include_str!("../src/client/error.rs")];
     let codes = sources.iter().flat_map(|source| {
         let body = source.split("fn exit_code").nth(1).unwrap().split("\n    }\n").next().unwrap();
         let codes = body.lines().filter_map(|line| line.split_once(" => "));

@@ -1,5 +1,8 @@
 //! Wall-clock time as Unix seconds, and the forms in which people read it.
 
+use std::fmt::Display;
+use std::time::Instant;
+
 use jiff::Timestamp;
 
 /// Seconds since 1970 by this host's clock.
@@ -20,6 +23,14 @@ pub fn format_utc(pattern: &str, seconds: i64) -> String {
         Ok(time) => time.strftime(pattern).to_string(),
         Err(_) => format!("@{seconds}"),
     }
+}
+
+/// Does `work`, and logs how long it took.
+pub fn timed<T>(what: impl Display, work: impl FnOnce() -> T) -> T {
+    let start = Instant::now();
+    let result = work();
+    tracing::debug!("{what}: {:.1} ms", start.elapsed().as_secs_f64() * 1e3);
+    result
 }
 
 #[cfg(test)]

@@ -3,10 +3,9 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use ecconfigd_client as client;
+use ecconfigd_client::with_advice;
 use git2::{ErrorClass, ErrorCode};
-
-use super::remote;
-use super::system_error::with_advice;
 
 /// A failed command. Each text tells what happened and what to do.
 #[derive(Debug, thiserror::Error)]
@@ -22,7 +21,7 @@ pub enum Error {
     Usage(String),
     /// The request to the server has failed.
     #[error(transparent)]
-    Remote(#[from] remote::Error),
+    Remote(#[from] client::Error),
     /// A file or directory of this machine cannot be read or written.
     #[error("{path}: {}", with_advice(&.source.to_string()))]
     File {
@@ -67,7 +66,7 @@ impl Error {
     /// Whether another server may do what this one could not: it cannot be reached, joins a cluster,
     /// only votes, does not know this node, is behind the others, has a damaged repository, or one in CONFLICT.
     pub fn is_of_one_server(&self) -> bool {
-        use remote::Error::{Conflict, Connection, NotFound, UnknownNode};
+        use client::Error::{Conflict, Connection, NotFound, UnknownNode};
         matches!(
             self,
             Self::Older(_)
@@ -104,6 +103,20 @@ impl Error {
             10 => "the configuration has errors",
             11 => "the change waits for approval",
             _ => "nobody can be asked whether new or missing files belong to the commit",
+        }
+    }
+}
+
+impl From<ecconfigd_worktree::Error> for Error {
+    fn from(error: ecconfigd_worktree::Error) -> Self {
+        use ecconfigd_worktree::Error::{Check, File, Git, Refused, Unconfirmed, Usage};
+        match error {
+            Refused(text) => Self::Refused(text),
+            Usage(text) => Self::Usage(text),
+            Check(text) => Self::Check(text),
+            Unconfirmed(text) => Self::Unconfirmed(text),
+            File { path, source } => Self::File { path, source },
+            Git(error) => Self::Git(error),
         }
     }
 }

@@ -3,125 +3,55 @@
 //!
 //! | module | what it does |
 //! |---|---|
-//! | `args`, `arguments` | define the command line, and read it as people type it |
+//! | `cli` | defines the command line, and reads it as people type it |
 //! | `commands` | one file for each command: its arguments and its output |
-//! | `update` | brings the working copy to the newest revision of a server; `pull` asks the servers in turn |
-//! | `acceptance` | who has to accept the new files of an update before they count |
-//! | `tree_check`, `confirmation` | have a command judge what an update brings, and the mail server confirm it |
-//! | `refusal` | remembers the revision that was not accepted |
-//! | `restart`, `mail_server` | tell what takes effect only when the mail server is started again, and notice that it was |
-//! | `node_status` | tells the server what this node has |
-//! | `drift` | finds how the node differs from that, and undoes local changes if administrators want that |
-//! | `watch` | updates as soon as there is a new revision, for `eccfg watch` |
-//! | `check` | judges the configuration before others get it |
-//! | `working_copy` | changes files on disk, and nothing else does |
-//! | `subversion` | reads the working copies of the original, for `eccfg takeover` |
-//! | `remote` | talks to the server, and nothing else does |
-//! | `trust`, `login` | which servers this machine trusts, and who eccfg logs in as |
-//! | `failover` | learns the other members of the cluster |
-//! | `identity`, `registration` | the key by which servers know this node, and how it gets one |
-//! | `session`, `locking` | what every command needs: paths, settings, output, and the lock of the working copy |
+//! | `agent` | keeps the node up to date: pull, watch, check, confirm, revert, report |
+//! | `commit`, `history` | create and push revisions; number and search them |
+//! | `validate` | checks the configuration before others get it |
+//! | `connection`, `login` | which server is used, and who eccfg logs in as |
+//! | `output` | everything that is printed or asked |
+//! | `session` | what every command needs: paths, settings, and the lock of the working copy |
+//!
+//! Invariant: the configuration files change only through `ecconfigd_worktree`, and servers are reached only through
+//! `ecconfigd_client`. A revision that the check or the mail server rejects does not stay live.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
-mod acceptance;
-mod args;
-mod arguments;
-mod caller_files;
-mod check;
-mod cluster_boot_file;
-mod cluster_name;
-mod colours;
+mod agent;
+mod cli;
 mod commands;
-mod commit_and_push;
-mod commit_message;
-mod commit_text;
-mod completion;
-mod confirmation;
-mod conflict_end;
-mod connect;
-mod consent;
-mod credentials;
-mod current_directory;
-mod drift;
-mod editor;
+mod commit;
+mod connection;
 mod error;
-mod failover;
-mod fetch;
-mod file_owner;
-mod first_checkout;
-mod help;
 mod history;
-mod hook;
-mod identity;
-mod locking;
-mod logging;
 mod login;
-mod mail_server;
-mod memory_file;
-mod mistakes;
-mod node_status;
-mod noted_commits;
-mod other_half;
 mod output;
-mod pager;
-pub mod password;
-mod patch;
-mod path_argument;
-mod printable;
-mod privileges;
-mod progress_display;
-mod pull;
-mod pull_preview;
-mod quick_question;
-mod rebased_commit;
-mod refusal;
-mod registration;
-mod reload;
-pub mod remote;
-mod restart;
-mod reversal;
-mod server_addresses;
-mod server_heads;
 mod session;
-mod settings;
-mod shell;
-mod signer;
-mod state_directory;
-mod subversion;
-mod system_error;
-mod tree_check;
-pub mod trust;
-mod trust_server;
-mod update;
-mod update_messages;
-mod watch;
-mod working_copy;
+mod validate;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, FromArgMatches};
-use ecconfigd_base::print;
-use ecconfigd_base::process;
+use ecconfigd_base::{print, process};
 use libsystemd::logging::connected_to_journal;
 
-use self::args::CommandLine;
-pub use self::completion::VARIABLE as COMPLETION_VARIABLE;
-pub use self::credentials::Credentials;
+use self::cli::args::CommandLine;
+pub use self::cli::completion::VARIABLE as COMPLETION_VARIABLE;
 pub use self::error::Error;
+pub use self::login::password;
 use self::session::Session;
 
 /// The definition of the command line, for the manual page and the completions.
 pub fn command() -> clap::Command {
-    help::grouped(CommandLine::command())
+    cli::help::grouped(CommandLine::command())
 }
 
 /// Runs eccfg with the arguments of this process.
 pub fn main() -> ExitCode {
     process::harden();
-    match completion::answer_shell() {
+    match cli::completion::answer_shell() {
         Ok(false) => {}
         Ok(true) => return ExitCode::SUCCESS,
         Err(error) => {
@@ -179,7 +109,7 @@ fn suggest_revision(error: &mut clap::Error) {
 
 /// The arguments of this process as clap reads them.
 fn read_arguments() -> Result<Vec<OsString>, Error> {
-    let words = arguments::normalise(std::env::args_os().collect())?;
+    let words = cli::spelling::normalise(std::env::args_os().collect())?;
     let is_quiet = words.arguments.iter().any(|word| word == "-q" || word == "--quiet");
     for remark in words.remarks.iter().filter(|_| !is_quiet) {
         print::error(format_args!("eccfg: {remark}"));
@@ -198,7 +128,7 @@ fn print_failure(error: &Error) {
 fn run(command_line: CommandLine) -> Result<(), Error> {
     ecconfigd_git::libgit2::configure()?;
     ecconfigd_git::libgit2::sync_everything()?;
-    logging::init(&command_line.options);
+    output::logging::init(&command_line.options);
     let session = Session::new(command_line.options)?;
     commands::run(&session, command_line.command)
         .inspect_err(|error| _ = session.forget_refused_password(error))

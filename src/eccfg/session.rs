@@ -7,16 +7,18 @@ use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 
 use ecconfigd_base::layout::Layout;
+use ecconfigd_client::Credentials;
 use ecconfigd_momentum::{ClusterBoot, Environment};
 use ecconfigd_tls::NodePrivateKey;
+use ecconfigd_worktree::{WorkingCopy, WorkingCopyLock, WorkingCopyPaths};
 
-use super::args::GlobalOptions;
-use super::output::Output;
-use super::pager::Pager;
-use super::password::CallingUser;
-use super::signer::Signer;
-use super::working_copy::{WorkingCopy, WorkingCopyPaths};
-use super::{Credentials, Error};
+use crate::Error;
+use crate::agent::reload;
+use crate::cli::args::GlobalOptions;
+use crate::commit::signer::Signer;
+use crate::login::password::CallingUser;
+use crate::output::pager::Pager;
+use crate::output::{Output, changes};
 
 /// One run of eccfg.
 pub struct Session {
@@ -27,21 +29,21 @@ pub struct Session {
     /// The options that every command has.
     pub options: GlobalOptions,
     /// The credentials, once they were needed.
-    pub(super) credentials: OnceCell<Credentials>,
+    pub(crate) credentials: OnceCell<Credentials>,
     /// Those that were typed after a remembered password had been refused.
-    pub(super) typed_again: OnceCell<Credentials>,
+    pub(crate) typed_again: OnceCell<Credentials>,
     /// The key that is shown to servers, if it is not that of the credentials.
-    pub(super) shown_key: OnceCell<NodePrivateKey>,
+    pub(crate) shown_key: OnceCell<NodePrivateKey>,
     /// The person who has called eccfg, once that was needed.
-    pub(super) caller: OnceCell<CallingUser>,
+    pub(crate) caller: OnceCell<CallingUser>,
     /// Whether the newest revision is wanted, although it may not be this node's turn yet.
-    pub(super) skips_waves: Cell<bool>,
+    pub(crate) skips_waves: Cell<bool>,
     /// Whether commits become proposals, even if the server would take them as they are.
-    pub(super) proposes: Cell<bool>,
+    pub(crate) proposes: Cell<bool>,
     /// What signs commits, if the person has named a key.
-    pub(super) signer: RefCell<Option<Signer>>,
+    pub(crate) signer: RefCell<Option<Signer>>,
     /// The mistakes that the person has been shown.
-    pub(super) told: RefCell<String>,
+    pub(crate) told: RefCell<String>,
     environment: OnceCell<Environment>,
     pager: RefCell<Option<Pager>>,
 }
@@ -85,10 +87,10 @@ impl Session {
 
     /// The paths of the working copy, which need not exist.
     pub fn paths(&self) -> Result<WorkingCopyPaths, Error> {
-        match &self.options.working_copy {
-            Some(directory) => WorkingCopyPaths::around(directory),
-            None => WorkingCopyPaths::of(&self.layout.working_copy()),
-        }
+        Ok(match &self.options.working_copy {
+            Some(directory) => WorkingCopyPaths::around(directory)?,
+            None => WorkingCopyPaths::of(&self.layout.working_copy())?,
+        })
     }
 
     /// The settings in the node's cluster.boot, if there is such a file.
@@ -107,7 +109,7 @@ impl Session {
     pub fn working_copy(&self) -> Result<WorkingCopy, Error> {
         let paths = self.paths()?;
         WorkingCopy::open(&paths)?.ok_or_else(|| {
-            let how = match paths.tree.join(super::subversion::SVN).exists() {
+            let how = match paths.tree.join(ecconfigd_worktree::SVN).exists() {
                 true => "eccfg takeover makes one of Subversion's",
                 false => "eccfg bootstrap HOST makes one",
             };
@@ -145,5 +147,67 @@ impl Session {
     /// Whether eccfg runs without a terminal and without a name to log in as, such as from cron.
     pub fn is_unattended(&self) -> bool {
         self.options.username.is_none() && !io::stdin().is_terminal()
+    }
+}
+
+impl Session {
+    /// Locks the working copy to change it, and finishes what a killed eccfg has left.
+    pub fn lock_working_copy(&self) -> Result<(WorkingCopyLock, WorkingCopy), Error> {
+        Ok(self.lock_unless_busy(false)?.expect("the lock is waited for"))
+    }
+
+    /// Does the same as [`Session::lock_working_copy`], but returns `None` if another eccfg holds
+    /// the lock and `gives_way` is set.
+    pub fn lock_unless_busy(
+        &self,
+        gives_way: bool,
+    ) -> Result<Option<(WorkingCopyLock, WorkingCopy)>, Error> {
+        let paths = self.paths()?;
+        // Taking the lock creates directories, which is wrong where there is no working copy.
+        if !WorkingCopy::exists_at(&paths)? {
+            drop(self.working_copy()?);
+        }
+        let lock = match WorkingCopyLock::try_take(&paths)? {
+            Some(lock) => lock,
+            None if gives_way => {
+                self.output.info("Another eccfg is at work: nothing was done.");
+                return Ok(None);
+            }
+            None => {
+                self.output.info("Waiting for another eccfg to finish.");
+                WorkingCopyLock::take(&paths)?
+            }
+        };
+        // It must be opened after the lock was taken, because another eccfg may have exchanged the
+        // tree.
+        let mut working_copy = self.working_copy()?;
+        self.recover(&lock, &mut working_copy)?;
+        Ok(Some((lock, working_copy)))
+    }
+
+    /// Finishes what a killed eccfg has left in the working copy.
+    pub fn recover(
+        &self,
+        lock: &WorkingCopyLock,
+        working_copy: &mut WorkingCopy,
+    ) -> Result<(), Error> {
+        let recovered = working_copy.recover(lock)?;
+        changes::print_set_aside(self.output, &recovered.set_aside);
+        match recovered.has_gone_back {
+            true => reload::after_interrupted_trial(self, &working_copy.paths),
+            false => Ok(()),
+        }
+    }
+
+    /// Finishes what a killed update has left, unless another eccfg is at work. It needs no server: files that
+    /// were not accepted must not stay because none can be reached.
+    pub fn recover_update(&self) -> Result<(), Error> {
+        let paths = self.paths()?;
+        if paths.is_updating()
+            && let Some(lock) = WorkingCopyLock::try_take(&paths)?
+        {
+            self.recover(&lock, &mut self.working_copy()?)?;
+        }
+        Ok(())
     }
 }

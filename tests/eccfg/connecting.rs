@@ -3,7 +3,7 @@
 use std::net::TcpListener;
 use std::time::Duration;
 
-use ecconfigd_eccfg::remote::{Error, Remote};
+use ecconfigd_client::{Error, Remote};
 use ecconfigd_momentum::Address;
 
 use crate::fake_server::{Fake, json, listen};

@@ -2,8 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use ecconfigd_eccfg::Credentials;
-use ecconfigd_eccfg::remote::{Error, HeadsAnswer, HeadsQuery};
+use ecconfigd_client::{Credentials, Error, HeadsAnswer, HeadsQuery};
 use git2::Oid;
 
 use crate::fake_server::{Fake, answer, json, text};

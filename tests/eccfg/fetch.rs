@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::process::Stdio;
 
-use ecconfigd_eccfg::remote::{Error, TransferProgress};
+use ecconfigd_client::{Error, TransferProgress};
 use git2::Oid;
 
 use crate::fake_server::{Fake, answer};

@@ -6,8 +6,7 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 use std::thread;
 use std::time::{Duration, SystemTime};
 
-use ecconfigd_eccfg::Credentials;
-use ecconfigd_eccfg::remote::{Error, TransferProgress};
+use ecconfigd_client::{Credentials, Error, TransferProgress};
 use ecconfigd_tls::fingerprint;
 
 use crate::fake_server::{Fake, answer};

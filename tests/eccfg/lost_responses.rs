@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use ecconfigd_eccfg::remote::Error;
+use ecconfigd_client::Error;
 use git2::Oid;
 
 use crate::fake_server::{Fake, answer};

@@ -5,9 +5,8 @@ use std::path::Path;
 use std::process::Command;
 
 use ecconfigd_base::layout::Layout;
-use ecconfigd_eccfg::Credentials;
-use ecconfigd_eccfg::remote::{Error, Remote};
-use ecconfigd_eccfg::trust::{ServerVerification, TrustStore};
+use ecconfigd_client::trust::{ServerVerification, TrustStore};
+use ecconfigd_client::{Credentials, Error, Remote};
 use ecconfigd_momentum::Address;
 use ecconfigd_tls::Fingerprint;
 use git2::{Oid, Repository, Signature};
@@ -130,7 +129,7 @@ pub fn fsck(node: &Node, commit: Oid) {
     }
 }
 
-pub fn quiet(_: ecconfigd_eccfg::remote::TransferProgress<'_>) {}
+pub fn quiet(_: ecconfigd_client::TransferProgress<'_>) {}
 
 fn entry(path: &str, id: Oid) -> git2::IndexEntry {
     let never = git2::IndexTime::new(0, 0);

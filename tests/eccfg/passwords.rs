@@ -6,8 +6,8 @@ use std::process::{Command, Stdio};
 use std::sync::mpsc::channel;
 
 use ecconfigd_base::layout::Layout;
+use ecconfigd_client::trust::{ServerVerification, TrustStore};
 use ecconfigd_eccfg::password::{load_service_credentials, store_service_password};
-use ecconfigd_eccfg::trust::{ServerVerification, TrustStore};
 use headers::authorization::Credentials;
 use tempfile::TempDir;
 

@@ -1,6 +1,6 @@
 //! Pushes commits to the server.
 
-use ecconfigd_eccfg::remote::{Error, TransferProgress};
+use ecconfigd_client::{Error, TransferProgress};
 
 use crate::fixture::Server;
 use crate::node::{Node, quiet, tip};

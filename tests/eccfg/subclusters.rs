@@ -1,6 +1,6 @@
 //! The newest revisions of subclusters, and the rest of the server's API.
 
-use ecconfigd_eccfg::remote::Error;
+use ecconfigd_client::Error;
 use hyper::Method;
 use serde_json::json;
 

@@ -7,8 +7,8 @@ use std::process::Command;
 use std::time::{Duration, SystemTime};
 
 use ecconfigd_base::layout::Layout;
-use ecconfigd_eccfg::remote::{Error, Remote};
-use ecconfigd_eccfg::trust::{ServerVerification, TrustStore};
+use ecconfigd_client::trust::{ServerVerification, TrustStore};
+use ecconfigd_client::{Error, Remote};
 use ecconfigd_momentum::Address;
 use ecconfigd_tls::{Fingerprint, fingerprint};
 use nix::unistd::{User, geteuid};

@@ -1,54 +1,30 @@
 //! One file for each command. `eccfg watch` has a folder of its own.
 
-mod add;
-mod blame;
-mod bootstrap;
-mod cat;
-mod check;
-mod commit;
-mod commit_selection;
-mod copy_directory;
-mod cp;
-mod delete;
-mod diff;
-mod first_contact;
-mod info;
-mod join;
-mod log;
-mod ls;
-mod mv;
-mod node_keys;
+mod change;
+mod inspect;
 mod nodes;
-mod passwd;
 mod proposals;
 mod pull;
-mod put;
-mod register;
-mod resolve;
-mod restore;
-mod reversal_conflicts;
-mod revert;
-mod revision_arguments;
-mod rollback;
 mod rollout;
-mod selected_changes;
-mod status;
-mod store_password;
+mod setup;
 mod subcluster;
-mod takeover;
-mod transfer;
-mod trust;
 
-use self::copy_directory::ExtraFiles;
-use super::args::{EccfgCommand, NodesCommand, SubclusterCommand};
-use super::caller_files::CallerFiles;
-use super::conflict_end::report_end_of_conflict;
-use super::current_directory::warn_of_place;
-use super::privileges::drop_privileges;
-use super::reversal::Extent;
-use super::session::Session;
-use super::signer::Signer;
-use super::{Error, watch};
+use self::change::copy_directory::ExtraFiles;
+use self::change::{
+    add, commit, copy_directory, delete, mv_cp, put, resolve, restore, revert, rollback,
+};
+use self::inspect::{blame, cat, check, diff, info, log, ls, status};
+use self::setup::{bootstrap, join, password, register, takeover, trust};
+use crate::Error;
+use crate::agent::report::report_end_of_conflict;
+use crate::agent::watch;
+use crate::cli::args::{EccfgCommand, NodesCommand, SubclusterCommand};
+use crate::cli::caller_files::CallerFiles;
+use crate::cli::paths::warn_of_place;
+use crate::commit::signer::Signer;
+use crate::history::reversal::Extent;
+use crate::login::privileges::drop_privileges;
+use crate::session::Session;
 
 /// Runs a command. If root calls it, it runs as the service's user, who could otherwise make root
 /// read and write any file by putting links into the working copy.
@@ -96,8 +72,8 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
             restore::run(session, &options).and_then(|()| report_end_of_conflict(session))
         }
         EccfgCommand::Add(options) => add::run(session, &options),
-        EccfgCommand::Mv { source, destination } => mv::run(session, &source, &destination),
-        EccfgCommand::Cp { source, destination } => cp::run(session, &source, &destination),
+        EccfgCommand::Mv { source, destination } => mv_cp::mv(session, &source, &destination),
+        EccfgCommand::Cp { source, destination } => mv_cp::cp(session, &source, &destination),
         EccfgCommand::Takeover(options) => takeover::run(session, &options, files, switch),
         EccfgCommand::Cat { revision, file } => cat::run(session, revision.as_deref(), &file),
         EccfgCommand::Bootstrap(options) => bootstrap::run(session, &options, files),
@@ -119,13 +95,13 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
         EccfgCommand::Overlay(options) => copy_directory::run(session, &options, ExtraFiles::Keep),
         EccfgCommand::Put(options) => put::run(session, &options, &files.put_source),
         EccfgCommand::Trust(options) => trust::run(session, &options, files),
-        EccfgCommand::StorePassword => store_password::run(session),
-        EccfgCommand::Passwd => passwd::run(session),
+        EccfgCommand::StorePassword => password::store(session),
+        EccfgCommand::Passwd => password::change(session),
         EccfgCommand::Nodes { command: Some(NodesCommand::Forget { node }), .. } => {
             nodes::forget(session, &node)
         }
         EccfgCommand::Nodes { command: Some(NodesCommand::Revoke { node }), .. } => {
-            node_keys::revoke(session, &node)
+            nodes::revoke(session, &node)
         }
         EccfgCommand::Nodes { command: Some(NodesCommand::Hold { node }), .. } => {
             nodes::hold(session, &node, true)
@@ -133,7 +109,7 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
         EccfgCommand::Nodes { command: Some(NodesCommand::Unhold { node }), .. } => {
             nodes::hold(session, &node, false)
         }
-        EccfgCommand::Nodes { command: Some(NodesCommand::Keys), .. } => node_keys::list(session),
+        EccfgCommand::Nodes { command: Some(NodesCommand::Keys), .. } => nodes::list_keys(session),
         EccfgCommand::Nodes { command: Some(NodesCommand::Wait(options)), .. } => {
             nodes::wait(session, &options)
         }

@@ -1,16 +1,17 @@
 //! `eccfg proposals`, `approve` and `reject`: changes that wait for other administrators.
 
+use ecconfigd_client as client;
+use ecconfigd_client::{Remote, SubclusterHead, percent_encode, sanitize};
 use hyper::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::nodes::{lines, other_version};
 use crate::Error;
-use crate::args::{ApproveOptions, OutputFormat, ProposalsOptions};
-use crate::consent::require_consent;
+use crate::cli::args::{ApproveOptions, OutputFormat, ProposalsOptions};
 use crate::login::LoginAs;
-use crate::patch::foreign_patch;
-use crate::remote::{self, Remote, SubclusterHead, percent_encode, sanitize};
+use crate::output::patch::foreign_patch;
+use crate::output::require_consent;
 use crate::session::Session;
 
 /// A proposal, as the server reports it.
@@ -117,7 +118,7 @@ fn find(
         let path = format!("{}/{}", address(subcluster), percent_encode(name));
         // It may have been pushed to another server a moment ago.
         match remote.get(&format!("{path}?consistent")) {
-            Err(remote::Error::NotFound(_)) => {}
+            Err(client::Error::NotFound(_)) => {}
             proposal => found.push((path, proposal?)),
         }
     }

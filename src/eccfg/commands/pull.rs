@@ -1,14 +1,15 @@
 //! `eccfg pull`: updates the working copy to the newest revision.
 
+use ecconfigd_base::print::printable_beginning;
+use ecconfigd_worktree::{FileStatus, MergeStrategy};
+
 use crate::Error;
-use crate::args::PullOptions;
-use crate::printable::printable_beginning;
-use crate::pull::pull;
-use crate::pull_preview::preview_pull;
-use crate::registration::warn_of_other_name;
+use crate::agent::preview::preview_pull;
+use crate::agent::pull::pull;
+use crate::agent::update::UpdateMode;
+use crate::cli::args::PullOptions;
+use crate::login::registration::warn_of_other_name;
 use crate::session::Session;
-use crate::update::UpdateMode;
-use crate::working_copy::{FileStatus, MergeStrategy};
 
 /// How many missing files are named.
 const LISTED: usize = 3;

@@ -3,15 +3,16 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use ecconfigd_client as client;
+use ecconfigd_client::{Remote, percent_encode, sanitize};
 use hyper::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::nodes::{awaited_revision, other_version};
 use crate::Error;
-use crate::args::{OutputFormat, RolloutCommand, RolloutOptions};
+use crate::cli::args::{OutputFormat, RolloutCommand, RolloutOptions};
 use crate::login::LoginAs;
-use crate::remote::{self, Remote, percent_encode, sanitize};
 use crate::session::Session;
 
 /// The pause between two questions.
@@ -82,7 +83,7 @@ fn wait(
         let is_time_over = begun.elapsed().as_secs() >= timeout;
         match remote.get(path) {
             // A rollout takes long, and goes on without the server that was asked.
-            Err(remote::Error::Connection(_)) if !is_time_over => {
+            Err(client::Error::Connection(_)) if !is_time_over => {
                 remote = session.connect_to_any(LoginAs::Reader).map_or(remote, |(other, _)| other);
             }
             answer => {

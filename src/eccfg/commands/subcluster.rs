@@ -1,13 +1,13 @@
 //! `eccfg subcluster …`: shows and changes subclusters at the server.
 
+use ecconfigd_client::{Remote, SubclusterHead, percent_encode, sanitize};
 use hyper::Method;
 use serde_json::{Value, json};
 
 use crate::Error;
-use crate::args::{PinOptions, SubclusterCommand};
-use crate::consent::require_consent;
+use crate::cli::args::{PinOptions, SubclusterCommand};
 use crate::login::LoginAs;
-use crate::remote::{Remote, SubclusterHead, percent_encode, sanitize};
+use crate::output::require_consent;
 use crate::session::Session;
 
 pub fn run(session: &Session, command: &SubclusterCommand) -> Result<(), Error> {

@@ -1,23 +1,21 @@
 //! Revisions: the commits of the live configuration along first parents, numbered from the oldest.
 
-mod changed_paths;
-mod followed_path;
-mod moment;
+pub mod changed_paths;
 mod range;
+pub mod reversal;
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use ecconfigd_base::time::format_utc;
-use git2::{Commit, Oid, Repository, Revwalk, Sort};
+use ecconfigd_worktree::{Checkout, WorkingCopy, first_parents, revisions};
+use encoding_rs::{Encoding, UTF_8};
+use git2::{Commit, Oid, Repository};
 
-pub use self::changed_paths::{ChangedPath, changed_paths};
-pub use self::followed_path::FollowedPath;
-pub use self::moment::parse_moment;
-pub use self::range::{RevisionRange, is_revision};
-use super::Error;
-use super::working_copy::{Checkout, WorkingCopy};
+pub use self::changed_paths::{ChangedPath, FollowedPath, changed_paths};
+pub use self::range::{RevisionRange, is_revision, parse_moment};
+use crate::Error;
 
 /// A revision.
 pub struct Revision<'r> {
@@ -61,7 +59,7 @@ impl<'r> History<'r> {
         // If others have committed at the same time as this node, the node has a commit of its own on
         // top of the revision that it has.
         let mut checked_out = 0;
-        for commit in walk(repository, head)? {
+        for commit in first_parents(repository, head)? {
             let commit = commit?;
             if let Some(position) = commits.iter().position(|other| *other == commit) {
                 checked_out = position;
@@ -207,23 +205,22 @@ impl<'r> History<'r> {
     }
 }
 
-/// The commits of all revisions up to this one, the newest first.
-pub fn revisions(repository: &Repository, newest: Oid) -> Result<Vec<Oid>, Error> {
-    Ok(walk(repository, newest)?.collect::<Result<_, _>>()?)
-}
-
-fn walk(repository: &Repository, newest: Oid) -> Result<Revwalk<'_>, git2::Error> {
-    let mut walk = repository.revwalk()?;
-    walk.set_sorting(Sort::TOPOLOGICAL)?;
-    walk.simplify_first_parent()?;
-    walk.push(newest)?;
-    Ok(walk)
-}
-
 /// A time in the time zone that is recorded with it: `2026-11-22 18:03:02 +0000`.
 pub fn format_time(time: git2::Time) -> String {
     let offset = time.offset_minutes();
     let local = format_utc("%F %T", time.seconds().saturating_add(i64::from(offset) * 60));
     let (sign, minutes) = (if offset < 0 { '-' } else { '+' }, offset.unsigned_abs());
     format!("{local} {sign}{:02}{:02}", minutes / 60, minutes % 60)
+}
+
+/// The author of a revision, with the account that pushed it if that is another: `jane (by admin)`.
+pub fn with_account(author: &str, account: Option<&String>) -> String {
+    account.map_or_else(|| author.to_owned(), |account| format!("{author} (by {account})"))
+}
+
+/// Decodes a text of a commit as its header `encoding` says (i18n.commitEncoding in git-config(1)).
+pub fn decode(commit: &Commit<'_>, text: &[u8]) -> String {
+    let name = commit.message_encoding().ok().flatten();
+    let encoding = name.and_then(|name| Encoding::for_label(name.as_bytes())).unwrap_or(UTF_8);
+    encoding.decode_without_bom_handling(text).0.into_owned()
 }

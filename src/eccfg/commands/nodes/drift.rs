@@ -2,6 +2,8 @@
 
 use std::collections::HashMap;
 
+use ecconfigd_client as client;
+use ecconfigd_client::Remote;
 use ecconfigd_momentum::{GLOBAL, IncludeTarget};
 use ecconfigd_validation::{EDITS_FILE, RUNNING_FILE, drifted_options};
 
@@ -9,8 +11,7 @@ use super::reported_node::{ReportedNode, count_nodes, read_rows};
 use super::{keep_wanted, warn_of_silent_members};
 use crate::Error;
 use crate::login::LoginAs;
-use crate::patch::foreign_patch;
-use crate::remote::{self, Remote};
+use crate::output::patch::foreign_patch;
 use crate::session::Session;
 
 /// Shows the drift of all nodes, of those of a subcluster, or of one.
@@ -53,11 +54,11 @@ pub fn drift(session: &Session, wanted: Option<&str>) -> Result<(), Error> {
 }
 
 /// One node whose files cannot be had does not hide the others.
-fn or_why_not(lines: Result<Option<String>, remote::Error>) -> Result<String, Error> {
+fn or_why_not(lines: Result<Option<String>, client::Error>) -> Result<String, Error> {
     match lines {
         Ok(Some(lines)) => Ok(lines),
         Ok(None) => Ok("The node has not saved the lines at the server yet.\n".to_owned()),
-        Err(remote::Error::UnknownNode(_)) => {
+        Err(client::Error::UnknownNode(_)) => {
             Ok("Name your account with --username to see the lines.\n".to_owned())
         }
         Err(error) => Err(error.into()),
@@ -71,7 +72,7 @@ struct ServerFiles {
 }
 
 impl ServerFiles {
-    fn edits(&mut self, row: &ReportedNode) -> Result<Option<String>, remote::Error> {
+    fn edits(&mut self, row: &ReportedNode) -> Result<Option<String>, client::Error> {
         Ok(self.saved(row, EDITS_FILE)?.map(|patch| String::from_utf8_lossy(&patch).into()))
     }
 
@@ -79,7 +80,7 @@ impl ServerFiles {
         &mut self,
         row: &ReportedNode,
         global: Option<&ReportedNode>,
-    ) -> Result<Option<String>, remote::Error> {
+    ) -> Result<Option<String>, client::Error> {
         let Some(running) = self.saved(row, RUNNING_FILE)? else { return Ok(None) };
         let mut failure = None;
         let drifted = drifted_options(&running, &row.node, &mut |path| {
@@ -93,7 +94,7 @@ impl ServerFiles {
         failure.map_or(Ok(Some(format!("--- committed\n+++ running\n{lines}"))), Err)
     }
 
-    fn saved(&mut self, row: &ReportedNode, name: &str) -> Result<Option<Vec<u8>>, remote::Error> {
+    fn saved(&mut self, row: &ReportedNode, name: &str) -> Result<Option<Vec<u8>>, client::Error> {
         let path = format!("{}/running/{}/{name}", row.subcluster, row.node);
         Ok(match self.remote.read_path(&path, None)? {
             Some(IncludeTarget::File(content)) => Some(content),
@@ -105,7 +106,7 @@ impl ServerFiles {
         &mut self,
         row: &ReportedNode,
         path: &str,
-    ) -> Result<Option<IncludeTarget>, remote::Error> {
+    ) -> Result<Option<IncludeTarget>, client::Error> {
         let key = (format!("{}/boot/{path}", row.subcluster), row.commit.clone());
         if !self.known.contains_key(&key) {
             self.known.insert(key.clone(), self.remote.read_path(&key.0, key.1.as_deref())?);

@@ -1,12 +1,12 @@
 //! `eccfg nodes forget`.
 
+use ecconfigd_client::percent_encode;
 use hyper::Method;
 use serde::Deserialize;
 
 use super::reported_node::other_version;
 use crate::Error;
 use crate::login::LoginAs;
-use crate::remote::percent_encode;
 use crate::session::Session;
 
 /// What the server answers to a request to forget a node.

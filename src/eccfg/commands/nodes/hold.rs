@@ -1,11 +1,11 @@
 //! `eccfg nodes hold` and `unhold`: a node keeps the revisions that it has.
 
+use ecconfigd_client::percent_encode;
 use hyper::Method;
 use serde_json::json;
 
 use crate::Error;
 use crate::login::LoginAs;
-use crate::remote::percent_encode;
 use crate::session::Session;
 
 /// Holds a node in all of its subclusters, or lets it go.

@@ -3,14 +3,18 @@
 mod drift;
 mod forget;
 mod hold;
+mod keys;
 mod reported_node;
 mod table;
 mod times;
 mod wait;
 
+use ecconfigd_client::{NodeList, SubclusterHead};
+
 pub use self::drift::drift;
 pub use self::forget::forget;
 pub use self::hold::hold;
+pub use self::keys::{list_keys, revoke};
 pub use self::reported_node::other_version;
 use self::reported_node::{ReportedNode, count_nodes, read_rows};
 pub use self::table::lines;
@@ -18,9 +22,8 @@ use self::table::print_table;
 pub use self::times::times;
 pub use self::wait::{awaited_revision, wait};
 use crate::Error;
-use crate::args::{NodesOptions, OutputFormat};
+use crate::cli::args::{NodesOptions, OutputFormat};
 use crate::login::LoginAs;
-use crate::remote::{NodeList, SubclusterHead};
 use crate::session::Session;
 
 /// Lists all nodes, or those that the options choose.

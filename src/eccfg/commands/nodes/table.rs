@@ -2,9 +2,10 @@
 
 use std::collections::HashMap;
 
+use ecconfigd_client::sanitize;
+
 use super::reported_node::ReportedNode;
-use crate::commit_text::with_account;
-use crate::remote::sanitize;
+use crate::history::with_account;
 use crate::session::Session;
 
 const HEADING: [&str; 10] = [

@@ -1,14 +1,14 @@
 //! `eccfg nodes times`: how long the last revisions took to reach the nodes.
 
+use ecconfigd_client::{percent_encode, sanitize};
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::reported_node::other_version;
 use super::table::lines;
 use crate::Error;
-use crate::args::{OutputFormat, TimesOptions};
+use crate::cli::args::{OutputFormat, TimesOptions};
 use crate::login::LoginAs;
-use crate::remote::{percent_encode, sanitize};
 use crate::session::Session;
 
 /// The times of one revision, as the server reports them, in milliseconds.

@@ -3,14 +3,16 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use ecconfigd_client as client;
+use ecconfigd_client::{NodeList, Remote};
+
 use super::reported_node::{ReportedNode, read_rows};
 use super::table::print_table;
 use super::warn_of_silent_members;
-use crate::args::WaitOptions;
+use crate::Error;
+use crate::cli::args::WaitOptions;
 use crate::login::LoginAs;
-use crate::remote::{NodeList, Remote};
 use crate::session::Session;
-use crate::{Error, remote};
 
 /// The shortest pause between two questions.
 const MIN_PAUSE: Duration = Duration::from_millis(250);
@@ -30,7 +32,7 @@ pub fn wait(session: &Session, options: &WaitOptions) -> Result<(), Error> {
     loop {
         let asked = Instant::now();
         let list = match remote.nodes(Some(&target.subcluster)) {
-            Err(remote::Error::Connection(_)) => {
+            Err(client::Error::Connection(_)) => {
                 (remote, _) = session.connect_to_any(LoginAs::Reader)?;
                 remote.nodes(Some(&target.subcluster))?
             }

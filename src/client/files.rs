@@ -1,0 +1,110 @@
+//! Saves a file of this node at the server, which makes the commit.
+
+use std::io::Read;
+
+use ecconfigd_git::protocol::Id;
+use ecconfigd_momentum::IncludeTarget;
+use git2::Oid;
+use hyper::{Method, StatusCode};
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::git::to_oid;
+use crate::http::problem::not_an_ecconfigd;
+use crate::http::request::{HttpRequest, RequestContent, percent_encode};
+use crate::http::response::interrupted;
+use crate::limits::{MAX_JSON_BYTES, SLOW_RESPONSE_TIMEOUT};
+use crate::remote::read_json;
+use crate::{Error, Remote};
+
+/// What has become of a file.
+pub enum SaveResult {
+    /// The server had it already.
+    Unchanged,
+    /// It is in this commit.
+    Committed(Oid),
+}
+
+#[derive(Deserialize)]
+struct Answer {
+    commit: Option<Id>,
+}
+
+impl Remote {
+    /// Saves a file on the branch `running`. If the server has this content already, one short question is all that
+    /// is sent.
+    ///
+    /// # Errors
+    /// The error that the server reports.
+    pub fn save_file(
+        &mut self,
+        subcluster: &str,
+        path: &str,
+        content: &[u8],
+    ) -> Result<SaveResult, Error> {
+        let parts = ["running"].into_iter().chain(path.split('/')).map(percent_encode);
+        let path = parts.collect::<Vec<_>>().join("/");
+        let path = format!("/config/{}/{path}", percent_encode(subcluster));
+        let id = Oid::hash_object(git2::ObjectType::Blob, content)
+            .map_err(|error| Error::Local(error.message().to_owned()))?;
+        let question = HttpRequest {
+            method: Method::HEAD,
+            if_none_match: Some(format!("\"{id}\"")),
+            ..HttpRequest::get(path)
+        };
+        if self.client.execute(&question, &mut |_| {})?.status() == StatusCode::NOT_MODIFIED {
+            return Ok(SaveResult::Unchanged);
+        }
+        let request = HttpRequest {
+            method: Method::PUT,
+            if_none_match: None,
+            content: RequestContent::Memory(content.to_vec().into()),
+            response_timeout: SLOW_RESPONSE_TIMEOUT,
+            ..question
+        };
+        let response = self.client.execute(&request, &mut |_| {})?;
+        let answer = serde_json::from_slice(&read_json(response)?);
+        let Answer { commit } = answer.map_err(|_| not_an_ecconfigd(self.address()))?;
+        Ok(commit.map_or(SaveResult::Unchanged, |id| SaveResult::Committed(to_oid(id))))
+    }
+}
+
+impl Remote {
+    /// What is at `SUBCLUSTER/BRANCH/PATH`, in this commit or in the newest one. None if nothing is.
+    ///
+    /// # Errors
+    /// The error that the server reports.
+    pub fn read_path(
+        &mut self,
+        path: &str,
+        commit: Option<&str>,
+    ) -> Result<Option<IncludeTarget>, Error> {
+        let path: String =
+            path.split('/').map(|part| format!("/{}", percent_encode(part))).collect();
+        let query = commit.map_or(String::new(), |commit| format!("?r={}", percent_encode(commit)));
+        let response =
+            self.client.execute(&HttpRequest::get(format!("/config{path}{query}")), &mut |_| {})?;
+        if response.status().is_redirection() {
+            return self.list(format!("/config{path}/{query}")).map(Some);
+        }
+        let (address, mut content) = (response.address(), Vec::new());
+        let read = match response.any_body() {
+            Err(Error::NotFound(_)) => return Ok(None),
+            body => body?.take(MAX_JSON_BYTES).read_to_end(&mut content),
+        };
+        read.map_err(|error| interrupted(address, error.kind()))?;
+        Ok(Some(IncludeTarget::File(content)))
+    }
+
+    fn list(&mut self, path: String) -> Result<IncludeTarget, Error> {
+        let request =
+            HttpRequest { headers: &[("accept", "application/json")], ..HttpRequest::get(path) };
+        let list = read_json(self.client.execute(&request, &mut |_| {})?)?;
+        let list: Vec<Value> =
+            serde_json::from_slice(&list).map_err(|_| not_an_ecconfigd(self.address()))?;
+        let files = list.iter().filter(|entry| entry["kind"] != "directory");
+        Ok(IncludeTarget::Directory(
+            files.filter_map(|file| Some(file["name"].as_str()?.to_owned())).collect(),
+        ))
+    }
+}

@@ -1,0 +1,49 @@
+//! Git's smart HTTP protocol: fetches, pushes, and their progress.
+
+mod arrival;
+mod fetch;
+mod push;
+pub mod push_report;
+pub mod small_packs;
+
+use ecconfigd_git::protocol::Id;
+use git2::Oid;
+
+/// How far a transfer has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TransferProgress<'a> {
+    /// Objects are received from the server.
+    Receiving {
+        /// Objects received so far.
+        objects: usize,
+        /// Objects in all.
+        total: usize,
+        /// Bytes received so far.
+        bytes: usize,
+    },
+    /// Objects are packed for a push.
+    Packing {
+        /// Objects packed so far.
+        objects: usize,
+        /// Objects in all.
+        total: usize,
+    },
+    /// A push is sent.
+    Sending {
+        /// Bytes sent so far.
+        bytes: u64,
+        /// Bytes in all.
+        total: u64,
+    },
+    /// A message of the server, safe to print on a terminal.
+    Server(&'a str),
+}
+
+pub(crate) fn to_id(oid: Oid) -> Id {
+    let bytes = oid.as_bytes().try_into().expect("ids of SHA-1 repositories have 20 bytes");
+    Id::from_bytes(bytes)
+}
+
+pub(crate) fn to_oid(id: Id) -> Oid {
+    Oid::from_bytes(id.as_bytes()).expect("20 bytes are an id")
+}

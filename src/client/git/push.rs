@@ -1,0 +1,200 @@
+//! Pushes commits to the server.
+
+use std::io::{Read, Seek, SeekFrom, Write};
+use std::sync::Arc;
+
+use ecconfigd_git::protocol::{Id, REBASE_HEADER, RefCommand, SidebandReader, encode_push_head};
+use git2::{Oid, Repository, Sort};
+use hyper::Method;
+use tempfile::{SpooledData, spooled_tempfile_in};
+
+use super::push_report::{BranchUpdate, PushResult, read_report};
+use super::to_id;
+use crate::http::request::{
+    HttpRequest, RequestContent, RequestError, StaticHeaders, percent_encode,
+};
+use crate::limits::{
+    MAX_IN_MEMORY, MAX_REPORT_BYTES, QUICK_RESPONSE_TIMEOUT, SLOW_RESPONSE_TIMEOUT,
+};
+use crate::{Error, Remote, TransferProgress};
+
+const RECEIVE_PACK_RESULT: &str = "application/x-git-receive-pack-result";
+const HEADERS: StaticHeaders = &[("content-type", "application/x-git-receive-pack-request")];
+const HEADERS_TO_REBASE: StaticHeaders = &[HEADERS[0], (REBASE_HEADER, "yes")];
+
+impl Remote {
+    /// Moves `branch` from the commit `old` to `new` with one request, completely or not at all.
+    /// Without `old` the branch must not exist yet. If the answer is lost, the server is asked
+    /// where the branch is.
+    ///
+    /// # Errors
+    /// [`Error::Stale`] if the branch is not at `old` any more; [`Error::Refused`] if the server
+    /// does not take the commit; [`Error::Connection`] tells if the outcome is not known.
+    pub fn push(
+        &mut self,
+        subcluster: &str,
+        repository: &Repository,
+        branch: &str,
+        old: Option<Oid>,
+        new: Oid,
+        progress: &mut dyn FnMut(TransferProgress<'_>),
+    ) -> Result<PushResult, Error> {
+        let name = format!("refs/heads/{branch}");
+        let command = RefCommand { old: old.map_or(Id::ZERO, to_id), new: to_id(new), name };
+        let known = match branch.starts_with("proposals/") {
+            // A proposal is one commit upon a revision.
+            true => repository.find_commit(new).and_then(|commit| commit.parent_id(0)).ok(),
+            false => old,
+        };
+        let content = pack(
+            repository,
+            &encode_push_head(&command, &self.push_options),
+            known,
+            new,
+            progress,
+        )?;
+        if let RequestContent::File(..) = content {
+            self.check_push_access(subcluster)?;
+        }
+        let update = BranchUpdate { subcluster, branch, new, content };
+        let (failure, may_repeat) = match self.send_update(&update, progress) {
+            Ok(result) => return Ok(result),
+            Err(RequestError::NotExecuted(error)) => return Err(error),
+            Err(RequestError::ConnectionLost(error)) => (error, true),
+            Err(RequestError::TimedOut(error)) => (error, false),
+        };
+        tracing::debug!("asking what became of the commit: {failure}");
+        match self.branch_and_revision(subcluster, branch) {
+            Err(_) => Err(self.outcome_unknown()),
+            Ok((head, revision)) if head == Some(new) => Ok(update.result(revision)),
+            Ok((head, _)) if head != old => Err(update.stale()),
+            Ok(_) if may_repeat => self.repeat_update(&update, progress),
+            Ok(_) => Err(self.outcome_unknown()),
+        }
+    }
+
+    /// Sends an update again whose answer was lost. The server may still finish the first one, even
+    /// though it had not done so when it was asked.
+    fn repeat_update(
+        &mut self,
+        update: &BranchUpdate<'_>,
+        progress: &mut dyn FnMut(TransferProgress<'_>),
+    ) -> Result<PushResult, Error> {
+        match self.send_update(update, progress) {
+            Ok(result) => Ok(result),
+            Err(RequestError::NotExecuted(Error::Stale { .. })) => {
+                match self.branch_and_revision(update.subcluster, update.branch)? {
+                    (Some(head), revision) if head == update.new => Ok(update.result(revision)),
+                    _ => Err(update.stale()),
+                }
+            }
+            Err(RequestError::NotExecuted(error)) => Err(error),
+            Err(RequestError::ConnectionLost(_) | RequestError::TimedOut(_)) => {
+                Err(self.outcome_unknown())
+            }
+        }
+    }
+
+    /// Asks whether the account may push at all, with an empty request. As git does, this is done
+    /// before much is sent.
+    fn check_push_access(&mut self, subcluster: &str) -> Result<(), Error> {
+        let empty = RequestContent::Memory("0000".into());
+        let request = receive_pack_request(subcluster, empty);
+        let request = HttpRequest { response_timeout: QUICK_RESPONSE_TIMEOUT, ..request };
+        self.client.execute(&request, &mut |_| {})?.body_of_type(RECEIVE_PACK_RESULT)?;
+        Ok(())
+    }
+
+    fn send_update(
+        &mut self,
+        update: &BranchUpdate<'_>,
+        progress: &mut dyn FnMut(TransferProgress<'_>),
+    ) -> Result<PushResult, RequestError> {
+        let total = update.content.len();
+        let mut on_sent = |bytes| progress(TransferProgress::Sending { bytes, total });
+        let headers = if self.may_rebase { HEADERS_TO_REBASE } else { HEADERS };
+        let request = HttpRequest {
+            headers,
+            ..receive_pack_request(update.subcluster, update.content.clone())
+        };
+        let response = self.client.execute(&request, &mut on_sent)?;
+        let (address, newest) = (response.address().clone(), response.revision());
+        let reader =
+            response.body_of_type(RECEIVE_PACK_RESULT).map_err(RequestError::NotExecuted)?;
+        let bands = SidebandReader::new(reader.take(MAX_REPORT_BYTES));
+        let report = read_report(bands, &address, progress)?;
+        update.check(&report, &address).map_err(RequestError::NotExecuted)?;
+        Ok(PushResult { rebased: report.rebased, ..update.result(report.revision.or(newest)) })
+    }
+
+    fn outcome_unknown(&self) -> Error {
+        Error::Connection(format!(
+            "{} has ended the connection before it told what became of the commit, and cannot be asked now: when it is back, run `eccfg pull`; what has arrived is then no local change any more",
+            self.address()
+        ))
+    }
+}
+
+fn receive_pack_request(subcluster: &str, content: RequestContent) -> HttpRequest {
+    HttpRequest {
+        method: Method::POST,
+        path: format!("/config/{}/git-receive-pack", percent_encode(subcluster)),
+        headers: HEADERS,
+        if_none_match: None,
+        content,
+        response_timeout: SLOW_RESPONSE_TIMEOUT,
+        is_idempotent: false,
+    }
+}
+
+const DOING: &str = "packing the changes";
+
+/// `head`, and behind it a pack of what `new` leads to and `old` does not.
+pub(crate) fn pack(
+    repository: &Repository,
+    head: &[u8],
+    old: Option<Oid>,
+    new: Oid,
+    progress: &mut dyn FnMut(TransferProgress<'_>),
+) -> Result<RequestContent, Error> {
+    let mut spool = spooled_tempfile_in(MAX_IN_MEMORY, repository.path());
+    spool.write_all(head).map_err(|e| Error::io(DOING, &e))?;
+    let mut failure = None;
+    let packed = write(repository, old, new, progress, &mut |chunk| {
+        let written = spool.write_all(chunk);
+        failure = written.err();
+        failure.is_none()
+    });
+    if let Some(error) = failure {
+        return Err(Error::io(DOING, &error));
+    }
+    packed.map_err(|e| Error::git(DOING, &e))?;
+    match spool.into_inner() {
+        SpooledData::InMemory(content) => Ok(RequestContent::Memory(content.into_inner().into())),
+        SpooledData::OnDisk(mut file) => {
+            let length = file.seek(SeekFrom::End(0)).map_err(|e| Error::io(DOING, &e))?;
+            Ok(RequestContent::File(Arc::new(file), length))
+        }
+    }
+}
+
+fn write(
+    repository: &Repository,
+    old: Option<Oid>,
+    new: Oid,
+    progress: &mut dyn FnMut(TransferProgress<'_>),
+    take: &mut dyn FnMut(&[u8]) -> bool,
+) -> Result<(), git2::Error> {
+    let mut walk = repository.revwalk()?;
+    walk.set_sorting(Sort::TOPOLOGICAL)?;
+    walk.push(new)?;
+    if let Some(old) = old {
+        walk.hide(old)?;
+    }
+    let mut builder = repository.packbuilder()?;
+    builder.insert_walk(&mut walk)?;
+    let total = builder.object_count();
+    builder.foreach(|chunk| take(chunk))?;
+    progress(TransferProgress::Packing { objects: builder.written(), total });
+    Ok(())
+}

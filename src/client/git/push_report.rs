@@ -1,0 +1,120 @@
+//! The server's report on a push.
+
+use std::io::Read;
+
+use ecconfigd_git::protocol::{
+    Band, NEEDS_APPROVAL, PushReport, REBASED, SidebandReader, UNKNOWN_OUTCOME, is_conflict,
+};
+use ecconfigd_momentum::Address;
+use git2::Oid;
+
+use crate::http::problem::not_an_ecconfigd;
+use crate::http::request::{RequestContent, RequestError};
+use crate::http::response::protocol_error;
+use crate::sanitize::{sanitize, sanitize_line};
+use crate::{Error, TransferProgress};
+
+/// The branch whose commits have revision numbers.
+const BOOT: &str = "boot";
+/// How git names the reason if the branch has moved meanwhile.
+const STALE_REASONS: [&str; 3] = ["fetch first", "non-fast forward", "non-fast-forward"];
+
+/// The result of a successful push.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PushResult {
+    /// The number of the new revision; `None` on other branches than `boot`.
+    pub revision: Option<u64>,
+    /// The commit that the server has made in place of the pushed one, if others came first.
+    pub rebased: Option<Oid>,
+}
+
+/// The update of a branch that is pushed.
+pub(crate) struct BranchUpdate<'a> {
+    pub(crate) subcluster: &'a str,
+    pub(crate) branch: &'a str,
+    /// The new commit of the branch.
+    pub(crate) new: Oid,
+    /// The body of the request.
+    pub(crate) content: RequestContent,
+}
+
+/// What the server answers to a push.
+pub(crate) struct ServerReport {
+    report: PushReport,
+    /// The number of the new revision, if the server names it.
+    pub(crate) revision: Option<u64>,
+    pub(crate) rebased: Option<Oid>,
+}
+
+/// Reads the answer to a push. `progress` gets the server's messages.
+pub(crate) fn read_report(
+    mut bands: SidebandReader<impl Read>,
+    address: &Address,
+    progress: &mut dyn FnMut(TransferProgress<'_>),
+) -> Result<ServerReport, RequestError> {
+    let unreadable = |error| RequestError::ConnectionLost(protocol_error(address, error));
+    let (mut report, mut revision, mut rebased) = (Vec::new(), None, None);
+    while let Some((band, content)) = bands.packet().map_err(unreadable)? {
+        match band {
+            Band::Data => report.extend_from_slice(content),
+            Band::Fatal => {
+                let error = Error::Connection(format!("{address} failed: {}", sanitize(content)));
+                return Err(RequestError::ConnectionLost(error));
+            }
+            Band::Progress => {
+                for line in String::from_utf8_lossy(content).lines() {
+                    let line = sanitize_line(line);
+                    revision = committed_revision(&line).or(revision);
+                    match line.strip_prefix(REBASED) {
+                        Some(id) => rebased = id.parse().ok(),
+                        None => progress(TransferProgress::Server(&line)),
+                    }
+                }
+            }
+        }
+    }
+    let report = PushReport::parse(&report).map_err(unreadable)?;
+    Ok(ServerReport { report, revision, rebased })
+}
+
+/// The number in `Committed revision 47.`
+fn committed_revision(line: &str) -> Option<u64> {
+    line.strip_prefix("Committed revision ")?.strip_suffix('.')?.parse().ok()
+}
+
+impl BranchUpdate<'_> {
+    /// Fails if the report says that the server has not taken the update.
+    pub(crate) fn check(&self, report: &ServerReport, address: &Address) -> Result<(), Error> {
+        let report = &report.report;
+        if let Err(why) = &report.unpack {
+            let why = sanitize(why.as_bytes());
+            return Err(Error::Connection(format!("{address} could not take the commit: {why}")));
+        }
+        let refused = report.results.iter().find_map(|result| result.refused.as_deref());
+        match refused {
+            None if report.results.is_empty() => Err(not_an_ecconfigd(address)),
+            None => Ok(()),
+            Some(why) if STALE_REASONS.contains(&why) => Err(self.stale()),
+            Some(why) => {
+                let (why, name) = (sanitize(why.as_bytes()), self.subcluster);
+                let text = format!("{address} refuses the commit to {name}: {why}");
+                Err(match () {
+                    () if why.starts_with(NEEDS_APPROVAL) => Error::NeedsApproval(text),
+                    () if is_conflict(&why) => Error::Conflict(text),
+                    () if why.contains(UNKNOWN_OUTCOME) => Error::Connection(text),
+                    () => Error::Refused(text),
+                })
+            }
+        }
+    }
+
+    /// The error for a branch that has moved meanwhile.
+    pub(crate) fn stale(&self) -> Error {
+        Error::Stale { subcluster: self.subcluster.to_owned() }
+    }
+
+    /// The result if the server has taken the update.
+    pub(crate) fn result(&self, revision: Option<u64>) -> PushResult {
+        PushResult { revision: revision.filter(|_| self.branch == BOOT), rebased: None }
+    }
+}

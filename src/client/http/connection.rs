@@ -1,0 +1,97 @@
+//! HTTP/1.1 on one connection that is kept open.
+
+use std::time::{Duration, Instant};
+
+use ecconfigd_momentum::Address;
+use hyper::body::Incoming;
+use hyper::client::conn::http1::{self, SendRequest};
+use hyper::{Request, Response};
+use hyper_util::rt::TokioIo;
+use tokio::task::{JoinHandle, yield_now};
+use tokio::time::timeout;
+
+use super::dial::TlsConnection;
+use super::request::{RequestStream, SendError};
+use crate::Error;
+use crate::limits::{CLOSE_TIMEOUT, HANDSHAKE_TIMEOUT, IDLE_TIMEOUT};
+
+/// How often the progress of a request is checked while it is being sent.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
+
+/// An open connection.
+pub(crate) struct HttpConnection {
+    sender: SendRequest<RequestStream>,
+    task: JoinHandle<()>,
+}
+
+impl HttpConnection {
+    /// Starts HTTP on a TLS connection.
+    pub(crate) async fn open(address: &Address, tls: TlsConnection) -> Result<Self, Error> {
+        let failed =
+            || Error::Connection(format!("{address} has ended the connection at once: try again"));
+        let handshake = http1::handshake(TokioIo::new(tls.stream));
+        let (sender, connection) = timeout(HANDSHAKE_TIMEOUT, handshake)
+            .await
+            .map_err(|_| failed())?
+            .map_err(|_| failed())?;
+        let task = tokio::spawn(async move {
+            if let Err(error) = connection.await {
+                tracing::debug!("the connection has ended: {error}");
+            }
+        });
+        Ok(Self { sender, task })
+    }
+
+    /// The connection, unless the server has closed it.
+    pub(crate) async fn if_open(mut self) -> Option<Self> {
+        // The task of the connection must run for its end to be noticed.
+        yield_now().await;
+        yield_now().await;
+        match timeout(IDLE_TIMEOUT, self.sender.ready()).await {
+            Ok(Ok(())) => Some(self),
+            _ => None,
+        }
+    }
+
+    /// Sends a request and waits for the head of its response. `response_timeout` counts from the
+    /// end of the request. `on_sent` is called from time to time with the number of bytes sent so
+    /// far.
+    pub(crate) async fn send(
+        &mut self,
+        request: Request<RequestStream>,
+        response_timeout: Duration,
+        on_sent: &mut dyn FnMut(u64),
+    ) -> Result<Response<Incoming>, SendError> {
+        let (sent, length) = (request.body().sent(), request.body().len());
+        let response = self.sender.try_send_request(request);
+        tokio::pin!(response);
+        let (mut sent_before, mut last_progress) = (0, Instant::now());
+        loop {
+            let pause = match sent_before < length {
+                true => PROGRESS_INTERVAL,
+                false => response_timeout.saturating_sub(last_progress.elapsed()),
+            };
+            if let Ok(response) = timeout(pause, &mut response).await {
+                return response.map_err(|mut error| match error.take_message() {
+                    Some(_) => SendError::NotSent(error.into_error()),
+                    None => SendError::ConnectionLost(error.into_error()),
+                });
+            }
+            let sent = sent.get();
+            if sent != sent_before {
+                (sent_before, last_progress) = (sent, Instant::now());
+                on_sent(sent);
+            }
+            let limit = if sent < length { IDLE_TIMEOUT } else { response_timeout };
+            if last_progress.elapsed() > limit {
+                return Err(SendError::TimedOut);
+            }
+        }
+    }
+
+    /// Closes the connection, and tells the server so if that is possible at once.
+    pub(crate) async fn close(self) {
+        drop(self.sender);
+        let _ = timeout(CLOSE_TIMEOUT, self.task).await;
+    }
+}

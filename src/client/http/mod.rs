@@ -1,0 +1,258 @@
+//! Sends requests to one server, one after the other, over a connection that is kept open and made
+//! again when it has ended.
+
+mod connection;
+pub mod dial;
+pub mod problem;
+pub mod request;
+pub mod response;
+mod tls_error;
+
+use std::fs;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use data_encoding::HEXLOWER;
+use ecconfigd_git::protocol::{AGENT, KNOWN_MEMBERS_HEADER, MEMBERS_HEADER, member_list_tag};
+use ecconfigd_momentum::Address;
+use hyper::body::Incoming;
+use hyper::header::{
+    AUTHORIZATION, HOST, HeaderName, HeaderValue, IF_NONE_MATCH, RETRY_AFTER, USER_AGENT,
+};
+use hyper::{Request, Response, StatusCode};
+use rustls::ClientConfig;
+use rustls::pki_types::CertificateDer;
+use sha2::{Digest, Sha256};
+use tokio::runtime::Runtime;
+use tokio::time::sleep;
+
+use self::connection::HttpConnection;
+use self::dial::dial_any;
+use self::request::{HttpRequest, RequestError, RequestStream, SendError};
+use self::response::HttpResponse;
+use crate::limits::{MAX_BUSY_RETRIES, MAX_RETRY_AFTER};
+use crate::{Credentials, Error};
+
+/// An HTTP client of one server.
+pub(crate) struct HttpClient {
+    /// Always there, except while the client is dropped.
+    runtime: Option<Runtime>,
+    tls: Arc<ClientConfig>,
+    pub(crate) address: Address,
+    pub(crate) certificate: CertificateDer<'static>,
+    /// Whether the server has been shown a key of this node.
+    pub(crate) shows_key: bool,
+    /// Tells this machine from another one with the same key.
+    machine: Option<HeaderValue>,
+    authorization: Option<HeaderValue>,
+    /// Who is logged in.
+    credentials: Option<Credentials>,
+    connection: Option<HttpConnection>,
+    /// Whether a busy server is asked again after a while.
+    pub(crate) waits_while_busy: bool,
+    /// The tag of the newest member list, if the server is to send other ones.
+    pub(crate) known_members: Option<u64>,
+    /// A member list that the server has sent, until it is taken.
+    pub(crate) new_members: Option<String>,
+}
+
+impl HttpClient {
+    /// Connects to the first of these addresses that can be reached and trusted.
+    pub(crate) fn connect(addresses: &[Address], tls: ClientConfig) -> Result<Self, Error> {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .map_err(|e| Error::io("setting up the connection", &e))?;
+        let tls = Arc::new(tls);
+        let (address, dialled) = runtime.block_on(dial_any(addresses, &tls))?;
+        let address = address.clone();
+        let (certificate, shows_key) = (dialled.certificate.clone(), dialled.shows_key);
+        let connection = Some(runtime.block_on(HttpConnection::open(&address, dialled))?);
+        let runtime = Some(runtime);
+        Ok(Self {
+            runtime,
+            tls,
+            address,
+            certificate,
+            shows_key,
+            machine: machine_name(),
+            authorization: None,
+            credentials: None,
+            connection,
+            waits_while_busy: true,
+            known_members: None,
+            new_members: None,
+        })
+    }
+
+    /// Sends this header, if there is one, and names the account of these credentials in errors from now on.
+    pub(crate) fn log_in(&mut self, credentials: &Credentials, authorization: Option<HeaderValue>) {
+        self.credentials = Some(credentials.clone());
+        self.authorization = authorization;
+    }
+
+    fn runtime(&self) -> &Runtime {
+        self.runtime.as_ref().expect("the runtime is taken when this is dropped")
+    }
+
+    /// Sends a request, and waits a while if the server is busy or restarting. `on_sent` is called
+    /// from time to time with the number of bytes sent so far.
+    pub(crate) fn execute(
+        &mut self,
+        request: &HttpRequest,
+        on_sent: &mut dyn FnMut(u64),
+    ) -> Result<HttpResponse<'_>, RequestError> {
+        let mut retries = 0;
+        let response = loop {
+            let response = self.execute_once(request, on_sent)?;
+            match retry_delay(&response) {
+                Some(delay) if self.waits_while_busy && retries < MAX_BUSY_RETRIES => {
+                    retries += 1;
+                    tracing::debug!(?delay, status = %response.status(), "the server is busy");
+                    drop(response);
+                    self.runtime().block_on(async { sleep(delay).await });
+                }
+                _ => break response,
+            }
+        };
+        let members = response.headers().get(MEMBERS_HEADER).and_then(|list| list.to_str().ok());
+        if let Some((list, known)) = members.zip(self.known_members.as_mut()) {
+            *known = member_list_tag(list);
+            self.new_members = Some(list.to_owned());
+        }
+        Ok(HttpResponse::new(self.runtime(), &self.address, self.credentials.as_ref(), response))
+    }
+
+    /// Sends a request. If the connection turns out to have ended, it is made again once, unless
+    /// the server could then do the same thing twice.
+    fn execute_once(
+        &mut self,
+        request: &HttpRequest,
+        on_sent: &mut dyn FnMut(u64),
+    ) -> Result<Response<Incoming>, RequestError> {
+        let mut is_second = false;
+        loop {
+            self.ensure_connected().map_err(RequestError::NotExecuted)?;
+            let start = Instant::now();
+            match self.send(request, on_sent) {
+                Ok(response) => {
+                    let (method, path, status) =
+                        (&request.method, &request.path, response.status());
+                    tracing::debug!(%method, path, %status, time = ?start.elapsed(), "answered");
+                    return Ok(response);
+                }
+                Err(error) => {
+                    self.connection = None;
+                    let may_repeat = match &error {
+                        SendError::NotSent(_) => true,
+                        SendError::ConnectionLost(_) => request.is_idempotent,
+                        SendError::TimedOut => false,
+                    };
+                    if is_second || !may_repeat {
+                        let timeout = request.response_timeout;
+                        return Err(error.into_request_error(&self.address, timeout));
+                    }
+                    tracing::debug!("the connection has ended: trying again on another");
+                    is_second = true;
+                }
+            }
+        }
+    }
+
+    /// Connects again if the connection is known to have ended.
+    fn ensure_connected(&mut self) -> Result<(), Error> {
+        let connection = self.connection.take();
+        let runtime = self.runtime();
+        let connection = runtime.block_on(async {
+            if let Some(connection) = connection
+                && let Some(connection) = connection.if_open().await
+            {
+                return Ok(connection);
+            }
+            let addresses = std::slice::from_ref(&self.address);
+            let (address, dialled) = dial_any(addresses, &self.tls).await?;
+            HttpConnection::open(address, dialled).await
+        })?;
+        self.connection = Some(connection);
+        Ok(())
+    }
+
+    fn send(
+        &mut self,
+        request: &HttpRequest,
+        on_sent: &mut dyn FnMut(u64),
+    ) -> Result<Response<Incoming>, SendError> {
+        let message = self.message(request);
+        let mut connection = self.connection.take().expect("ensure_connected has been called");
+        let timeout = request.response_timeout;
+        let response = self.runtime().block_on(connection.send(message, timeout, on_sent))?;
+        self.connection = Some(connection);
+        Ok(response)
+    }
+
+    fn message(&self, request: &HttpRequest) -> Request<RequestStream> {
+        let mut message = Request::new(request.content.stream());
+        *message.method_mut() = request.method.clone();
+        *message.uri_mut() = request.path.parse().expect("paths are encoded where they are made");
+        let headers = message.headers_mut();
+        let host = HeaderValue::from_str(&self.address.to_string());
+        headers.insert(HOST, host.expect("addresses are ASCII"));
+        headers.insert(USER_AGENT, HeaderValue::from_static(AGENT));
+        for &(name, value) in request.headers {
+            headers.insert(name, HeaderValue::from_static(value));
+        }
+        if let Some(etag) = request.if_none_match.as_ref().and_then(|etag| etag.parse().ok()) {
+            headers.insert(IF_NONE_MATCH, etag);
+        }
+        if let Some(tag) = self.known_members {
+            headers.insert(KNOWN_MEMBERS_HEADER, tag.into());
+        }
+        if self.shows_key
+            && let Some(machine) = &self.machine
+        {
+            headers.insert(MACHINE, machine.clone());
+        }
+        if let Some(authorization) = &self.authorization {
+            headers.insert(AUTHORIZATION, authorization.clone());
+        }
+        message
+    }
+}
+
+impl Drop for HttpClient {
+    /// Does not wait for a host name that is still being resolved: the program must be able to end.
+    fn drop(&mut self) {
+        let Some(runtime) = self.runtime.take() else { return };
+        if let Some(connection) = self.connection.take() {
+            runtime.block_on(connection.close());
+        }
+        runtime.shutdown_background();
+    }
+}
+
+/// How long a busy server asks not to be asked again, if that is short enough to wait for.
+fn retry_delay(response: &Response<Incoming>) -> Option<Duration> {
+    if !matches!(response.status(), StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE)
+    {
+        return None;
+    }
+    let seconds = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok());
+    let delay = Duration::from_secs(seconds?.parse().ok()?);
+    (delay <= MAX_RETRY_AFTER).then_some(delay)
+}
+
+/// The header in which the machine names itself.
+pub(crate) const MACHINE: HeaderName = HeaderName::from_static("ecconfigd-machine");
+
+/// Bytes of the hash that are sent.
+const BYTES: usize = 8;
+
+/// A name that the machine has until it is started again; none if the system does not tell. The host name is in
+/// it because containers of one host have the same number.
+pub(crate) fn machine_name() -> Option<HeaderValue> {
+    let boot = fs::read("/proc/sys/kernel/random/boot_id").ok()?;
+    let host = nix::unistd::gethostname().ok()?;
+    let hash = Sha256::new().chain_update(boot).chain_update(host.as_encoded_bytes()).finalize();
+    let name = HEXLOWER.encode(&hash[..BYTES]);
+    HeaderValue::from_str(&name).ok()
+}

@@ -1,0 +1,215 @@
+//! A request, and the ways in which it can fail to get a response.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use bytes::Bytes;
+use ecconfigd_momentum::Address;
+use hyper::Method;
+use hyper::body::{Body, Frame, SizeHint};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+
+use crate::Error;
+use crate::limits::QUICK_RESPONSE_TIMEOUT;
+
+/// Names in lower case, and values.
+pub(crate) type StaticHeaders = &'static [(&'static str, &'static str)];
+
+/// A request to the server.
+pub(crate) struct HttpRequest {
+    pub(crate) method: Method,
+    /// Path and query, percent-encoded.
+    pub(crate) path: String,
+    pub(crate) headers: StaticHeaders,
+    /// The ETag of a response that is known already and need not be sent again.
+    pub(crate) if_none_match: Option<String>,
+    pub(crate) content: RequestContent,
+    /// How long the first byte of the response may take, from the end of the request.
+    pub(crate) response_timeout: Duration,
+    /// Whether the request may be sent again if it is not known what became of it.
+    pub(crate) is_idempotent: bool,
+}
+
+impl HttpRequest {
+    /// A question that is answered at once. `path` must be percent-encoded.
+    pub(crate) fn get(path: String) -> Self {
+        Self {
+            method: Method::GET,
+            path,
+            headers: &[],
+            if_none_match: None,
+            content: RequestContent::empty(),
+            response_timeout: QUICK_RESPONSE_TIMEOUT,
+            is_idempotent: true,
+        }
+    }
+}
+
+/// Why a request has no usable response.
+pub(crate) enum RequestError {
+    /// The server has done nothing.
+    NotExecuted(Error),
+    /// The connection has ended, and it is not known what the server has done.
+    ConnectionLost(Error),
+    /// The server does not answer in time, and may still be working on the request.
+    TimedOut(Error),
+}
+
+impl From<RequestError> for Error {
+    fn from(error: RequestError) -> Self {
+        match error {
+            RequestError::NotExecuted(error)
+            | RequestError::ConnectionLost(error)
+            | RequestError::TimedOut(error) => error,
+        }
+    }
+}
+
+/// Why sending a request once has brought no response.
+pub(crate) enum SendError {
+    /// Nothing of the request was sent.
+    NotSent(hyper::Error),
+    /// The connection has ended, and it is not known what became of the request.
+    ConnectionLost(hyper::Error),
+    /// The server did not answer in time.
+    TimedOut,
+}
+
+impl SendError {
+    /// Puts the error into a sentence about the server at this address.
+    pub(crate) fn into_request_error(
+        self,
+        address: &Address,
+        response_timeout: Duration,
+    ) -> RequestError {
+        let error = self.sentence(address, response_timeout);
+        match self {
+            Self::NotSent(_) => RequestError::NotExecuted(error),
+            Self::ConnectionLost(_) => RequestError::ConnectionLost(error),
+            Self::TimedOut => RequestError::TimedOut(error),
+        }
+    }
+
+    fn sentence(&self, address: &Address, response_timeout: Duration) -> Error {
+        match self {
+            Self::TimedOut => Error::Connection(format!(
+                "{address} has not answered within {} seconds: it is overloaded or hangs; try again later, and look at its log",
+                response_timeout.as_secs()
+            )),
+            Self::NotSent(why) | Self::ConnectionLost(why) if why.is_parse() => Error::Connection(
+                format!("what answers on {address} is no ecconfigd: it does not speak HTTP"),
+            ),
+            Self::NotSent(_) | Self::ConnectionLost(_) => Error::Connection(format!(
+                "{address} has ended the connection without an answer: it was stopped, or the network failed; try again"
+            )),
+        }
+    }
+}
+
+/// Encodes a text as part of a path or query.
+pub fn percent_encode(text: &str) -> String {
+    utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
+}
+
+/// Bytes that are read and sent at a time.
+const CHUNK: u64 = 64 << 10;
+
+/// The content of a request. It can be sent any number of times.
+#[derive(Clone)]
+pub(crate) enum RequestContent {
+    Memory(Bytes),
+    /// A file and its length in bytes.
+    File(Arc<File>, u64),
+}
+
+/// [`RequestContent`] that is being sent once.
+pub(crate) struct RequestStream {
+    content: RequestContent,
+    sent: SentBytes,
+}
+
+/// Counts the bytes that were sent so far.
+#[derive(Clone, Default)]
+pub(crate) struct SentBytes(Arc<AtomicU64>);
+
+impl RequestContent {
+    pub(crate) fn empty() -> Self {
+        Self::Memory(Bytes::new())
+    }
+
+    /// Bytes.
+    pub(crate) fn len(&self) -> u64 {
+        match self {
+            Self::Memory(bytes) => bytes.len() as u64,
+            Self::File(_, length) => *length,
+        }
+    }
+
+    /// A stream from the first byte.
+    pub(crate) fn stream(&self) -> RequestStream {
+        RequestStream { content: self.clone(), sent: SentBytes::default() }
+    }
+
+    fn read_chunk(&self, offset: u64) -> io::Result<Bytes> {
+        let length = CHUNK.min(self.len() - offset) as usize;
+        match self {
+            Self::Memory(bytes) => Ok(bytes.slice(offset as usize..offset as usize + length)),
+            Self::File(file, _) => {
+                let mut chunk = vec![0; length];
+                file.read_exact_at(&mut chunk, offset).map(|()| chunk.into())
+            }
+        }
+    }
+}
+
+impl RequestStream {
+    /// Bytes in all.
+    pub(crate) fn len(&self) -> u64 {
+        self.content.len()
+    }
+
+    pub(crate) fn sent(&self) -> SentBytes {
+        self.sent.clone()
+    }
+}
+
+impl SentBytes {
+    pub(crate) fn get(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
+impl Body for RequestStream {
+    type Data = Bytes;
+    type Error = io::Error;
+
+    /// Reads files in place: the runtime serves this connection alone, so nothing else has to wait.
+    fn poll_frame(
+        self: Pin<&mut Self>,
+        _: &mut Context<'_>,
+    ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
+        let offset = self.sent.get();
+        if offset == self.content.len() {
+            return Poll::Ready(None);
+        }
+        let chunk = self.content.read_chunk(offset);
+        if let Ok(chunk) = &chunk {
+            self.sent.0.store(offset + chunk.len() as u64, Ordering::Relaxed);
+        }
+        Poll::Ready(Some(chunk.map(Frame::data)))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.sent.get() == self.content.len()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        SizeHint::with_exact(self.content.len() - self.sent.get())
+    }
+}

@@ -1,0 +1,160 @@
+//! One response: its status as success or as an error, and its body as bytes to be read.
+
+use std::io::{self, ErrorKind, Read};
+
+use bytes::{Buf, Bytes};
+use ecconfigd_git::protocol;
+use ecconfigd_momentum::Address;
+use http_body_util::BodyExt;
+use hyper::body::Incoming;
+use hyper::header::{CONTENT_TYPE, HeaderMap, HeaderName};
+use hyper::{Response, StatusCode};
+use tokio::runtime::Runtime;
+use tokio::time::timeout;
+
+use super::problem;
+use crate::limits::{IDLE_TIMEOUT, MAX_MESSAGE_CHARS};
+use crate::sanitize::sanitize;
+use crate::{Credentials, Error};
+
+/// A response whose body has not been read yet.
+pub(crate) struct HttpResponse<'a> {
+    runtime: &'a Runtime,
+    address: &'a Address,
+    /// Who was logged in, for errors.
+    credentials: Option<&'a Credentials>,
+    status: StatusCode,
+    headers: HeaderMap,
+    body: Incoming,
+}
+
+/// Reads the body of a response. Fails if the server sends nothing for [`IDLE_TIMEOUT`].
+pub(crate) struct ResponseReader<'a> {
+    runtime: &'a Runtime,
+    body: Incoming,
+    chunk: Bytes,
+}
+
+impl<'a> HttpResponse<'a> {
+    pub(crate) fn new(
+        runtime: &'a Runtime,
+        address: &'a Address,
+        credentials: Option<&'a Credentials>,
+        response: Response<Incoming>,
+    ) -> Self {
+        let (head, body) = response.into_parts();
+        Self { runtime, address, credentials, status: head.status, headers: head.headers, body }
+    }
+
+    /// The body of a successful response with this content type. Anything else is an error.
+    pub(crate) fn body_of_type(self, expected: &str) -> Result<ResponseReader<'a>, Error> {
+        if !self.status.is_success() {
+            return Err(self.into_error());
+        }
+        if self.content_type() != expected {
+            return Err(problem::not_an_ecconfigd(self.address));
+        }
+        Ok(self.reader())
+    }
+
+    /// The body of a successful response, whatever its type.
+    pub(crate) fn any_body(self) -> Result<ResponseReader<'a>, Error> {
+        if self.status.is_success() { Ok(self.reader()) } else { Err(self.into_error()) }
+    }
+
+    /// The newest revision of the subcluster that the request was about.
+    pub(crate) fn revision(&self) -> Option<u64> {
+        self.headers.get("x-config-revision")?.to_str().ok()?.parse().ok()
+    }
+
+    pub(crate) fn header(&self, name: HeaderName) -> Option<&str> {
+        self.headers.get(name)?.to_str().ok()
+    }
+
+    pub(crate) fn status(&self) -> StatusCode {
+        self.status
+    }
+
+    pub(crate) fn address(&self) -> &'a Address {
+        self.address
+    }
+
+    fn content_type(&self) -> &str {
+        let value = self.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
+        value.and_then(|value| value.split(';').next()).unwrap_or_default().trim()
+    }
+
+    fn reader(self) -> ResponseReader<'a> {
+        ResponseReader { runtime: self.runtime, body: self.body, chunk: Bytes::new() }
+    }
+
+    /// The error that the server reports. Its body is a sentence for people if it is plain text.
+    fn into_error(self) -> Error {
+        let has_message = self.content_type() == "text/plain";
+        let (address, credentials, status) = (self.address, self.credentials, self.status);
+        let mut message = Vec::new();
+        if has_message {
+            // If the message is cut off or does not arrive, the status still tells what is wrong.
+            let _ = self.reader().take(2 * MAX_MESSAGE_CHARS as u64).read_to_end(&mut message);
+        }
+        problem::status_error(address, credentials, status, &sanitize(&message))
+    }
+}
+
+impl ResponseReader<'_> {
+    fn next_chunk(&mut self) -> io::Result<Option<Bytes>> {
+        loop {
+            let frame =
+                self.runtime.block_on(async { timeout(IDLE_TIMEOUT, self.body.frame()).await });
+            match frame {
+                Err(_) => return Err(ErrorKind::TimedOut.into()),
+                Ok(None) => return Ok(None),
+                Ok(Some(Err(error))) => {
+                    tracing::debug!("the answer was cut off: {error}");
+                    return Err(ErrorKind::UnexpectedEof.into());
+                }
+                Ok(Some(Ok(frame))) => match frame.into_data() {
+                    Ok(data) if !data.is_empty() => return Ok(Some(data)),
+                    _ => {}
+                },
+            }
+        }
+    }
+}
+
+impl Read for ResponseReader<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.chunk.is_empty() {
+            match self.next_chunk()? {
+                Some(chunk) => self.chunk = chunk,
+                None => return Ok(0),
+            }
+        }
+        let length = buffer.len().min(self.chunk.len());
+        self.chunk.copy_to_slice(&mut buffer[..length]);
+        Ok(length)
+    }
+}
+
+/// The error for a response in git's protocol that cannot be read to its end.
+pub(crate) fn protocol_error(address: &Address, error: protocol::Error) -> Error {
+    match error {
+        protocol::Error::Truncated => interrupted(address, ErrorKind::UnexpectedEof),
+        protocol::Error::Refused(why) => problem::git_error(address, &why),
+        protocol::Error::Io(error) => interrupted(address, error.kind()),
+        _ => problem::not_an_ecconfigd(address),
+    }
+}
+
+/// The error for a response whose body ends too early.
+pub(crate) fn interrupted(address: &Address, kind: ErrorKind) -> Error {
+    Error::Connection(match kind {
+        ErrorKind::TimedOut => format!(
+            "{address} has stopped in the middle of its answer and said nothing for {} seconds: try again, and look at its log",
+            IDLE_TIMEOUT.as_secs()
+        ),
+        _ => format!(
+            "the answer of {address} was cut off in the middle: it was stopped, or the network failed; try again"
+        ),
+    })
+}

@@ -1,0 +1,40 @@
+//! The configuration server as a node sees it: one HTTP connection over TLS that is kept open, and which servers
+//! this machine trusts.
+//!
+//! | module | what it does |
+//! |---|---|
+//! | `remote`, `heads`, `files` | [`Remote`] and its requests to the API |
+//! | `git` | fetches and pushes packs |
+//! | `http` | connects, sends, retries, and decodes error responses (`problem`) |
+//! | [`trust`] | pinned keys, certificate authorities, and the members learned from a trusted server |
+//!
+//! Invariant: no request is sent to a server before its certificate is verified, and text from a server is sanitized
+//! before it enters an error. Every call blocks and has a timeout. Nothing here prints.
+
+#![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
+
+mod credentials;
+mod error;
+mod files;
+mod git;
+mod heads;
+mod http;
+mod limits;
+mod remote;
+mod sanitize;
+pub mod state_directory;
+mod system_error;
+pub mod trust;
+
+pub use credentials::{Credentials, PasswordSource};
+pub use error::Error;
+pub use files::SaveResult;
+pub use git::TransferProgress;
+pub use git::push_report::PushResult;
+pub use git::small_packs::combine_small_packs;
+pub use heads::{HeadsAnswer, HeadsQuery, SubclusterHead};
+pub use http::dial::probe_certificate;
+pub use http::request::percent_encode;
+pub use remote::{NodeList, Remote};
+pub use sanitize::sanitize;
+pub use system_error::with_advice;

@@ -1,0 +1,47 @@
+//! The directory `etc/.eccfg`, which holds what eccfg knows about its servers.
+
+use std::fs::{self, File, Permissions};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::path::Path;
+
+use ecconfigd_accounts::SERVICE;
+use ecconfigd_base::files::Owner;
+use ecconfigd_base::layout::Layout;
+use nix::libc::{O_DIRECTORY, O_NOFOLLOW};
+use nix::unistd::{User, geteuid};
+
+use crate::Error;
+
+/// Creates the directory if it is missing, and gives it to the owner of its files.
+pub fn create(layout: &Layout) -> Result<(), Error> {
+    let path = layout.eccfg();
+    create_directory(&path).map_err(|error| not_written(&path, &error))
+}
+
+fn create_directory(path: &Path) -> io::Result<()> {
+    match fs::create_dir(path) {
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => return Ok(()),
+        created => created?,
+    }
+    let mut options = File::options();
+    let directory = options.read(true).custom_flags(O_DIRECTORY | O_NOFOLLOW).open(path)?;
+    // The mode cannot be given at creation, because the umask would remove bits from it.
+    directory.set_permissions(Permissions::from_mode(0o755))?;
+    file_owner().map_or(Ok(()), |owner| owner.take(&directory))
+}
+
+/// The error for a file in this directory, or the directory itself, that cannot be written.
+pub fn not_written(path: &Path, error: &io::Error) -> Error {
+    Error::Local(format!(
+        "{} cannot be written ({error}): check the owner, mode and free space of its directory",
+        path.display()
+    ))
+}
+
+/// The service's user, if this process is root's and there is such a user; else nobody is named,
+/// and files belong to the user that runs this process.
+pub fn file_owner() -> Option<Owner> {
+    let account = geteuid().is_root().then(|| User::from_name(SERVICE)).and_then(Result::ok);
+    account.flatten().map(|user| Owner::of_account(&user))
+}

@@ -1,0 +1,245 @@
+//! The members of the cluster, as this machine has learned them from a server that it trusts.
+
+use std::fs;
+use std::path::PathBuf;
+
+use ecconfigd_base::files;
+use ecconfigd_base::layout::Layout;
+use ecconfigd_git::protocol::{member_list, member_list_tag};
+use ecconfigd_momentum::Address;
+use ecconfigd_tls::KeyId;
+use serde::{Deserialize, Serialize};
+
+use super::{PinnedKey, TrustStore};
+use crate::Error;
+use crate::state_directory::{file_owner, not_written};
+
+/// The content of `etc/.eccfg/members.json`. The default is what a standalone server's node knows.
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KnownMembers {
+    /// The server of the working copy that this was learned for.
+    origin: String,
+    /// The key that was last seen at that address, which need not be the member's address in the list.
+    origin_key: Option<String>,
+    /// The [`member_list`] as it was received.
+    list: String,
+    /// Stands in for an empty list, in the same format: a former member that has become standalone.
+    standalone: Option<String>,
+    /// See [`KnownMembers::distrust`].
+    is_distrusted: bool,
+}
+
+impl KnownMembers {
+    /// Where it is stored.
+    pub fn path(layout: &Layout) -> PathBuf {
+        layout.eccfg().join("members.json")
+    }
+
+    /// A missing or damaged file lists nobody. The next response brings the list again.
+    pub fn load(layout: &Layout) -> Self {
+        let text = fs::read(Self::path(layout)).unwrap_or_default();
+        serde_json::from_slice(&text).unwrap_or_default()
+    }
+
+    /// Replaces the file.
+    ///
+    /// # Errors
+    /// [`Error::Local`] if it cannot be written.
+    pub fn save(&self, layout: &Layout) -> Result<(), Error> {
+        let path = Self::path(layout);
+        let text = serde_json::to_string_pretty(self).map_err(std::io::Error::from);
+        let saved = text.and_then(|text| files::replace(&path, &text, 0o644, file_owner()));
+        saved.map_err(|error| not_written(&path, &error))
+    }
+
+    /// The same, or nothing if it was learned for a working copy from another server.
+    pub fn for_origin(self, origin: &Address) -> Self {
+        match self.origin == origin.to_string() {
+            true => self,
+            false => Self { origin: origin.to_string(), ..Self::default() },
+        }
+    }
+
+    /// What to send to [`crate::Remote::track_members`].
+    pub fn tag(&self) -> u64 {
+        if self.is_distrusted { 0 } else { member_list_tag(&self.list) }
+    }
+
+    /// The keys that identify servers in addition to the pinned ones.
+    pub fn trusted_keys(&self) -> impl Iterator<Item = KeyId> {
+        self.keys().filter(|_| !self.is_distrusted)
+    }
+
+    fn keys(&self) -> impl Iterator<Item = KeyId> {
+        self.entries().map(|(key, _)| key)
+    }
+
+    fn entries(&self) -> impl Iterator<Item = (KeyId, Option<Address>)> {
+        self.standalone.as_ref().unwrap_or(&self.list).split(',').filter_map(|entry| {
+            let mut words = entry.split_whitespace();
+            Some((words.next()?.parse().ok()?, words.next().and_then(|word| word.parse().ok())))
+        })
+    }
+
+    fn origin_key(&self) -> Option<KeyId> {
+        self.origin_key.as_ref()?.parse().ok()
+    }
+
+    fn pin_of_origin(&self, trust: &TrustStore) -> Option<KeyId> {
+        trust.pinned_at(&self.origin.parse().ok()?)
+    }
+
+    /// The addresses to fail over to. The origin's member comes last: it has just been tried.
+    pub fn addresses(&self) -> Vec<Address> {
+        let mut entries: Vec<_> = self.entries().collect();
+        entries.sort_by_key(|(key, _)| Some(*key) == self.origin_key());
+        entries.into_iter().filter_map(|(_, address)| address).collect()
+    }
+
+    /// The addresses of the members with these keys.
+    pub fn addresses_of(&self, keys: &[KeyId]) -> impl Iterator<Item = Address> {
+        self.entries().filter(|(key, _)| keys.contains(key)).filter_map(|(_, address)| address)
+    }
+
+    /// Whether the origin has left the cluster, and nobody has run `eccfg trust` for it since.
+    pub fn is_origin_removed(&self, trust: &TrustStore) -> bool {
+        self.origin_key().is_some_and(|origin| self.keys().all(|key| key != origin))
+            && self.pin_of_origin(trust).is_none()
+    }
+
+    /// What is known after a trusted server has sent this list. `None` if it is the list of another cluster:
+    /// `repo=` may name unrelated servers.
+    pub fn updated(&self, list: &str, sender: &PinnedKey, trust: &TrustStore) -> Option<Self> {
+        let (key, address) = (sender.key.to_string(), sender.address.to_string());
+        let origin_key = match address == self.origin {
+            true => Some(sender.key),
+            false => self.origin_key().or_else(|| self.pin_of_origin(trust)),
+        };
+        if list.is_empty()
+            && self.pin_of_origin(trust) == Some(sender.key)
+            && address == self.origin
+        {
+            return Some(Self::default().for_origin(&sender.address));
+        }
+        let updated = Self {
+            origin: self.origin.clone(),
+            origin_key: origin_key.map(|key| key.to_string()),
+            list: list.to_owned(),
+            is_distrusted: false,
+            standalone: list.is_empty().then(|| member_list([(&*key, &*address)].into_iter())),
+        };
+        let is_origin = |(key, address): (KeyId, Option<Address>)| {
+            Some(key) == origin_key || address.is_some_and(|it| it.to_string() == self.origin)
+        };
+        let is_related = origin_key == Some(sender.key)
+            || self.keys().any(|key| key == sender.key)
+            || updated.entries().any(is_origin);
+        (is_related && updated.keys().next().is_some()).then_some(updated)
+    }
+
+    /// The keys that were in the cluster until this update.
+    pub fn removed_by(&self, updated: &Self, sender: KeyId) -> Vec<KeyId> {
+        let stays =
+            |key| updated.keys().any(|it| it == key) || updated.list.is_empty() && key == sender;
+        self.keys().chain(updated.origin_key()).filter(|key| !stays(*key)).collect()
+    }
+
+    /// Keeps only the addresses in use until a pinned server has sent the list again. This follows `eccfg trust`:
+    /// the key that it replaces may have been stolen, and the thief may have sent this list.
+    pub fn distrust(&mut self) {
+        self.is_distrusted = self.entries().count() > 0;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Server `n` has the address `cmN:2027`.
+    fn server(n: u8) -> PinnedKey {
+        let key = format!("sha256//{n}{}=", "A".repeat(42)).parse().unwrap();
+        PinnedKey { key, address: format!("cm{n}:2027").parse().unwrap() }
+    }
+
+    /// The list has other addresses than the node uses, as it does where the node uses a DNS name.
+    fn list(members: &[u8]) -> String {
+        let entries = members.iter().map(|n| format!("{} 192.0.2.{n}:2027", server(*n).key));
+        entries.collect::<Vec<_>>().join(", ")
+    }
+
+    fn trusting(servers: &[u8]) -> TrustStore {
+        TrustStore::Keys(servers.iter().copied().map(server).collect())
+    }
+
+    /// A node of server 1 that has learned of servers 1 to 3.
+    fn learned() -> KnownMembers {
+        let new = KnownMembers::default().for_origin(&server(1).address);
+        new.updated(&list(&[1, 2, 3]), &server(1), &trusting(&[1])).unwrap()
+    }
+
+    fn hosts(known: &KnownMembers) -> Vec<String> {
+        known.addresses().into_iter().map(|address| address.host).collect()
+    }
+
+    #[test]
+    fn the_other_members_are_tried_before_the_origins_second_address() {
+        assert_eq!(hosts(&learned()), ["192.0.2.2", "192.0.2.3", "192.0.2.1"]);
+        assert!(!learned().is_origin_removed(&trusting(&[])));
+        assert!(hosts(&learned().for_origin(&server(9).address)).is_empty());
+    }
+
+    #[test]
+    fn a_removed_origin_is_dropped_until_somebody_trusts_it_again() {
+        let updated = learned().updated(&list(&[2, 3, 4]), &server(2), &trusting(&[1])).unwrap();
+        assert!(
+            learned().removed_by(&updated, server(2).key).iter().all(|key| *key == server(1).key)
+        );
+        assert!(!learned().removed_by(&updated, server(2).key).is_empty());
+        assert_eq!(hosts(&updated), ["192.0.2.2", "192.0.2.3", "192.0.2.4"]);
+        assert!(updated.is_origin_removed(&trusting(&[])));
+        assert!(!updated.is_origin_removed(&trusting(&[1])));
+    }
+
+    #[test]
+    fn a_survivor_that_has_become_standalone_is_the_only_member() {
+        let updated = learned().updated("", &server(2), &trusting(&[1])).unwrap();
+        assert_eq!(updated.keys().collect::<Vec<_>>(), [server(2).key]);
+        assert_eq!(hosts(&updated), ["cm2"]);
+        assert_eq!(updated.tag(), KnownMembers::default().tag());
+    }
+
+    #[test]
+    fn a_standalone_origin_is_trusted_by_its_pin_alone() {
+        let updated = learned().updated("", &server(1), &trusting(&[1])).unwrap();
+        assert_eq!(updated.keys().count(), 0);
+        assert_eq!(learned().removed_by(&updated, server(1).key), [server(2).key, server(3).key]);
+        assert!(!updated.is_origin_removed(&trusting(&[1])));
+    }
+
+    #[test]
+    fn after_eccfg_trust_no_learned_key_counts_until_the_list_is_sent_again() {
+        let mut known = learned();
+        known.distrust();
+        assert_eq!((known.trusted_keys().count(), hosts(&known).len()), (0, 3));
+        assert_ne!(known.tag(), learned().tag());
+        let updated = known.updated(&list(&[1, 2, 3]), &server(2), &trusting(&[1, 2]));
+        assert_eq!(updated, Some(learned()));
+    }
+
+    #[test]
+    fn lists_of_other_clusters_and_unreadable_lists_are_ignored() {
+        let trust = trusting(&[1, 8]);
+        assert_eq!(learned().updated(&list(&[8, 9]), &server(8), &trust), None);
+        assert_eq!(learned().updated("", &server(8), &trust), None);
+        assert_eq!(learned().updated("nonsense", &server(1), &trust), None);
+        let new = KnownMembers::default().for_origin(&server(1).address);
+        assert!(new.updated(&list(&[1, 8]), &server(8), &trust).is_some());
+    }
+
+    #[test]
+    fn a_member_without_an_address_is_not_removed() {
+        let list = format!("{}, {}", server(1).key, list(&[2, 3]));
+        let updated = learned().updated(&list, &server(2), &trusting(&[1])).unwrap();
+        assert_eq!(learned().removed_by(&updated, server(2).key), []);
+    }
+}

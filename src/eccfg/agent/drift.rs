@@ -1,0 +1,232 @@
+//! Local changes that are not committed, for the reports to the server: others see then that this node is not as its
+//! revision says.
+
+use std::fs;
+use std::time::Duration;
+
+use ecconfigd_base::print::{printable, printable_beginning};
+use ecconfigd_base::time::timed;
+use ecconfigd_client::Remote;
+use ecconfigd_momentum::IncludeTarget;
+use ecconfigd_validation::{EDITS_FILE, drifted_options};
+use ecconfigd_worktree::{LocalChange, WorkingCopy, WorkingCopyLock, remove_file};
+use git2::{ObjectType, Oid};
+use serde::{Deserialize, Serialize};
+
+use super::reload::{clear_pending, is_pending, set_pending};
+use super::report::{is_of_node, known_name};
+use super::settings::node_settings;
+use super::state::ids;
+use crate::Error;
+use crate::output::colours::Colours;
+use crate::output::patch::{PatchForm, PatchStyle};
+use crate::session::Session;
+
+/// The tree is looked through so often. A node that waits for changes reports less often than that; one that pulls by
+/// timer does every minute.
+const LOOK_INTERVAL: Duration = Duration::from_secs(300);
+
+/// How many paths or options are named.
+const LISTED: usize = 3;
+
+/// What was found when the tree was looked through last, as it is on disk, in JSON. Versions of eccfg read each
+/// other's: names must not change.
+#[derive(PartialEq, Eq, Serialize, Deserialize)]
+struct LastLook {
+    /// The commits that were checked out, one for each checkout.
+    commits: Vec<String>,
+    /// The first changed paths, and how many more there are; none if nothing was changed.
+    edits: Option<String>,
+}
+
+/// The first changed paths, and how many more there are. New files that nobody has added are none of them. A change is
+/// noticed within five minutes, and its end with the next report.
+///
+/// # Errors
+/// If the tree or a repository cannot be read.
+pub fn local_edits(working_copy: &WorkingCopy) -> Result<Option<String>, Error> {
+    let heads = working_copy.heads()?;
+    let commits: Vec<String> = heads.into_iter().flatten().map(|id: Oid| id.to_string()).collect();
+    let file = working_copy.paths.last_look();
+    let last = fs::read(&file).ok().and_then(|text| serde_json::from_slice(&text).ok());
+    let is_recent = || {
+        let modified = fs::metadata(&file).and_then(|metadata| metadata.modified()).ok();
+        // A time in the future says nothing.
+        modified.and_then(|time| time.elapsed().ok()).is_some_and(|age| age < LOOK_INTERVAL)
+    };
+    if last == Some(LastLook { commits: commits.clone(), edits: None }) && is_recent() {
+        return Ok(None);
+    }
+    let edits = timed("look for local changes", || find(working_copy))?;
+    let look = LastLook { commits, edits };
+    let text = serde_json::to_vec(&look).expect("texts can be written as JSON");
+    if let Err(error) = fs::write(&file, text) {
+        tracing::debug!("{}: {error}", file.display());
+    }
+    Ok(look.edits)
+}
+
+fn find(working_copy: &WorkingCopy) -> Result<Option<String>, Error> {
+    let changes = working_copy.tracked_changes()?;
+    let paths: Vec<Vec<u8>> = changes.iter().map(|change| working_copy.path_of(change)).collect();
+    Ok((!paths.is_empty()).then(|| printable_beginning(&paths, LISTED)))
+}
+
+/// Maximum number of bytes of the patch: it stays in the history of the branch `running`.
+const MAX_PATCH: usize = 256 << 10;
+
+/// Sends the patch, unless there is none or it is the one that was sent last.
+///
+/// # Errors
+/// If the working copy cannot be read, or the server does not take the patch.
+pub fn save_edits(
+    session: &Session,
+    remote: &mut Remote,
+    working_copy: &WorkingCopy,
+) -> Result<(), Error> {
+    if !is_of_node(session, working_copy)?
+        || working_copy.paths.is_updating()
+        || local_edits(working_copy)?.is_none()
+    {
+        return Ok(());
+    }
+    let Some(node) = known_name(session)?.map(|name| name.to_ascii_lowercase()) else {
+        return Ok(());
+    };
+    let (subcluster, patch) =
+        (&working_copy.checkouts[0].subcluster, patch(session.working_copy()?)?);
+    let note = format!("{subcluster} {node} {}\n", Oid::hash_object(ObjectType::Blob, &patch)?);
+    let file = working_copy.paths.saved_edits();
+    if fs::read_to_string(&file).is_ok_and(|noted| noted == note) {
+        return Ok(());
+    }
+    remote.save_file(subcluster, &format!("{node}/{EDITS_FILE}"), &patch)?;
+    fs::write(&file, note).map_err(Error::file(&file))
+}
+
+/// Takes a working copy of its own, because that writes no objects to the disk afterwards.
+fn patch(working_copy: WorkingCopy) -> Result<Vec<u8>, Error> {
+    let style = PatchStyle { colours: Colours::NONE, form: PatchForm::Lines };
+    let mut patch = Vec::new();
+    for (number, checkout) in working_copy.checkouts.iter().enumerate() {
+        checkout.keep_new_objects_in_memory()?;
+        let committed = checkout.files(Some(working_copy.head(checkout)?))?;
+        patch.extend(style.between_files(
+            checkout,
+            &committed,
+            &working_copy.current_files(number)?,
+        )?);
+    }
+    if patch.len() > MAX_PATCH {
+        patch.truncate(MAX_PATCH);
+        patch.extend(b"\nThe rest is left out: eccfg diff on the node shows all.\n");
+    }
+    Ok(patch)
+}
+
+/// Notes which options of this running configuration differ from the committed files.
+///
+/// # Errors
+/// If the note cannot be written.
+pub fn compare_running(
+    session: &Session,
+    working_copy: &WorkingCopy,
+    node: &str,
+    running: &[u8],
+) -> Result<(), Error> {
+    let drifted = match session.variable("EC_CONF_SEARCH_PATH")? {
+        // The mail server may read quite other files then.
+        Some(_) => Vec::new(),
+        None => drifted_options(running, node, &mut |path| committed(working_copy, path)),
+    };
+    let names: Vec<Vec<u8>> = drifted.into_iter().map(|option| option.name.into()).collect();
+    let file = working_copy.paths.running_differences();
+    match names.is_empty() {
+        true => Ok(remove_file(&file)?),
+        false => fs::write(&file, ids(working_copy)? + &printable_beginning(&names, LISTED))
+            .map_err(Error::file(&file)),
+    }
+}
+
+/// The first options that differed, unless the node has got other revisions since.
+pub fn running_differences(working_copy: &WorkingCopy) -> Option<String> {
+    let noted = fs::read_to_string(working_copy.paths.running_differences()).ok()?;
+    noted.strip_prefix(&ids(working_copy).ok()?).map(str::to_owned)
+}
+
+fn committed(working_copy: &WorkingCopy, path: &str) -> Option<IncludeTarget> {
+    let (checkout, path) = working_copy.locate(path.as_bytes());
+    let name = format!("{}:{}", working_copy.head(checkout).ok()?, String::from_utf8_lossy(path));
+    let object = checkout.repository.revparse_single(&name).ok()?;
+    let Some(directory) = object.as_tree() else {
+        return Some(IncludeTarget::File(object.as_blob()?.content().to_vec()));
+    };
+    let files = directory.iter().filter(|entry| entry.kind() == Some(ObjectType::Blob));
+    Some(IncludeTarget::Directory(
+        files.map(|file| String::from_utf8_lossy(file.name_bytes()).into()).collect(),
+    ))
+}
+
+/// Puts back changed and deleted files, and keeps each edit beside its file. Files that were added stay. Nothing is
+/// done while somebody may still be at work: all of them must have been left alone for some time. If `reloads` is
+/// set, the mail server has to reload afterwards.
+///
+/// # Errors
+/// If the tree or a repository cannot be read or changed. What can be undone is undone all the same.
+pub fn restore_files(
+    session: &Session,
+    working_copy: &WorkingCopy,
+    reloads: bool,
+) -> Result<(), Error> {
+    let Some(quiet_time) = node_settings(working_copy).restore_after else { return Ok(()) };
+    if !is_of_node(session, working_copy)? || undoable_changes(working_copy)?.is_empty() {
+        return Ok(());
+    }
+    let Some((lock, working_copy)) = session.lock_unless_busy(true)? else { return Ok(()) };
+    let changes = undoable_changes(&working_copy)?;
+    let is_quiet = |change| is_left_alone(&working_copy, change, quiet_time);
+    if changes.is_empty() || !changes.iter().all(is_quiet) {
+        return Ok(());
+    }
+    let must_note = reloads && !is_pending(&working_copy.paths);
+    if must_note {
+        set_pending(&working_copy.paths)?;
+    }
+    let undone = changes.iter().map(|change| undo(session, &lock, &working_copy, change));
+    let undone: Vec<Result<(), Error>> = undone.collect();
+    if must_note && undone.iter().all(Result::is_err) {
+        clear_pending(&working_copy.paths)?;
+    }
+    undone.into_iter().collect()
+}
+
+/// Puts one file back.
+fn undo(
+    session: &Session,
+    lock: &WorkingCopyLock,
+    working_copy: &WorkingCopy,
+    change: &LocalChange,
+) -> Result<(), Error> {
+    let kept = working_copy.set_aside(lock, change)?;
+    working_copy.revert(lock, change)?;
+    let path = working_copy.path_of(change);
+    let kept = kept.map_or(String::new(), |kept| format!(", and is kept in {}", printable(&kept)));
+    session.output.warn(format_args!(
+        "{} was changed here and not committed. The change was undone{kept}",
+        printable(&path)
+    ));
+    Ok(())
+}
+
+/// The changes of files that were committed once: there is something to put back.
+fn undoable_changes(working_copy: &WorkingCopy) -> Result<Vec<LocalChange>, Error> {
+    let mut changes = working_copy.changes()?;
+    changes.retain(|change| change.before.is_some());
+    Ok(changes)
+}
+
+/// Whether nobody has touched a file for some time. A time in the future says nothing.
+fn is_left_alone(working_copy: &WorkingCopy, change: &LocalChange, time: Duration) -> bool {
+    let age = working_copy.last_touched(change).and_then(|touched| touched.elapsed().ok());
+    age.is_none_or(|age| age >= time)
+}

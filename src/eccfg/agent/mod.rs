@@ -1,0 +1,19 @@
+//! The node agent: pulls a revision, checks it, has the mail server confirm it, reverts it if that fails, and
+//! reports the result.
+
+pub mod check;
+mod confirm;
+pub mod drift;
+pub mod heads;
+mod hook;
+pub mod preview;
+pub mod pull;
+pub mod reload;
+pub mod report;
+mod restart;
+pub mod revert;
+mod settings;
+pub mod shell;
+mod state;
+pub mod update;
+pub mod watch;

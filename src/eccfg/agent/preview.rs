@@ -1,0 +1,86 @@
+//! What a pull would change: `eccfg pull --dry-run`.
+
+use ecconfigd_worktree::{MergeStrategy, UpdatePlan, UpdatedFiles, WorkingCopy, WorkingCopyLock};
+use git2::Oid;
+
+use super::check::TreeCheck;
+use super::heads::{ServerRevisions, fetch_commit, request_heads};
+use super::report::node_name;
+use super::restart::{self, Moment};
+use super::update::follow_cluster_boot;
+use crate::Error;
+use crate::cli::paths::is_within;
+use crate::login::LoginAs;
+use crate::output::changes;
+use crate::session::Session;
+
+/// Prints what a pull would print of the files, what the check says of them, and what would need a restart of the
+/// mail server. Only the repositories get what is new.
+///
+/// # Errors
+/// [`Error::Refused`] if local changes overlap with new ones, which a person would have to decide;
+/// [`Error::Check`] if the check refuses the files.
+pub fn preview_pull(session: &Session, strategy: MergeStrategy) -> Result<(), Error> {
+    let (lock, mut working_copy) = session.lock_working_copy()?;
+    working_copy.refuse_conflicts()?;
+    follow_cluster_boot(session, session.cluster_boot()?.as_ref(), &mut working_copy)?;
+    let mut remote = session.connect(&working_copy, &working_copy.checkouts[0], LoginAs::Reader)?;
+    let heads = request_heads(&mut remote, &working_copy.subclusters())?;
+    let targets = ServerRevisions::new(&working_copy, remote.address(), heads)?;
+    for (checkout, &commit) in working_copy.checkouts.iter().zip(&targets.commits) {
+        fetch_commit(session, &mut remote, checkout, commit)?;
+    }
+    let plan = working_copy.plan(&targets.commits, strategy)?;
+    let files = plan.file_statuses(&working_copy);
+    let is_new = !files.is_empty();
+    let node = node_name(session)?.unwrap_or_default();
+    let is_of_node = |path: &[u8]| is_within(path, node.as_bytes());
+    let brings_directory =
+        !working_copy.exists(node.as_bytes()) && files.iter().any(|(_, path)| is_of_node(path));
+    changes::print_files(session.output, &UpdatedFiles { files, ..Default::default() });
+    changes::print_conflicts(session.output, &plan.conflicts);
+    if !plan.conflicts.is_empty() {
+        return Err(Error::Refused(
+            "a pull would leave these files for you to decide: eccfg diff FILE shows the local changes, \
+             and eccfg diff --server FILE the new ones"
+                .to_owned(),
+        ));
+    }
+    if !is_new {
+        session.output.info("Nothing is new for the files here.");
+        return Ok(());
+    }
+    check(session, &lock, &working_copy, &plan)?;
+    let before: Vec<Oid> = working_copy.heads()?.into_iter().flatten().collect();
+    let new_directory = brings_directory.then_some(&*node);
+    let (before, after, moment) = (&before[..], &targets.commits[..], Moment::now());
+    let change = restart::Change { before, after, new_directory, moment };
+    restart::preview(session, &working_copy, &change);
+    session.output.info("Nothing was changed: eccfg pull does it.");
+    Ok(())
+}
+
+/// Tells what the check says of the new files, if there is one that can judge them before they are live.
+fn check(
+    session: &Session,
+    lock: &WorkingCopyLock,
+    working_copy: &WorkingCopy,
+    plan: &UpdatePlan,
+) -> Result<(), Error> {
+    let Some(check) = TreeCheck::of(session, working_copy)? else { return Ok(()) };
+    if check.is_live() {
+        session.output.info(
+            "The check can only judge files that are live: eccfg pull calls it, and goes back if it refuses \
+             them.",
+        );
+        return Ok(());
+    }
+    working_copy.judge_plan(lock, plan, &check).map_err(|error| match error.into() {
+        Error::Check(why) => {
+            Error::Check(format!("the check refuses what a pull would bring: {why}"))
+        }
+        error => error,
+    })?;
+    session.output.info("The check accepts these files.");
+    Ok(())
+}

@@ -1,0 +1,86 @@
+//! Pulls from the servers of the node in turn, until one has what the node needs.
+
+use ecconfigd_client::Remote;
+use ecconfigd_worktree::WorkingCopy;
+
+use super::heads::{name_in_waves, newest_heads};
+use super::update::{Update, UpdateMode, UpdateResult, working_copy_to_update};
+use crate::Error;
+use crate::login::LoginAs;
+use crate::session::Session;
+
+/// Updates the working copy to the newest revision of the first server that can serve it. A node only
+/// goes back if no server has what it has, and if a person allows it or, in an automatic update, the
+/// whole cluster has nothing newer.
+///
+/// # Errors
+/// [`Error::Refused`] if a person has to decide something first, such as about a conflict;
+/// [`Error::Check`] if the check refuses the new files, and [`Error::RefusedBefore`] if a person asks for
+/// them again; [`Error::Reload`] if the mail server does not reload; another [`Error`] for any other failure.
+pub fn pull(session: &Session, mode: UpdateMode) -> Result<(), Error> {
+    let Some(update) = Update::prepare(session, mode)? else { return Ok(()) };
+    let login = if mode.is_automatic { LoginAs::Service } else { LoginAs::Reader };
+    let mut working_copy = working_copy_to_update(session)?;
+    let servers = session.servers(Some(&working_copy))?;
+    let mut pull_in_turn = |older| {
+        let pull_from = |remote: &mut Remote| pull_from(&update, remote, &mut working_copy, older);
+        session.ask_in_turn(&servers, login, pull_from).map(drop)
+    };
+    let older = match mode {
+        UpdateMode { allows_older: true, .. } => OlderRevision::Taken,
+        UpdateMode { is_automatic: true, .. } => OlderRevision::TakenIfConfirmed,
+        _ => OlderRevision::Refused,
+    };
+    let result = match pull_in_turn(OlderRevision::Refused) {
+        Err(error @ Error::Older(_)) if older != OlderRevision::Refused => pull_in_turn(older)
+            .map_err(|again| if again.is_of_one_server() { error } else { again }),
+        result => result,
+    };
+    match result {
+        // It was told when it was refused, and would be told every minute.
+        Err(Error::RefusedBefore(_)) if mode.is_automatic => Ok(()),
+        result => result,
+    }
+}
+
+/// What becomes of a revision that is older than what the node has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OlderRevision {
+    Refused,
+    /// It is taken if a majority of the cluster has nothing newer.
+    TakenIfConfirmed,
+    Taken,
+}
+
+/// Updates the working copy to the newest revision of this server, and tells it the result if there
+/// was anything to do.
+fn pull_from(
+    update: &Update<'_>,
+    remote: &mut Remote,
+    working_copy: &mut WorkingCopy,
+    older: OlderRevision,
+) -> Result<(), Error> {
+    let failure = working_copy.paths.last_failure();
+    let had_failed = failure.exists();
+    let heads = match older {
+        OlderRevision::TakenIfConfirmed => {
+            let node = name_in_waves(update.session, working_copy)?;
+            remote.confirmed_subclusters(&working_copy.subclusters(), node.as_deref())?
+        }
+        _ => newest_heads(update.session, remote, working_copy)?,
+    };
+    let may_go_back = older != OlderRevision::Refused;
+    let result = update.run(remote, working_copy, heads, may_go_back);
+    let has_recovered = had_failed && !failure.exists();
+    let has_done_nothing = matches!(
+        result,
+        Ok(UpdateResult::UpToDate | UpdateResult::Postponed) | Err(Error::RefusedBefore(_))
+    );
+    if has_recovered || !has_done_nothing {
+        // The request for the newest revision reports what this node has.
+        if let Err(error) = newest_heads(update.session, remote, working_copy) {
+            tracing::debug!("the server was not told what came of the update: {error}");
+        }
+    }
+    result.map(drop)
+}

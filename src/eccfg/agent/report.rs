@@ -1,0 +1,156 @@
+//! What this node reports to the server: its name, its revisions, whether the mail server reads
+//! them or must be started again for that, the error of the last update, and local changes.
+
+use std::fs;
+use std::io::{self, ErrorKind};
+
+use ecconfigd_client::{percent_encode, sanitize};
+use ecconfigd_momentum::is_node_name;
+use ecconfigd_worktree::{MergeStrategy, WorkingCopy, WorkingCopyPaths};
+use git2::Oid;
+
+use super::drift::{local_edits, running_differences};
+use super::reload;
+use super::restart::pending_restart;
+use super::revert::RefusedRevision;
+use super::state::is_noted;
+use crate::Error;
+use crate::connection::best_effort::report_status;
+use crate::login::identity::NodeIdentity;
+use crate::session::Session;
+
+/// Maximum number of characters of the error, and of the reasons for a restart: servers take no more.
+const MAX_TEXT_CHARS: usize = 300;
+
+/// The report as query parameters. It is empty if this is not the working copy of the node, but one
+/// that a person has made elsewhere.
+pub fn status_parameters(session: &Session, working_copy: &WorkingCopy) -> Result<String, Error> {
+    let Some(node) = known_name(session)? else { return Ok(String::new()) };
+    // While new files are on trial, nobody knows yet what this node will have.
+    if !is_of_node(session, working_copy)? || working_copy.paths.is_updating() {
+        return Ok(String::new());
+    }
+    let commit = |head: &Option<Oid>| head.map_or(String::new(), |id| id.to_string());
+    let mut parameters = vec![format!("node={node}")];
+    let instance = working_copy.paths.instance()?;
+    parameters.push(format!("instance={instance}"));
+    let heads = working_copy.heads()?;
+    parameters.extend(heads.iter().map(|head| format!("commit={}", commit(head))));
+    let is_reload_pending = reload::is_pending(&working_copy.paths);
+    let is_reloaded = reload::is_done_here(session)?;
+    let has_failed = is_reloaded && is_reload_pending;
+    parameters.push(format!("reload={}", if has_failed { "failed" } else { "ok" }));
+    if !is_reloaded {
+        // Beside the other word, because earlier servers refuse any third one.
+        parameters.push("no_reload=1".to_owned());
+    }
+    let is_confirmed = is_noted(working_copy, &working_copy.paths.confirmed())?;
+    parameters.push(format!("confirmed={}", if is_confirmed { "yes" } else { "no" }));
+    if is_noted(working_copy, &working_copy.paths.unjudged())? {
+        parameters.push("unjudged=1".to_owned());
+    }
+    parameters.push(format!("version={}", percent_encode(ecconfigd_base::version::full())));
+    if let Some(refusal) = RefusedRevision::last(&working_copy.paths) {
+        parameters.extend(refusal.commits().map(|commit| format!("refused={commit}")));
+        parameters.extend(refusal.attempts.iter().map(|attempt| format!("attempt={attempt}")));
+    }
+    if let Ok(failure) = fs::read(working_copy.paths.last_failure()) {
+        parameters.push(format!("error={}", text_value(&failure)));
+    }
+    if let Some(reasons) = pending_restart(&working_copy.paths) {
+        parameters.push(format!("restart={}", text_value(reasons.as_bytes())));
+    }
+    let edits = local_edits(working_copy).unwrap_or_else(|error| {
+        tracing::debug!("local changes are not reported: {error}");
+        None
+    });
+    parameters.extend(edits.map(|edits| format!("edited={}", text_value(edits.as_bytes()))));
+    if let Some(options) = running_differences(working_copy) {
+        parameters.push(format!("differs={}", text_value(options.as_bytes())));
+    }
+    Ok(parameters.join("&"))
+}
+
+fn text_value(text: &[u8]) -> String {
+    percent_encode(&sanitize(text).chars().take(MAX_TEXT_CHARS).collect::<String>())
+}
+
+/// Whether this is the working copy of the node, and not one that a person has made elsewhere.
+pub fn is_of_node(session: &Session, working_copy: &WorkingCopy) -> Result<bool, Error> {
+    let of_node = WorkingCopyPaths::of(&session.layout.working_copy())?;
+    Ok(working_copy.paths.tree == of_node.tree)
+}
+
+/// The name by which servers know the node: that of its key, or else the configured one if it is valid.
+pub fn known_name(session: &Session) -> Result<Option<String>, Error> {
+    match NodeIdentity::load(&session.layout) {
+        Ok(Some(identity)) => Ok(Some(identity.name)),
+        _ => node_name(session),
+    }
+}
+
+/// The name of the node, if this machine has a valid one.
+pub fn node_name(session: &Session) -> Result<Option<String>, Error> {
+    configured_name(session).map(|name| Some(name).filter(|name| is_node_name(name)))
+}
+
+/// The name of the node in cluster.boot, or else the short name of the host.
+pub fn configured_name(session: &Session) -> Result<String, Error> {
+    let host = nix::unistd::gethostname().unwrap_or_default();
+    let host = host.to_string_lossy();
+    let boot = session.cluster_boot()?;
+    let short_host = || host.split('.').next().unwrap_or_default().to_owned();
+    Ok(boot.map_or_else(short_host, |boot| boot.node_name(&host).to_owned()))
+}
+
+/// Records the result of an update for the next report. If it cannot be recorded, the update is
+/// still what it was.
+pub fn record_result<T>(paths: &WorkingCopyPaths, result: &Result<T, Error>) {
+    match result {
+        Ok(_) => record_success(paths),
+        Err(error) => log_failure(paths, fs::write(paths.last_failure(), error.to_string())),
+    }
+}
+
+/// Records for the next report that the last update succeeded.
+pub fn record_success(paths: &WorkingCopyPaths) {
+    match fs::remove_file(paths.last_failure()) {
+        Err(error) if error.kind() == ErrorKind::NotFound => {}
+        removed => log_failure(paths, removed),
+    }
+}
+
+fn log_failure(paths: &WorkingCopyPaths, result: io::Result<()>) {
+    if let Err(error) = result {
+        tracing::debug!("{}: {error}", paths.last_failure().display());
+    }
+}
+
+/// Forgets why the last update failed and tells the server so, if nothing here is in the way of the newest
+/// revision any more. Otherwise `eccfg nodes` would list the conflict until the next update. If that update
+/// fails for another reason, it reports it.
+///
+/// # Errors
+/// [`Error::File`] or [`Error::Git`] if the working copy cannot be read.
+pub fn report_end_of_conflict(session: &Session) -> Result<(), Error> {
+    let working_copy = session.working_copy()?;
+    if working_copy.paths.last_failure().exists() && !is_hindered(&working_copy)? {
+        record_success(&working_copy.paths);
+        report_status(session, &working_copy)?;
+    }
+    Ok(())
+}
+
+fn is_hindered(working_copy: &WorkingCopy) -> Result<bool, Error> {
+    if working_copy.refuse_conflicts().is_err() {
+        return Ok(true);
+    }
+    let mut newest = Vec::new();
+    for checkout in &working_copy.checkouts {
+        newest.push(checkout.upstream().map_or_else(|| working_copy.head(checkout), Ok)?);
+    }
+    if RefusedRevision::of(&working_copy.paths, &newest, &[]).is_some() {
+        return Ok(true);
+    }
+    Ok(!working_copy.plan(&newest, MergeStrategy::Refuse)?.conflicts.is_empty())
+}

@@ -1,0 +1,437 @@
+//! Brings the working copy to the newest revision of a server, for all commands that do so: `eccfg pull`,
+//! `watch` and `rollback`.
+
+use std::env;
+use std::path::Path;
+
+use ecconfigd_client::{Remote, SubclusterHead, combine_small_packs};
+use ecconfigd_momentum::{AutoUpdate, ClusterBoot};
+use ecconfigd_worktree::{
+    GLOBAL, MergeStrategy, UpdateOutcome, UpdatedFiles, WorkingCopy, WorkingCopyLock,
+};
+use git2::Oid;
+
+use super::confirm::confirm_present;
+use super::drift::{restore_files, save_edits};
+use super::heads::{ServerRevisions, fetch_upstream, newest_heads};
+use super::restart::{self, Moment};
+use super::revert::{Acceptance, RefusedRevision, refuse};
+use super::state::{is_noted, note};
+use super::{hook, reload, report};
+use crate::Error;
+use crate::output::changes;
+use crate::session::Session;
+
+/// How to update the working copy.
+#[derive(Clone, Copy, Debug)]
+pub struct UpdateMode {
+    /// Whether no person has asked for the update. Then `autoupdate` in cluster.boot decides
+    /// whether it is done, the service account logs in, and nothing is printed if nothing is new.
+    pub is_automatic: bool,
+    /// Whether to do nothing if another eccfg is changing the working copy, instead of waiting for
+    /// it.
+    pub gives_way: bool,
+    /// What to do where local and new changes overlap.
+    pub strategy: MergeStrategy,
+    /// Whether a person wants an older revision than the node has, if no server has a newer one.
+    pub allows_older: bool,
+    /// Whether a person wants a revision to be tried again that the check has refused.
+    pub retries_refused: bool,
+}
+
+/// What an update has done.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum UpdateResult {
+    /// Nothing, because nothing was new.
+    UpToDate,
+    /// The files are those of the newest revision, and the mail server reads them.
+    Updated,
+    /// Nothing, because cluster.boot does not allow it now, or another eccfg is at work.
+    Postponed,
+}
+
+/// Updates the working copy to the revisions `heads`, which the server has just reported.
+///
+/// # Errors
+/// [`Error::Refused`] if a person has to decide something first, such as about a conflict;
+/// [`Error::Older`] if the node would go back; [`Error::Check`] or [`Error::RefusedBefore`] if the check
+/// refuses the files or has refused them; [`Error::Reload`] if the mail server does not reload;
+/// another [`Error`] for any other failure.
+pub fn update_to(
+    session: &Session,
+    mode: UpdateMode,
+    remote: &mut Remote,
+    heads: Vec<SubclusterHead>,
+) -> Result<UpdateResult, Error> {
+    match Update::prepare(session, mode)? {
+        Some(update) => update.run(remote, &mut working_copy_to_update(session)?, heads, false),
+        None => Ok(UpdateResult::Postponed),
+    }
+}
+
+/// An update of an existing working copy.
+pub struct Update<'a> {
+    /// What the command runs in.
+    pub session: &'a Session,
+    mode: UpdateMode,
+    boot: Option<ClusterBoot>,
+}
+
+impl<'a> Update<'a> {
+    /// Reads cluster.boot. Returns `None` if it forbids automatic updates and this would be one.
+    pub fn prepare(session: &'a Session, mode: UpdateMode) -> Result<Option<Self>, Error> {
+        let update = Self { session, mode, boot: session.cluster_boot()? };
+        if update.mode.is_automatic && update.autoupdate() == AutoUpdate::Never {
+            session.output.info("cluster.boot says autoupdate=false: nothing was done.");
+            return Ok(None);
+        }
+        Ok(Some(update))
+    }
+
+    fn autoupdate(&self) -> AutoUpdate {
+        self.boot.as_ref().map_or(AutoUpdate::Always, |boot| boot.autoupdate)
+    }
+
+    /// Whether the mail server has to read new files.
+    fn reloads(&self) -> bool {
+        self.boot.as_ref().is_none_or(|boot| boot.reload_config_on_update)
+    }
+
+    /// Updates the working copy to `heads`. It is locked only if it is not there yet, and
+    /// `working_copy` is then replaced by the locked one. `may_go_back` tells whether an older revision
+    /// than the node has is taken, too.
+    pub fn run(
+        &self,
+        remote: &mut Remote,
+        working_copy: &mut WorkingCopy,
+        heads: Vec<SubclusterHead>,
+        may_go_back: bool,
+    ) -> Result<UpdateResult, Error> {
+        let targets = ServerRevisions::new(working_copy, remote.address(), heads)?;
+        if self.mode.is_automatic
+            && let Err(error) = restore_files(self.session, working_copy, self.reloads())
+        {
+            self.session.output.warn(format_args!("a local change cannot be undone: {error}"));
+        }
+        let result = self.run_for(remote, working_copy, targets, may_go_back);
+        // Only now: a new revision does not wait for this.
+        if self.mode.is_automatic
+            && !result.as_ref().is_err_and(Error::is_of_one_server)
+            && let Err(error) = save_edits(self.session, remote, working_copy)
+        {
+            tracing::debug!("the local changes were not saved at the server: {error}");
+        }
+        result
+    }
+
+    fn run_for(
+        &self,
+        remote: &mut Remote,
+        working_copy: &mut WorkingCopy,
+        targets: ServerRevisions,
+        may_go_back: bool,
+    ) -> Result<UpdateResult, Error> {
+        if working_copy.is_at(&targets.commits)?
+            && !self.is_anything_pending(working_copy)
+            && !self.must_confirm(working_copy, &targets)?
+        {
+            report::record_success(&working_copy.paths);
+            self.print_up_to_date(&targets);
+            return Ok(UpdateResult::UpToDate);
+        }
+        let heads_before = working_copy.heads()?;
+        // After the exchange of the trees, the current directory has another path.
+        let directory = env::current_dir().ok();
+        let Some((lock, locked)) = self.session.lock_unless_busy(self.mode.gives_way)? else {
+            return Ok(UpdateResult::Postponed);
+        };
+        *working_copy = locked;
+        follow_cluster_boot(self.session, self.boot.as_ref(), working_copy)?;
+        let newest = self.newest_targets(remote, working_copy, &heads_before, targets);
+        let result = newest.and_then(|targets| {
+            let directory = directory.as_deref();
+            self.run_locked(&lock, remote, working_copy, &targets, directory, may_go_back)
+        });
+        report::record_result(&working_copy.paths, &result);
+        result
+    }
+
+    /// If another eccfg has updated the working copy since it was first read, it may have got newer
+    /// revisions than `targets`, and the server is asked again.
+    fn newest_targets(
+        &self,
+        remote: &mut Remote,
+        working_copy: &WorkingCopy,
+        heads_before: &[Option<Oid>],
+        targets: ServerRevisions,
+    ) -> Result<ServerRevisions, Error> {
+        if working_copy.heads()? == heads_before {
+            return Ok(targets);
+        }
+        let heads = newest_heads(self.session, remote, working_copy)?;
+        ServerRevisions::new(working_copy, remote.address(), heads)
+    }
+
+    /// Does what is needed to bring the locked working copy to `targets`: reload, fetch, check out.
+    fn run_locked(
+        &self,
+        lock: &WorkingCopyLock,
+        remote: &mut Remote,
+        working_copy: &mut WorkingCopy,
+        targets: &ServerRevisions,
+        directory: Option<&Path>,
+        may_go_back: bool,
+    ) -> Result<UpdateResult, Error> {
+        let is_at_targets = working_copy.is_at(&targets.commits)?;
+        if is_at_targets && !self.is_anything_pending(working_copy) {
+            self.print_up_to_date(targets);
+            let is_news = self.must_confirm(working_copy, targets)?
+                && confirm_present(self.session, working_copy)?;
+            return Ok(if is_news { UpdateResult::Updated } else { UpdateResult::UpToDate });
+        }
+        working_copy.refuse_conflicts()?;
+        if is_at_targets {
+            self.print_up_to_date(targets);
+            self.tell_mail_server(working_copy, self.is_reload_pending(working_copy))?;
+            return Ok(UpdateResult::Updated);
+        }
+        if let Some(refusal) =
+            RefusedRevision::of(&working_copy.paths, &targets.commits, &targets.attempts())
+            && !self.mode.retries_refused
+        {
+            self.tell_mail_server(working_copy, self.is_reload_pending(working_copy))?;
+            return Err(Error::RefusedBefore(refusal.message(&targets.heads)));
+        }
+        if self.mode.is_automatic
+            && self.autoupdate() == AutoUpdate::IfUnchanged
+            && !working_copy.tracked_changes()?.is_empty()
+        {
+            self.session
+                .output
+                .info("There are local changes, and cluster.boot says autoupdate=ifunchanged.");
+            return Ok(UpdateResult::Postponed);
+        }
+        let may_go_back = may_go_back || targets.is_withdrawn;
+        let warnings =
+            fetch_upstream(self.session, remote, working_copy, &targets.commits, may_go_back)?;
+        if targets.is_withdrawn {
+            note(working_copy, &working_copy.paths.withdrawn())?;
+            self.session.output.warn(
+                "the revision of this node was withdrawn, so it goes back: eccfg rollout tells why",
+            );
+        } else {
+            warnings.iter().for_each(|warning| self.session.output.warn(warning));
+        }
+        let result = self.check_out(lock, working_copy, targets, directory)?;
+        // Only now: the mail server need not wait for this.
+        for checkout in &working_copy.checkouts {
+            if let Err(error) = combine_small_packs(&checkout.repository) {
+                tracing::debug!("the packs of {} stay as they are: {error}", checkout.subcluster);
+            }
+        }
+        Ok(result)
+    }
+
+    /// Changes the files and makes the mail server read them.
+    fn check_out(
+        &self,
+        lock: &WorkingCopyLock,
+        working_copy: &mut WorkingCopy,
+        targets: &ServerRevisions,
+        directory: Option<&Path>,
+    ) -> Result<UpdateResult, Error> {
+        let output = self.session.output;
+        if self.is_reload_pending(working_copy)
+            && let Err(error) = reload::reload(self.session, &working_copy.paths)
+        {
+            // The new files may mend that, and a reload that fails after them is told.
+            tracing::debug!("the mail server does not take the earlier files: {error}");
+        }
+        let was_pending = self.is_reload_pending(working_copy);
+        let node = report::node_name(self.session)?.unwrap_or_default();
+        let had_directory = working_copy.exists(node.as_bytes());
+        let before: Vec<Oid> = working_copy.heads()?.into_iter().flatten().collect();
+        let was_confirmed = is_noted(working_copy, &working_copy.paths.confirmed())?;
+        let has_reloaded = self.reloads() && !was_pending;
+        let acceptance = Acceptance::prepare(self.session, working_copy, has_reloaded)?;
+        if self.reloads() {
+            reload::set_pending(&working_copy.paths)?;
+        }
+        let updated = acceptance.judging(|judges| {
+            working_copy.update(lock, &targets.commits, self.mode.strategy, judges)
+        })?;
+        let moment = Moment::now();
+        let was_read = match &updated {
+            UpdateOutcome::Rejected { why, .. } => {
+                matches!(why, ecconfigd_worktree::Error::Unconfirmed(_))
+            }
+            UpdateOutcome::Refused(_) => false,
+            UpdateOutcome::Updated(_) => true,
+        };
+        if !was_pending && !was_read {
+            reload::clear_pending(&working_copy.paths)?;
+        }
+        match updated {
+            UpdateOutcome::Rejected { why, set_aside } => {
+                if was_read {
+                    reload::reload_earlier_files(self.session, &working_copy.paths)?;
+                }
+                changes::print_set_aside(output, &set_aside);
+                Err(refuse(&working_copy.paths, targets, &why.into())?)
+            }
+            UpdateOutcome::Refused(conflicts) => {
+                changes::print_conflicts(output, &conflicts);
+                output.info(changes::BEFORE_CONFLICT);
+                Err(Error::Refused(
+                    "the working copy is as it was, because local changes overlap with new ones"
+                        .to_owned(),
+                ))
+            }
+            UpdateOutcome::Updated(updated) => {
+                for (checkout, commit) in working_copy.checkouts.iter().zip(&targets.commits) {
+                    checkout.set_upstream(*commit)?;
+                }
+                RefusedRevision::clear(&working_copy.paths)?;
+                let is_as_before = was_confirmed && updated.files.is_empty();
+                self.note_acceptance(working_copy, &acceptance, is_as_before)?;
+                hook::add_changes(self.session, &working_copy.paths, &updated)?;
+                changes::print_files(output, &updated);
+                if updated.conflicts.is_empty() {
+                    changes::print_revisions(output, &targets.heads);
+                }
+                let directory = directory.filter(|_| updated.is_new_tree);
+                changes::print_invalidated_directory(output, working_copy, directory);
+                let needs_reload = was_pending
+                    || self.reloads() && !updated.files.is_empty() && !acceptance.is_confirmed();
+                let finished = self.finish(working_copy, &updated, needs_reload);
+                // Only now: the mail server need not wait for this.
+                if !updated.files.is_empty() {
+                    let is_new = !had_directory && working_copy.exists(node.as_bytes());
+                    let new_directory = is_new.then_some(&*node);
+                    let (before, after) = (&before[..], &targets.commits[..]);
+                    let change = restart::Change { before, after, new_directory, moment };
+                    restart::tell_after_update(self.session, working_copy, &change);
+                }
+                finished.map(|()| UpdateResult::Updated)
+            }
+        }
+    }
+
+    /// Notes what is known of the new revisions for the reports. `is_as_before` tells that the mail server has confirmed
+    /// the same files before.
+    fn note_acceptance(
+        &self,
+        working_copy: &WorkingCopy,
+        acceptance: &Acceptance<'_>,
+        is_as_before: bool,
+    ) -> Result<(), Error> {
+        let paths = &working_copy.paths;
+        let notes = [
+            (acceptance.is_confirmed() || is_as_before, paths.confirmed()),
+            (self.reloads() && !acceptance.asks_mail_server(), paths.unjudged()),
+            (self.session.skips_waves.get(), paths.fetched_early()),
+        ];
+        for (_, file) in notes.iter().filter(|(is_so, _)| *is_so) {
+            note(working_copy, file)?;
+        }
+        Ok(())
+    }
+
+    /// Makes the mail server reload, unless there are conflict markers in its files.
+    fn finish(
+        &self,
+        working_copy: &WorkingCopy,
+        updated: &UpdatedFiles,
+        needs_reload: bool,
+    ) -> Result<(), Error> {
+        if !updated.conflicts.is_empty() {
+            changes::print_conflicts(self.session.output, &updated.conflicts);
+            self.session.output.info(changes::IN_CONFLICT);
+            return Err(Error::Refused(
+                "some files are in conflict, and the mail server was not told to reload".to_owned(),
+            ));
+        }
+        self.tell_mail_server(working_copy, needs_reload)
+    }
+
+    /// Makes the mail server reload if it has to, and then calls the hook.
+    fn tell_mail_server(
+        &self,
+        working_copy: &WorkingCopy,
+        needs_reload: bool,
+    ) -> Result<(), Error> {
+        match needs_reload {
+            true => reload::reload(self.session, &working_copy.paths)?,
+            false => reload::clear_pending(&working_copy.paths)?,
+        }
+        hook::run(self.session, &working_copy.paths)
+    }
+
+    /// Whether the mail server has to say something about the revisions that this node has: others wait for that.
+    fn must_confirm(
+        &self,
+        working_copy: &WorkingCopy,
+        targets: &ServerRevisions,
+    ) -> Result<bool, Error> {
+        Ok(self.reloads()
+            && targets.are_in_waves()
+            && (targets.are_watched() || !is_noted(working_copy, &working_copy.paths.confirmed())?))
+    }
+
+    fn is_anything_pending(&self, working_copy: &WorkingCopy) -> bool {
+        self.is_reload_pending(working_copy) || hook::is_pending(&working_copy.paths)
+    }
+
+    fn is_reload_pending(&self, working_copy: &WorkingCopy) -> bool {
+        self.reloads() && reload::is_pending(&working_copy.paths)
+    }
+
+    /// An automatic update prints nothing if nothing is new: a timer would print it every minute.
+    fn print_up_to_date(&self, targets: &ServerRevisions) {
+        if !self.mode.is_automatic {
+            changes::print_revisions(self.session.output, &targets.heads);
+        }
+    }
+}
+
+// The subcluster that `cluster_name` in cluster.boot names. When it is changed, the next update takes
+// the node there.
+
+/// Opens the working copy for an update to the subcluster that cluster.boot names, which may have been
+/// changed since the last one.
+///
+/// # Errors
+/// As [`Session::working_copy`], and [`Error::Refused`] if the node cannot change over by itself.
+pub fn working_copy_to_update(session: &Session) -> Result<WorkingCopy, Error> {
+    session.recover_update()?;
+    let mut working_copy = session.working_copy()?;
+    follow_cluster_boot(session, session.cluster_boot()?.as_ref(), &mut working_copy)?;
+    Ok(working_copy)
+}
+
+/// Makes the next update bring the files of the subcluster that cluster.boot names.
+///
+/// # Errors
+/// [`Error::Refused`] if the node cannot change over by itself.
+pub fn follow_cluster_boot(
+    session: &Session,
+    boot: Option<&ClusterBoot>,
+    working_copy: &mut WorkingCopy,
+) -> Result<(), Error> {
+    let current = &working_copy.checkouts[0].subcluster;
+    let Some(boot) = boot.filter(|boot| boot.cluster_name != *current) else { return Ok(()) };
+    // It says nothing about a working copy that a person has made elsewhere.
+    if !report::is_of_node(session, working_copy)? {
+        return Ok(());
+    }
+    if [current, &boot.cluster_name].into_iter().any(|name| name == GLOBAL) {
+        return Err(Error::Refused(format!(
+            "cluster.boot names the subcluster {}, but {} is of {current}: move it away and run eccfg \
+             bootstrap to change over",
+            boot.cluster_name,
+            working_copy.paths.tree.display()
+        )));
+    }
+    working_copy.move_to(&boot.cluster_name);
+    Ok(())
+}

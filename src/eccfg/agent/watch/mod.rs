@@ -1,0 +1,251 @@
+//! `eccfg watch`: updates the working copy as soon as the server has a new revision.
+//!
+//! The server keeps the request for the newest revision open until there is one. So nothing is done
+//! while nothing changes, and an update is then what `eccfg pull --auto` does. [`jitter`] spreads
+//! the requests of many nodes over time.
+
+mod jitter;
+
+use std::process::{self, exit};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use std::{io, thread};
+
+use ecconfigd_base::{files, print};
+use ecconfigd_client as client;
+use ecconfigd_client::{HeadsAnswer, Remote, SubclusterHead};
+use ecconfigd_worktree::MergeStrategy;
+use parking_lot::{Mutex, MutexGuard};
+use tokio::signal::unix::{SignalKind, signal};
+
+use self::jitter::{Delay, RetryDelays, at_least_half};
+use super::heads::poll_heads;
+use super::pull::pull;
+use super::update::{UpdateMode, UpdateResult, update_to, working_copy_to_update};
+use crate::Error;
+use crate::login::LoginAs;
+use crate::session::Session;
+
+/// How long the server may keep a request open. It would allow a little more.
+const MAX_WAIT: Duration = Duration::from_secs(290);
+/// The same while other nodes wait for what the mail server makes of a revision: it is asked each time.
+const WATCHED_WAIT: Duration = Duration::from_secs(20);
+/// After an update that was postponed or has failed, the next attempt is made after this time.
+const UPDATE_RETRY: Duration = Duration::from_secs(60);
+/// How often a server is asked that does not keep requests open.
+const POLL_INTERVAL: Duration = Duration::from_secs(60);
+/// When a server stops, its nodes connect to another one within this time, each at a random moment.
+const RECONNECT_SPREAD: Duration = Duration::from_secs(5);
+
+const MODE: UpdateMode = UpdateMode {
+    is_automatic: true,
+    gives_way: false,
+    strategy: MergeStrategy::Refuse,
+    allows_older: false,
+    retries_refused: false,
+};
+
+/// Runs until a signal ends the process, or until an error that does not go away by itself.
+pub fn run(session: &Session) -> Result<(), Error> {
+    let mut watch = Watch { session, shutdown: Shutdown::listen()?, current_error: None };
+    exit_on_replacement(session)?;
+    let mut retry_delays = RetryDelays::default();
+    loop {
+        let error = match watch.follow_server(&mut retry_delays) {
+            Err(Error::Older(_)) => watch.pull(),
+            Err(error) => Err(error),
+            Ok(never) => match never {},
+        };
+        match error {
+            Ok(()) => {}
+            Err(error) if is_transient(&error) => watch.print_error_once(&error),
+            // The service manager starts eccfg again, as root, which may repair the cause.
+            Err(error) => return Err(error),
+        }
+        retry_delays.next().sleep();
+    }
+}
+
+/// Exits if the directory with the working copy is replaced, for example by a late mount. The server would not
+/// report revisions again that this process has installed in the other one.
+fn exit_on_replacement(session: &Session) -> Result<(), Error> {
+    let directory = session.layout.etc();
+    let cause = "moved, unmounted or covered by a mount while eccfg watch was running";
+    let error = Error::file(&directory)(io::Error::other(cause));
+    let (message, code) = (format!("eccfg: {error}"), error.exit_code());
+    let exit = move || {
+        print::error(message);
+        process::exit(code.into());
+    };
+    match files::on_replacement(directory.clone(), exit) {
+        // The node has not been bootstrapped yet.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        watched => watched.map_err(Error::file(&directory)),
+    }
+}
+
+/// Whether another attempt may succeed although nobody does anything.
+fn is_transient(error: &Error) -> bool {
+    use client::Error::{Authentication, Local, UnknownNode};
+    !matches!(
+        error,
+        Error::File { .. }
+            | Error::Git(_)
+            | Error::Remote(Authentication(_) | Local(_) | UnknownNode(_))
+    )
+}
+
+enum Never {}
+
+struct Watch<'a> {
+    session: &'a Session,
+    shutdown: Shutdown,
+    /// The error that was printed last, until the server answers again.
+    current_error: Option<String>,
+}
+
+/// What the server has reported.
+#[derive(Default)]
+struct ServerState {
+    heads: Vec<SubclusterHead>,
+    etag: Option<String>,
+    /// Whether the working copy is not at these revisions yet.
+    is_update_due: bool,
+}
+
+impl Watch<'_> {
+    /// Connects to the first server that can serve this node, and asks it until that fails.
+    fn follow_server(&mut self, retry_delays: &mut RetryDelays) -> Result<Never, Error> {
+        self.session.recover_update()?;
+        let servers = self.session.servers(Some(&self.session.working_copy()?))?;
+        let mut state = ServerState::default();
+        let (mut remote, mut delay) =
+            self.session.ask_in_turn(&servers, LoginAs::Service, |remote| {
+                state = ServerState::default();
+                self.poll_and_update(remote, &mut state)
+            })?;
+        loop {
+            retry_delays.reset();
+            delay.sleep();
+            delay = self.poll_and_update(&mut remote, &mut state)?;
+        }
+    }
+
+    /// Asks for the newest revisions once, and updates the working copy to them. Returns how long
+    /// to wait before the next request.
+    fn poll_and_update(
+        &mut self,
+        remote: &mut Remote,
+        state: &mut ServerState,
+    ) -> Result<Delay, Error> {
+        let is_watched = state.heads.iter().any(|head| head.watched);
+        let wait = at_least_half(match state.is_update_due {
+            true => UPDATE_RETRY,
+            false if is_watched => WATCHED_WAIT,
+            false => MAX_WAIT,
+        });
+        let start = Instant::now();
+        let working_copy = working_copy_to_update(self.session)?;
+        let answer = poll_heads(self.session, remote, &working_copy, state.etag.as_deref(), wait)?;
+        drop(working_copy);
+        self.print_recovery(remote);
+        // A new member list ends the long poll, too.
+        let has_new_members = self.session.learn_members(remote);
+        let is_early = start.elapsed() < wait / 2 && !has_new_members;
+        let delay = match answer {
+            HeadsAnswer::Unchanged { is_closing: true } => {
+                return Ok(Delay::up_to(RECONNECT_SPREAD));
+            }
+            HeadsAnswer::Heads { heads, etag } if etag.is_none() || etag != state.etag => {
+                (state.heads, state.etag) = (heads, etag);
+                // Without an ETag the server cannot wait for a newer answer.
+                match state.etag {
+                    None => Delay::about(POLL_INTERVAL),
+                    Some(_) => Delay::none(),
+                }
+            }
+            _ if is_early => Delay::about(POLL_INTERVAL),
+            _ => Delay::none(),
+        };
+        state.is_update_due = self.update(remote, &state.heads)?;
+        Ok(delay)
+    }
+
+    /// Asks all servers once more, as each has an older revision than this node: if that is meant, the
+    /// node goes back.
+    fn pull(&self) -> Result<(), Error> {
+        let _postponed = self.shutdown.postpone();
+        pull(self.session, MODE)
+    }
+
+    /// Updates the working copy. Returns whether that has to be tried again.
+    fn update(&self, remote: &mut Remote, heads: &[SubclusterHead]) -> Result<bool, Error> {
+        let _postponed = self.shutdown.postpone();
+        match update_to(self.session, MODE, remote, heads.to_vec()) {
+            Ok(result) => Ok(result == UpdateResult::Postponed),
+            // A person has to decide, or the mail server has to recover. Both may happen at any
+            // time.
+            Err(error @ (Error::Refused(_) | Error::Reload(_))) => {
+                self.session.output.error(&error);
+                Ok(true)
+            }
+            // Nothing is due until there is a newer revision.
+            Err(error @ (Error::Check(_) | Error::Unconfirmed(_))) => {
+                self.session.output.error(&error);
+                Ok(false)
+            }
+            Err(Error::RefusedBefore(_)) => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Prints an error when it begins, and not again with every attempt.
+    fn print_error_once(&mut self, error: &Error) {
+        let error = error.to_string();
+        if self.current_error.as_ref() != Some(&error) {
+            self.session.output.error(&error);
+            self.current_error = Some(error);
+        }
+    }
+
+    fn print_recovery(&mut self, remote: &Remote) {
+        if self.current_error.take().is_some() {
+            self.session.output.info(format_args!("{} answers again.", remote.address()));
+        }
+    }
+}
+
+/// Waits for the signals on a thread of its own, and then exits the process with success.
+pub struct Shutdown(Arc<Mutex<()>>);
+
+impl Shutdown {
+    /// Starts to wait for the signals.
+    pub fn listen() -> Result<Self, Error> {
+        let failed = |error| Error::Refused(format!("cannot listen for signals: {error}"));
+        let busy = Arc::new(Mutex::new(()));
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build();
+        let runtime = runtime.map_err(failed)?;
+        let entered = runtime.enter();
+        let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
+        let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
+        drop(entered);
+        let watched = busy.clone();
+        let exit_on_signal = move || {
+            runtime.block_on(async {
+                tokio::select! {
+                    _ = terminate.recv() => {}
+                    _ = interrupt.recv() => {}
+                }
+            });
+            let _idle = watched.lock();
+            exit(0);
+        };
+        thread::Builder::new().name("signals".into()).spawn(exit_on_signal).map_err(failed)?;
+        Ok(Self(busy))
+    }
+
+    /// Keeps the process alive until the guard is dropped.
+    pub fn postpone(&self) -> MutexGuard<'_, ()> {
+        self.0.lock()
+    }
+}

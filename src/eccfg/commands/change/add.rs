@@ -1,0 +1,32 @@
+//! `eccfg add`: takes new files into the next commit.
+
+use std::path::PathBuf;
+
+use ecconfigd_base::print::printable;
+use ecconfigd_worktree::{FileStatus, LocalChange};
+
+use crate::Error;
+use crate::cli::args::AddOptions;
+use crate::cli::paths::resolve;
+use crate::cli::selection::selected_changes;
+use crate::session::Session;
+
+pub fn run(session: &Session, options: &AddOptions) -> Result<(), Error> {
+    let (lock, working_copy) = session.lock_working_copy()?;
+    let mut changes = selected_changes(&working_copy, &options.files)?;
+    let resolve = |file: &PathBuf| resolve(&working_copy, file);
+    let named: Vec<Vec<u8>> = options.files.iter().map(resolve).collect::<Result<_, _>>()?;
+    let is_named = |change: &LocalChange| named.contains(&working_copy.path_of(change));
+    changes.extend(working_copy.ignored_files()?.into_iter().filter(is_named));
+    changes.retain(|it| matches!(it.status, FileStatus::Unknown | FileStatus::Ignored));
+    for change in &changes {
+        working_copy.add(&lock, change)?;
+        let path = working_copy.path_of(change);
+        session.output.info(format_args!("A    {}", printable(&path)));
+    }
+    session.output.info(match changes.is_empty() {
+        true => "There is nothing new to add: eccfg commit takes changed files by itself.",
+        false => "eccfg commit sends them to the server.",
+    });
+    Ok(())
+}

@@ -1,0 +1,113 @@
+//! The source and the destination of `eccfg mv` and `eccfg cp`.
+
+use std::collections::BTreeSet;
+use std::ffi::OsStr;
+use std::fs;
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+
+use ecconfigd_base::print::printable;
+use ecconfigd_worktree::{FileStatus, GLOBAL, WorkingCopy};
+
+use crate::Error;
+use crate::cli::paths::{is_within, resolve};
+use crate::session::Session;
+
+/// Paths of the tree.
+pub struct Transfer {
+    pub from: Vec<u8>,
+    /// Nothing is there yet.
+    pub to: Vec<u8>,
+    /// The files of the source that are under version control.
+    pub tracked: Vec<Vec<u8>>,
+}
+
+impl Transfer {
+    pub fn check(
+        working_copy: &WorkingCopy,
+        source: &Path,
+        destination: &Path,
+    ) -> Result<Self, Error> {
+        let (from, mut to) = (resolve(working_copy, source)?, resolve(working_copy, destination)?);
+        let on_disk = |path: &[u8]| working_copy.paths.tree.join(OsStr::from_bytes(path));
+        if on_disk(&to).is_dir() && !on_disk(&to).is_symlink() {
+            let name = from.rsplit(|&byte| byte == b'/').next().unwrap_or_default();
+            to = if to.is_empty() { name.to_vec() } else { [&to[..], b"/", name].concat() };
+        }
+        let refuse =
+            |path: &[u8], why: &str| Err(Error::Refused(format!("{} {why}", printable(path))));
+        if !working_copy.exists(&from) {
+            return refuse(&from, "is not there: eccfg restore brings deleted files back");
+        }
+        if from == GLOBAL.as_bytes() && working_copy.checkouts.len() > 1 {
+            return refuse(
+                &from,
+                "is a repository of its own and cannot be renamed or copied: name the files in it",
+            );
+        }
+        if from.is_empty() || is_within(&to, &from) {
+            return refuse(&from, "cannot be put into itself");
+        }
+        if has_link_above(working_copy, &to) {
+            return refuse(&to, "is behind a symbolic link: name the directory itself");
+        }
+        if working_copy.exists(&to) {
+            return refuse(&to, "is there already: move it away first");
+        }
+        let mut tracked = working_copy.tracked_files()?;
+        let added = working_copy.changes()?.into_iter().filter(|it| it.status == FileStatus::Added);
+        tracked.extend(added.map(|change| working_copy.path_of(&change)));
+        tracked.retain(|file| is_within(file, &from));
+        Ok(Self { from, to, tracked })
+    }
+}
+
+/// Whether a directory above this path is a link, behind which nothing is committed.
+fn has_link_above(working_copy: &WorkingCopy, path: &[u8]) -> bool {
+    let above = Path::new(OsStr::from_bytes(path)).ancestors().skip(1);
+    above.into_iter().any(|directory| working_copy.paths.tree.join(directory).is_symlink())
+}
+
+pub fn mv(session: &Session, source: &Path, destination: &Path) -> Result<(), Error> {
+    let (lock, working_copy) = session.lock_working_copy()?;
+    let Transfer { from, to, tracked } = Transfer::check(&working_copy, source, destination)?;
+    let on_disk = |path: &[u8]| working_copy.paths.tree.join(OsStr::from_bytes(path));
+    let target = on_disk(&to);
+    let parent = target.parent().unwrap_or(&target);
+    fs::create_dir_all(parent).map_err(Error::file(parent))?;
+    fs::rename(on_disk(&from), &target).map_err(Error::file(&target))?;
+    working_copy.delete(&lock, &tracked)?;
+    for path in &tracked {
+        session.output.info(format_args!("D    {}", printable(path)));
+    }
+    // What nobody has committed before is moved along, and stays as unknown as it was.
+    let moved = |file: &Vec<u8>| [&to[..], &file[from.len()..]].concat();
+    let moved: BTreeSet<Vec<u8>> = tracked.iter().map(moved).collect();
+    for change in working_copy.changes()?.into_iter().chain(working_copy.ignored_files()?) {
+        let path = working_copy.path_of(&change);
+        let is_new = matches!(change.status, FileStatus::Unknown | FileStatus::Ignored);
+        if is_new && moved.contains(&path) {
+            working_copy.add(&lock, &change)?;
+            session.output.info(format_args!("A    {}", printable(&path)));
+        }
+    }
+    Ok(())
+}
+
+pub fn cp(session: &Session, source: &Path, destination: &Path) -> Result<(), Error> {
+    let (lock, working_copy) = session.lock_working_copy()?;
+    let Transfer { from, to, tracked } = Transfer::check(&working_copy, source, destination)?;
+    if tracked.is_empty() {
+        return Err(Error::Refused(format!(
+            "{} is not under version control: copy it with cp",
+            printable(&from)
+        )));
+    }
+    for file in tracked {
+        let copy = [&to[..], &file[from.len()..]].concat();
+        if working_copy.copy(&lock, &file, &copy)? {
+            session.output.info(format_args!("A    {}", printable(&copy)));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,135 @@
+//! `eccfg restore`: brings deleted and older files back, as local changes.
+
+use ecconfigd_base::print::printable;
+use ecconfigd_worktree::{FileStatus, WorkingCopy, WorkingCopyLock};
+
+use crate::Error;
+use crate::cli::args::RestoreOptions;
+use crate::cli::paths::{is_within, resolve_to_change};
+use crate::cli::selection::take_revisions;
+use crate::history::{History, Revision};
+use crate::session::Session;
+
+pub fn run(session: &Session, options: &RestoreOptions) -> Result<(), Error> {
+    let (lock, working_copy) = session.lock_working_copy()?;
+    let mut files = options.files.clone();
+    let revision = options.revision.clone().or_else(|| take_revisions(&working_copy, &mut files));
+    if files.is_empty() {
+        return Err(Error::Usage("name the files: eccfg restore REVISION FILE".to_owned()));
+    }
+    for file in &files {
+        let path = resolve_to_change(&working_copy, file)?;
+        let is_reverted =
+            revision.is_none() && revert_changes(session, &lock, &working_copy, &path)?;
+        if !is_reverted {
+            restore_version(session, &lock, &working_copy, &path, revision.as_deref())?;
+        }
+    }
+    Ok(())
+}
+
+/// Brings back what is gone at or below a path, and undoes the changes of a file that is named itself. Returns
+/// whether there was anything to do.
+fn revert_changes(
+    session: &Session,
+    lock: &WorkingCopyLock,
+    working_copy: &WorkingCopy,
+    path: &[u8],
+) -> Result<bool, Error> {
+    let mut changes = working_copy.changes()?;
+    changes.retain(|change| {
+        let changed = working_copy.path_of(change);
+        match change.status {
+            FileStatus::Unknown => false,
+            FileStatus::Missing | FileStatus::Deleted => is_within(&changed, path),
+            _ => changed == path,
+        }
+    });
+    for change in &changes {
+        working_copy.revert(lock, change)?;
+        session.output.info(format_args!("Reverted {}", printable(&working_copy.path_of(change))));
+    }
+    Ok(!changes.is_empty())
+}
+
+/// Writes the files at or below a path as they are at a revision, or at the last one that has them.
+fn restore_version(
+    session: &Session,
+    lock: &WorkingCopyLock,
+    working_copy: &WorkingCopy,
+    tree_path: &[u8],
+    revision: Option<&str>,
+) -> Result<(), Error> {
+    let (number, path) = working_copy.locate_index(tree_path);
+    let checkout = &working_copy.checkouts[number];
+    let history = History::of(working_copy, checkout)?;
+    let last = history.last_with(path, history.newest())?.ok_or_else(|| {
+        Error::Refused(format!(
+            "there is no {}, and no revision that this node knows has had it",
+            printable(tree_path)
+        ))
+    })?;
+    let last_number = last.number;
+    let revision = match revision {
+        Some(revision) => history.find(revision)?,
+        None => last,
+    };
+    let found = revision.number;
+    let mut files = checkout.files(Some(revision.commit.id()))?;
+    files.retain(|file, _| is_within(file, path));
+    if files.is_empty() {
+        let earlier = history.last_with(path, found)?;
+        let (which, number) = match earlier {
+            Some(earlier) => ("the last one before it", earlier.number),
+            None => ("the last revision", last_number),
+        };
+        return Err(Error::Refused(format!(
+            "there is no {0} in revision {found}; {which} that has it is {number}: eccfg restore -r {number} {0}",
+            printable(tree_path)
+        )));
+    }
+    refuse_unsaved_changes(working_copy, &history, tree_path)?;
+    let current = working_copy.current_files(number)?;
+    files.retain(|file, version| current.get(file) != Some(version));
+    for (file, version) in &files {
+        working_copy.put_version(lock, number, file, *version)?;
+        let status =
+            if current.contains_key(file) { FileStatus::Modified } else { FileStatus::Added };
+        let path = checkout.tree_path(file);
+        session.output.info(format_args!("{status}    {}", printable(&path)));
+    }
+    session.output.info(match files.is_empty() {
+        true => format!("{} is as in revision {found} already.", printable(tree_path)),
+        false => format!("This is of revision {found}: eccfg commit sends it to all nodes."),
+    });
+    if let Some(Revision { number, .. }) = history.deleted_before(path, &revision)? {
+        session.output.hint(format_args!(
+            "Another {0} was deleted after revision {number}. To restore that one: eccfg restore -r {number} {0}",
+            printable(tree_path)
+        ));
+    }
+    Ok(())
+}
+
+/// Refuses to replace what no revision has.
+fn refuse_unsaved_changes(
+    working_copy: &WorkingCopy,
+    history: &History<'_>,
+    path: &[u8],
+) -> Result<(), Error> {
+    for change in working_copy.changes()?.into_iter().chain(working_copy.ignored_files()?) {
+        let changed = working_copy.path_of(&change);
+        let is_lost = is_within(&changed, path)
+            && match working_copy.store(&change)? {
+                Some(version) => !history.has_version(&change.path, version.id)?,
+                None => false,
+            };
+        if is_lost {
+            return Err(Error::Refused(format!(
+                "{} has changes that no revision has: commit or revert them first",
+                printable(&changed)
+            )));
+        }
+    }
+    Ok(())
+}

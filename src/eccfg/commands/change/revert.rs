@@ -1,0 +1,60 @@
+//! `eccfg revert`: undoes local changes.
+
+use std::path::PathBuf;
+
+use ecconfigd_base::print::printable;
+use ecconfigd_worktree::{FileStatus, WorkingCopy};
+
+use crate::Error;
+use crate::cli::paths::{resolve, resolve_to_change};
+use crate::cli::selection::selected_changes;
+use crate::history::is_revision;
+use crate::session::Session;
+
+pub fn run(session: &Session, files: &[PathBuf]) -> Result<(), Error> {
+    let (lock, working_copy) = session.lock_working_copy()?;
+    let changes = selected_changes(&working_copy, files);
+    let mut changes = changes.map_err(|error| with_advice(error, files))?;
+    files.iter().try_for_each(|file| resolve_to_change(&working_copy, file).map(drop))?;
+    refuse_untracked(&working_copy, files)?;
+    // In a directory, unknown files are left alone: there is no earlier version of them.
+    changes.retain(|change| change.status != FileStatus::Unknown);
+    if changes.is_empty() {
+        session.output.info("Nothing to revert");
+    }
+    for change in changes {
+        working_copy.revert(&lock, &change)?;
+        let path = working_copy.path_of(&change);
+        session.output.info(format_args!("Reverted {}", printable(&path)));
+    }
+    Ok(())
+}
+
+/// Git's command of this name takes a revision: whoever gives one is told the command for that.
+fn with_advice(error: Error, files: &[PathBuf]) -> Error {
+    let mut names = files.iter().filter_map(|file| file.to_str());
+    match (error, names.find(|name| is_revision(name))) {
+        (Error::Refused(text), Some(revision)) => Error::Refused(format!(
+            "{text}; to undo that revision: eccfg revert-revision {revision}"
+        )),
+        (error, _) => error,
+    }
+}
+
+/// Refuses files that were never committed: whoever names one expects something to happen.
+fn refuse_untracked(working_copy: &WorkingCopy, files: &[PathBuf]) -> Result<(), Error> {
+    let mut untracked = working_copy.changes()?;
+    untracked.retain(|change| change.status == FileStatus::Unknown);
+    untracked.extend(working_copy.ignored_files()?);
+    for file in files {
+        let path = resolve(working_copy, file)?;
+        if untracked.iter().any(|change| working_copy.path_of(change) == path) {
+            return Err(Error::Refused(format!(
+                "nothing was reverted, because {} was never committed, so there is no earlier version; to \
+                 delete it, use rm",
+                printable(&path)
+            )));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,34 @@
+//! `eccfg cat`: prints a file as it is at a revision.
+
+use std::path::Path;
+
+use ecconfigd_base::print::printable;
+
+use crate::Error;
+use crate::cli::paths::resolve;
+use crate::cli::selection::split_revision;
+use crate::history::History;
+use crate::session::Session;
+
+pub fn run(session: &Session, revision: Option<&str>, file: &Path) -> Result<(), Error> {
+    let working_copy = session.working_copy()?;
+    let mut tree_path = resolve(&working_copy, file)?;
+    let mut revision = revision;
+    if let Some((named, path)) = split_revision(file).filter(|_| !working_copy.exists(&tree_path)) {
+        tree_path = resolve(&working_copy, path)?;
+        revision = revision.or(Some(named));
+    }
+    let (checkout, path) = working_copy.locate(&tree_path);
+    let commit = match revision {
+        Some(text) => History::of(&working_copy, checkout)?.find(text)?.commit.id(),
+        None => working_copy.head(checkout)?,
+    };
+    let files = checkout.files(Some(commit))?;
+    let version = files.get(path).ok_or_else(|| {
+        let revision =
+            revision.map_or("the working copy's revision".to_owned(), |r| format!("revision {r}"));
+        Error::Refused(format!("there is no file {} in {revision}", printable(&tree_path)))
+    })?;
+    let blob = checkout.repository.find_blob(version.id)?;
+    session.output.print_bytes(blob.content())
+}

@@ -1,0 +1,144 @@
+//! `eccfg check`: finds mistakes in the configuration before others get it.
+
+use std::collections::BTreeMap;
+use std::env;
+use std::io::stdout;
+use std::path::Path;
+
+use ecconfigd_validation::{Report, ReportFormat, counted};
+use ecconfigd_worktree::{WorkingCopy, WorkingCopyPaths};
+
+use crate::Error;
+use crate::cli::args::CheckOptions;
+use crate::cli::caller_files::CallerFiles;
+use crate::cli::paths::{is_within, resolve};
+use crate::output::colours::Colours;
+use crate::session::Session;
+use crate::validate::{Comparison, GitClone, judge_file};
+
+/// The git clone that `--wc` names, or that the caller's shell stands in. On a node, that must be a clone of a
+/// subcluster: others have nothing to do with the configuration.
+pub fn clone_of_caller(session: &Session) -> Option<GitClone> {
+    let named = session.options.working_copy.clone();
+    let is_named = named.is_some();
+    let clone = GitClone::around(&named.or_else(|| env::current_dir().ok())?)?;
+    let is_of_node = |paths: WorkingCopyPaths| paths.are_of_node();
+    let is_meant =
+        is_named || clone.subcluster().is_some() || !session.paths().is_ok_and(is_of_node);
+    (is_meant && !WorkingCopyPaths::of(&clone.root).is_ok_and(is_of_node)).then_some(clone)
+}
+
+/// Checks a clone.
+pub fn run_in_clone(
+    session: &Session,
+    options: &CheckOptions,
+    files: &CallerFiles,
+    clone: &GitClone,
+) -> Result<(), Error> {
+    let selection = Selection::new(options, files, b"", |file| clone.locate(file))?;
+    check(session, options, &selection, Some(&clone.compare()?))
+}
+
+/// Checks the working copy of this node.
+pub fn run(session: &Session, options: &CheckOptions, files: &CallerFiles) -> Result<(), Error> {
+    let are_readable = !options.files.is_empty() && files.checked.len() == options.files.len();
+    if are_readable && !WorkingCopy::exists_at(&session.paths()?)? {
+        let selection = Selection::new(options, files, b"", |_| None)?;
+        return check(session, options, &selection, None);
+    }
+    let working_copy = session.working_copy()?;
+    for checkout in &working_copy.checkouts {
+        checkout.keep_new_objects_in_memory()?;
+    }
+    let selection = Selection::new(options, files, &working_copy.paths.scope, |file| {
+        resolve(&working_copy, file).ok().filter(|path| working_copy.exists(path))
+    })?;
+    let comparison = Comparison::of_changes(&working_copy, &working_copy.changes()?)?;
+    check(session, options, &selection, Some(&comparison))
+}
+
+/// What the command line names.
+struct Selection<'f> {
+    /// Files and directories of the working copy. The empty path stands for all.
+    within: Vec<Vec<u8>>,
+    /// Files that are elsewhere, by name.
+    elsewhere: BTreeMap<String, &'f [u8]>,
+}
+
+impl<'f> Selection<'f> {
+    /// `locate` returns the path of a file in the working copy; `None` if it is not there. Without files, all in
+    /// the directory `scope` is meant.
+    fn new(
+        options: &CheckOptions,
+        files: &'f CallerFiles,
+        scope: &[u8],
+        locate: impl Fn(&Path) -> Option<Vec<u8>>,
+    ) -> Result<Self, Error> {
+        let mut selection = Self { within: Vec::new(), elsewhere: BTreeMap::new() };
+        if options.files.is_empty() {
+            selection.within.push(scope.to_vec());
+        }
+        for file in &options.files {
+            if let Some(path) = locate(file) {
+                selection.within.push(path);
+            } else if let Some(content) = files.checked.get(file) {
+                selection.elsewhere.insert(file.display().to_string(), content);
+            } else {
+                let name = file.display();
+                return Err(Error::Refused(format!("there is no {name} that can be read")));
+            }
+        }
+        Ok(selection)
+    }
+
+    fn has(&self, path: &str) -> bool {
+        self.within.iter().any(|within| is_within(path.as_bytes(), within))
+    }
+}
+
+fn check(
+    session: &Session,
+    options: &CheckOptions,
+    selection: &Selection<'_>,
+    comparison: Option<&Comparison<'_>>,
+) -> Result<(), Error> {
+    let is_of_change = !options.all && options.files.is_empty();
+    let mut report = match comparison {
+        Some(comparison) if is_of_change => comparison.judge_change()?,
+        Some(comparison) if !selection.within.is_empty() => comparison.judge_all()?,
+        _ => Report::default(),
+    };
+    report.diagnostics.retain(|found| selection.has(&found.file));
+    for (name, content) in &selection.elsewhere {
+        report.diagnostics.extend(judge_file(name, content).diagnostics);
+    }
+    let content = |file: &str| match selection.elsewhere.get(file) {
+        Some(content) => Some(content.to_vec()),
+        None => comparison?.content(file),
+    };
+    let text = options.format.show(&report, &content, Colours::look(&stdout()));
+    session.output.print_bytes(text.as_bytes())?;
+    if report.diagnostics.is_empty() && options.format == ReportFormat::Human {
+        let of_working_copy =
+            comparison.into_iter().flat_map(|all| all.checked_files(is_of_change));
+        let count = of_working_copy.filter(|path| selection.has(path)).count();
+        session.output.info(nothing_found(count + selection.elsewhere.len(), is_of_change));
+    }
+    match report.has_errors() {
+        false => Ok(()),
+        true => Err(Error::Invalid(
+            "the configuration has errors: the mail server cannot read it as it is".to_owned(),
+        )),
+    }
+}
+
+fn nothing_found(count: usize, is_of_change: bool) -> String {
+    match (count, is_of_change) {
+        (0, true) => {
+            "No configuration file was changed here: eccfg check --all checks all.".to_owned()
+        }
+        (0, false) => "None of these files can be checked.".to_owned(),
+        (_, true) => format!("No mistakes in {}.", counted(count, "changed file")),
+        (_, false) => format!("No mistakes in {}.", counted(count, "file")),
+    }
+}

@@ -1,0 +1,176 @@
+//! `eccfg diff`: shows the local changes as `git diff HEAD` does, what differs between revisions, or what
+//! the server has beyond this node.
+
+use std::path::PathBuf;
+
+use ecconfigd_base::print::printable;
+use ecconfigd_worktree::{Checkout, TreeFiles, WorkingCopy};
+use git2::Oid;
+
+use crate::Error;
+use crate::agent::heads::fetch_newest;
+use crate::cli::args::DiffOptions;
+use crate::cli::paths::{is_within, resolve};
+use crate::cli::selection::take_revisions;
+use crate::history::{History, RevisionRange};
+use crate::login::LoginAs;
+use crate::output::patch::{PatchForm, PatchStyle};
+use crate::session::Session;
+
+pub fn run(session: &Session, options: DiffOptions) -> Result<(), Error> {
+    let form = match options {
+        DiffOptions { stat: true, .. } => PatchForm::Counts,
+        DiffOptions { name_status: true, .. } => PatchForm::Names,
+        _ => PatchForm::Lines,
+    };
+    let style = PatchStyle { colours: session.output.colours, form };
+    // This is how users of Subversion ask for what the server has.
+    let is_of_server = options.server || options.revision == ["BASE:HEAD"];
+    // Their HEAD is that of the server. git's is written without `-r`.
+    if !is_of_server
+        && options.revision.iter().chain(&options.change).any(|text| text.contains("HEAD"))
+        && let Err(error) = fetch_head(session)
+    {
+        session
+            .output
+            .warn(format_args!("HEAD is the newest revision that this node knows of: {error}"));
+    }
+    let patch = match is_of_server {
+        true => diff_with_server(session, &options.files, style)?,
+        false => diff_here(session, options, style)?,
+    };
+    session.show_pages()?;
+    session.output.print_bytes(&patch)
+}
+
+fn fetch_head(session: &Session) -> Result<Vec<Oid>, Error> {
+    let (_lock, working_copy) = session.lock_working_copy()?;
+    let mut remote = session.connect(&working_copy, &working_copy.checkouts[0], LoginAs::Reader)?;
+    fetch_newest(session, &mut remote, &working_copy)
+}
+
+/// Compares what this node has.
+fn diff_here(session: &Session, options: DiffOptions, style: PatchStyle) -> Result<Vec<u8>, Error> {
+    let working_copy = session.working_copy()?;
+    let mut files = options.files;
+    let range = match options.revision.is_empty() {
+        true => take_revisions(&working_copy, &mut files),
+        false => Some(options.revision.join(":")),
+    };
+    let selection = Selection::new(&working_copy, &files)?;
+    let mut differences = Vec::new();
+    if range.is_none() && options.change.is_none() {
+        for (number, checkout) in working_copy.checkouts.iter().enumerate() {
+            checkout.keep_new_objects_in_memory()?;
+            let before = checkout.files(Some(working_copy.head(checkout)?))?;
+            differences.push((checkout, before, working_copy.current_files(number)?));
+        }
+    } else {
+        let number = selection.only_checkout()?;
+        let checkout = &working_copy.checkouts[number];
+        checkout.keep_new_objects_in_memory()?;
+        let history = History::of(&working_copy, checkout)?;
+        let files_at =
+            |text| Ok::<_, Error>(checkout.files(Some(history.find(text)?.commit.id()))?);
+        let (before, after) = match (options.change, range.as_deref().map(RevisionRange::parse)) {
+            (Some(change), _) => {
+                let commit = history.find(&change)?.commit;
+                (checkout.files(commit.parent_id(0).ok())?, checkout.files(Some(commit.id()))?)
+            }
+            (None, Some(RevisionRange { from, to: Some(to), .. })) => {
+                (files_at(from)?, files_at(to)?)
+            }
+            (None, range) => {
+                let from = range.map_or("BASE", |range| range.from);
+                (files_at(from)?, working_copy.current_files(number)?)
+            }
+        };
+        differences.push((checkout, before, after));
+    }
+    selection.patch(differences, style)
+}
+
+/// Shows what leads from the revisions that are checked out to the newest of the server.
+fn diff_with_server(
+    session: &Session,
+    files: &[PathBuf],
+    style: PatchStyle,
+) -> Result<Vec<u8>, Error> {
+    // What the server has is fetched into the repositories.
+    let (_lock, working_copy) = session.lock_working_copy()?;
+    let selection = Selection::new(&working_copy, files)?;
+    let mut remote = session.connect(&working_copy, &working_copy.checkouts[0], LoginAs::Reader)?;
+    let newest = fetch_newest(session, &mut remote, &working_copy)?;
+    let mut differences = Vec::new();
+    for (checkout, newest) in working_copy.checkouts.iter().zip(newest) {
+        checkout.keep_new_objects_in_memory()?;
+        let before = checkout.files(Some(working_copy.head(checkout)?))?;
+        differences.push((checkout, before, checkout.files(Some(newest))?));
+    }
+    selection.patch(differences, style)
+}
+
+/// The files that the command line names.
+struct Selection<'w> {
+    working_copy: &'w WorkingCopy,
+    /// Their paths in the whole tree. The empty path stands for all files.
+    paths: Vec<Vec<u8>>,
+}
+
+impl<'w> Selection<'w> {
+    fn new(working_copy: &'w WorkingCopy, files: &[PathBuf]) -> Result<Self, Error> {
+        let mut paths: Vec<Vec<u8>> =
+            files.iter().map(|file| resolve(working_copy, file)).collect::<Result<_, _>>()?;
+        if paths.is_empty() {
+            paths.push(working_copy.paths.scope.clone());
+        }
+        Ok(Self { working_copy, paths })
+    }
+
+    /// The checkout that all of the files lie in.
+    fn only_checkout(&self) -> Result<usize, Error> {
+        let number = self.working_copy.locate_index(&self.paths[0]).0;
+        match self.paths.iter().all(|path| self.working_copy.locate_index(path).0 == number) {
+            true => Ok(number),
+            false => Err(Error::Usage(
+                "global has revisions of its own: compare its files by themselves".to_owned(),
+            )),
+        }
+    }
+
+    /// The patch from the first to the second files of each checkout, as far as they are selected.
+    fn patch(
+        &self,
+        mut differences: Vec<(&Checkout, TreeFiles, TreeFiles)>,
+        style: PatchStyle,
+    ) -> Result<Vec<u8>, Error> {
+        for path in &self.paths {
+            let is_there = |checkout: &Checkout, files: &TreeFiles| {
+                files.keys().any(|file| is_within(&checkout.tree_path(file), path))
+            };
+            let mut all = differences.iter();
+            let is_known = path.is_empty()
+                || self.working_copy.exists(path)
+                || all.any(|(checkout, before, after)| {
+                    is_there(checkout, before) || is_there(checkout, after)
+                });
+            if !is_known {
+                return Err(Error::Refused(format!(
+                    "there is no {}, neither here nor in what is compared",
+                    printable(path)
+                )));
+            }
+        }
+        let mut patch = Vec::new();
+        for (checkout, before, after) in &mut differences {
+            let is_selected = |file: &Vec<u8>| {
+                let file = checkout.tree_path(file);
+                self.paths.iter().any(|path| is_within(&file, path))
+            };
+            before.retain(|file, _| is_selected(file));
+            after.retain(|file, _| is_selected(file));
+            patch.extend(style.between_files(checkout, before, after)?);
+        }
+        Ok(patch)
+    }
+}

@@ -1,0 +1,43 @@
+//! `eccfg info`: prints the lines that Subversion prints, for scripts that read them.
+
+use std::fmt::Display;
+
+use ecconfigd_worktree::{Checkout, WorkingCopy, revisions};
+use git2::{Commit, Oid};
+
+use crate::Error;
+use crate::history::{decode, format_time};
+use crate::session::Session;
+
+pub fn run(session: &Session) -> Result<(), Error> {
+    let working_copy = session.working_copy()?;
+    let checkout = &working_copy.checkouts[0];
+    let origin = checkout.origin()?;
+    let print = |name: &str, value: &dyn Display| {
+        session.output.print(format_args!("{name}: {value}"));
+    };
+    print("Path", &working_copy.paths.tree.display());
+    print("Subcluster", &checkout.subcluster);
+    print("URL", &format_args!("{origin}/boot"));
+    print("Repository Root", &origin);
+    let revisions = revisions(&checkout.repository, server_revision(&working_copy, checkout)?)?;
+    let oldest = revisions.last().expect("the list holds the newest revision at least");
+    print("Repository UUID", &oldest);
+    print("Revision", &revisions.len());
+    let commit: Commit<'_> = checkout.repository.find_commit(revisions[0])?;
+    print("Last Changed Author", &decode(&commit, commit.author().name_bytes()));
+    print("Last Changed Rev", &revisions.len());
+    print("Last Changed Date", &format_time(commit.time()));
+    print("Commit", &revisions[0]);
+    Ok(())
+}
+
+/// The revision that is checked out. If others have committed at the same time as this node, the
+/// node has a commit of its own on top of it, which the server does not know.
+fn server_revision(working_copy: &WorkingCopy, checkout: &Checkout) -> Result<Oid, Error> {
+    let head = working_copy.head(checkout)?;
+    let Some(newest) = checkout.upstream() else { return Ok(head) };
+    let at_server = revisions(&checkout.repository, newest)?;
+    let here = revisions(&checkout.repository, head)?;
+    Ok(here.into_iter().find(|id| at_server.contains(id)).unwrap_or(head))
+}

@@ -1,0 +1,115 @@
+//! `eccfg log`: shows the revisions, the newest first.
+
+mod revision_text;
+mod selection;
+
+use ecconfigd_base::print::printable_list;
+use ecconfigd_validation::{CommitRules, SETTINGS_FILE};
+use ecconfigd_worktree::Checkout;
+use serde_json::Value;
+
+use self::revision_text::{RevisionText, SEPARATOR};
+use self::selection::{SelectedRevision, select};
+use crate::Error;
+use crate::cli::args::{LogOptions, OutputFormat};
+use crate::cli::paths::resolve;
+use crate::cli::selection::{split_revision, take_revisions};
+use crate::connection::best_effort::subcluster_at_server;
+use crate::history::History;
+use crate::session::Session;
+
+pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
+    let working_copy = session.working_copy()?;
+    if let Some(range) = take_revisions(&working_copy, &mut options.files) {
+        // One revision stands for itself and all before it, as with git.
+        let is_range = range.contains(':') || range.contains("..");
+        options.revision = Some(if is_range { range } else { format!("{range}:1") });
+    }
+    if let [file] = &options.files[..]
+        && let Some((revision, path)) = split_revision(file)
+        && !resolve(&working_copy, file).is_ok_and(|path| working_copy.exists(&path))
+    {
+        return Err(Error::Usage(format!(
+            "eccfg cat -r {revision} {} prints the file as it was",
+            path.display()
+        )));
+    }
+    let files = options.files.iter().map(|file| resolve(&working_copy, file));
+    let mut paths: Vec<Vec<u8>> = files.collect::<Result<_, _>>()?;
+    if paths.is_empty() {
+        paths.push(working_copy.paths.scope.clone());
+    }
+    let (number, _) = working_copy.locate_index(&paths[0]);
+    if paths.iter().any(|path| working_copy.locate_index(path).0 != number) {
+        return Err(Error::Usage(
+            "global has revisions of its own: look at its files by themselves".to_owned(),
+        ));
+    }
+    let checkout = &working_copy.checkouts[number];
+    let history = History::of(&working_copy, checkout)?;
+    let in_checkout: Vec<&[u8]> = paths.iter().map(|path| working_copy.locate(path).1).collect();
+    let selected = select(&history, checkout, &options, &in_checkout)?;
+    if selected.is_empty() && options.number != Some(0) {
+        let paths = printable_list(paths.iter().map(Vec::as_slice));
+        return Err(Error::Refused(match options.is_limited() || paths.is_empty() {
+            true => "no revision that this node knows is like that".to_owned(),
+            false => format!("no revision knows {paths}"),
+        }));
+    }
+    let commits =
+        selected.iter().map(|revision| Ok(history.revision(revision.number)?.commit.id()));
+    let commits = commits.collect::<Result<_, Error>>()?;
+    let at_server = subcluster_at_server(session, &working_copy, &checkout.subcluster, commits);
+    let (newest, pushed_by, forced) =
+        at_server.map(|head| (head.revision, head.pushed_by, head.forced)).unwrap_or_default();
+    let (options, pushed_by, forced) = (&options, &pushed_by, &forced);
+    let settings = working_copy.committed(SETTINGS_FILE.as_bytes()).unwrap_or_default();
+    let rules = &CommitRules::read(&settings, &checkout.subcluster);
+    let text = RevisionText { checkout, session, options, pushed_by, forced, rules };
+    if options.format == OutputFormat::Json {
+        let revisions = selected.iter().map(|revision| text.json(&history, revision));
+        session.output.print_json(&revisions.collect::<Result<Value, Error>>()?);
+        return Ok(());
+    }
+    let newest = newest.filter(|_| options.revision.is_none());
+    session.show_pages()?;
+    let newer = newest.and_then(|newest| newer_at_server(newest, checkout, &history));
+    newer.into_iter().for_each(|hint| session.output.hint(hint));
+    print(&text, &history, &selected)
+}
+
+fn print(
+    text: &RevisionText<'_>,
+    history: &History<'_>,
+    selected: &[SelectedRevision],
+) -> Result<(), Error> {
+    let RevisionText { checkout, session, options, .. } = text;
+    for revision in selected {
+        if !session.output.print_part(&text.text(history, revision)?)? {
+            return Ok(());
+        }
+    }
+    if !options.oneline {
+        session.output.print(SEPARATOR);
+    }
+    if checkout.repository.is_shallow() && selected.iter().any(|revision| revision.number == 1) {
+        session.output.hint(
+            "The history of this node begins here, and the numbers count from here: the server has \
+             older revisions.",
+        );
+    }
+    Ok(())
+}
+
+/// Says what the server, whose newest revision is `there`, has beyond the history of this node.
+fn newer_at_server(there: u64, checkout: &Checkout, history: &History<'_>) -> Option<String> {
+    let here = history.newest();
+    let there = usize::try_from(there).ok()?;
+    let count = there.checked_sub(here).filter(|count| *count > 0)?;
+    let revisions = if count == 1 { "revision" } else { "revisions" };
+    Some(format!(
+        "This node knows {} up to revision {here}; the server has {count} {revisions} more: eccfg diff \
+         --server shows the difference, eccfg pull brings it here",
+        checkout.subcluster
+    ))
+}

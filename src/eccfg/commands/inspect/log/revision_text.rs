@@ -1,0 +1,139 @@
+//! What the log shows of a revision.
+
+use std::collections::BTreeMap;
+
+use ecconfigd_base::print::printable;
+use ecconfigd_git::commit_signature::CommitSignature;
+use ecconfigd_validation::CommitRules;
+use ecconfigd_worktree::Checkout;
+use git2::Commit;
+use serde_json::{Value, json};
+
+use super::SelectedRevision;
+use crate::Error;
+use crate::cli::args::LogOptions;
+use crate::history::{ChangedPath, History, changed_paths, decode, format_time, with_account};
+use crate::output::colours::Ink;
+use crate::output::patch::{PatchForm, PatchStyle};
+use crate::session::Session;
+
+/// Stands between revisions, as with Subversion.
+pub const SEPARATOR: &str =
+    "------------------------------------------------------------------------";
+
+/// Writes revisions of a checkout as the options say.
+pub struct RevisionText<'a> {
+    pub checkout: &'a Checkout,
+    pub session: &'a Session,
+    pub options: &'a LogOptions,
+    /// By commit, the accounts that pushed revisions of other authors.
+    pub pushed_by: &'a BTreeMap<String, String>,
+    /// By commit, why revisions went live although they were invalid.
+    pub forced: &'a BTreeMap<String, String>,
+    /// Whose keys are known.
+    pub rules: &'a CommitRules,
+}
+
+impl RevisionText<'_> {
+    /// The revision for people.
+    pub fn text(
+        &self,
+        history: &History<'_>,
+        revision: &SelectedRevision,
+    ) -> Result<Vec<u8>, Error> {
+        let commit = history.revision(revision.number)?.commit;
+        let (number, id) = (revision.number, commit.id().to_string());
+        let author = decode(&commit, commit.author().name_bytes());
+        let author = with_account(&author, self.pushed_by.get(&id));
+        let (author, time) = (printable(author.as_bytes()), format_time(commit.time()));
+        let message = decode(&commit, commit.message_bytes());
+        let mut lines = message.trim_end().lines().map(|line| printable(line.as_bytes()));
+        let mut text = Vec::new();
+        let colours = self.session.output.colours;
+        if self.options.oneline {
+            let date = time.split(' ').next().unwrap_or_default();
+            colours.paint(Ink::Revision, format!("r{number} {id:.7}").as_bytes(), &mut text);
+            let subject = lines.next().map(|line| line.to_string()).unwrap_or_default();
+            text.extend(format!(" {date} {author}: {subject}\n").bytes());
+            if self.options.verbose {
+                text.extend(self.changed_files(&commit)?.bytes());
+            }
+        } else {
+            text.extend(format!("{SEPARATOR}\n").bytes());
+            let heading = format!("r{number} | {author} | {time} | {id:.7}\n");
+            colours.paint(Ink::Revision, heading.as_bytes(), &mut text);
+            if let Some(reason) = self.forced.get(&id) {
+                let reason = printable(reason.as_bytes());
+                text.extend(format!("Live although invalid: {reason}\n").bytes());
+            }
+            if let Some(signature) = self.signature(&commit) {
+                text.extend(format!("Signature: {}\n", printable(signature.as_bytes())).bytes());
+            }
+            text.extend(format!("Changed paths:\n{}\n", self.changed_files(&commit)?).bytes());
+            lines.for_each(|line| text.extend(format!("{line}\n").bytes()));
+        }
+        if self.options.patch || self.options.stat {
+            text.push(b'\n');
+            text.extend(self.patch(&commit, &revision.paths)?);
+        }
+        Ok(text)
+    }
+
+    /// Who has signed a commit, if anybody has.
+    fn signature(&self, commit: &Commit<'_>) -> Option<String> {
+        self.rules.describe(&CommitSignature::of(&self.checkout.repository, commit.id()))
+    }
+
+    /// One line for each changed file.
+    fn changed_files(&self, commit: &Commit<'_>) -> Result<String, Error> {
+        let line = |ChangedPath { status, path, renamed_from }: &ChangedPath| {
+            let path = self.checkout.tree_path(path);
+            let from = renamed_from.as_ref().map(|from| self.checkout.tree_path(from));
+            let from = from.map(|from| format!(" (from {})", printable(&from)));
+            format!("   {status} {}{}\n", printable(&path), from.unwrap_or_default())
+        };
+        Ok(changed_paths(&self.checkout.repository, commit)?.iter().map(line).collect())
+    }
+
+    /// What the commit changed in these files.
+    fn patch(&self, commit: &Commit<'_>, paths: &[Vec<u8>]) -> Result<Vec<u8>, Error> {
+        let before = commit.parents().next().map(|parent| parent.tree()).transpose()?;
+        let after = commit.tree()?;
+        let colours = self.session.output.colours;
+        let form = if self.options.stat { PatchForm::Counts } else { PatchForm::Lines };
+        let style = PatchStyle { colours, form };
+        let mut patch = Vec::new();
+        for path in paths {
+            patch.extend(style.between_trees(
+                self.checkout,
+                before.as_ref(),
+                Some(&after),
+                path,
+            )?);
+        }
+        Ok(patch)
+    }
+
+    /// The revision for programs.
+    pub fn json(&self, history: &History<'_>, revision: &SelectedRevision) -> Result<Value, Error> {
+        let commit = history.revision(revision.number)?.commit;
+        let path =
+            |path: &[u8]| String::from_utf8_lossy(&self.checkout.tree_path(path)).into_owned();
+        let changes = changed_paths(&self.checkout.repository, &commit)?;
+        let changes = changes.iter().map(|change| {
+            let from = change.renamed_from.as_deref().map(path);
+            json!({ "path": path(&change.path), "status": change.status.word(), "from": from })
+        });
+        Ok(json!({
+            "revision": revision.number,
+            "commit": commit.id().to_string(),
+            "author": decode(&commit, commit.author().name_bytes()),
+            "pushed_by": self.pushed_by.get(&commit.id().to_string()),
+            "forced": self.forced.get(&commit.id().to_string()),
+            "signature": self.signature(&commit),
+            "time": commit.time().seconds(),
+            "message": decode(&commit, commit.message_bytes()),
+            "changes": changes.collect::<Value>(),
+        }))
+    }
+}

@@ -1,0 +1,114 @@
+//! Which revisions the log shows.
+
+use ecconfigd_worktree::Checkout;
+use git2::Commit;
+
+use crate::Error;
+use crate::cli::args::LogOptions;
+use crate::history::{FollowedPath, History, RevisionRange, decode, parse_moment};
+
+/// A revision to show.
+pub struct SelectedRevision {
+    pub number: usize,
+    /// The names that the wanted files have in it, if it changed them. The empty name stands for all files.
+    pub paths: Vec<Vec<u8>>,
+}
+
+/// Selects the revisions that the options and the paths ask for, in the order in which they are shown.
+pub fn select(
+    history: &History<'_>,
+    checkout: &Checkout,
+    options: &LogOptions,
+    paths: &[&[u8]],
+) -> Result<Vec<SelectedRevision>, Error> {
+    let span = Span::new(history, options.revision.as_deref())?;
+    let filter = Filter::new(options)?;
+    let limit = options.number.unwrap_or(usize::MAX);
+    let mut followed: Vec<FollowedPath<'_>> =
+        paths.iter().map(|path| FollowedPath::new(&checkout.repository, path)).collect();
+    let is_of_all = paths.iter().any(|path| path.is_empty());
+    let mut selected = Vec::new();
+    // Files are followed from the newest revision, whichever are shown.
+    for number in (span.oldest..=history.newest()).rev() {
+        if selected.len() == limit && !span.is_ascending {
+            break;
+        }
+        let commit = history.revision(number)?.commit;
+        let mut names = Vec::new();
+        if is_of_all {
+            names.push(Vec::new());
+        } else {
+            for path in &mut followed {
+                names.extend(path.name_if_changed(&commit)?);
+            }
+        }
+        if number <= span.newest && !names.is_empty() && filter.takes(&commit) {
+            selected.push(SelectedRevision { number, paths: names });
+        }
+    }
+    if span.is_ascending {
+        selected.reverse();
+        selected.truncate(limit);
+    }
+    Ok(selected)
+}
+
+/// The revisions of a range.
+struct Span {
+    oldest: usize,
+    newest: usize,
+    is_ascending: bool,
+}
+
+impl Span {
+    fn new(history: &History<'_>, range: Option<&str>) -> Result<Self, Error> {
+        let Some(range) = range.map(RevisionRange::parse) else {
+            return Ok(Self { oldest: 1, newest: history.newest(), is_ascending: false });
+        };
+        let from = match history.find(range.from) {
+            // A range may begin at a time before the first revision.
+            Err(Error::Refused(_)) if range.to.is_some() && range.from.starts_with('{') => 1,
+            found => found?.number,
+        };
+        let to = range.to.map_or(Ok(from), |to| Ok::<_, Error>(history.find(to)?.number))?;
+        Ok(match range.excludes_from {
+            true => Self { oldest: from + 1, newest: to, is_ascending: false },
+            false => Self { oldest: from.min(to), newest: from.max(to), is_ascending: from < to },
+        })
+    }
+}
+
+/// What a commit must be like.
+struct Filter {
+    author: Option<String>,
+    message: Option<String>,
+    since: Option<i64>,
+    until: Option<i64>,
+}
+
+impl Filter {
+    fn new(options: &LogOptions) -> Result<Self, Error> {
+        let moment = |text: &Option<String>| text.as_deref().map(parse_moment).transpose();
+        Ok(Self {
+            author: options.author.as_ref().map(|text| text.to_lowercase()),
+            message: options.grep.as_ref().map(|text| text.to_lowercase()),
+            since: moment(&options.since)?,
+            until: moment(&options.until)?,
+        })
+    }
+
+    fn takes(&self, commit: &Commit<'_>) -> bool {
+        let holds = |wanted: &Option<String>, text: &[u8]| {
+            wanted
+                .as_ref()
+                .is_none_or(|wanted| decode(commit, text).to_lowercase().contains(wanted))
+        };
+        let author = commit.author();
+        let author = [author.name_bytes(), b" <", author.email_bytes(), b">"].concat();
+        let time = commit.time().seconds();
+        holds(&self.author, &author)
+            && holds(&self.message, commit.message_bytes())
+            && self.since.is_none_or(|since| time >= since)
+            && self.until.is_none_or(|until| time <= until)
+    }
+}

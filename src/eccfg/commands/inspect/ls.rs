@@ -1,0 +1,59 @@
+//! `eccfg ls`: lists the files under version control.
+
+use std::collections::BTreeSet;
+
+use ecconfigd_base::print::printable;
+use ecconfigd_worktree::WorkingCopy;
+
+use crate::Error;
+use crate::cli::args::ListOptions;
+use crate::cli::paths::{is_within, resolve};
+use crate::history::History;
+use crate::session::Session;
+
+pub fn run(session: &Session, options: &ListOptions) -> Result<(), Error> {
+    let working_copy = session.working_copy()?;
+    let scope = working_copy.paths.scope.clone();
+    let directory = options.directory.as_ref();
+    let directory = directory.map_or(Ok(scope), |directory| resolve(&working_copy, directory))?;
+    let names: BTreeSet<Vec<u8>> = files(&working_copy, &directory, options.revision.as_deref())?
+        .into_iter()
+        .filter(|file| is_within(file, &directory))
+        .map(|file| name_below(&file, &directory, options.recursive))
+        .collect();
+    if names.is_empty() && !directory.is_empty() {
+        let revision = options.revision.as_ref();
+        let revision =
+            revision.map_or("the working copy's revision".into(), |r| format!("revision {r}"));
+        return Err(Error::Refused(format!("there is no {} in {revision}", printable(&directory))));
+    }
+    names.iter().for_each(|name| session.output.print(printable(name)));
+    Ok(())
+}
+
+/// All files of a revision of the directory's subcluster, or of the whole working copy.
+fn files(
+    working_copy: &WorkingCopy,
+    directory: &[u8],
+    revision: Option<&str>,
+) -> Result<Vec<Vec<u8>>, Error> {
+    let Some(revision) = revision else { return Ok(working_copy.tracked_files()?) };
+    let (checkout, _) = working_copy.locate(directory);
+    let commit = History::of(working_copy, checkout)?.find(revision)?.commit.id();
+    let files = checkout.files(Some(commit))?;
+    Ok(files.keys().map(|path| checkout.tree_path(path)).collect())
+}
+
+/// The name of a file as seen from the directory that it lies in. Of one in a directory further below, that
+/// directory is named, unless `is_recursive` is set.
+fn name_below(file: &[u8], directory: &[u8], is_recursive: bool) -> Vec<u8> {
+    let below = match file.strip_prefix(directory) {
+        Some([b'/', below @ ..]) => below,
+        _ if directory.is_empty() => file,
+        _ => return file.to_vec(),
+    };
+    match below.iter().position(|&byte| byte == b'/') {
+        Some(end) if !is_recursive => below[..=end].to_vec(),
+        _ => below.to_vec(),
+    }
+}

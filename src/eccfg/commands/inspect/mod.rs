@@ -1,0 +1,10 @@
+//! Commands that show files, changes and history.
+
+pub mod blame;
+pub mod cat;
+pub mod check;
+pub mod diff;
+pub mod info;
+pub mod log;
+pub mod ls;
+pub mod status;

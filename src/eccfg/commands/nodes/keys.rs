@@ -1,0 +1,69 @@
+//! `eccfg nodes keys`: lists which nodes have a key of their own; and `nodes revoke`, which ends one.
+
+use std::collections::BTreeMap;
+
+use ecconfigd_base::time::format_utc;
+use ecconfigd_client::{percent_encode, sanitize};
+use hyper::Method;
+use serde::Deserialize;
+
+use crate::Error;
+use crate::login::LoginAs;
+use crate::session::Session;
+
+/// A key, as the server tells of it.
+#[derive(Deserialize)]
+struct RegisteredKey {
+    node: String,
+    by: String,
+    when: i64,
+}
+
+/// What is read of a node in the list of all.
+#[derive(Deserialize)]
+struct ReportedNode {
+    node: String,
+}
+
+/// Lists all nodes that have a key, and those that have reported and have none.
+///
+/// # Errors
+/// [`Error::Refused`] if a node has none: it needs the password that all share.
+pub fn list_keys(session: &Session) -> Result<(), Error> {
+    let (mut remote, _) = session.connect_to_any(LoginAs::Reader)?;
+    let keys: Vec<RegisteredKey> = remote.get("/node-keys")?;
+    let reported: Vec<ReportedNode> = remote.get("/nodes")?;
+    let mut nodes: BTreeMap<String, Option<RegisteredKey>> =
+        reported.into_iter().map(|reported| (reported.node, None)).collect();
+    nodes.extend(keys.into_iter().map(|key| (key.node.clone(), Some(key))));
+    session.output.print(format_args!("{:<32}  {:<10}  BY", "NODE", "KEY SINCE"));
+    for (node, key) in &nodes {
+        let (since, by) = match key {
+            Some(key) => (day(key.when), sanitize(key.by.as_bytes())),
+            None => ("no key".to_owned(), String::new()),
+        };
+        let line = format!("{:<32}  {since:<10}  {by}", sanitize(node.as_bytes()));
+        session.output.print(line.trim_end());
+    }
+    match nodes.values().filter(|key| key.is_none()).count() {
+        0 => Ok(()),
+        without => Err(Error::Refused(format!(
+            "{without} of {} nodes {} no key: eccfg register gives it one",
+            nodes.len(),
+            if without == 1 { "has" } else { "have" }
+        ))),
+    }
+}
+
+/// The day of a time in seconds since 1970, in UTC.
+fn day(when: i64) -> String {
+    format_utc("%F", when)
+}
+
+/// Has all servers refuse the key of a node.
+pub fn revoke(session: &Session, node: &str) -> Result<(), Error> {
+    let (mut remote, _) = session.connect_to_any(LoginAs::Caller)?;
+    remote.call(Method::DELETE, &format!("/nodes/{}/key", percent_encode(node)), None)?;
+    session.output.info(format_args!("No server accepts the key of {node} any more."));
+    Ok(())
+}

@@ -1,0 +1,51 @@
+//! Writes the names of the subcluster and of the node into cluster.boot.
+
+use std::path::Path;
+use std::{fs, io};
+
+use crate::Error;
+
+/// Sets a key such as `cluster_name` in the file, which is created if it is missing. All other lines stay as they
+/// are.
+pub fn set(file: &Path, key: &str, value: &str) -> Result<(), Error> {
+    let before = match fs::read_to_string(file) {
+        Ok(text) => text,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
+        Err(error) => return Err(Error::file(file)(error)),
+    };
+    let after = with(&before, key, value);
+    match after == before {
+        true => Ok(()),
+        false => {
+            ecconfigd_base::files::replace(file, &after, 0o644, None).map_err(Error::file(file))
+        }
+    }
+}
+
+fn with(text: &str, key: &str, value: &str) -> String {
+    let is_set = |line: &&str| line.split_once('=').is_some_and(|(other, _)| other.trim() == key);
+    let mut lines: Vec<&str> = text.lines().filter(|line| !is_set(line)).collect();
+    let set = format!("{key}={value}");
+    match text.lines().position(|line| is_set(&line)) {
+        Some(position) => lines.insert(position, &set),
+        None => lines.push(&set),
+    }
+    lines.join("\n") + "\n"
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn other_lines_stay_where_they_are() {
+        let text = "# mine\nautoupdate=true\ncluster_name = old\necconfigd.1=scmgr\nodd=1\n";
+        let named = text.replace("cluster_name = old", "cluster_name=west");
+        assert_eq!(with(text, "cluster_name", "west"), named);
+        assert_eq!(
+            with("autoupdate=true", "cluster_name", "west"),
+            "autoupdate=true\ncluster_name=west\n"
+        );
+        assert_eq!(with("", "cluster_name", "west"), "cluster_name=west\n");
+    }
+}

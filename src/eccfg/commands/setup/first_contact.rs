@@ -1,0 +1,96 @@
+//! What `bootstrap` and `takeover` have in common: the node comes to trust a server, and the server to know it.
+
+use ecconfigd_client::{Credentials, PasswordSource, Remote};
+use ecconfigd_momentum::Address;
+use ecconfigd_worktree::WorkingCopyPaths;
+
+use super::register;
+use crate::Error;
+use crate::cli::args::FirstContactOptions;
+use crate::cli::caller_files::CallerFiles;
+use crate::connection::trust::trust_server;
+use crate::login::LoginAs;
+use crate::login::registration::{Registration, token};
+use crate::session::Session;
+
+const STORE_PASSWORD_HINT: &str = "For eccfg pull --auto, give this node the service account's \
+                                   password: eccfg store-password";
+
+pub struct FirstContact<'a> {
+    session: &'a Session,
+    pub remote: Remote,
+    /// The registration, unless a token has done it already.
+    registration: Option<Registration<'a>>,
+    pub has_token: bool,
+    has_service_password: bool,
+}
+
+impl<'a> FirstContact<'a> {
+    /// Verifies the server and logs in. A token registers the node at once.
+    pub fn make(
+        session: &'a Session,
+        server: Address,
+        options: &FirstContactOptions,
+        files: CallerFiles,
+    ) -> Result<Self, Error> {
+        trust_server(session, &server, &options.verification, files)?;
+        // It may be that of another cluster.
+        session.caller().forget_password();
+        let mut registration = registration(session, &session.paths()?, options)?;
+        let mut remote = session.connect_to(&[server], LoginAs::Caller)?;
+        // What is known may be of another cluster, or for another origin. No list has this tag.
+        remote.track_members(0);
+        let has_token = session.credentials(LoginAs::Caller)?.source == PasswordSource::Token;
+        if let Some(registration) = registration.take_if(|_| has_token) {
+            registration.submit(&mut remote)?;
+            remote.log_in(&Credentials::of_node(&registration.name));
+        }
+        Ok(Self { session, remote, registration, has_token, has_service_password: false })
+    }
+
+    /// Keeps the password that has worked, if it is that of the service's account.
+    pub fn store_password(&mut self) -> Result<(), Error> {
+        let session = self.session;
+        self.has_service_password =
+            !self.has_token && session.store_if_service(session.credentials(LoginAs::Caller)?)?;
+        Ok(())
+    }
+
+    /// Gives the node a key of its own, or says what it needs to update itself.
+    pub fn register(&mut self) {
+        let register = |it| register::after_bootstrap(self.session, it, &mut self.remote);
+        let is_registered = self.has_token || self.registration.take().is_some_and(register);
+        if !is_registered && !self.has_service_password {
+            self.session.output.info(STORE_PASSWORD_HINT);
+        }
+    }
+}
+
+/// Prepares the registration of the node, unless this is another working copy than the node's. A token logs in.
+fn registration<'a>(
+    session: &'a Session,
+    paths: &WorkingCopyPaths,
+    options: &FirstContactOptions,
+) -> Result<Option<Registration<'a>>, Error> {
+    let token = token(options.token.as_deref())?;
+    let is_wanted = token.is_some() || options.node_name.is_some();
+    if paths.tree != WorkingCopyPaths::of(&session.layout.working_copy())?.tree {
+        return match is_wanted {
+            true => {
+                Err(Error::Usage("only the node's own working copy has a node and its key".into()))
+            }
+            false => Ok(None),
+        };
+    }
+    match Registration::prepare(session, options.node_name.as_deref(), false) {
+        Ok(registration) => {
+            if let Some(token) = token {
+                session.log_in_as(Credentials::of_token(&registration.name, token));
+            }
+            Ok(Some(registration))
+        }
+        // A host whose name is none of a node can be bootstrapped all the same.
+        Err(Error::Refused(_)) if !is_wanted => Ok(None),
+        Err(error) => Err(error),
+    }
+}

@@ -1,0 +1,149 @@
+//! `eccfg join`: makes the ecconfigd of this machine a member of a server's cluster.
+
+use std::fs::{self, DirBuilder};
+use std::io;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::Path;
+
+use ecconfigd_base::files;
+use ecconfigd_client::Remote;
+use ecconfigd_momentum::{Address, AddressError, is_same_node, peers};
+use ecconfigd_tls::{self as tls, KeyId};
+use ecconfigd_worktree::GLOBAL;
+use hyper::Method;
+use serde_json::{Value, json};
+
+use crate::Error;
+use crate::cli::args::JoinOptions;
+use crate::cli::caller_files::CallerFiles;
+use crate::connection::trust::trust_server;
+use crate::login::LoginAs;
+use crate::session::Session;
+
+const RESTART_HINT: &str = "This machine's ecconfigd is admitted to the cluster. It joins when it is \
+                            started again: systemctl restart ecconfigd";
+
+pub fn run(session: &Session, options: &JoinOptions, files: CallerFiles) -> Result<(), Error> {
+    let Some(key) = own_key(session)? else {
+        return Err(Error::Refused(format!(
+            "there is no certificate in {}: start ecconfigd here once, which makes one: systemctl start ecconfigd",
+            session.layout.certificates().display(),
+        )));
+    };
+    let server: Address =
+        options.server.parse().map_err(|error: AddressError| Error::Usage(error.to_string()))?;
+    trust_server(session, &server, &options.verification, files)?;
+    // It may be that of another cluster.
+    session.caller().forget_password();
+    let mut remote = session.connect_to(&[server], LoginAs::Caller)?;
+    if !is_other_server(&remote, key)? {
+        return Err(Error::Refused("this is the ecconfigd of this very machine".into()));
+    }
+    refuse_active_member(&mut remote, &own_name(session)?, key)?;
+    session.remember_login();
+    join(session, &mut remote, key)
+}
+
+/// Refuses to join again while this machine is a member that answers: a member that joins starts
+/// with an empty log, which would cost the cluster a vote. After a change of its key the machine
+/// must join again, even if the cluster still has connections with the old key.
+fn refuse_active_member(remote: &mut Remote, name: &str, key: KeyId) -> Result<(), Error> {
+    let key = key.to_string();
+    let answer = remote.call(Method::GET, "/members", None)?;
+    let members = answer["members"].as_array().into_iter().flatten();
+    let is_active = |member: &Value| {
+        member["name"] == name && member["key"] == key && !member["standing"].is_null()
+    };
+    match members.into_iter().any(is_active) {
+        true => Err(Error::Refused(format!(
+            "{name} is a member of that cluster and answers: there is nothing to do (ecconfigd members, on a server, lists all)"
+        ))),
+        false => Ok(()),
+    }
+}
+
+/// Joins the cluster at the end of `eccfg bootstrap`. Does nothing on a machine without an
+/// ecconfigd, and on one that is a member already.
+pub fn after_bootstrap(session: &Session, remote: &mut Remote) -> Result<(), Error> {
+    let Some(key) = own_key(session)? else {
+        if is_configured_server(session)? {
+            session.output.info(format_args!(
+                "This machine is listed as a server of the cluster, but its ecconfigd was never started. To make it a member, as an administrator: systemctl start ecconfigd, then eccfg join {}",
+                remote.address(),
+            ));
+        }
+        return Ok(());
+    };
+    if session.layout.introduction().exists() || !is_other_server(remote, key)? {
+        return Ok(());
+    }
+    match join(session, remote, key) {
+        Err(Error::Refused(why)) => {
+            session.output.info(format_args!(
+                "This machine's ecconfigd stays alone ({why}). To make it a member, as an administrator: eccfg join {}",
+                remote.address(),
+            ));
+            Ok(())
+        }
+        result => result,
+    }
+}
+
+/// The key of this machine's ecconfigd; `None` if it has no certificate yet.
+fn own_key(session: &Session) -> Result<Option<KeyId>, Error> {
+    let directory = session.layout.certificates();
+    match directory.join("server.crt").exists() {
+        false => Ok(None),
+        true => tls::key_of(&directory).map(Some).map_err(|e| Error::Refused(e.to_string())),
+    }
+}
+
+/// Whether the connected server is not the one with this key.
+fn is_other_server(remote: &Remote, key: KeyId) -> Result<bool, Error> {
+    let server = KeyId::of(remote.certificate()).map_err(|e| Error::Refused(e.to_string()))?;
+    Ok(server != key)
+}
+
+fn own_name(session: &Session) -> Result<String, Error> {
+    let host = nix::unistd::gethostname().unwrap_or_default();
+    let host = host.to_string_lossy();
+    let boot = session.cluster_boot()?;
+    let name = boot.and_then(|boot| boot.node_name).unwrap_or_else(|| host.into_owned());
+    Ok(name.to_ascii_lowercase())
+}
+
+/// Whether the checked-out configuration lists this machine as a server. A file that cannot be
+/// understood lists nobody: the servers report what is wrong with it.
+fn is_configured_server(session: &Session) -> Result<bool, Error> {
+    let global = session.paths()?.tree.join(GLOBAL);
+    let [msgc_server, mbus] = peers::FILES.map(|name| fs::read(global.join(name)).ok());
+    let peers = peers::from_files(msgc_server.as_deref(), mbus.as_deref()).unwrap_or_default();
+    let name = own_name(session)?;
+    Ok(peers.iter().any(|peer| is_same_node(&peer.name.to_ascii_lowercase(), &name)))
+}
+
+/// Asks the cluster for an introduction and puts it where this machine's ecconfigd finds it at its
+/// next start.
+fn join(session: &Session, remote: &mut Remote, key: KeyId) -> Result<(), Error> {
+    let body = json!({ "name": own_name(session)?, "key": key.to_string() });
+    let introduction = remote.call(Method::POST, "/members", Some(&body))?;
+    let (directory, file) = (session.layout.cluster(), session.layout.introduction());
+    rename_old_directory(&directory).map_err(Error::file(&directory))?;
+    DirBuilder::new().mode(0o700).create(&directory).map_err(Error::file(&directory))?;
+    for file in [file, session.layout.cluster_members()] {
+        files::replace_private(&file, &introduction.to_string()).map_err(Error::file(&file))?;
+    }
+    session.output.info(RESTART_HINT);
+    Ok(())
+}
+
+/// Renames the directory of an earlier membership, if there is one: it does not count any more.
+fn rename_old_directory(directory: &Path) -> io::Result<()> {
+    let name = |n: u32| directory.with_added_extension(format!("before-joining-{n}"));
+    let free_name = (1..).map(name).find(|path| !path.exists());
+    let free_name = free_name.ok_or_else(|| io::Error::other("there is no name left"))?;
+    match fs::rename(directory, free_name) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        renamed => renamed,
+    }
+}

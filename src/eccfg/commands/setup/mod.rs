@@ -1,0 +1,10 @@
+//! Commands that connect a node to its servers.
+
+pub mod bootstrap;
+mod cluster_boot_file;
+mod first_contact;
+pub mod join;
+pub mod password;
+pub mod register;
+pub mod takeover;
+pub mod trust;

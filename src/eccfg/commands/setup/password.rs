@@ -1,0 +1,56 @@
+//! `eccfg store-password`: stores the password of the service account, if the server accepts it.
+
+use std::io::{IsTerminal, stdin};
+
+use ecconfigd_accounts::{SERVICE, read_new_password};
+use ecconfigd_client as client;
+use ecconfigd_client::{Credentials, PasswordSource};
+use ecconfigd_worktree::WorkingCopy;
+use hyper::Method;
+use serde_json::json;
+
+use crate::Error;
+use crate::login::LoginAs;
+use crate::session::Session;
+
+pub fn store(session: &Session) -> Result<(), Error> {
+    let read = if stdin().is_terminal() {
+        rpassword::prompt_password(format!("Password of {SERVICE}: "))
+    } else {
+        let mut line = String::new();
+        stdin().read_line(&mut line).map(|_| line.trim_end_matches(['\r', '\n']).to_owned())
+    };
+    let password = read.map_err(Error::file("the standard input".as_ref()))?;
+    let credentials = Credentials::new(SERVICE, password);
+    refuse_wrong_password(session, &credentials)?;
+    session.store_if_service(&credentials).map(drop)
+}
+
+/// Asks the server, as a timer would fail at night otherwise. A server that cannot be asked is no obstacle.
+fn refuse_wrong_password(session: &Session, credentials: &Credentials) -> Result<(), Error> {
+    let is_bootstrapped =
+        session.paths().is_ok_and(|paths| matches!(WorkingCopy::open(&paths), Ok(Some(_))));
+    if !is_bootstrapped {
+        return Ok(());
+    }
+    session.log_in_as(credentials.clone());
+    match session.connect_to_any(LoginAs::Service) {
+        Err(error @ Error::Remote(client::Error::Authentication(_))) => Err(error),
+        _ => Ok(()),
+    }
+}
+
+pub fn change(session: &Session) -> Result<(), Error> {
+    let (mut remote, _) = session.connect_to_any(LoginAs::Caller)?;
+    let password =
+        read_new_password(session.author()).map_err(Error::file("the standard input".as_ref()))?;
+    let password = password
+        .ok_or_else(|| Error::Usage("the two passwords differ: nothing was changed".into()))?;
+    remote.call(Method::PUT, "/password", Some(&json!({ "password": password })))?;
+    let login = Credentials::new(session.author(), password).from(PasswordSource::Typed);
+    session.caller().remember(&login);
+    session.output.info(
+        "Your password has been changed. The other servers of the cluster have it within seconds.",
+    );
+    Ok(())
+}

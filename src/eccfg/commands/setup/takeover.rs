@@ -1,0 +1,242 @@
+//! `eccfg takeover`: makes a working copy of Subversion one of ours.
+
+use ecconfigd_base::package_switch::{self, SwitchStep};
+use ecconfigd_base::print::printable_beginning;
+use ecconfigd_momentum::{Address, AddressError, GLOBAL, RepoSource, subversion_repositories};
+use ecconfigd_validation::SETTINGS_FILE;
+use ecconfigd_worktree::{
+    Checkout, Judges, MergeStrategy, SVN, SvnCheckout, UpdateOutcome, WorkingCopy, WorkingCopyLock,
+    WorkingCopyPaths,
+};
+use git2::Oid;
+
+use super::cluster_boot_file;
+use super::first_contact::FirstContact;
+use crate::Error;
+use crate::agent::heads::fetch_newest;
+use crate::cli::args::NodeTakeoverOptions;
+use crate::cli::caller_files::CallerFiles;
+use crate::history::History;
+use crate::output::changes;
+use crate::session::Session;
+
+/// Maximum number of files that a warning lists.
+const MAX_LISTED: usize = 50;
+
+/// Prepares what root has to do afterwards, unless another working copy than the node's is meant.
+pub fn prepare_switch(
+    session: &Session,
+    options: &NodeTakeoverOptions,
+) -> Result<Option<SwitchStep>, Error> {
+    let layout = &session.layout;
+    let has_server = package_switch::is_waiting(layout)
+        && !subversion_repositories(&layout.repositories()).is_empty();
+    let step = match options {
+        _ if session.options.working_copy.is_some() => return Ok(None),
+        NodeTakeoverOptions { undo: true, .. } => "node-out",
+        NodeTakeoverOptions { finish: true, .. } => "node-finish",
+        NodeTakeoverOptions { retire_server: false, .. } if has_server => {
+            return Err(Error::Refused("the original server has repositories on this host: on the manager run ecconfigd takeover first; if they are copies that no node needs any more, say --retire-server".into()));
+        }
+        _ => "node-in",
+    };
+    SwitchStep::prepare(layout, step).map(Some).map_err(|error| Error::Refused(error.to_string()))
+}
+
+pub fn run(
+    session: &Session,
+    options: &NodeTakeoverOptions,
+    files: CallerFiles,
+    switch: Option<SwitchStep>,
+) -> Result<(), Error> {
+    let paths = session.paths()?;
+    match options {
+        NodeTakeoverOptions { undo: true, .. } => undo(session, &paths)?,
+        NodeTakeoverOptions { finish: true, .. } => {
+            paths.forget_subversion(&complete(session)?.0)?;
+            session.output.info("The takeover is finished.");
+        }
+        _ => {
+            if !WorkingCopy::exists_at(&paths)? {
+                convert(session, &paths, options, files)?;
+            }
+            print_result(session, &complete(session)?.1)?;
+        }
+    }
+    switch.map_or(Ok(()), SwitchStep::take).map_err(|error| {
+        Error::Refused(format!("{error}: correct that, and run this command again"))
+    })
+}
+
+fn convert(
+    session: &Session,
+    paths: &WorkingCopyPaths,
+    options: &NodeTakeoverOptions,
+    files: CallerFiles,
+) -> Result<(), Error> {
+    let read = || -> Result<[SvnCheckout; 2], Error> {
+        let missing = || {
+            Error::Refused(format!(
+                "{} is no working copy of Subversion: eccfg bootstrap HOST makes a new one",
+                paths.tree.display()
+            ))
+        };
+        let root = SvnCheckout::read(&paths.tree)?.ok_or_else(missing)?;
+        // Before Subversion 1.7, an empty directory of the subcluster has a `.svn` too.
+        let is_separate = |global: &SvnCheckout| global.url != format!("{}/{GLOBAL}", root.url);
+        let global = SvnCheckout::read(&paths.tree.join(GLOBAL))?.filter(is_separate);
+        Ok([root, global.unwrap_or_default()])
+    };
+    let [root, _] = read()?;
+    let (old_server, subcluster) = root.origin(&options.live_dir)?;
+    let server = options.server.as_deref().or(old_server).unwrap_or("localhost");
+    let server: Address =
+        server.parse().map_err(|error: AddressError| Error::Usage(error.to_string()))?;
+    let mut contact = FirstContact::make(session, server.clone(), &options.contact, files)?;
+    let lock = WorkingCopyLock::take(paths)?;
+    if WorkingCopy::exists_at(paths)? {
+        return Ok(());
+    }
+    let mut working_copy = WorkingCopy::create(
+        &lock,
+        paths,
+        &subcluster,
+        &format!("https://{}", contact.remote.address()),
+    )?;
+    let newest = fetch_newest(session, &mut contact.remote, &working_copy)?;
+    session.remember_login();
+    // The original's cron job may have updated the tree while a person was asked.
+    let now = read()?;
+    if let (Some(global), Some(commit)) = (working_copy.checkouts.get(1), newest.get(1))
+        && now[1].url.is_empty()
+    {
+        warn_of_new_global_files(session, global, *commit)?;
+    }
+    let bases = now.iter().zip(&working_copy.checkouts).zip(newest);
+    let bases: Vec<_> = bases
+        .map(|((svn, checkout), newest)| Ok((svn.base_commit(checkout, newest)?, svn)))
+        .collect::<Result<_, Error>>()?;
+    contact.store_password()?;
+    contact.register();
+    session.learn_members(&mut contact.remote);
+    if !paths.is_named {
+        update_cluster_boot(session, options, server)?;
+    }
+    let modes = working_copy.take_over(&lock, &bases)?;
+    if !modes.changed.is_empty() {
+        session.output.warn(format_args!(
+            "changed the executable bit of these files to match the repository: {}\nhint: to keep the previous mode of a file, restore it with chmod and run `eccfg commit FILE`",
+            printable_beginning(&modes.changed, MAX_LISTED)
+        ));
+    }
+    if !modes.kept.is_empty() {
+        session.output.warn(format_args!(
+            "these scripts stay executable, although the repository has another mode: {}\nnote: that is a local change, which stops updates with autoupdate=ifunchanged\nhint: to keep the mode, run `eccfg commit FILE`",
+            printable_beginning(&modes.kept, MAX_LISTED)
+        ));
+    }
+    Ok(())
+}
+
+/// A server that was started before the import has the sample files in `global`.
+fn warn_of_new_global_files(
+    session: &Session,
+    global: &Checkout,
+    newest: Oid,
+) -> Result<(), Error> {
+    let files = global.files(Some(newest))?.into_keys();
+    let paths: Vec<_> = files
+        .map(|path| global.tree_path(&path))
+        .filter(|path| path != SETTINGS_FILE.as_bytes())
+        .collect();
+    if !paths.is_empty() {
+        session.output.warn(format_args!(
+            "this node had no checkout of global, so the next pull adds {}\nnote: files in global take precedence over files of the same name in the subcluster",
+            printable_beginning(&paths, MAX_LISTED)
+        ));
+    }
+    Ok(())
+}
+
+fn update_cluster_boot(
+    session: &Session,
+    options: &NodeTakeoverOptions,
+    server: Address,
+) -> Result<(), Error> {
+    let (file, Some(boot)) = (session.layout.cluster_boot(), session.cluster_boot()?) else {
+        return Ok(());
+    };
+    if let Some(name) = &options.contact.node_name {
+        cluster_boot_file::set(&file, "node_name", name)?;
+    }
+    if !boot.repo.contains(&RepoSource::Auto) && !boot.repo.contains(&RepoSource::Server(server)) {
+        cluster_boot_file::set(&file, "repo", "auto")?;
+        session.output.info("repo in cluster.boot did not name this server, and is auto now.");
+    }
+    Ok(())
+}
+
+/// The last step, which a command that was killed may have left undone.
+fn complete(session: &Session) -> Result<(WorkingCopyLock, WorkingCopy), Error> {
+    let (lock, working_copy) = session.lock_working_copy()?;
+    if working_copy.paths.tree.join(SVN).exists() {
+        working_copy.set_subversion_aside(&lock)?;
+    }
+    Ok((lock, working_copy))
+}
+
+fn print_result(session: &Session, working_copy: &WorkingCopy) -> Result<(), Error> {
+    for checkout in &working_copy.checkouts {
+        let history = History::of(working_copy, checkout)?;
+        let (name, number) = (&checkout.subcluster, history.checked_out()?.number);
+        session.output.info(format_args!(
+            "{name} is taken over, at revision {number} of {}.",
+            history.newest()
+        ));
+    }
+    if let count @ 1.. = working_copy.changes()?.len() {
+        session.output.info(format_args!(
+            "Local changes and unknown files are kept ({count}): eccfg status lists them."
+        ));
+    }
+    Ok(())
+}
+
+fn undo(session: &Session, paths: &WorkingCopyPaths) -> Result<(), Error> {
+    if paths.subversion().exists() {
+        let lock = if WorkingCopy::exists_at(paths)? {
+            go_back(session)?
+        } else {
+            WorkingCopyLock::take(paths)?
+        };
+        paths.give_back_to_subversion(&lock)?;
+    } else if !paths.tree.join(SVN).exists() {
+        return Err(Error::Refused(format!(
+            "{} was not taken over, or that is finished",
+            paths.tree.display()
+        )));
+    }
+    session
+        .output
+        .info("The working copy is Subversion's. Its next update brings what the original has.");
+    Ok(())
+}
+
+/// Takes the files back to the revision that Subversion knows. It would take later ones for local changes, and its next
+/// update would write conflict markers into the live configuration.
+fn go_back(session: &Session) -> Result<WorkingCopyLock, Error> {
+    let (lock, mut working_copy) = session.lock_working_copy()?;
+    let commits = working_copy.commits_of_subversion()?;
+    if working_copy.is_at(&commits)? {
+        return Ok(lock);
+    }
+    working_copy.refuse_conflicts()?;
+    if let UpdateOutcome::Refused(conflicts) =
+        working_copy.update(&lock, &commits, MergeStrategy::Refuse, Judges::default())?
+    {
+        changes::print_conflicts(session.output, &conflicts);
+        return Err(Error::Refused("these local changes build on revisions since the takeover: save and revert them, and try again".into()));
+    }
+    session.output.info("The files are back at the revision of the takeover. The mail server was not told to reload.");
+    Ok(lock)
+}

@@ -1,0 +1,21 @@
+//! `eccfg trust`: accepts the key of a server.
+
+use ecconfigd_momentum::{Address, AddressError};
+
+use crate::Error;
+use crate::cli::args::TrustOptions;
+use crate::cli::caller_files::CallerFiles;
+use crate::connection::trust::trust_server;
+use crate::session::Session;
+
+pub fn run(session: &Session, options: &TrustOptions, files: CallerFiles) -> Result<(), Error> {
+    let server: Address = match &options.server {
+        Some(server) => {
+            server.parse().map_err(|error: AddressError| Error::Usage(error.to_string()))?
+        }
+        None => session.working_copy()?.origin()?,
+    };
+    trust_server(session, &server, &options.verification, files)?;
+    session.output.info(format_args!("{server} is trusted."));
+    Ok(())
+}

@@ -1,0 +1,101 @@
+//! Asks a server something that is good to know and not needed: without a question for a password, and for a
+//! moment only.
+
+use std::collections::BTreeSet;
+use std::sync::mpsc::channel;
+use std::time::Duration;
+use std::{env, thread};
+
+use ecconfigd_client as client;
+use ecconfigd_client::{Credentials, HeadsQuery, Remote, SubclusterHead};
+use ecconfigd_worktree::WorkingCopy;
+use git2::Oid;
+use serde_json::Value;
+
+use crate::Error;
+use crate::agent::report::status_parameters;
+use crate::login::LoginAs;
+use crate::login::password::PASSWORD_VARIABLE;
+use crate::session::Session;
+
+/// A server that has not answered within this time is not waited for.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+/// The newest revision of a subcluster at the server, and who pushed these commits. None if that cannot be
+/// found out at once.
+pub fn subcluster_at_server(
+    session: &Session,
+    working_copy: &WorkingCopy,
+    subcluster: &str,
+    commits: Vec<Oid>,
+) -> Option<SubclusterHead> {
+    let name = subcluster.to_owned();
+    ask(session, working_copy, move |remote| remote.subcluster(&name, &commits))
+}
+
+/// The names of all subclusters. None if they cannot be found out at once.
+pub fn subclusters_at_server(session: &Session, working_copy: &WorkingCopy) -> Option<Vec<String>> {
+    let heads = ask(session, working_copy, |remote| remote.subclusters(&[]))?;
+    Some(heads.into_iter().map(|head| head.name).collect())
+}
+
+/// The names of all nodes. None if they cannot be found out at once.
+pub fn nodes_at_server(session: &Session, working_copy: &WorkingCopy) -> Option<Vec<String>> {
+    let rows: Vec<Value> = ask(session, working_copy, |remote| remote.get("/nodes"))?;
+    let names = rows.iter().filter_map(|row| row["node"].as_str());
+    let names: BTreeSet<String> = names.map(str::to_owned).collect();
+    Some(names.into_iter().collect())
+}
+
+/// Tells a server what this node has, if one can be reached at once.
+///
+/// # Errors
+/// [`Error::File`] if the status of the node cannot be read.
+pub fn report_status(session: &Session, working_copy: &WorkingCopy) -> Result<(), Error> {
+    let node_status = status_parameters(session, working_copy)?;
+    let names: Vec<String> = working_copy.subclusters().into_iter().map(str::to_owned).collect();
+    ask(session, working_copy, move |remote| {
+        let names: Vec<&str> = names.iter().map(String::as_str).collect();
+        let (etag, wait) = (None, Duration::ZERO);
+        remote.poll_heads(&HeadsQuery { names: &names, etag, wait, node_status: &node_status })
+    });
+    Ok(())
+}
+
+/// What a server answers to a question that does not take long.
+fn ask<T: Send + 'static>(
+    session: &Session,
+    working_copy: &WorkingCopy,
+    question: impl FnOnce(&mut Remote) -> Result<T, client::Error> + Send + 'static,
+) -> Option<T> {
+    let credentials = known_credentials(session)?;
+    let servers = session.servers(Some(working_copy)).ok()?;
+    let tls = session.tls(&credentials).ok()?;
+    let (sender, answer) = channel();
+    let asking = thread::Builder::new().spawn(move || {
+        let answer = Remote::connect(&servers, tls).and_then(|mut remote| {
+            remote.log_in(&credentials);
+            question(&mut remote)
+        });
+        // Nobody may be waiting any more.
+        let _ = sender.send(answer);
+    });
+    asking.ok()?;
+    let answer = answer.recv_timeout(PATIENCE).ok()?;
+    answer.inspect_err(|error| tracing::debug!("the server was asked in vain: {error}")).ok()
+}
+
+/// The credentials of the caller if the password is at hand, or else those of the node.
+fn known_credentials(session: &Session) -> Option<Credentials> {
+    let options = &session.options;
+    let has_password = options.password.is_some()
+        || options.password_file.is_some()
+        || env::var_os(PASSWORD_VARIABLE).is_some();
+    let is_known =
+        session.known_credentials().is_some() || has_password && session.caller().has_account();
+    let credentials: Result<Credentials, Error> = match is_known {
+        true => session.credentials(LoginAs::Caller).cloned(),
+        false => session.node_credentials(),
+    };
+    credentials.ok()
+}

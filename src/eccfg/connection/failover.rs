@@ -1,0 +1,184 @@
+//! With `repo=auto`, keeps the list of servers to fail over to in step with the cluster's members.
+
+use std::fs;
+
+use ecconfigd_client::Remote;
+use ecconfigd_client::trust::{KnownMembers, PinnedKey, TrustStore};
+use ecconfigd_git::protocol::member_list;
+use ecconfigd_momentum::{Address, ClusterBoot, RepoSource};
+use ecconfigd_tls::{self as tls, KeyId};
+use ecconfigd_worktree::WorkingCopy;
+use serde_json::Value;
+
+use crate::Error;
+use crate::agent::report::is_of_node;
+use crate::session::Session;
+
+impl Session {
+    /// What has been learned. `None` with an explicit `repo=` list, which is used as it is.
+    pub(crate) fn known_members(&self) -> Result<Option<KnownMembers>, Error> {
+        let is_auto = self.cluster_boot()?.is_none_or(|boot| boot.repo.contains(&RepoSource::Auto));
+        Ok(is_auto.then(|| KnownMembers::load(&self.layout)))
+    }
+
+    /// Stores the member list that the server has sent since the last call, and returns whether there was one.
+    /// A failure does not fail the command.
+    pub(crate) fn learn_members(&self, remote: &mut Remote) -> bool {
+        let Some(list) = remote.take_members() else { return false };
+        if let (Ok(key), Ok(working_copy)) = (KeyId::of(remote.certificate()), self.working_copy())
+        {
+            let sender = PinnedKey { key, address: remote.address().clone() };
+            self.store_members(&working_copy, &list, &sender);
+        }
+        true
+    }
+
+    /// On a member, adopts its server's list if that is newer. eccfg may not have run since the cluster was
+    /// set up, and that server may be the one that is down.
+    pub(crate) fn learn_members_locally(&self, working_copy: &WorkingCopy) {
+        let (local, known) = (self.layout.cluster_members(), KnownMembers::path(&self.layout));
+        let modified = |path| fs::metadata(path).and_then(|it| it.modified()).ok();
+        if modified(&local) <= modified(&known) {
+            return;
+        }
+        let file = fs::read(&local).ok().and_then(|text| serde_json::from_slice(&text).ok());
+        let file: Value = file.unwrap_or_default();
+        let members = file["members"].as_array().into_iter().flatten();
+        let list =
+            member_list(members.filter_map(|it| it["key"].as_str().zip(it["address"].as_str())));
+        if let Ok(key) = tls::key_of(&self.layout.certificates())
+            && !list.is_empty()
+        {
+            // Not `localhost`, which may be the origin: the key may be newer than the list.
+            let address = Address { host: String::new(), port: None };
+            self.store_members(working_copy, &list, &PinnedKey { key, address });
+        }
+    }
+
+    fn store_members(&self, working_copy: &WorkingCopy, list: &str, sender: &PinnedKey) {
+        let store = || -> Result<(), Error> {
+            let known = self.known_members()?;
+            // A working copy elsewhere may be of another cluster.
+            let Some(known) = known.filter(|_| is_of_node(self, working_copy).unwrap_or(false))
+            else {
+                return Ok(());
+            };
+            let known = known.for_origin(&working_copy.origin()?.with_default_port());
+            let mut trust = TrustStore::load(&self.layout)?;
+            let Some(updated) = known.updated(list, sender, &trust) else { return Ok(()) };
+            let removed = known.removed_by(&updated, sender.key);
+            // In this order, a crash cannot leave a removed member trusted.
+            if let TrustStore::Keys(pins) = &mut trust
+                && pins.extract_if(.., |pin| removed.contains(&pin.key)).count() > 0
+            {
+                trust.save(&self.layout)?;
+            }
+            updated.save(&self.layout)?;
+            for address in known.addresses_of(&removed) {
+                self.output.warn(format_args!(
+                    "no longer trusting the previous key of {address}, which is not in the cluster's member list"
+                ));
+            }
+            Ok(())
+        };
+        if let Err(error) = store() {
+            tracing::debug!("cannot store the cluster's members: {error}");
+        }
+    }
+}
+
+/// What `auto` has learned about the cluster.
+#[derive(Default)]
+pub struct Learned {
+    /// Tried after the servers that `repo` names.
+    pub members: Vec<Address>,
+    /// Whether the server of the working copy is no longer a member.
+    pub is_origin_removed: bool,
+}
+
+/// The servers to try, in this order and each once. `origin` is the server that the working copy
+/// was checked out from. Without a working copy, the server that `ecconfigd.1` in cluster.boot
+/// names is tried after all others. If no server is named, it is the one on this machine.
+pub fn addresses(
+    boot: Option<&ClusterBoot>,
+    origin: Option<&Address>,
+    learned: Learned,
+) -> Vec<Address> {
+    let sources = boot.map_or(&[RepoSource::Auto][..], |boot| &boot.repo);
+    let named = sources.iter().filter_map(|source| match source {
+        RepoSource::Auto => origin.filter(|_| !learned.is_origin_removed).cloned(),
+        RepoSource::Local => Some(this_machine()),
+        RepoSource::Server(address) => Some(address.clone()),
+    });
+    let is_new_node = origin.is_none() && sources.contains(&RepoSource::Auto);
+    let installed = boot.filter(|_| is_new_node).and_then(installer_server);
+    let mut found: Vec<Address> = Vec::new();
+    for address in named.chain(learned.members).chain(installed) {
+        let address = address.with_default_port();
+        if !found.iter().any(|other| is_same_server(other, &address)) {
+            found.push(address);
+        }
+    }
+    if found.is_empty() {
+        found.push(this_machine());
+    }
+    found
+}
+
+fn is_same_server(one: &Address, other: &Address) -> bool {
+    let is_same_host =
+        one.host.eq_ignore_ascii_case(&other.host) || one.is_loopback() && other.is_loopback();
+    is_same_host && one.port == other.port
+}
+
+/// By its name, which stands for both families: some machines have no 127.0.0.1.
+fn this_machine() -> Address {
+    Address { host: "localhost".to_owned(), port: None }.with_default_port()
+}
+
+/// The server that the installer has written into cluster.boot as `ecconfigd.1`.
+fn installer_server(boot: &ClusterBoot) -> Option<Address> {
+    let text = boot.ecconfigd.as_deref()?;
+    let address = text.parse();
+    if address.is_err() {
+        tracing::warn!("ecconfigd.1={text} in cluster.boot is no host name: it is passed over");
+    }
+    address.ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn tried(lines: &str, from: Option<&str>) -> Vec<String> {
+        let boot = ClusterBoot::parse(&format!("cluster_name=default\n{lines}\n")).unwrap();
+        let from = from.map(|text| text.parse().unwrap());
+        addresses(Some(&boot), from.as_ref(), Learned::default())
+            .iter()
+            .map(ToString::to_string)
+            .collect()
+    }
+
+    #[test]
+    fn they_are_tried_in_the_order_of_the_file_and_once() {
+        let lines = "repo=auto,mgr2,local,MGR1:2027,mgr2:2028,127.0.0.1";
+        let expected = ["mgr1:2027", "mgr2:2027", "localhost:2027", "mgr2:2028"];
+        assert_eq!(tried(lines, Some("mgr1")), expected);
+    }
+
+    #[test]
+    fn a_new_node_asks_the_installers_server_last() {
+        assert_eq!(tried("ecconfigd.1=mgr", None), ["mgr:2027"]);
+        assert_eq!(tried("repo=auto,local\necconfigd.1=mgr", None), ["localhost:2027", "mgr:2027"]);
+        assert_eq!(tried("repo=local\necconfigd.1=mgr", None), ["localhost:2027"]);
+        assert_eq!(tried("ecconfigd.1=mgr", Some("other")), ["other:2027"]);
+    }
+
+    #[test]
+    fn where_nothing_names_a_server_it_is_the_one_on_this_machine() {
+        for lines in ["", "ecconfigd.1=a b"] {
+            assert_eq!(tried(lines, None), ["localhost:2027"], "{lines}");
+        }
+        assert_eq!(addresses(None, None, Learned::default()), [this_machine()]);
+    }
+}

@@ -1,0 +1,105 @@
+//! The key by which the servers know this node, and the name that goes with it.
+
+use std::fs::{self, OpenOptions};
+use std::io::{self, ErrorKind, Read};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+use ecconfigd_base::files;
+use ecconfigd_base::layout::Layout;
+use ecconfigd_client::state_directory::{self, file_owner};
+use ecconfigd_tls::{self as tls, NodePrivateKey};
+use nix::libc::O_NOFOLLOW;
+
+use crate::Error;
+
+/// Only its owner and root may read the file.
+const MODE: u32 = 0o600;
+/// Maximum number of bytes that are read of the file.
+const MAX_FILE: u64 = 64 << 10;
+/// What stands before the name in the file.
+const NAME: &str = "node ";
+
+/// Who this node is for the servers.
+#[derive(Debug)]
+pub struct NodeIdentity {
+    /// The name with which the key is registered.
+    pub name: String,
+    /// The private key.
+    pub key: NodePrivateKey,
+}
+
+impl NodeIdentity {
+    /// The identity of this node; none if it is not registered.
+    ///
+    /// # Errors
+    /// [`Error::File`] if the file cannot be read, or holds something else.
+    pub fn load(layout: &Layout) -> Result<Option<Self>, Error> {
+        read(&key_file(layout))
+    }
+
+    /// A new identity with this name, which becomes this node's when it is [confirmed](Self::confirm). If eccfg
+    /// was killed, or got no answer, before that, it is the same as then: a server may know the key already.
+    ///
+    /// # Errors
+    /// [`Error::File`] if the file cannot be read or written.
+    pub fn prepare(layout: &Layout, name: &str) -> Result<Self, Error> {
+        let path = next_key_file(layout);
+        if let Ok(Some(prepared)) = read(&path)
+            && prepared.name == name
+        {
+            return Ok(prepared);
+        }
+        let key = NodePrivateKey::generate().map_err(|error| unusable(&path, &error))?;
+        let text = format!("{NAME}{name}\n{}", key.pem());
+        fs::create_dir_all(layout.etc()).map_err(Error::file(&path))?;
+        state_directory::create(layout)?;
+        files::replace(&path, &text, MODE, file_owner()).map_err(Error::file(&path))?;
+        Ok(Self { name: name.to_owned(), key })
+    }
+
+    /// Forgets the identity that was prepared, if it can be deleted.
+    pub fn discard(layout: &Layout) {
+        let _ = fs::remove_file(next_key_file(layout));
+    }
+
+    /// Has the identity that was prepared take the place of the one before.
+    ///
+    /// # Errors
+    /// [`Error::File`] if the file cannot be renamed.
+    pub fn confirm(layout: &Layout) -> Result<(), Error> {
+        let path = key_file(layout);
+        // The servers have forgotten the key before, so a loss of power must not bring it back.
+        let renamed = fs::rename(next_key_file(layout), &path);
+        renamed.and_then(|()| files::sync_dir(&layout.eccfg())).map_err(Error::file(&path))
+    }
+}
+
+fn key_file(layout: &Layout) -> PathBuf {
+    layout.eccfg().join("key")
+}
+
+fn next_key_file(layout: &Layout) -> PathBuf {
+    layout.eccfg().join("next-key")
+}
+
+fn read(path: &Path) -> Result<Option<NodeIdentity>, Error> {
+    let mut text = String::new();
+    let file = OpenOptions::new().read(true).custom_flags(O_NOFOLLOW).open(path);
+    match file.and_then(|file| file.take(MAX_FILE).read_to_string(&mut text)) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        read => read.map_err(Error::file(path))?,
+    };
+    let name = text.lines().find_map(|line| line.strip_prefix(NAME));
+    let identity = name.zip(NodePrivateKey::from_pem(&text));
+    let damaged = || Error::File {
+        path: path.to_owned(),
+        source: io::Error::other("it holds no key: run eccfg register --replace"),
+    };
+    let (name, key) = identity.ok_or_else(damaged)?;
+    Ok(Some(NodeIdentity { name: name.trim().to_owned(), key }))
+}
+
+fn unusable(path: &Path, error: &tls::Error) -> Error {
+    Error::File { path: path.to_owned(), source: io::Error::other(error.to_string()) }
+}

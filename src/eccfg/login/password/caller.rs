@@ -1,0 +1,158 @@
+//! The credentials of the person who calls eccfg.
+
+use std::cell::Cell;
+use std::env;
+use std::fs::File;
+use std::io::{self, BufRead, IsTerminal, Read, Write};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use ecconfigd_base::layout::Layout;
+use ecconfigd_client as client;
+use ecconfigd_client::{Credentials, PasswordSource};
+
+use super::account_name::{ACCOUNT_VARIABLE, usual_account};
+use super::login_memory::LoginMemory;
+use super::{PASSWORD_VARIABLE, first_line};
+use crate::Error;
+use crate::cli::args::GlobalOptions;
+
+/// Maximum number of bytes that are read of a password file: far more than any password has.
+const MAX_PASSWORD_FILE: u64 = 64 << 10;
+
+/// The person who calls eccfg, as far as that is known without a question.
+pub(crate) struct CallingUser {
+    account: Option<String>,
+    /// `None` if nobody sits at a terminal, or if nothing is to be remembered.
+    memory: Option<LoginMemory>,
+    /// Whether a remembered password must not be used any more.
+    is_forgotten: Cell<bool>,
+}
+
+impl CallingUser {
+    /// Finds out who calls. Must be called while the process still has the rights of that person.
+    pub(crate) fn find(layout: &Layout, options: &GlobalOptions) -> Self {
+        let may_remember = !options.no_auth_cache && io::stdin().is_terminal();
+        let memory = may_remember.then(|| LoginMemory::open(layout));
+        let memory = memory.and_then(|memory| {
+            memory.inspect_err(|error| tracing::debug!("logins are not remembered: {error}")).ok()
+        });
+        let last = memory.as_ref().and_then(LoginMemory::account);
+        Self {
+            account: options.username.clone().or_else(|| usual_account(last)),
+            memory,
+            is_forgotten: Cell::new(false),
+        }
+    }
+
+    /// Whether the remembered password must not be used any more.
+    pub(crate) fn has_forgotten(&self) -> bool {
+        self.is_forgotten.get()
+    }
+
+    /// Whether the account is known without a question.
+    pub(crate) fn has_account(&self) -> bool {
+        self.account.is_some()
+    }
+
+    /// The credentials of the caller. The password is from the first of these places that has one:
+    /// `--password`, the environment variable [`PASSWORD_VARIABLE`], `--password-file`, the last login,
+    /// the terminal.
+    ///
+    /// # Errors
+    /// [`Error::Usage`] if no account is named, [`Error::File`] if the file cannot be read,
+    /// [`client::Error::Authentication`] if there is no password and no terminal to ask on.
+    pub(crate) fn credentials(&self, options: &GlobalOptions) -> Result<Credentials, Error> {
+        let name = self.account.clone().map_or_else(ask_account, Ok)?;
+        // HTTP Basic separates name and password by the first colon (RFC 7617).
+        if name.is_empty() || name.contains(':') {
+            return Err(Error::Usage(format!("{name:?} cannot be the name of an account")));
+        }
+        let given = options.password.clone().or_else(|| env::var(PASSWORD_VARIABLE).ok());
+        let given = match (given, &options.password_file) {
+            (None, Some(path)) => Some(read_password_file(path)?),
+            (given, _) => given,
+        };
+        if let Some(password) = given {
+            return Ok(Credentials::new(name, password));
+        }
+        let memory = self.memory.as_ref().filter(|_| !self.is_forgotten.get());
+        let remembered = memory.and_then(|memory| memory.password(&name));
+        let (password, source) = match remembered {
+            Some(password) => (password.to_owned(), PasswordSource::Remembered),
+            None => (prompt(&name)?, PasswordSource::Typed),
+        };
+        Ok(Credentials::new(name, password).from(source))
+    }
+
+    /// Remembers credentials that the server has accepted, if the password was typed.
+    pub(crate) fn remember(&self, credentials: &Credentials) {
+        let is_typed = credentials.source == PasswordSource::Typed;
+        let Some(memory) = self.memory.as_ref().filter(|_| is_typed) else { return };
+        if let Err(error) = memory.remember(&credentials.name, credentials.password()) {
+            tracing::debug!("the login cannot be remembered: {error}");
+        }
+    }
+
+    /// Forgets the password, because the server has refused it, or because another server must not get it.
+    pub(crate) fn forget_password(&self) {
+        self.is_forgotten.set(true);
+        if let Some(Err(error)) = self.memory.as_ref().map(LoginMemory::forget_password) {
+            tracing::debug!("the password cannot be forgotten: {error}");
+        }
+    }
+}
+
+/// Whether the command line or the environment says who logs in.
+pub(crate) fn is_account_given(options: &GlobalOptions) -> bool {
+    options.username.is_some()
+        || options.password.is_some()
+        || options.password_file.is_some()
+        || [ACCOUNT_VARIABLE, PASSWORD_VARIABLE].iter().any(|name| env::var_os(name).is_some())
+}
+
+fn ask_account() -> Result<String, Error> {
+    let nobody = || {
+        Error::Usage(format!(
+            "it is not known with which account to log in: give --username NAME, or set {ACCOUNT_VARIABLE}"
+        ))
+    };
+    if !io::stdin().is_terminal() {
+        return Err(nobody());
+    }
+    let mut name = String::new();
+    let asked =
+        write!(io::stderr(), "Account: ").and_then(|()| io::stdin().lock().read_line(&mut name));
+    match name.trim() {
+        name if asked.is_ok() && !name.is_empty() => Ok(name.to_owned()),
+        _ => Err(nobody()),
+    }
+}
+
+fn read_password_file(path: &Path) -> Result<String, Error> {
+    let failed = |source| Error::File { path: path.to_owned(), source };
+    let file = File::open(path).map_err(failed)?;
+    let metadata = file.metadata().map_err(failed)?;
+    if metadata.is_file() && metadata.mode() & 0o077 != 0 {
+        tracing::warn!("others than its owner may read {}: run `chmod 600` on it", path.display());
+    }
+    let mut text = String::new();
+    file.take(MAX_PASSWORD_FILE).read_to_string(&mut text).map_err(failed)?;
+    match first_line(&text) {
+        "" => Err(Error::Usage(format!("{}: the first line is empty", path.display()))),
+        password => Ok(password.to_owned()),
+    }
+}
+
+fn prompt(name: &str) -> Result<String, Error> {
+    rpassword::prompt_password(format!("Password of {name}: ")).map_err(|error| {
+        let why = match error.kind() {
+            io::ErrorKind::UnexpectedEof => "none was entered".to_owned(),
+            _ => "there is no terminal to ask on".to_owned(),
+        };
+        client::Error::Authentication(format!(
+            "the server wants the password of {name}, and {why}: give --password-file FILE, or set {PASSWORD_VARIABLE}"
+        ))
+        .into()
+    })
+}

@@ -1,0 +1,69 @@
+//! The stored password of the service account, with which a node pulls without a person.
+
+use std::fs::OpenOptions;
+use std::io::{self, ErrorKind, Read};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+use ecconfigd_accounts::SERVICE;
+use ecconfigd_base::files;
+use ecconfigd_base::layout::Layout;
+use ecconfigd_client as client;
+use ecconfigd_client::state_directory::{self, file_owner};
+use ecconfigd_client::{Credentials, PasswordSource};
+use nix::libc::O_NOFOLLOW;
+
+use super::first_line;
+use crate::Error;
+
+/// Only its owner and root may read the file.
+const MODE: u32 = 0o600;
+/// Maximum number of bytes that are read of the file: far more than any password has.
+const MAX_PASSWORD_FILE: u64 = 64 << 10;
+
+/// The credentials of the service account, with the stored password.
+///
+/// # Errors
+/// [`client::Error::Authentication`] if no password was stored, [`Error::File`] if it cannot be
+/// read.
+pub fn load_service_credentials(layout: &Layout) -> Result<Credentials, Error> {
+    let path = password_file(layout);
+    let failed = |source: io::Error| match source.kind() {
+        ErrorKind::NotFound => not_stored(&path),
+        _ => Error::File { path: path.clone(), source },
+    };
+    // The directory may belong to another user, who could replace the file by a link to any other
+    // file, and so make root send the first line of that file to the server.
+    let file = OpenOptions::new().read(true).custom_flags(O_NOFOLLOW).open(&path);
+    let mut text = String::new();
+    file.map_err(failed)?.take(MAX_PASSWORD_FILE).read_to_string(&mut text).map_err(failed)?;
+    match first_line(&text) {
+        "" => Err(not_stored(&path)),
+        password => {
+            Ok(Credentials::new(SERVICE, password).from(PasswordSource::Stored(path.clone())))
+        }
+    }
+}
+
+/// Stores the password of the service account.
+///
+/// # Errors
+/// [`Error::Remote`] or [`Error::File`] if it cannot be written.
+pub fn store_service_password(layout: &Layout, password: &str) -> Result<(), Error> {
+    state_directory::create(layout)?;
+    let path = password_file(layout);
+    files::replace(&path, &format!("{password}\n"), MODE, file_owner())
+        .map_err(|source| Error::File { path, source })
+}
+
+fn password_file(layout: &Layout) -> PathBuf {
+    layout.eccfg().join("password")
+}
+
+fn not_stored(path: &Path) -> Error {
+    let path = path.display();
+    client::Error::Authentication(format!(
+        "this node does not have the password of {SERVICE}: run `eccfg store-password`, which keeps it in {path}"
+    ))
+    .into()
+}

@@ -1,0 +1,96 @@
+//! What eccfg prints about an update.
+
+use std::collections::BTreeSet;
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+
+use ecconfigd_base::print::printable;
+use ecconfigd_client::SubclusterHead;
+use ecconfigd_worktree::{
+    FileStatus, MergeConflict, UpdatedFiles, WorkingCopy, parent_directories,
+};
+
+use super::Output;
+
+/// What a person can do before a pull whose changes overlap with local ones.
+pub const BEFORE_CONFLICT: &str = "\
+eccfg diff --server FILE shows the new changes. eccfg revert FILE gives up the local ones; or pull with
+--mine, --theirs or --manual.";
+
+/// What a person can do about files with conflict markers.
+pub const IN_CONFLICT: &str = "\
+Edit the files and run eccfg resolve FILE, or take one side of what overlaps: eccfg resolve --mine FILE or
+--theirs FILE. eccfg revert FILE gives up the local changes.";
+
+/// Names the files with edits that were made during the update and could not be merged.
+pub fn print_set_aside(output: Output, paths: &[Vec<u8>]) {
+    for path in paths {
+        output.error(format_args!(
+            "a file was edited while it was being updated, and the edit overlaps with what is new: it is \
+             kept in {}",
+            printable(path)
+        ));
+    }
+}
+
+/// Prints one line for each updated file. Files in conflict are left out: [`print_conflicts`] has
+/// more to say about them.
+pub fn print_files(output: Output, updated: &UpdatedFiles) {
+    let settled = updated.files.iter().filter(|(status, _)| *status != FileStatus::Conflict);
+    for (status, path) in settled {
+        output.info(format_args!("{status}    {}", printable(path)));
+    }
+    print_set_aside(output, &updated.set_aside);
+}
+
+/// Prints one line for each directory and file of the first checkout, with their absolute paths, as the
+/// original does.
+pub fn print_checkout(output: Output, tree: &Path, created: &UpdatedFiles) {
+    let mut directories = BTreeSet::new();
+    let print = |path: &[u8]| {
+        let path = tree.join(OsStr::from_bytes(path));
+        output.info(format_args!("A    {}", printable(path.as_os_str().as_bytes())));
+    };
+    for (_, path) in &created.files {
+        parent_directories(path).filter(|parent| directories.insert(*parent)).for_each(print);
+        print(path);
+    }
+    print_set_aside(output, &created.set_aside);
+}
+
+/// Prints one line for each file in conflict.
+pub fn print_conflicts(output: Output, conflicts: &[MergeConflict]) {
+    for conflict in conflicts {
+        let path = printable(conflict.path());
+        output.print(format_args!("C    {path}  ({})", conflict.reason()));
+    }
+}
+
+/// Prints which revisions the working copy is at.
+pub fn print_revisions(output: Output, heads: &[SubclusterHead]) {
+    output.info(format_args!("OK: {}.", revisions(heads)));
+}
+
+/// These revisions, such as `default at revision 5, global at revision 1`.
+pub fn revisions(heads: &[SubclusterHead]) -> String {
+    let revision =
+        |head: &SubclusterHead| Some(format!("{} at revision {}", head.name, head.revision?));
+    heads.iter().filter_map(revision).collect::<Vec<_>>().join(", ")
+}
+
+/// Warns a person whose shell is in the working copy: after the exchange of the trees, the shell is
+/// in the old one.
+pub fn print_invalidated_directory(
+    output: Output,
+    working_copy: &WorkingCopy,
+    directory: Option<&Path>,
+) {
+    let tree = &working_copy.paths.tree;
+    if let Some(directory) = directory.filter(|directory| directory.starts_with(tree)) {
+        output.info(format_args!(
+            "Your current working directory has been invalidated by this update. Type:\n    cd {}",
+            directory.display()
+        ));
+    }
+}

@@ -1,0 +1,65 @@
+//! Shows the progress of something that takes long on a terminal.
+
+use std::io::{IsTerminal, stderr};
+use std::time::{Duration, Instant};
+
+use ecconfigd_client::TransferProgress;
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+
+/// A transfer that takes less time than this is not shown.
+const DISPLAY_DELAY: Duration = Duration::from_millis(500);
+
+/// A line that is updated in place, and removed at the end.
+pub struct ProgressDisplay {
+    bar: ProgressBar,
+    start: Instant,
+}
+
+impl ProgressDisplay {
+    /// Shows nothing if the standard error is no terminal, or if `is_quiet` is set.
+    pub fn new(is_quiet: bool) -> Self {
+        let is_shown = !is_quiet && stderr().is_terminal();
+        let target =
+            if is_shown { ProgressDrawTarget::stderr() } else { ProgressDrawTarget::hidden() };
+        let bar = ProgressBar::with_draw_target(None, target);
+        let style = ProgressStyle::with_template("{msg} {pos} of {len}")
+            .expect("the template is well-formed");
+        bar.set_style(style);
+        Self { bar, start: Instant::now() }
+    }
+
+    /// Shows a bar of which so many steps are done, beside a sentence.
+    pub fn show_steps(&mut self, sentence: String, done: u64, all: u64) {
+        let style = ProgressStyle::with_template("[{bar:20}] {elapsed_precise} {msg}");
+        self.bar.set_style(style.expect("the template is well-formed").progress_chars("=> "));
+        self.bar.set_length(all);
+        self.bar.set_position(done);
+        self.bar.set_message(sentence);
+    }
+
+    /// Shows how far the transfer has come.
+    pub fn update(&mut self, progress: TransferProgress<'_>) {
+        if self.start.elapsed() < DISPLAY_DELAY {
+            return;
+        }
+        let (what, position, total) = match progress {
+            TransferProgress::Receiving { objects, total, .. } => {
+                ("Receiving objects", objects as u64, total as u64)
+            }
+            TransferProgress::Packing { objects, total } => {
+                ("Packing objects", objects as u64, total as u64)
+            }
+            TransferProgress::Sending { bytes, total } => ("Sending bytes", bytes, total),
+            TransferProgress::Server(_) => return,
+        };
+        self.bar.set_message(what);
+        self.bar.set_length(total);
+        self.bar.set_position(position);
+    }
+}
+
+impl Drop for ProgressDisplay {
+    fn drop(&mut self) {
+        self.bar.finish_and_clear();
+    }
+}

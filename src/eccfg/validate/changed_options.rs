@@ -1,0 +1,59 @@
+//! Finds out whether a change can need a restart of the mail server. Most changes do not, and then the other files
+//! need not be read.
+
+use ecconfigd_validation::{self as validation, Examined, Format, examine, examine_size};
+use ecconfigd_worktree::{FileVersion, WorkingCopy, difference};
+use git2::{Oid, Repository};
+
+use crate::Error;
+
+/// Whether the files that differ between two commits of each checkout have other options that need a restart, or
+/// other includes. Only changed files with the name of a configuration file are read.
+///
+/// # Errors
+/// [`Error::Git`] if a commit cannot be read.
+pub fn may_need_restart(
+    working_copy: &WorkingCopy,
+    before: &[Oid],
+    after: &[Oid],
+) -> Result<bool, Error> {
+    for (checkout, (&before, &after)) in working_copy.checkouts.iter().zip(before.iter().zip(after))
+    {
+        if before != after && has_changed_options(&checkout.repository, before, after)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+fn has_changed_options(
+    repository: &Repository,
+    before: Oid,
+    after: Oid,
+) -> Result<bool, git2::Error> {
+    let tree = |commit| repository.find_commit(commit).map(|commit| commit.tree_id());
+    for (path, [old, new]) in difference(repository, [tree(before)?, tree(after)?])? {
+        let format = Format::of(&String::from_utf8_lossy(&path));
+        let Some(format @ (Format::Configuration | Format::MsgcServer)) = format else { continue };
+        let (old, new) = (examined(repository, old, format)?, examined(repository, new, format)?);
+        if validation::may_need_restart(&old, &new) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// What is known of one side of a changed file. A file that is not there has no options, and a link has none of its
+/// own.
+fn examined(
+    repository: &Repository,
+    file: Option<FileVersion>,
+    format: Format,
+) -> Result<Examined, git2::Error> {
+    let Some(file) = file.filter(|file| !file.is_link()) else { return Ok(Examined::default()) };
+    let (size, _) = repository.odb()?.read_header(file.id)?;
+    match examine_size(format, size) {
+        Some(examined) => Ok(examined),
+        None => Ok(examine(format, repository.find_blob(file.id)?.content())),
+    }
+}

@@ -1,0 +1,84 @@
+//! A git clone of a subcluster, such as administrators and build jobs have.
+
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+
+use ecconfigd_worktree::{GLOBAL, read_tree, store_file};
+use git2::{ErrorCode, Repository, StatusOptions};
+
+use super::{Comparison, GLOBAL_PREFIX, Part};
+use crate::Error;
+
+/// A clone with its files.
+pub struct GitClone {
+    /// The directory of its files.
+    pub root: PathBuf,
+    repository: Repository,
+    /// A clone of `global`, if somebody has made one where the nodes have these files.
+    global: Option<Box<Self>>,
+}
+
+impl GitClone {
+    /// The clone that a directory lies in, if there is one.
+    pub fn around(directory: &Path) -> Option<Self> {
+        let mut clone = Self::of(Repository::discover(directory).ok()?)?;
+        let global = Repository::open(clone.root.join(GLOBAL)).ok();
+        clone.global = global.and_then(Self::of).map(Box::new);
+        Some(clone)
+    }
+
+    fn of(repository: Repository) -> Option<Self> {
+        let root = repository.workdir()?.to_owned();
+        Some(Self { root, repository, global: None })
+    }
+
+    /// The subcluster, if it was cloned from an ecconfigd.
+    pub fn subcluster(&self) -> Option<String> {
+        let url = self.repository.config().ok()?.get_string("remote.origin.url").ok()?;
+        let (_, name) = url.trim_end_matches('/').rsplit_once("/config/")?;
+        Some(name.trim_end_matches(".git").to_owned()).filter(|name| !name.contains('/'))
+    }
+
+    /// Compares the commit that is checked out with the files on the disk.
+    ///
+    /// # Errors
+    /// [`Error::File`] or [`Error::Git`] if a file cannot be read.
+    pub fn compare(&self) -> Result<Comparison<'_>, Error> {
+        let subcluster = self.subcluster().unwrap_or_default();
+        let prefix = if subcluster == GLOBAL { GLOBAL_PREFIX } else { "" };
+        let mut parts = vec![self.part(prefix)?];
+        if let Some(global) = &self.global {
+            parts.push(global.part(GLOBAL_PREFIX)?);
+        }
+        Ok(Comparison::new(&subcluster, &parts))
+    }
+
+    fn part<'r>(&'r self, prefix: &'r str) -> Result<Part<'r>, Error> {
+        let repository = &self.repository;
+        // A command that only shows something must not change anything.
+        repository.odb()?.add_new_mempack_backend(i32::MAX)?;
+        let head = match repository.head() {
+            Ok(head) => Some(head.peel_to_tree()?.id()),
+            Err(error) if error.code() == ErrorCode::UnbornBranch => None,
+            Err(error) => return Err(error.into()),
+        };
+        let before = read_tree(repository, head)?;
+        let mut after = before.clone();
+        let mut options = StatusOptions::new();
+        options.include_untracked(true).recurse_untracked_dirs(true).exclude_submodules(true);
+        for change in repository.statuses(Some(&mut options))?.iter() {
+            let path = change.path_bytes();
+            match store_file(repository, &self.root, path)? {
+                Some(version) => after.insert(path.to_vec(), version),
+                None => after.remove(path),
+            };
+        }
+        Ok(Part { repository, prefix, before, after })
+    }
+
+    /// The path of a file in the clone; `None` if it is not there.
+    pub fn locate(&self, file: &Path) -> Option<Vec<u8>> {
+        let (file, root) = (file.canonicalize().ok()?, self.root.canonicalize().ok()?);
+        Some(file.strip_prefix(root).ok()?.as_os_str().as_bytes().to_vec())
+    }
+}

@@ -1,0 +1,226 @@
+//! Judges the files before and after a change.
+
+use std::collections::BTreeMap;
+
+use ecconfigd_validation::{
+    Format, Policy, Report, RestartNeeded, SETTINGS_FILE, Site, judge, judge_all, restarts,
+};
+use ecconfigd_worktree::{Checkout, GLOBAL, LocalChange, TreeFiles, WorkingCopy, with_edits};
+use git2::{Oid, Repository};
+
+use super::examinations::{Examinations, ExaminedSide};
+use super::without_includes;
+use crate::Error;
+
+/// Where the nodes have the files of `global`.
+pub const GLOBAL_PREFIX: &str = "global/";
+
+/// The files before and after a change.
+pub struct Comparison<'r> {
+    subcluster: String,
+    before: FilesByPath<'r>,
+    after: FilesByPath<'r>,
+}
+
+impl<'r> Comparison<'r> {
+    /// Compares the files of these repositories, which are in one working copy of the subcluster.
+    pub fn new(subcluster: &str, parts: &[Part<'r>]) -> Self {
+        let (mut before, mut after) = (FilesByPath::new(), FilesByPath::new());
+        parts.iter().for_each(|part| part.add_to(&mut before, &mut after));
+        Self { subcluster: subcluster.to_owned(), before, after }
+    }
+
+    /// Judges what the change brings, and what it breaks elsewhere.
+    ///
+    /// # Errors
+    /// [`Error::Git`] if a file cannot be read.
+    pub fn judge_change(&self) -> Result<Report, Error> {
+        // As at the server: a change does not decide how it is judged itself.
+        let policy = self.policy(&self.before);
+        if policy.is_off() {
+            return Ok(Report::default());
+        }
+        let examinations = Examinations::of(&[&self.before, &self.after])?;
+        let site = |files| site(files, &examinations, None);
+        Ok(self.reported(judge(&site(&self.before)?, &site(&self.after)?, &policy)))
+    }
+
+    /// Judges all files after the change, as if they were new.
+    ///
+    /// # Errors
+    /// [`Error::Git`] if a file cannot be read.
+    pub fn judge_all(&self) -> Result<Report, Error> {
+        let examinations = Examinations::of(&[&self.after])?;
+        let policy = self.policy(&self.after);
+        Ok(self.reported(judge_all(&site(&self.after, &examinations, None)?, &policy)))
+    }
+
+    /// The options of which one mail server takes no notice before it is started again. It looks for files in the
+    /// directories `searched`.
+    ///
+    /// # Errors
+    /// [`Error::Git`] if a file cannot be read.
+    pub fn restarts(&self, searched: &[String]) -> Result<Vec<RestartNeeded>, Error> {
+        let policy = self.policy(&self.before);
+        if policy.is_off() {
+            return Ok(Vec::new());
+        }
+        let examinations = Examinations::of(&[&self.before, &self.after])?;
+        let site = |files| site(files, &examinations, Some(searched));
+        let mut needed = restarts(&site(&self.before)?, &site(&self.after)?);
+        needed.retain(|option| !policy.ignores(&option.file));
+        Ok(needed)
+    }
+
+    /// The paths of all files after the change that can be checked, or of those that it has changed.
+    pub fn checked_files(&self, is_of_change: bool) -> impl Iterator<Item = &str> {
+        let is_same = |path, id| self.before.get(path).is_some_and(|file| file.id == id);
+        let files = self.after.iter().map(|(path, file)| (path.as_str(), file.id));
+        let wanted = files.filter(move |&(path, id)| !is_of_change || !is_same(path, id));
+        let wanted = wanted.map(|(path, _)| path).filter(|path| Format::of(path).is_some());
+        wanted.map(|path| path.strip_prefix(self.hidden_prefix()).unwrap_or(path))
+    }
+
+    /// The content of a file after the change.
+    pub fn content(&self, path: &str) -> Option<Vec<u8>> {
+        let path = format!("{}{path}", self.hidden_prefix());
+        self.after.get(&path)?.content().ok()
+    }
+
+    /// The checks know the files of `global` by their paths on the nodes. In a working copy of `global` alone, these
+    /// begin with a directory that is not there.
+    fn hidden_prefix(&self) -> &'static str {
+        if self.subcluster == GLOBAL { GLOBAL_PREFIX } else { "" }
+    }
+
+    /// The report with the paths of the working copy, and without what cannot be known in a clone that lacks the
+    /// files of `global`.
+    fn reported(&self, mut report: Report) -> Report {
+        for found in &mut report.diagnostics {
+            if let Some(path) = found.file.strip_prefix(self.hidden_prefix()) {
+                found.file = path.to_owned();
+            }
+        }
+        match self.after.keys().any(|path| path.starts_with(GLOBAL_PREFIX)) {
+            true => report,
+            false => without_includes(report),
+        }
+    }
+
+    /// The rules for the subcluster. If those in the files cannot be used, the defaults hold.
+    fn policy(&self, files: &FilesByPath<'_>) -> Policy {
+        let settings = files.get(SETTINGS_FILE).and_then(|file| file.content().ok());
+        let policy = settings.and_then(|content| Policy::read(&content, &self.subcluster).ok());
+        policy.unwrap_or_default()
+    }
+}
+
+fn site(
+    files: &FilesByPath<'_>,
+    examinations: &Examinations,
+    searched: Option<&[String]>,
+) -> Result<Site, Error> {
+    let files = ExaminedSide { files, examinations, searched };
+    Site::read(&files).map_err(Error::file("the configuration".as_ref()))
+}
+
+/// Files by their path in the working copy.
+pub type FilesByPath<'r> = BTreeMap<String, File<'r>>;
+
+/// A version of a file.
+#[derive(Clone, Copy)]
+pub struct File<'r> {
+    /// Where its content is.
+    pub repository: &'r Repository,
+    /// Its content.
+    pub id: Oid,
+    /// A link has no content of its own.
+    pub is_link: bool,
+}
+
+/// The files of a repository before and after a change.
+pub struct Part<'r> {
+    /// The repository that has their content.
+    pub repository: &'r Repository,
+    /// What their paths in the working copy begin with: nothing, or `global/`.
+    pub prefix: &'r str,
+    /// The files before the change.
+    pub before: TreeFiles,
+    /// The files after it.
+    pub after: TreeFiles,
+}
+
+impl<'r> Part<'r> {
+    /// Adds the files to those of other repositories.
+    pub fn add_to(&self, before: &mut FilesByPath<'r>, after: &mut FilesByPath<'r>) {
+        before.extend(self.files(&self.before));
+        after.extend(self.files(&self.after));
+    }
+
+    fn files(&self, files: &TreeFiles) -> impl Iterator<Item = (String, File<'r>)> {
+        files.iter().map(|(path, version)| {
+            let path = format!("{}{}", self.prefix, String::from_utf8_lossy(path));
+            let (repository, id, is_link) = (self.repository, version.id, version.is_link());
+            (path, File { repository, id, is_link })
+        })
+    }
+}
+
+impl File<'_> {
+    /// Reads its content.
+    ///
+    /// # Errors
+    /// If the repository is damaged.
+    pub fn content(&self) -> Result<Vec<u8>, git2::Error> {
+        Ok(self.repository.find_blob(self.id)?.content().to_vec())
+    }
+}
+
+impl<'w> Comparison<'w> {
+    /// Compares the revision that is checked out with one that has these changes. Writes the changed files into
+    /// the repositories.
+    ///
+    /// # Errors
+    /// [`Error::File`] or [`Error::Git`] if a file cannot be read.
+    pub fn of_changes(
+        working_copy: &'w WorkingCopy,
+        changes: &[LocalChange],
+    ) -> Result<Self, Error> {
+        let mut parts = Vec::new();
+        for (number, checkout) in working_copy.checkouts.iter().enumerate() {
+            let before = checkout.files(Some(working_copy.head(checkout)?))?;
+            let changes = changes.iter().filter(|change| change.checkout == number);
+            let edits =
+                changes.map(|change| Ok((change.path.clone(), working_copy.store(change)?)));
+            let after = with_edits(&before, &edits.collect::<Result<_, Error>>()?);
+            let (repository, prefix) = (&checkout.repository, prefix(checkout));
+            parts.push(Part { repository, prefix, before, after });
+        }
+        Ok(Self::new(&working_copy.checkouts[0].subcluster, &parts))
+    }
+
+    /// Compares two commits of each checkout.
+    ///
+    /// # Errors
+    /// [`Error::Git`] if a commit cannot be read.
+    pub fn of_commits(
+        working_copy: &'w WorkingCopy,
+        before: &[Oid],
+        after: &[Oid],
+    ) -> Result<Self, Error> {
+        let mut parts = Vec::new();
+        for (checkout, (&before, &after)) in
+            working_copy.checkouts.iter().zip(before.iter().zip(after))
+        {
+            let (before, after) = (checkout.files(Some(before))?, checkout.files(Some(after))?);
+            let (repository, prefix) = (&checkout.repository, prefix(checkout));
+            parts.push(Part { repository, prefix, before, after });
+        }
+        Ok(Self::new(&working_copy.checkouts[0].subcluster, &parts))
+    }
+}
+
+/// What the paths of a checkout begin with where the nodes have its files.
+fn prefix(checkout: &Checkout) -> &'static str {
+    if checkout.subcluster == GLOBAL { GLOBAL_PREFIX } else { checkout.prefix }
+}

@@ -1,0 +1,255 @@
+//! One repository of a working copy and the files that are checked out of it: those of the node's
+//! subcluster at the root of the tree, or those of `global` in a directory of that name.
+
+use std::cell::{Ref, RefCell};
+use std::path::{Path, PathBuf};
+
+pub use ecconfigd_momentum::GLOBAL;
+use git2::{Index, Oid, Repository, RepositoryInitOptions, Revwalk, Sort};
+
+use crate::generation::{Generation, damaged};
+use crate::paths::remove_file;
+use crate::recover::remove_tree::remove_tree;
+use crate::scan::ignore::LEFT_BY_PROGRAMS;
+use crate::scan::{self, ScannedTree};
+use crate::tree_files::{TreeFiles, read_tree};
+use crate::{Error, disk};
+
+/// The branch that nodes follow.
+pub const BOOT: &str = "boot";
+/// The newest commit of that branch that was fetched.
+const UPSTREAM: &str = "refs/remotes/origin/boot";
+
+const SUBCLUSTER_KEY: &str = "eccfg.subcluster";
+const ORIGIN_KEY: &str = "remote.origin.url";
+
+/// A repository and the place of its files in the tree.
+pub struct Checkout {
+    /// The name of the subcluster at the server.
+    pub subcluster: String,
+    /// What the paths of its files in the whole tree begin with: nothing, or `global/`.
+    pub prefix: &'static str,
+    /// The objects and references.
+    pub repository: Repository,
+    /// The index as it was read last, and the generation that it belongs to.
+    index: RefCell<Option<(Generation, Index)>>,
+}
+
+impl Checkout {
+    /// Opens the repository in the directory `state`.
+    pub(crate) fn open(
+        state: &Path,
+        is_global: bool,
+        generation: Generation,
+    ) -> Result<Self, Error> {
+        let (directory, prefix) = location(state, is_global);
+        let repository = Repository::open_bare(&directory)
+            .map_err(|_| damaged(&directory, "is no repository any more"))?;
+        let name = repository.config().and_then(|config| config.get_string(SUBCLUSTER_KEY));
+        let name = generation.subcluster(&directory).map_or(name, Ok);
+        let subcluster = name.map_err(|_| damaged(&directory, "names no subcluster"))?;
+        Ok(Self { subcluster, prefix, repository, index: RefCell::default() })
+    }
+
+    /// Creates the repository anew, for a subcluster of the server at the URL `server`.
+    pub(crate) fn create(
+        state: &Path,
+        subcluster: &str,
+        server: &str,
+        is_global: bool,
+    ) -> Result<Self, Error> {
+        let (directory, prefix) = location(state, is_global);
+        remove_tree(&directory)?;
+        let repository = create_repository(&directory, subcluster)?;
+        // With these settings, git itself can fetch from the server too.
+        let mut config = repository.config()?;
+        config.set_str(SUBCLUSTER_KEY, subcluster)?;
+        config.set_str(ORIGIN_KEY, &format!("{server}/config/{subcluster}"))?;
+        config.set_str("remote.origin.fetch", "+refs/heads/boot:refs/remotes/origin/boot")?;
+        let subcluster = subcluster.to_owned();
+        Ok(Self { subcluster, prefix, repository, index: RefCell::default() })
+    }
+
+    /// Removes the lock file of a command that was killed.
+    pub(crate) fn remove_stale_lock(&self) -> Result<(), Error> {
+        remove_file(&self.repository.path().join(format!("{UPSTREAM}.lock")))
+    }
+
+    /// Keeps what is written into the repository from here on in memory: a command that only shows something
+    /// must not change anything.
+    ///
+    /// # Errors
+    /// [`Error::Git`] if the repository cannot be read.
+    pub fn keep_new_objects_in_memory(&self) -> Result<(), Error> {
+        self.repository.odb()?.add_new_mempack_backend(i32::MAX)?;
+        Ok(())
+    }
+
+    /// The URL that the repository is fetched from.
+    ///
+    /// # Errors
+    /// [`Error::Git`] if the repository's settings cannot be read.
+    pub fn origin(&self) -> Result<String, Error> {
+        let url = self.repository.config()?.get_string(ORIGIN_KEY)?;
+        let server = url.rsplit_once("/config/").map_or(&url[..], |(server, _)| server);
+        Ok(format!("{server}/config/{}", self.subcluster))
+    }
+
+    /// Writes the name of the subcluster into the repository's settings, from which git fetches.
+    pub(crate) fn record_subcluster(&self) -> Result<(), Error> {
+        let origin = self.origin()?;
+        let mut config = self.repository.config()?;
+        config.set_str(SUBCLUSTER_KEY, &self.subcluster)?;
+        Ok(config.set_str(ORIGIN_KEY, &origin)?)
+    }
+
+    /// The directory of its files in the working copy `tree`.
+    pub(crate) fn root_in(&self, tree: &Path) -> PathBuf {
+        tree.join(self.prefix.trim_end_matches('/'))
+    }
+
+    /// The directory directly below its root whose files belong to another checkout.
+    pub(crate) fn excluded_directory(&self) -> Option<&'static str> {
+        (self.prefix.is_empty() && self.subcluster != GLOBAL).then_some(GLOBAL)
+    }
+
+    /// The path in the whole tree of a path in this checkout.
+    pub fn tree_path(&self, path: &[u8]) -> Vec<u8> {
+        [self.prefix.as_bytes(), path].concat()
+    }
+
+    /// The commit that is checked out.
+    pub(crate) fn head(&self, generation: Option<Generation>) -> Result<Option<Oid>, Error> {
+        generation.map(|generation| generation.head(self.repository.path())).transpose()
+    }
+
+    /// The current index. It is read again only if its file was changed, because reading it takes
+    /// longer than everything else that is done for one file.
+    pub(crate) fn index(&self, generation: Option<Generation>) -> Result<Ref<'_, Index>, Error> {
+        let mut cached = self.index.borrow_mut();
+        let is_current = cached
+            .as_mut()
+            .is_some_and(|(of, index)| generation == Some(*of) && index.read(false).is_ok());
+        if !is_current {
+            *cached = Some(match generation {
+                Some(generation) => (generation, generation.index(self.repository.path())?),
+                None => (Generation::A, Index::new()?),
+            });
+        }
+        drop(cached);
+        let index = self.index.borrow();
+        Ok(Ref::map(index, |cached| &cached.as_ref().expect("the index has just been read").1))
+    }
+
+    /// Replaces the index by a changed one.
+    pub(crate) fn change_index(
+        &self,
+        generation: Option<Generation>,
+        change: impl FnOnce(&mut Index) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let generation = generation.expect("an opened working copy has a generation");
+        generation.change_index(self.repository.path(), change)
+    }
+
+    /// The files of a commit; there are none without a commit.
+    ///
+    /// # Errors
+    /// [`Error::Git`] if the commit cannot be read.
+    pub fn files(&self, commit: Option<Oid>) -> Result<TreeFiles, Error> {
+        Ok(read_tree(&self.repository, commit.map(|id| self.tree(id)).transpose()?)?)
+    }
+
+    /// The tree of a commit.
+    pub(crate) fn tree(&self, commit: Oid) -> Result<Oid, Error> {
+        Ok(self.repository.find_commit(commit)?.tree_id())
+    }
+
+    /// Compares the files on disk with the checked-out commit and the index.
+    pub(crate) fn scan(
+        &self,
+        tree: &Path,
+        base: &TreeFiles,
+        index: &Index,
+    ) -> Result<ScannedTree, Error> {
+        let root = self.root_in(tree);
+        match disk::metadata(&root)? {
+            Some(metadata) if metadata.is_dir() => {
+                scan::scan(&root, self.excluded_directory(), base, index)
+            }
+            Some(_) => Err(Error::Refused(format!(
+                "{} is no directory, but the files of the subcluster {} belong there: move it away",
+                root.display(),
+                self.subcluster
+            ))),
+            None => Ok(ScannedTree::default()),
+        }
+    }
+
+    /// Records the newest commit of the server in a reference, so that git keeps its objects.
+    ///
+    /// # Errors
+    /// [`Error::Git`] if the reference cannot be written.
+    pub fn set_upstream(&self, commit: Oid) -> Result<(), Error> {
+        if self.upstream() == Some(commit) {
+            return Ok(());
+        }
+        self.repository.reference(UPSTREAM, commit, true, "eccfg")?;
+        Ok(())
+    }
+
+    /// The newest commit that the server had when it was last asked.
+    pub fn upstream(&self) -> Option<Oid> {
+        self.repository.refname_to_id(UPSTREAM).ok()
+    }
+}
+
+/// The directory of the repository, and the prefix of its files.
+fn location(state: &Path, is_global: bool) -> (PathBuf, &'static str) {
+    match is_global {
+        true => (state.join("global.git"), "global/"),
+        false => (state.join("subcluster.git"), ""),
+    }
+}
+
+/// Creates a repository that keeps every file byte for byte, whatever conversions the user's git is
+/// set up for.
+fn create_repository(directory: &Path, subcluster: &str) -> Result<Repository, Error> {
+    let mut options = RepositoryInitOptions::new();
+    options.bare(true).external_template(false).initial_head(BOOT);
+    let repository = Repository::init_opts(directory, &options)?;
+    let mut config = repository.config()?;
+    config.set_str("core.autocrlf", "false")?;
+    config.set_str("core.safecrlf", "false")?;
+    // The status time of a file changes whenever a hard link to it is created or removed, which
+    // every update does.
+    config.set_bool("core.trustctime", false)?;
+    let info = directory.join("info");
+    std::fs::create_dir_all(&info).map_err(Error::file(&info))?;
+    // Before `.gitattributes`, which the server refuses if it says anything else.
+    let attributes = info.join("attributes");
+    let unconverted = "* -text -ident -filter !working-tree-encoding\n";
+    std::fs::write(&attributes, unconverted).map_err(Error::file(&attributes))?;
+    // For git, which is to see the same changes as eccfg.
+    let other_checkout = if subcluster == GLOBAL { String::new() } else { format!("/{GLOBAL}/\n") };
+    let exclude = info.join("exclude");
+    let ignored = format!("{LEFT_BY_PROGRAMS}{other_checkout}");
+    std::fs::write(&exclude, ignored).map_err(Error::file(&exclude))?;
+    Ok(repository)
+}
+
+/// The commits of all revisions up to this one, the newest first.
+pub fn revisions(repository: &Repository, newest: Oid) -> Result<Vec<Oid>, git2::Error> {
+    first_parents(repository, newest)?.collect()
+}
+
+/// Walks from `newest` along first parents.
+///
+/// # Errors
+/// If the repository cannot be read.
+pub fn first_parents(repository: &Repository, newest: Oid) -> Result<Revwalk<'_>, git2::Error> {
+    let mut walk = repository.revwalk()?;
+    walk.set_sorting(Sort::TOPOLOGICAL)?;
+    walk.simplify_first_parent()?;
+    walk.push(newest)?;
+    Ok(walk)
+}

@@ -1,0 +1,48 @@
+//! A node's working copy: a tree of configuration files, and the two git repositories beside it that hold their
+//! history.
+//!
+//! | module | what it does |
+//! |---|---|
+//! | `scan` | finds local changes |
+//! | `merge` | merges them with a new revision |
+//! | `swap` | builds the new tree or file beside the old one, has it checked, and exchanges the two in one system call |
+//! | `recover` | finishes or undoes an interrupted swap from its intent record, and carries concurrent edits over |
+//! | `generation` | git's record of a tree, which is exchanged together with the tree |
+//! | `edit`, `reversal` | change single files and the index for commands |
+//! | `takeover` | converts a Subversion working copy |
+//!
+//! Invariant: readers see all files of the old revision or all of the new one, also after a crash at any step, and no
+//! local edit is lost. Every change needs the [`WorkingCopyLock`]. Nothing here prints or uses the network.
+
+#![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
+
+mod checkout;
+mod disk;
+mod edit;
+mod error;
+mod generation;
+mod merge;
+mod paths;
+mod recover;
+mod reversal;
+mod scan;
+mod swap;
+mod takeover;
+mod tree_files;
+mod working_copy;
+
+pub use self::checkout::{BOOT, Checkout, GLOBAL, first_parents, revisions};
+pub use self::edit::{FileEdits, store_file, with_edits};
+pub use self::error::Error;
+pub use self::merge::{ConflictSide, MergeConflict, MergeStrategy};
+pub use self::paths::{WorkingCopyLock, WorkingCopyPaths, remove_file};
+pub use self::reversal::ReversedFiles;
+pub use self::scan::changes::{FileStatus, LocalChange};
+pub use self::swap::plan::UpdatePlan;
+pub use self::swap::{Judges, TreeJudge, UpdateOutcome, UpdatedFiles};
+pub use self::takeover::{SVN, SvnCheckout};
+pub use self::tree_files::{
+    FILE, FileVersion, LINK, TreeFiles, blocking_file, difference, parent_directories, read_tree,
+    write_tree,
+};
+pub use self::working_copy::WorkingCopy;

@@ -1,0 +1,117 @@
+//! Merges the content and the mode of one file.
+
+use git2::{FileFavor, MergeFileOptions, Oid, Repository};
+
+use super::MergeStrategy;
+use super::adjacent::merge_adjacent;
+use crate::Error;
+use crate::tree_files::{FILE, FileVersion, index_entry};
+
+/// The length of git's conflict markers, in characters.
+pub const MARKER_SIZE: u16 = 7;
+
+/// Merges a file that exists on both sides, and perhaps in their common ancestor. The flag tells
+/// whether the result is certain without a person's decision. If not, overlapping lines stand in
+/// the result with markers of this size; for links and binary files, it is the local side.
+pub fn merge_versions(
+    repository: &Repository,
+    base: Option<FileVersion>,
+    [local, upstream]: [FileVersion; 2],
+    strategy: MergeStrategy,
+    marker_size: u16,
+) -> Result<(FileVersion, bool), Error> {
+    let (mode, is_decided) = merge_modes(base, local, upstream);
+    let base_id = base.map(|base| base.id);
+    if local.id == upstream.id || base_id == Some(upstream.id) {
+        return Ok((FileVersion { id: local.id, mode }, is_decided));
+    }
+    if base_id == Some(local.id) {
+        return Ok((FileVersion { id: upstream.id, mode }, is_decided));
+    }
+    // A link has no lines in common with a file: both sides are then treated as new.
+    let base = base.filter(|base| base.is_link() == local.is_link());
+    for version in [base, Some(local), Some(upstream)].into_iter().flatten() {
+        if version.is_link() || is_binary(repository, version)? {
+            let (id, is_chosen) = match strategy {
+                MergeStrategy::Mine => (local.id, true),
+                MergeStrategy::Theirs => (upstream.id, true),
+                MergeStrategy::Refuse | MergeStrategy::Manual => (local.id, false),
+            };
+            return Ok((FileVersion { id, mode }, is_decided && is_chosen));
+        }
+    }
+    let (id, is_merged) = merge_lines(repository, base, [local, upstream], strategy, marker_size)?;
+    Ok((FileVersion { id, mode }, is_decided && is_merged))
+}
+
+fn merge_modes(
+    base: Option<FileVersion>,
+    local: FileVersion,
+    upstream: FileVersion,
+) -> (u32, bool) {
+    let base = base.map(|base| base.mode);
+    match local.mode == upstream.mode || base == Some(local.mode) {
+        true => (upstream.mode, true),
+        false => (local.mode, base == Some(upstream.mode)),
+    }
+}
+
+/// Whether git takes the file for binary: a zero byte is near its beginning.
+fn is_binary(repository: &Repository, version: FileVersion) -> Result<bool, git2::Error> {
+    const EXAMINED_BYTES: usize = 8000;
+    let blob = repository.find_blob(version.id)?;
+    Ok(blob.content().iter().take(EXAMINED_BYTES).any(|&byte| byte == 0))
+}
+
+fn merge_lines(
+    repository: &Repository,
+    base: Option<FileVersion>,
+    [local, upstream]: [FileVersion; 2],
+    strategy: MergeStrategy,
+    marker_size: u16,
+) -> Result<(Oid, bool), Error> {
+    let mut options = MergeFileOptions::new();
+    options
+        .ancestor_label("base")
+        .our_label("local")
+        .their_label("upstream")
+        .marker_size(marker_size)
+        .style_diff3(base.is_some());
+    let empty = FileVersion { id: repository.blob(b"")?, mode: FILE };
+    let versions = [base.unwrap_or(empty), local, upstream];
+    let [base, ours, theirs] = versions.map(|version| index_entry(b"file".to_vec(), version, 0));
+    let merge = |options: &mut MergeFileOptions| {
+        repository.merge_file_from_index(&base, &ours, &theirs, Some(options))
+    };
+    let mut merged = merge(&mut options)?;
+    if !merged.is_automergeable() {
+        let [base, local, upstream] = versions.map(|version| repository.find_blob(version.id));
+        if let Some(text) =
+            merge_adjacent([base?.content(), local?.content(), upstream?.content()])?
+        {
+            return Ok((repository.blob(&text)?, true));
+        }
+        match strategy {
+            MergeStrategy::Mine => merged = merge(options.favor(FileFavor::Ours))?,
+            MergeStrategy::Theirs => merged = merge(options.favor(FileFavor::Theirs))?,
+            MergeStrategy::Refuse | MergeStrategy::Manual => {}
+        }
+    }
+    Ok((repository.blob(merged.content())?, merged.is_automergeable()))
+}
+
+/// Merges the content of one file; `None` if the changes overlap or the file is no text. `versions`
+/// are the common ancestor, the local side and the new one. The result has the local mode.
+pub fn merge_file(
+    repository: &Repository,
+    versions: [FileVersion; 3],
+) -> Result<Option<FileVersion>, Error> {
+    if versions.into_iter().any(FileVersion::is_link) {
+        return Ok(None);
+    }
+    let [base, local, upstream] = versions;
+    let sides = [local, upstream];
+    let (merged, is_decided) =
+        merge_versions(repository, Some(base), sides, MergeStrategy::Refuse, MARKER_SIZE)?;
+    Ok(is_decided.then_some(FileVersion { mode: local.mode, ..merged }))
+}

@@ -1,0 +1,153 @@
+//! Merges local changes with a new revision.
+
+mod adjacent;
+mod conflict;
+mod content;
+mod renames;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use git2::{ObjectType, Oid, Repository};
+
+pub use self::conflict::{ConflictSide, MergeConflict, index_conflicts, take_side};
+pub use self::content::merge_file;
+use self::content::{MARKER_SIZE, merge_versions};
+use crate::tree_files::{FileVersion, TreeFiles, blocking_file, parent_directories, read_tree};
+use crate::{Error, disk};
+
+/// The result of a merge.
+#[derive(Debug)]
+pub struct MergeResult {
+    /// The files to put into the tree.
+    pub files: TreeFiles,
+    /// The files that a person has to decide about.
+    pub conflicts: Vec<MergeConflict>,
+}
+
+impl MergeResult {
+    /// The paths of all files in conflict, on all sides.
+    pub fn conflicting_paths(&self) -> BTreeSet<&[u8]> {
+        self.conflicts.iter().flat_map(MergeConflict::paths).collect()
+    }
+}
+
+/// Merges two trees with their common ancestor; `trees` are the ancestor, the local side and the
+/// new revision. Does what git's merge strategy `ort` does, except that renamed directories are not
+/// followed and changes to adjacent lines are merged. Conflicts are settled as `strategy` says,
+/// unless a person has to decide.
+pub fn merge(
+    repository: &Repository,
+    trees: [Oid; 3],
+    strategy: MergeStrategy,
+) -> Result<MergeResult, Error> {
+    let mut all = read_sides(repository, trees)?;
+    renames::follow_renames(repository, trees, &mut all, strategy)?;
+    let mut files = TreeFiles::new();
+    let mut conflicts = Vec::new();
+    for (path, &sides) in &all {
+        let (version, is_decided) = merge_path(repository, sides, strategy)?;
+        files.extend(version.map(|version| (path.clone(), version)));
+        if !is_decided {
+            conflicts.push(MergeConflict::at(path, sides));
+        }
+    }
+    let local = repository.find_tree(trees[LOCAL])?;
+    for path in files_in_place_of_directories(&files) {
+        let entry = local.get_path(&disk::join("".as_ref(), &path));
+        let is_local = entry.is_ok_and(|entry| entry.kind() == Some(ObjectType::Blob));
+        if strategy == if is_local { MergeStrategy::Theirs } else { MergeStrategy::Mine } {
+            files.remove(&path);
+        }
+        conflicts.retain(|conflict| conflict.path() != path);
+        let conflict = MergeConflict::at(&path, all[&path]);
+        conflicts.push(MergeConflict { is_directory_on_one_side: true, ..conflict });
+    }
+    // If a deleted file's name belongs to a directory now, there is nothing to decide about the
+    // file.
+    conflicts.retain(|conflict| {
+        conflict.local.is_some()
+            || conflict.upstream.is_some()
+            || blocking_file(&files, conflict.path()).is_none()
+    });
+    let is_settled = matches!(strategy, MergeStrategy::Mine | MergeStrategy::Theirs);
+    Ok(MergeResult { files, conflicts: if is_settled { Vec::new() } else { conflicts } })
+}
+
+fn files_in_place_of_directories(files: &TreeFiles) -> BTreeSet<Vec<u8>> {
+    let parents = files.keys().flat_map(|path| parent_directories(path));
+    parents.filter(|path| files.contains_key(*path)).map(<[u8]>::to_vec).collect()
+}
+
+/// The version that the tree gets at one path, and whether it is certain without a person's
+/// decision.
+fn merge_path(
+    repository: &Repository,
+    sides: MergeSides,
+    strategy: MergeStrategy,
+) -> Result<(Option<FileVersion>, bool), Error> {
+    let MergeSides { versions: [base, local, upstream], needs_decision } = sides;
+    if !needs_decision && (local == upstream || base == upstream) {
+        return Ok((local, true));
+    }
+    if !needs_decision && base == local {
+        return Ok((upstream, true));
+    }
+    let merged = match (local, upstream) {
+        (Some(local), Some(upstream)) if local.is_link() == upstream.is_link() => {
+            Some(merge_versions(repository, base, [local, upstream], strategy, MARKER_SIZE)?)
+        }
+        _ => None,
+    };
+    Ok(match (strategy, merged) {
+        (_, Some((version, true))) if !needs_decision => (Some(version), true),
+        (MergeStrategy::Mine, _) => (local, false),
+        (MergeStrategy::Theirs, _) => (upstream, false),
+        (MergeStrategy::Refuse | MergeStrategy::Manual, Some((version, _))) => {
+            (Some(version), false)
+        }
+        (MergeStrategy::Refuse | MergeStrategy::Manual, None) => (local.or(upstream), false),
+    })
+}
+
+/// How overlapping changes are settled.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MergeStrategy {
+    /// Refuse the update and change nothing.
+    Refuse,
+    /// Keep the local side.
+    Mine,
+    /// Take the new side.
+    Theirs,
+    /// Write both sides into the file, with conflict markers.
+    Manual,
+}
+
+/// The index of the common ancestor in [`MergeSides::versions`].
+pub const BASE: usize = 0;
+/// The index of the local side.
+pub const LOCAL: usize = 1;
+/// The index of the new revision.
+pub const UPSTREAM: usize = 2;
+
+/// The versions of one path.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct MergeSides {
+    /// Those of [`BASE`], [`LOCAL`] and [`UPSTREAM`].
+    pub versions: [Option<FileVersion>; 3],
+    /// Whether a person has to decide, whatever the versions are.
+    pub needs_decision: bool,
+}
+
+/// The versions of all paths in three trees, given in the order of the indices.
+pub fn read_sides(
+    repository: &Repository,
+    trees: [Oid; 3],
+) -> Result<BTreeMap<Vec<u8>, MergeSides>, git2::Error> {
+    let mut all: BTreeMap<Vec<u8>, MergeSides> = BTreeMap::new();
+    for (side, tree) in trees.into_iter().enumerate() {
+        for (path, version) in read_tree(repository, Some(tree))? {
+            all.entry(path).or_default().versions[side] = Some(version);
+        }
+    }
+    Ok(all)
+}

@@ -1,0 +1,153 @@
+//! Follows renamed files, so that a change of one side reaches the file under the name that the
+//! other side has given to it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use git2::{Delta, DiffFindOptions, ObjectType, Oid, Repository};
+
+use super::content::{MARKER_SIZE, merge_versions};
+use super::{BASE, LOCAL, MergeSides, MergeStrategy, UPSTREAM};
+use crate::Error;
+use crate::tree_files::FileVersion;
+
+type AllSides = BTreeMap<Vec<u8>, MergeSides>;
+/// The new names of renamed files by their old names.
+type Renames = BTreeMap<Vec<u8>, Vec<u8>>;
+
+/// Moves the versions of each renamed file in `all` to the path that the merged file gets.
+pub fn follow_renames(
+    repository: &Repository,
+    [base, local, upstream]: [Oid; 3],
+    all: &mut AllSides,
+    strategy: MergeStrategy,
+) -> Result<(), Error> {
+    let find = |tree, side| find_renames(repository, all, [base, tree], side);
+    let (local, upstream) = (find(local, LOCAL)?, find(upstream, UPSTREAM)?);
+    let old_names: BTreeSet<&Vec<u8>> = local.keys().chain(upstream.keys()).collect();
+    let mut merge = RenameMerge { repository, all, strategy };
+    for old in old_names {
+        match (local.get(old), upstream.get(old)) {
+            (Some(here), Some(there)) if here == there => merge.renamed_alike(old, here),
+            (Some(here), Some(there)) => merge.renamed_differently(old, here, there)?,
+            (Some(new), None) => merge.renamed_by_one(old, new, LOCAL, UPSTREAM)?,
+            (None, Some(new)) => merge.renamed_by_one(old, new, UPSTREAM, LOCAL)?,
+            (None, None) => {}
+        }
+    }
+    Ok(())
+}
+
+/// The files renamed between two trees; the second tree is that of `side`.
+fn find_renames(
+    repository: &Repository,
+    all: &AllSides,
+    [base, tree]: [Oid; 2],
+    side: usize,
+) -> Result<Renames, git2::Error> {
+    let (base, tree) = (repository.find_tree(base)?, repository.find_tree(tree)?);
+    let mut diff = repository.diff_tree_to_tree(Some(&base), Some(&tree), None)?;
+    diff.find_similar(Some(DiffFindOptions::new().renames(true)))?;
+    let empty = Oid::hash_object(ObjectType::Blob, b"")?;
+    // All empty files are equal, which does not make one of them the new name of another.
+    let renamed = diff
+        .deltas()
+        .filter(|delta| delta.status() == Delta::Renamed && delta.old_file().id() != empty);
+    let paths = renamed.filter_map(|delta| {
+        Some((delta.old_file().path_bytes()?.to_vec(), delta.new_file().path_bytes()?.to_vec()))
+    });
+    // libgit2 sees a file that became a link as one deleted and one added file, and may pair either
+    // of them with others.
+    let version = |path: &[u8], side: usize| all.get(path).and_then(|sides| sides.versions[side]);
+    let is_renamed = |(old, new): &(Vec<u8>, Vec<u8>)| {
+        version(old, side).is_none() && version(new, BASE).is_none()
+    };
+    Ok(paths.filter(is_renamed).collect())
+}
+
+struct RenameMerge<'a> {
+    repository: &'a Repository,
+    all: &'a mut AllSides,
+    strategy: MergeStrategy,
+}
+
+impl RenameMerge<'_> {
+    fn sides_of(&mut self, path: &[u8]) -> &mut MergeSides {
+        self.all.entry(path.to_vec()).or_default()
+    }
+
+    /// Both sides gave the file the same name.
+    fn renamed_alike(&mut self, old: &[u8], new: &[u8]) {
+        let base = self.all.remove(old).and_then(|sides| sides.versions[BASE]);
+        self.sides_of(new).versions[BASE] = base;
+    }
+
+    /// Each side gave the file another name: a person has to decide. The files under both names get
+    /// the changes of both sides.
+    fn renamed_differently(&mut self, old: &[u8], here: &[u8], there: &[u8]) -> Result<(), Error> {
+        let base = self.sides_of(old).versions[BASE];
+        let local = self.sides_of(here).versions[LOCAL];
+        let upstream = self.sides_of(there).versions[UPSTREAM];
+        if let (Some(_), Some(theirs)) = (local, upstream) {
+            let (merged, is_decided) = self.merge([base, local, upstream], MARKER_SIZE)?;
+            // The result is the local side if there is no way to merge: each name keeps its own.
+            let is_local_side = !is_decided && merged == local;
+            self.sides_of(here).versions[LOCAL] = merged;
+            self.sides_of(there).versions[UPSTREAM] =
+                if is_local_side { Some(theirs) } else { merged };
+        }
+        for path in [old, here, there] {
+            self.sides_of(path).needs_decision = true;
+        }
+        Ok(())
+    }
+
+    /// Only `side` gave the file another name.
+    fn renamed_by_one(
+        &mut self,
+        old: &[u8],
+        new: &[u8],
+        side: usize,
+        other: usize,
+    ) -> Result<(), Error> {
+        let old_sides = self.sides_of(old).versions;
+        let (base, kept) = (old_sides[BASE], old_sides[other]);
+        let new_sides = self.sides_of(new).versions;
+        let (renamed, occupant) = (new_sides[side], new_sides[other]);
+        let is_other_kind = matches!((renamed, kept), (Some(renamed), Some(kept))
+            if renamed.is_link() != kept.is_link());
+        match is_other_kind {
+            true => self.sides_of(old).versions[BASE] = None,
+            false => _ = self.all.remove(old),
+        }
+        if occupant.is_none() || is_other_kind {
+            let target = self.sides_of(new);
+            target.versions[BASE] = base;
+            if !is_other_kind {
+                target.versions[other] = kept;
+            }
+            target.needs_decision = target.versions[other].is_none();
+        } else if kept.is_none() {
+            self.sides_of(new).needs_decision = true;
+        } else {
+            let mut sides = [base, None, None];
+            (sides[side], sides[other]) = (renamed, kept);
+            // This result is merged again with the file that has the new name already. Longer
+            // markers keep the conflicts of the two merges apart.
+            let (merged, _) = self.merge(sides, MARKER_SIZE + 1)?;
+            self.sides_of(new).versions[side] = merged;
+        }
+        Ok(())
+    }
+
+    fn merge(
+        &self,
+        sides: [Option<FileVersion>; 3],
+        marker_size: u16,
+    ) -> Result<(Option<FileVersion>, bool), Error> {
+        let [base, Some(local), Some(upstream)] = sides else { return Ok((None, false)) };
+        let sides = [local, upstream];
+        let (merged, is_decided) =
+            merge_versions(self.repository, base, sides, self.strategy, marker_size)?;
+        Ok((Some(merged), is_decided))
+    }
+}

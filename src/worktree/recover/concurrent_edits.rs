@@ -1,0 +1,252 @@
+//! Edits that people make in the tree while an update runs, between the scan of the old tree and
+//! the exchange: they are carried over into the new tree.
+//!
+//! An edit that cannot be merged with the new revision is kept beside its file, as `FILE.mine`.
+//!
+//! The new tree is in use meanwhile, and this may be interrupted and done again. So every file gets
+//! to its place in one system call, and nothing that is not expected there is replaced.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, Metadata};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use nix::fcntl::AtFlags;
+use nix::sys::stat::fstatat;
+
+use super::set_aside::{is_occupied, link_file, set_aside};
+use crate::Error;
+use crate::checkout::Checkout;
+use crate::disk::{self, LastDirectory, PathState};
+use crate::merge::merge_file;
+use crate::paths::WorkingCopyPaths;
+use crate::scan::{FileStat, walk};
+use crate::swap::builder::duplicate;
+use crate::swap::exchange::exchange_files;
+use crate::swap::new_file::{copy_metadata, create_file, with_execute_bits};
+use crate::tree_files::{FileVersion, TreeFiles};
+
+/// Carries the edits of one checkout over into the new tree. `tracked` and `untracked` are the
+/// files that the old tree, or what is there of it, held when it was scanned. Returns the files in
+/// which edits were set aside that could not be merged.
+pub fn carry_over(
+    paths: &WorkingCopyPaths,
+    checkout: &Checkout,
+    tracked: &TreeFiles,
+    untracked: &BTreeMap<Vec<u8>, FileStat>,
+) -> Result<Vec<Vec<u8>>, Error> {
+    let (old, new) = (checkout.root_in(&paths.other_tree), checkout.root_in(&paths.tree));
+    if !old.is_dir() {
+        return Ok(Vec::new());
+    }
+    let (overlapping, set_aside, old, new) = (Vec::new(), Vec::new(), &old, &new);
+    let carry =
+        &mut CarryOver { paths, checkout, tracked, untracked, old, new, overlapping, set_aside };
+    let found = walk(old, checkout.excluded_directory())?;
+    let mut in_new = LastDirectory::below(new);
+    for (path, metadata) in &found.files {
+        if !is_linked(&mut in_new, path, metadata) {
+            carry.file(path, metadata)?;
+        }
+    }
+    let present: BTreeSet<&[u8]> = found.files.iter().map(|(path, _)| &path[..]).collect();
+    for path in tracked.keys().chain(untracked.keys()) {
+        if !present.contains(&path[..])
+            && disk::file_at(old, path)?.is_none_or(|metadata| metadata.is_dir())
+        {
+            carry.deletion(path)?;
+        }
+    }
+    let holds_files = |directory: &[u8]| {
+        let inside = [directory, b"/"].concat();
+        present.range(&inside[..]..).next().is_some_and(|path| path.starts_with(&inside))
+    };
+    for path in found.directories.iter().filter(|path| !holds_files(path)) {
+        carry.empty_directory(path)?;
+    }
+    // Last, so that no file is set aside under a name that another edited file needs.
+    for path in std::mem::take(&mut carry.overlapping) {
+        carry.set_aside(&path)?;
+    }
+    Ok(std::mem::take(&mut carry.set_aside))
+}
+
+struct CarryOver<'a> {
+    paths: &'a WorkingCopyPaths,
+    checkout: &'a Checkout,
+    /// The tracked files at the time of the scan.
+    tracked: &'a TreeFiles,
+    /// The untracked files at the time of the scan.
+    untracked: &'a BTreeMap<Vec<u8>, FileStat>,
+    /// The root of the checkout in the replaced tree.
+    old: &'a Path,
+    /// The root of the checkout in the new tree.
+    new: &'a Path,
+    /// Files whose edits cannot be merged.
+    overlapping: Vec<Vec<u8>>,
+    /// The files in which such edits are kept.
+    set_aside: Vec<Vec<u8>>,
+}
+
+impl CarryOver<'_> {
+    /// Looks at a file of the old tree, and carries it over if it was edited.
+    fn file(&mut self, path: &[u8], metadata: &Metadata) -> Result<(), Error> {
+        if self.untracked.get(path) == Some(&FileStat::of(metadata)) {
+            return Ok(());
+        }
+        let state = disk::path_state(self.new, path)?;
+        let scanned = self.tracked.get(path).copied();
+        let edited = disk::version(&disk::join(self.old, path), metadata)?;
+        if edited.is_some() && edited == scanned {
+            return Ok(());
+        }
+        let current = match &state {
+            PathState::Occupied(metadata) => disk::version(&disk::join(self.new, path), metadata)?,
+            PathState::Free | PathState::Blocked(_) => None,
+        };
+        let is_as_scanned = match &state {
+            PathState::Occupied(metadata) => self.is_as_scanned(path, metadata, current),
+            _ => false,
+        };
+        match (scanned, edited, current) {
+            (_, Some(_), _) if edited == current => Ok(()),
+            (_, _, Some(current)) if is_as_scanned => {
+                self.stage_link(path)?;
+                self.replace(path, current)
+            }
+            (Some(scanned), Some(edited), Some(current)) => {
+                self.merge(path, [scanned, edited, current])
+            }
+            // Upstream deleted the file: it must not come back unasked.
+            (Some(_), Some(_), None) => self.note_overlap(path),
+            _ if matches!(state, PathState::Free) => self.add(path),
+            _ => self.note_overlap(path),
+        }
+    }
+
+    /// Whether a file of the new tree is still as the file of the old tree was at the scan.
+    fn is_as_scanned(
+        &self,
+        path: &[u8],
+        metadata: &Metadata,
+        current: Option<FileVersion>,
+    ) -> bool {
+        match self.untracked.get(path) {
+            Some(stat) => FileStat::of(metadata) == *stat,
+            None => current.is_some() && current == self.tracked.get(path).copied(),
+        }
+    }
+
+    fn note_overlap(&mut self, path: &[u8]) -> Result<(), Error> {
+        self.overlapping.push(path.to_vec());
+        Ok(())
+    }
+
+    /// Merges an edit with the new revision of the file.
+    fn merge(
+        &mut self,
+        path: &[u8],
+        [scanned, edited, current]: [FileVersion; 3],
+    ) -> Result<(), Error> {
+        let (old, new) = (disk::join(self.old, path), disk::join(self.new, path));
+        let repository = &self.checkout.repository;
+        let upstream = disk::store_blob(repository, &new, current.mode)?;
+        let versions = [scanned, disk::store_blob(repository, &old, edited.mode)?, upstream];
+        let Some(merged) = merge_file(repository, versions)? else {
+            return self.note_overlap(path);
+        };
+        let mode = if edited.mode == scanned.mode { current.mode } else { edited.mode };
+        let content = repository.find_blob(merged.id)?;
+        let staged = self.free_staged_file()?;
+        let write = || {
+            let before = fs::symlink_metadata(&new)?;
+            create_file(staged, content.content(), mode)?;
+            copy_metadata(staged, &new, &before, with_execute_bits(before.mode(), mode))
+        };
+        write().map_err(Error::file(&new))?;
+        self.replace(path, upstream)
+    }
+
+    /// Stages a hard link to the edited file itself: whoever has it open goes on writing to the
+    /// file that is in the tree.
+    fn stage_link(&self, path: &[u8]) -> Result<(), Error> {
+        let old = disk::join(self.old, path);
+        duplicate(&old, self.free_staged_file()?).map_err(Error::file(&old))
+    }
+
+    /// Replaces a file of the new tree by the staged one, if it still has the version `expected`. A
+    /// file that has changed since is a newer edit and stays.
+    fn replace(&mut self, path: &[u8], expected: FileVersion) -> Result<(), Error> {
+        let (staged, new) = (&self.paths.staged_file, disk::join(self.new, path));
+        match exchange_files(staged, &new) {
+            Ok(()) => {}
+            Err(error) if disk::is_absent(&error) => return self.add(path),
+            Err(error) => return Err(Error::file(&new)(error)),
+        }
+        let replaced = fs::symlink_metadata(staged).map_err(Error::file(staged))?;
+        if disk::version(staged, &replaced)? == Some(expected) {
+            return fs::remove_file(staged).map_err(Error::file(staged));
+        }
+        exchange_files(staged, &new).map_err(Error::file(&new))?;
+        self.note_overlap(path)
+    }
+
+    /// Adds a file to the new tree, which has nothing at this path.
+    fn add(&mut self, path: &[u8]) -> Result<(), Error> {
+        match link_file(self.old, self.new, path, path) {
+            Err(error) if is_occupied(&error) => self.note_overlap(path),
+            linked => linked.map_err(Error::file(&disk::join(self.new, path))),
+        }
+    }
+
+    /// Keeps an edited file in the new tree under another name.
+    fn set_aside(&mut self, path: &[u8]) -> Result<(), Error> {
+        let edited = disk::metadata(&disk::join(self.old, path))?;
+        // An interrupted run has set this edit aside already.
+        let is_kept = |_: &Path, found: &Metadata| {
+            Ok(edited.as_ref().is_some_and(|edited| is_same_inode(found, edited)))
+        };
+        let name = set_aside(self.old, self.new, path, is_kept)?;
+        self.set_aside.push(self.checkout.tree_path(&name));
+        Ok(())
+    }
+
+    /// Deletes a file that was deleted in the old tree, unless upstream has changed it.
+    fn deletion(&self, path: &[u8]) -> Result<(), Error> {
+        let Some(metadata) = disk::file_at(self.new, path)? else { return Ok(()) };
+        let new = disk::join(self.new, path);
+        if !self.is_as_scanned(path, &metadata, disk::version(&new, &metadata)?) {
+            return Ok(());
+        }
+        match fs::remove_file(&new) {
+            Err(error) if !disk::is_absent(&error) => Err(Error::file(&new)(error)),
+            _ => Ok(()),
+        }
+    }
+
+    fn empty_directory(&self, path: &[u8]) -> Result<(), Error> {
+        let new = disk::join(self.new, path);
+        match disk::path_state(self.new, path)? {
+            PathState::Free => fs::create_dir_all(&new).map_err(Error::file(&new)),
+            _ => Ok(()),
+        }
+    }
+
+    /// The path for a file that is not in the tree yet, with nothing there.
+    fn free_staged_file(&self) -> Result<&Path, Error> {
+        self.paths.clear_staged_file()?;
+        Ok(&self.paths.staged_file)
+    }
+}
+
+/// Whether the new tree has a hard link to this file of the old one, as it has to most. That is known without a look at
+/// each directory above.
+fn is_linked(new: &mut LastDirectory<'_>, path: &[u8], old: &Metadata) -> bool {
+    let Some((directory, name)) = new.of(path) else { return false };
+    let found = fstatat(directory, name, AtFlags::AT_SYMLINK_NOFOLLOW);
+    found.is_ok_and(|found| (found.st_dev, found.st_ino) == (old.dev(), old.ino()))
+}
+
+fn is_same_inode(one: &Metadata, other: &Metadata) -> bool {
+    (one.dev(), one.ino()) == (other.dev(), other.ino())
+}

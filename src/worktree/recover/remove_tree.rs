@@ -1,0 +1,118 @@
+//! Removes a directory tree, although people may still be working in it.
+
+use std::fs::{self, File, OpenOptions, Permissions};
+use std::io::{self, ErrorKind};
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+
+use ecconfigd_base::files::mount_id;
+use nix::fcntl::OFlag;
+use nix::unistd::{UnlinkatFlags, unlinkat};
+
+use crate::paths::WorkingCopyPaths;
+use crate::{Error, disk};
+
+/// How many times to start again because somebody has created a file in the tree meanwhile.
+const MAX_ATTEMPTS: usize = 10;
+
+/// Removes a tree, if it exists. Links are not followed, and what is mounted in the tree is left
+/// alone.
+///
+/// # Errors
+/// [`Error::File`] names the first file that cannot be removed. All others are gone then.
+pub fn remove_tree(tree: &Path) -> Result<(), Error> {
+    for _ in 1..MAX_ATTEMPTS {
+        match remove(tree, tree, None) {
+            Err(Error::File { source, .. }) if source.kind() == ErrorKind::DirectoryNotEmpty => {}
+            done => return done,
+        }
+    }
+    remove(tree, tree, None)
+}
+
+/// Removes the tree that was replaced, or one that was never finished. What cannot be removed is
+/// moved out of the way of later updates, each of which tries again.
+///
+/// # Errors
+/// [`Error::File`] if it cannot be moved either.
+pub fn discard_other_tree(paths: &WorkingCopyPaths) -> Result<(), Error> {
+    let remains = paths.remains();
+    if remains.exists() {
+        // Whatever hinders this was told when it was moved there.
+        let _ = remove_tree(&remains);
+    }
+    let Err(error) = remove_tree(&paths.other_tree) else { return Ok(()) };
+    fs::create_dir_all(&remains).map_err(Error::file(&remains))?;
+    let is_free = |path: &PathBuf| path.symlink_metadata().is_err();
+    let mut places = (1..u32::MAX).map(|number| remains.join(number.to_string()));
+    let place = places.find(is_free).unwrap_or(remains);
+    fs::rename(&paths.other_tree, &place).map_err(Error::file(&paths.other_tree))?;
+    let error = match error {
+        Error::File { path, source } => {
+            let below = path.strip_prefix(&paths.other_tree).unwrap_or(&path);
+            Error::File { path: place.join(below), source }
+        }
+        other => other,
+    };
+    tracing::warn!(
+        "a replaced file cannot be removed, and is kept where it is in nobody's way: {error}"
+    );
+    Ok(())
+}
+
+/// Removes a file, or a directory with everything in it that can be removed. `file` leads to it
+/// from a directory that is open, whatever the names above it have become; `path` is its name for
+/// people, and `mount` that of the directory above.
+fn remove(file: &Path, path: &Path, mount: Option<u64>) -> Result<(), Error> {
+    let removed = match fs::symlink_metadata(file) {
+        Ok(metadata) if metadata.is_dir() => {
+            let (directory, mount) = open_directory(file, mount).map_err(Error::file(path))?;
+            empty(&directory, path, mount)?;
+            fs::remove_dir(file)
+        }
+        Ok(_) => fs::remove_file(file),
+        Err(error) => Err(error),
+    };
+    match removed {
+        Err(error) if !disk::is_absent(&error) => Err(Error::file(path)(error)),
+        _ => Ok(()),
+    }
+}
+
+fn empty(directory: &File, path: &Path, mount: u64) -> Result<(), Error> {
+    let entries = fs::read_dir(opened_path(directory)).map_err(Error::file(path))?;
+    let mut first_failure = Ok(());
+    for entry in entries {
+        let entry = entry.map_err(Error::file(path))?;
+        // Most entries are files, which go without a look at them.
+        if unlinkat(directory, &*entry.file_name(), UnlinkatFlags::NoRemoveDir).is_ok() {
+            continue;
+        }
+        let removed = remove(&entry.path(), &path.join(entry.file_name()), Some(mount));
+        first_failure = first_failure.and(removed);
+    }
+    first_failure
+}
+
+/// Opens a directory and makes it writable: each new tree takes over the modes of the directories
+/// before, read-only ones too. Also returns the mount that it is on, which must be that `above`.
+fn open_directory(path: &Path, above: Option<u64>) -> io::Result<(File, u64)> {
+    const OWNER: u32 = 0o700;
+    let flags = (OFlag::O_PATH | OFlag::O_NOFOLLOW | OFlag::O_DIRECTORY).bits();
+    let directory = OpenOptions::new().read(true).custom_flags(flags).open(path)?;
+    let mount = mount_id(&directory)?;
+    if above.is_some_and(|above| above != mount) {
+        return Err(io::Error::new(ErrorKind::ResourceBusy, "something is mounted there"));
+    }
+    let mode = directory.metadata()?.mode();
+    if mode & OWNER != OWNER {
+        let mode = Permissions::from_mode(mode & 0o7777 | OWNER);
+        fs::set_permissions(opened_path(&directory), mode)?;
+    }
+    Ok((directory, mount))
+}
+
+fn opened_path(directory: &File) -> PathBuf {
+    PathBuf::from(format!("/proc/self/fd/{}", directory.as_raw_fd()))
+}

@@ -1,0 +1,267 @@
+//! Finds the local changes: what differs from the commits that are checked out.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::io::Write;
+use std::os::fd::{AsFd, OwnedFd};
+use std::path::Path;
+
+use ecconfigd_momentum::is_subversion_metadata;
+use git2::{IndexEntry, ObjectType, Oid};
+use nix::NixPath;
+use nix::fcntl::{AT_FDCWD, AtFlags, OFlag, openat};
+use nix::sys::stat::{Mode, fstatat};
+
+use super::ignore::IgnoreRules;
+use super::{FileStat, ScannedTree};
+use crate::merge::index_conflicts;
+use crate::tree_files::{DIRECTORY, FileVersion, TreeFiles, is_git_internal};
+use crate::{Checkout, Error, WorkingCopy, disk};
+
+/// A file that is not as it was checked out.
+#[derive(Clone, Debug)]
+pub struct LocalChange {
+    /// What happened to the file.
+    pub status: FileStatus,
+    /// The index of its checkout.
+    pub checkout: usize,
+    /// Its path in that checkout.
+    pub path: Vec<u8>,
+    /// The version that was checked out; `None` if there was none.
+    pub before: Option<FileVersion>,
+}
+
+impl WorkingCopy {
+    /// All local changes, sorted by path within each checkout.
+    ///
+    /// # Errors
+    /// [`Error::File`] or [`Error::Git`] if the tree or a repository cannot be read.
+    pub fn changes(&self) -> Result<Vec<LocalChange>, Error> {
+        let mut all = Vec::new();
+        for (number, checkout) in self.checkouts.iter().enumerate() {
+            all.extend(self.changes_of(number, checkout)?);
+        }
+        Ok(all)
+    }
+
+    /// The tracked files of the checkout with this index as they are on disk. Writes the changed ones into
+    /// the repository.
+    ///
+    /// # Errors
+    /// [`Error::File`] or [`Error::Git`] if the tree or the repository cannot be read.
+    pub fn current_files(&self, number: usize) -> Result<TreeFiles, Error> {
+        let checkout = &self.checkouts[number];
+        let mut files = checkout.files(checkout.head(self.generation)?)?;
+        for change in self.changes_of(number, checkout)? {
+            match self.store(&change)? {
+                _ if change.status == FileStatus::Unknown => None,
+                Some(version) => files.insert(change.path, version),
+                None => files.remove(&change.path),
+            };
+        }
+        Ok(files)
+    }
+
+    /// The files that git ignores, which [`WorkingCopy::changes`] leaves out.
+    ///
+    /// # Errors
+    /// As [`WorkingCopy::changes`].
+    pub fn ignored_files(&self) -> Result<Vec<LocalChange>, Error> {
+        let mut all = Vec::new();
+        for (number, checkout) in self.checkouts.iter().enumerate() {
+            let base = checkout.files(checkout.head(self.generation)?)?;
+            let index = checkout.index(self.generation)?;
+            let scanned = checkout.scan(&self.paths.tree, &base, &index)?;
+            let paths = self.untracked_files(checkout, &scanned, true)?.into_iter();
+            let (status, checkout, before) = (FileStatus::Ignored, number, None);
+            all.extend(paths.map(|path| LocalChange { status, checkout, path, before }));
+        }
+        Ok(all)
+    }
+
+    /// The path of the changed file in the whole tree.
+    pub fn path_of(&self, change: &LocalChange) -> Vec<u8> {
+        self.checkouts[change.checkout].tree_path(&change.path)
+    }
+
+    fn changes_of(&self, number: usize, checkout: &Checkout) -> Result<Vec<LocalChange>, Error> {
+        let base = checkout.files(checkout.head(self.generation)?)?;
+        let index = checkout.index(self.generation)?;
+        let scanned = checkout.scan(&self.paths.tree, &base, &index)?;
+        let conflicting: BTreeSet<Vec<u8>> =
+            index_conflicts(&index)?.iter().map(|conflict| conflict.path().to_vec()).collect();
+        let in_index: BTreeSet<Vec<u8>> = index.iter().map(|entry| entry.path).collect();
+        let current = scanned.tracked_files();
+        let unknown = self.untracked_files(checkout, &scanned, false)?;
+        let paths: BTreeSet<&Vec<u8>> =
+            base.keys().chain(current.keys()).chain(&unknown).chain(&conflicting).collect();
+        let change = |path: &Vec<u8>| {
+            let (before, after) = (base.get(path).copied(), current.get(path).copied());
+            let status = match (before, after) {
+                _ if conflicting.contains(path) => FileStatus::Conflict,
+                (before, after) if before == after && before.is_some() => return None,
+                (Some(_), Some(_)) => FileStatus::Modified,
+                (Some(_), None) if in_index.contains(path) => FileStatus::Missing,
+                (Some(_), None) => FileStatus::Deleted,
+                (None, Some(_)) => FileStatus::Added,
+                (None, None) => FileStatus::Unknown,
+            };
+            Some(LocalChange { status, checkout: number, path: path.clone(), before })
+        };
+        Ok(paths.into_iter().filter_map(change).collect())
+    }
+
+    /// The untracked files that git can keep: those that it ignores, or all others.
+    fn untracked_files(
+        &self,
+        checkout: &Checkout,
+        scanned: &ScannedTree,
+        is_ignored: bool,
+    ) -> Result<Vec<Vec<u8>>, Error> {
+        if scanned.untracked.is_empty() {
+            return Ok(Vec::new());
+        }
+        let root = checkout.root_in(&self.paths.tree);
+        let mut rules = IgnoreRules::new(&root, checkout.repository.path())?;
+        let mut found = Vec::new();
+        let is_metadata = |path: &[u8]| is_git_internal(path) || is_subversion_metadata(path);
+        for path in scanned.untracked.keys().filter(|path| !is_metadata(path)) {
+            let metadata = disk::metadata(&disk::join(&root, path))?;
+            let can_be_kept = metadata.is_some_and(|metadata| disk::git_mode(&metadata).is_some());
+            if can_be_kept && rules.is_ignored(path)? == is_ignored {
+                found.push(path.clone());
+            }
+        }
+        Ok(found)
+    }
+}
+
+/// The status of a file. Its text is one letter, for the beginning of a line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FileStatus {
+    /// New, and known to git.
+    Added,
+    /// Deleted, and scheduled for deletion by the next commit.
+    Deleted,
+    /// Replaced by the new revision.
+    Updated,
+    /// Merged from local changes and the new revision.
+    Merged,
+    /// Changed locally.
+    Modified,
+    /// Changed locally and in the new revision, so that a person has to decide.
+    Conflict,
+    /// Not known to git.
+    Unknown,
+    /// Known to git and gone from the disk.
+    Missing,
+    /// Not known to git, and left out of all lists of changes.
+    Ignored,
+}
+
+impl FileStatus {
+    /// The status as programs read it.
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Added => "added",
+            Self::Deleted => "deleted",
+            Self::Updated => "updated",
+            Self::Merged => "merged",
+            Self::Modified => "modified",
+            Self::Conflict => "conflict",
+            Self::Unknown => "unknown",
+            Self::Missing => "missing",
+            Self::Ignored => "ignored",
+        }
+    }
+}
+
+impl fmt::Display for FileStatus {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Added => "A",
+            Self::Deleted => "D",
+            Self::Updated => "U",
+            Self::Merged => "G",
+            Self::Modified => "M",
+            Self::Conflict => "C",
+            Self::Unknown => "?",
+            Self::Missing => "!",
+            Self::Ignored => "I",
+        })
+    }
+}
+
+// Tells quickly that nobody has changed a tracked file, which a node reports after every update.
+//
+// It lists no directory and reads no tree from the repository: each file is compared with its entry in the index, and
+// the entries must add up to the id of the checked-out tree.
+
+impl WorkingCopy {
+    /// The local changes, without new files that nobody has added.
+    ///
+    /// # Errors
+    /// As [`WorkingCopy::changes`].
+    pub fn tracked_changes(&self) -> Result<Vec<LocalChange>, Error> {
+        if self.checkouts.iter().all(|checkout| self.is_unchanged(checkout) == Some(true)) {
+            return Ok(Vec::new());
+        }
+        tracing::debug!("something differs from the index: all files are compared");
+        let mut changes = self.changes()?;
+        changes.retain(|change| change.status != FileStatus::Unknown);
+        Ok(changes)
+    }
+
+    fn is_unchanged(&self, checkout: &Checkout) -> Option<bool> {
+        let index = checkout.index(self.generation).ok().filter(|index| !index.has_conflicts())?;
+        let (entries, root) = (Vec::from_iter(index.iter()), checkout.root_in(&self.paths.tree));
+        let found = tree_id(&root, &open_directory(AT_FDCWD, &root)?, &entries, 0)?;
+        Some(found == checkout.tree(checkout.head(self.generation).ok()??).ok()?)
+    }
+}
+
+/// The id of the tree with these entries, whose paths have the first `prefix` bytes in common. An index is sorted as
+/// trees are. `None` if a file is not as its entry says.
+fn tree_id(root: &Path, directory: &OwnedFd, entries: &[IndexEntry], prefix: usize) -> Option<Oid> {
+    let mut tree = Vec::new();
+    for same in entries.chunk_by(|one, next| first_name(one, prefix) == first_name(next, prefix)) {
+        let (entry, name) = (&same[0], first_name(&same[0], prefix));
+        let (mode, name, id) = match name.strip_suffix(b"/") {
+            Some(name) => {
+                let below = open_directory(directory, name)?;
+                (DIRECTORY, name, tree_id(root, &below, same, prefix + name.len() + 1)?)
+            }
+            None if has_stat_of(directory, name, entry) || has_content_of(root, entry) => {
+                (entry.mode, name, entry.id)
+            }
+            None => return None,
+        };
+        write!(tree, "{mode:o} ").ok()?;
+        [name, b"\0", id.as_bytes()].iter().for_each(|part| tree.extend_from_slice(part));
+    }
+    Oid::hash_object(ObjectType::Tree, &tree).ok()
+}
+
+/// The name that follows the prefix, with its slash if it is that of a directory.
+fn first_name(entry: &IndexEntry, prefix: usize) -> &[u8] {
+    entry.path[prefix..].split_inclusive(|&byte| byte == b'/').next().unwrap_or_default()
+}
+
+fn open_directory(above: impl AsFd, name: &(impl NixPath + ?Sized)) -> Option<OwnedFd> {
+    let flags = OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
+    openat(above, name, flags, Mode::empty()).ok()
+}
+
+fn has_stat_of(directory: &OwnedFd, name: &[u8], entry: &IndexEntry) -> bool {
+    fstatat(directory, name, AtFlags::AT_SYMLINK_NOFOLLOW).is_ok_and(|found| {
+        let modified = (found.st_mtime, found.st_mtime_nsec);
+        let stat = FileStat { modified, inode: found.st_ino, size: found.st_size as u64 };
+        disk::git_mode_of(found.st_mode) == Some(entry.mode) && stat.matches_index_entry(entry)
+    })
+}
+
+fn has_content_of(root: &Path, entry: &IndexEntry) -> bool {
+    let file = disk::join(root, &entry.path);
+    let found = file.symlink_metadata().ok().and_then(|found| disk::version(&file, &found).ok()?);
+    found == Some(FileVersion { id: entry.id, mode: entry.mode })
+}

@@ -1,0 +1,97 @@
+//! Which untracked files git ignores, as gitignore(5) says. libgit2 judges some patterns otherwise.
+
+mod pattern;
+mod wildmatch;
+
+use std::collections::HashMap;
+use std::path::Path;
+use std::{fs, io};
+
+use self::pattern::{Pattern, parse};
+use crate::tree_files::parent_directories;
+use crate::{Error, disk};
+
+/// The name of the files that hold the patterns of their directories.
+const FILE: &[u8] = b".gitignore";
+
+/// What editors and package managers leave beside the files that they change. Wherever such a file is
+/// wanted, a `.gitignore` can except it.
+pub const LEFT_BY_PROGRAMS: &str = r"*~
+.*.sw?
+\#*#
+.#*
+.~lock.*#
+4913
+*.orig
+*.rej
+*.dpkg-*
+*.ucf-*
+*.rpmnew
+*.rpmorig
+*.rpmsave
+";
+
+/// The patterns that hold for one checkout.
+pub struct IgnoreRules<'a> {
+    root: &'a Path,
+    /// [`LEFT_BY_PROGRAMS`], and those of the repository's file `info/exclude`.
+    general: Vec<Pattern>,
+    /// Those of each directory, as they were needed.
+    by_directory: HashMap<Vec<u8>, Vec<Pattern>>,
+}
+
+impl<'a> IgnoreRules<'a> {
+    /// The rules for the files below `root`, which belong to the repository in this directory.
+    pub fn new(root: &'a Path, repository: &Path) -> Result<Self, Error> {
+        let mut general = parse(LEFT_BY_PROGRAMS.as_bytes());
+        general.extend(read(&repository.join("info/exclude"))?);
+        Ok(Self { root, general, by_directory: HashMap::new() })
+    }
+
+    /// Whether git ignores the file at this path. Nothing in an ignored directory can be excepted.
+    pub fn is_ignored(&mut self, file: &[u8]) -> Result<bool, Error> {
+        for directory in parent_directories(file) {
+            if self.judge(directory, true)? {
+                return Ok(true);
+            }
+        }
+        self.judge(file, false)
+    }
+
+    /// What the last pattern says that matches: those of the innermost directory come last.
+    fn judge(&mut self, path: &[u8], is_directory: bool) -> Result<bool, Error> {
+        let parents: Vec<&[u8]> = parent_directories(path).collect();
+        for directory in parents.into_iter().rev().chain([&b""[..]]) {
+            let name = path[directory.len()..].strip_prefix(b"/").unwrap_or(path);
+            if let Some(is_ignored) = last_match(self.patterns_of(directory)?, name, is_directory) {
+                return Ok(is_ignored);
+            }
+        }
+        Ok(last_match(&self.general, path, is_directory).unwrap_or(false))
+    }
+
+    fn patterns_of(&mut self, directory: &[u8]) -> Result<&[Pattern], Error> {
+        if !self.by_directory.contains_key(directory) {
+            let patterns = read(&disk::join(&disk::join(self.root, directory), FILE))?;
+            self.by_directory.insert(directory.to_vec(), patterns);
+        }
+        Ok(&self.by_directory[directory])
+    }
+}
+
+fn last_match(patterns: &[Pattern], path: &[u8], is_directory: bool) -> Option<bool> {
+    let last = patterns.iter().rev().find(|pattern| pattern.matches(path, is_directory));
+    last.map(|pattern| !pattern.is_exception)
+}
+
+/// The patterns in a file. Git does not follow links to such files.
+fn read(file: &Path) -> Result<Vec<Pattern>, Error> {
+    if disk::metadata(file)?.is_none_or(|metadata| !metadata.is_file()) {
+        return Ok(Vec::new());
+    }
+    match fs::read(file) {
+        Ok(content) => Ok(parse(&content)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        Err(error) => Err(Error::file(file)(error)),
+    }
+}

@@ -1,0 +1,216 @@
+//! Compares the files on disk with what was checked out.
+
+pub mod changes;
+pub mod ignore;
+
+use std::collections::BTreeMap;
+use std::fs::{self, DirEntry, Metadata};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::time::Duration;
+
+use git2::{Index, IndexEntry};
+use nix::time::ClockId;
+use serde::{Deserialize, Serialize};
+
+use crate::tree_files::{FileVersion, TreeFiles};
+use crate::{Error, disk};
+
+/// The files of one checkout as they are on disk.
+#[derive(Debug, Default)]
+pub struct ScannedTree {
+    /// Tracked files. Those that are missing on disk are left out.
+    pub tracked: BTreeMap<Vec<u8>, ScannedFile>,
+    /// Everything else that is no directory.
+    pub untracked: BTreeMap<Vec<u8>, FileStat>,
+    /// Every directory, parents first.
+    pub directories: Vec<Vec<u8>>,
+}
+
+/// A tracked file on disk.
+#[derive(Clone, Copy, Debug)]
+pub struct ScannedFile {
+    /// Its content and mode.
+    pub version: FileVersion,
+    /// How to recognise it as unchanged; `None` if it was modified too recently for that.
+    pub stat: Option<FileStat>,
+}
+
+impl ScannedTree {
+    /// The versions of the tracked files.
+    pub fn tracked_files(&self) -> TreeFiles {
+        self.tracked.iter().map(|(path, file)| (path.clone(), file.version)).collect()
+    }
+}
+
+/// Scans everything below `root` except eccfg's own files and the directory `excluded` directly
+/// below it. A file is tracked if it is in `base`, the checked-out commit, or in the index.
+pub fn scan(
+    root: &Path,
+    excluded: Option<&str>,
+    base: &TreeFiles,
+    index: &Index,
+) -> Result<ScannedTree, Error> {
+    let index = index.iter().map(|entry| (entry.path.clone(), entry)).collect();
+    let found = walk(root, excluded)?;
+    let scanner = Scanner { root, base, index, now: now() };
+    let mut scanned = ScannedTree { directories: found.directories, ..ScannedTree::default() };
+    for (path, metadata) in found.files {
+        match scanner.scan_file(&path, &metadata)? {
+            ScanResult::Tracked(file) => _ = scanned.tracked.insert(path, file),
+            ScanResult::Untracked => _ = scanned.untracked.insert(path, FileStat::of(&metadata)),
+            ScanResult::Deleted => {}
+        }
+    }
+    Ok(scanned)
+}
+
+struct Scanner<'a> {
+    root: &'a Path,
+    base: &'a TreeFiles,
+    index: BTreeMap<Vec<u8>, IndexEntry>,
+    now: Duration,
+}
+
+enum ScanResult {
+    Tracked(ScannedFile),
+    Untracked,
+    /// The file was deleted since its directory was read.
+    Deleted,
+}
+
+impl Scanner<'_> {
+    fn scan_file(&self, path: &[u8], metadata: &Metadata) -> Result<ScanResult, Error> {
+        match disk::git_mode(metadata) {
+            Some(mode) if self.base.contains_key(path) || self.index.contains_key(path) => {
+                match self.scan_tracked(path, mode, FileStat::of(metadata)) {
+                    Ok(file) => Ok(ScanResult::Tracked(file)),
+                    Err(Error::File { source, .. }) if disk::is_absent(&source) => {
+                        Ok(ScanResult::Deleted)
+                    }
+                    Err(error) => Err(error),
+                }
+            }
+            _ => Ok(ScanResult::Untracked),
+        }
+    }
+
+    /// Reads the file only if its metadata does not show that it is unchanged.
+    fn scan_tracked(&self, path: &[u8], mode: u32, stat: FileStat) -> Result<ScannedFile, Error> {
+        let id = match self.index.get(path) {
+            Some(entry) if stat.matches_index_entry(entry) => entry.id,
+            _ => disk::blob_id(&disk::join(self.root, path), mode)?,
+        };
+        let version = FileVersion { id, mode };
+        Ok(ScannedFile { version, stat: stat.is_reliable(self.now).then_some(stat) })
+    }
+}
+
+/// File systems round the times of files by so much at the most, unless they keep whole seconds only.
+const RESOLUTION: Duration = Duration::from_millis(10);
+/// The time after which the values of a new file are reliable: the clock for files advances at least each 10 ms.
+pub const RELIABLE_AFTER: Duration = RESOLUTION.saturating_mul(2);
+
+/// Modification time, inode and size of a file. The time of the last status change is left out,
+/// because it moves when another hard link to the file is removed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FileStat {
+    /// Seconds since 1970, and nanoseconds.
+    pub modified: (i64, i64),
+    /// The number of the inode.
+    pub inode: u64,
+    /// Bytes.
+    pub size: u64,
+}
+
+impl FileStat {
+    /// Takes the values from the metadata of a file.
+    pub fn of(metadata: &Metadata) -> Self {
+        Self {
+            modified: (metadata.mtime(), metadata.mtime_nsec()),
+            inode: metadata.ino(),
+            size: metadata.size(),
+        }
+    }
+
+    /// Whether git's index has recorded the same values.
+    pub fn matches_index_entry(&self, entry: &IndexEntry) -> bool {
+        let modified = (i64::from(entry.mtime.seconds()), i64::from(entry.mtime.nanoseconds()));
+        // The index keeps only the lower 32 bits of inode and size.
+        (self.modified, self.inode as u32, self.size as u32)
+            == (modified, entry.ino, entry.file_size)
+            && self.size > 0
+    }
+
+    /// Whether a later change of the file is certain to change these values: not if the file was
+    /// modified so recently that another change could get the same time.
+    pub fn is_reliable(&self, now: Duration) -> bool {
+        let (seconds, nanoseconds) = self.modified;
+        let modified = Duration::new(seconds.max(0) as u64, nanoseconds.max(0) as u32);
+        modified + if nanoseconds == 0 { Duration::from_secs(2) } else { RESOLUTION } < now
+    }
+}
+
+/// The time since 1970 by the clock from which files get their times. It lags behind the exact one.
+pub fn now() -> Duration {
+    // With a clock before 1970 no recorded value is reliable.
+    let now = ClockId::CLOCK_REALTIME_COARSE.now().ok().filter(|now| now.tv_sec() >= 0);
+    now.map_or(Duration::ZERO, Duration::from)
+}
+
+/// Everything in a directory tree.
+#[derive(Debug, Default)]
+pub struct DirectoryWalk {
+    /// Everything that is no directory.
+    pub files: Vec<(Vec<u8>, Metadata)>,
+    /// Every directory, parents first.
+    pub directories: Vec<Vec<u8>>,
+}
+
+/// Lists everything below `root` except, directly below it, the `.git` file that eccfg has written
+/// and the directory `excluded`. Links are not followed.
+pub fn walk(root: &Path, excluded: Option<&str>) -> Result<DirectoryWalk, Error> {
+    let mut walk = DirectoryWalk::default();
+    for entry in entries(root)? {
+        let name = entry.file_name();
+        if name != ".git" && excluded.is_none_or(|excluded| name != *excluded) {
+            walk.add(&entry, name.as_bytes().to_vec())?;
+        }
+    }
+    Ok(walk)
+}
+
+impl DirectoryWalk {
+    /// Adds a file, or a directory with everything in it.
+    fn add(&mut self, entry: &DirEntry, path: Vec<u8>) -> Result<(), Error> {
+        let metadata = match entry.metadata() {
+            Ok(metadata) => metadata,
+            // The entry was deleted since its directory was read.
+            Err(error) if disk::is_absent(&error) => return Ok(()),
+            Err(error) => return Err(Error::file(&entry.path())(error)),
+        };
+        if !metadata.is_dir() {
+            self.files.push((path, metadata));
+            return Ok(());
+        }
+        let children = match entries(&entry.path()) {
+            Err(Error::File { source, .. }) if disk::is_absent(&source) => return Ok(()),
+            children => children?,
+        };
+        self.directories.push(path.clone());
+        for child in children {
+            let path = [&path[..], b"/", child.file_name().as_bytes()].concat();
+            self.add(&child, path)?;
+        }
+        Ok(())
+    }
+}
+
+/// The entries of a directory, sorted by name.
+fn entries(directory: &Path) -> Result<Vec<DirEntry>, Error> {
+    let read = || fs::read_dir(directory)?.collect::<Result<Vec<_>, _>>();
+    let mut entries = read().map_err(Error::file(directory))?;
+    entries.sort_by_cached_key(DirEntry::file_name);
+    Ok(entries)
+}

@@ -1,0 +1,212 @@
+//! Builds a complete new tree beside the old one.
+//!
+//! An unchanged file becomes a hard link to the file in the old tree. So it keeps its owner, its
+//! times and everything else, and an edit that is made meanwhile is in both trees.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, DirBuilder};
+use std::os::unix::fs::{MetadataExt, symlink};
+use std::path::Path;
+use std::{io, thread};
+
+use git2::Repository;
+use nix::fcntl::AtFlags;
+use nix::unistd::linkat;
+
+use super::extended_attributes;
+use super::new_file::{NewFile, ParallelWriter, copy_metadata};
+use crate::Error;
+use crate::disk::{self, LastDirectory};
+use crate::scan::{ScannedFile, ScannedTree};
+use crate::tree_files::{FileVersion, TreeFiles, parent_directories, split_name};
+
+/// Builds the files of one checkout.
+pub struct TreeBuilder<'a> {
+    repository: &'a Repository,
+    /// The root of the checkout in the old tree, which need not exist.
+    old: &'a Path,
+    /// The root of the checkout in the new tree.
+    new: &'a Path,
+    /// The files in the old tree.
+    scanned: &'a ScannedTree,
+    /// The directories that were created in the new tree, as paths below its root.
+    directories: BTreeSet<Vec<u8>>,
+    /// Where the last file was linked from and to.
+    linked: [LastDirectory<'a>; 2],
+}
+
+impl<'a> TreeBuilder<'a> {
+    /// Prepares to build in `new` from the scanned files in `old`.
+    pub fn new(
+        repository: &'a Repository,
+        old: &'a Path,
+        new: &'a Path,
+        scanned: &'a ScannedTree,
+    ) -> Self {
+        let linked = [old, new].map(LastDirectory::below);
+        Self { repository, old, new, scanned, directories: BTreeSet::new(), linked }
+    }
+
+    /// Puts `files` and all untracked files into the new tree. Returns what is there now of
+    /// `files`.
+    pub fn build(mut self, files: &TreeFiles) -> Result<BTreeMap<Vec<u8>, ScannedFile>, Error> {
+        self.create_directory(b"")?;
+        let mut placed = self.link_unchanged(files)?;
+        placed.extend(self.write_changed(files)?);
+        for path in self.scanned.untracked.keys() {
+            if !files.contains_key(path) {
+                self.link(path)?;
+            }
+        }
+        for path in self.empty_directories(files) {
+            self.create_directory(path)?;
+        }
+        self.copy_directory_metadata()?;
+        Ok(placed)
+    }
+
+    /// Links the files that are in the old tree in the right version.
+    fn link_unchanged(
+        &mut self,
+        files: &TreeFiles,
+    ) -> Result<BTreeMap<Vec<u8>, ScannedFile>, Error> {
+        let mut placed = Vec::new();
+        for (path, &version) in files {
+            if let Some(&file) = self.in_old_tree(path, version) {
+                self.link(path)?;
+                placed.push((path.clone(), file));
+            }
+        }
+        Ok(placed.into_iter().collect())
+    }
+
+    /// Writes all other files.
+    fn write_changed(&mut self, files: &TreeFiles) -> Result<Vec<(Vec<u8>, ScannedFile)>, Error> {
+        let is_new = |&(path, &version): &(&Vec<u8>, &FileVersion)| {
+            self.in_old_tree(path, version).is_none()
+        };
+        let new: Vec<(&Vec<u8>, &FileVersion)> = files.iter().filter(is_new).collect();
+        thread::scope(|scope| {
+            let mut writer = ParallelWriter::start(scope, new.len());
+            for (path, &version) in new {
+                writer.write(path.clone(), self.new_file(path, version)?)?;
+            }
+            writer.finish()
+        })
+    }
+
+    fn in_old_tree(&self, path: &[u8], version: FileVersion) -> Option<&'a ScannedFile> {
+        self.scanned.tracked.get(path).filter(|file| file.version == version)
+    }
+
+    fn link(&mut self, path: &[u8]) -> Result<(), Error> {
+        self.create_parents(path)?;
+        let [from, to] = &mut self.linked;
+        if let (Some((from, name)), Some((to, _))) = (from.of(path), to.of(path))
+            && linkat(from, name, to, name, AtFlags::empty()).is_ok()
+        {
+            return Ok(());
+        }
+        let (old, new) = (disk::join(self.old, path), disk::join(self.new, path));
+        match duplicate(&old, &new) {
+            // The file was deleted since it was scanned.
+            Err(error) if disk::is_absent(&error) => Ok(()),
+            done => done.map_err(Error::file(&old)),
+        }
+    }
+
+    fn new_file(&mut self, path: &[u8], version: FileVersion) -> Result<NewFile, Error> {
+        let file = disk::join(self.new, path);
+        self.create_parents(path)?;
+        let content = self.repository.find_blob(version.id)?.content().to_vec();
+        let scanned = self.scanned;
+        let was_there = scanned.tracked.contains_key(path) || scanned.untracked.contains_key(path);
+        let before = match was_there {
+            true => disk::file_at(self.old, path)?.filter(fs::Metadata::is_file),
+            false => None,
+        };
+        let replaces = before.map(|before| (disk::join(self.old, path), before));
+        Ok(NewFile { file, version, content, replaces })
+    }
+
+    /// The directories of the old tree that hold no files. They are kept, unless a file gets their
+    /// place.
+    fn empty_directories<'f>(
+        &self,
+        files: &'f TreeFiles,
+    ) -> impl Iterator<Item = &'a Vec<u8>> + use<'a, 'f> {
+        let scanned = self.scanned;
+        let mut paths: BTreeSet<&[u8]> = scanned.tracked.keys().map(Vec::as_slice).collect();
+        paths.extend(scanned.untracked.keys().map(Vec::as_slice));
+        scanned.directories.iter().filter(move |directory| {
+            let inside = [&directory[..], b"/"].concat();
+            let first = paths.range(&inside[..]..).next();
+            let is_empty = first.is_none_or(|path| !path.starts_with(&inside));
+            is_empty && !parent_directories(&inside).any(|path| files.contains_key(path))
+        })
+    }
+
+    fn create_parents(&mut self, path: &[u8]) -> Result<(), Error> {
+        self.create_directory(split_name(path).0)
+    }
+
+    fn create_directory(&mut self, path: &[u8]) -> Result<(), Error> {
+        if self.directories.contains(path) {
+            return Ok(());
+        }
+        if !path.is_empty() {
+            self.create_parents(path)?;
+        }
+        let new = disk::join(self.new, path);
+        match DirBuilder::new().create(&new) {
+            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
+                Err(Error::file(&new)(error))
+            }
+            _ => {
+                extended_attributes::copy_inherited(&disk::join(self.old, path), &new);
+                self.directories.insert(path.to_owned());
+                Ok(())
+            }
+        }
+    }
+
+    /// Gives the directories the owners and modes of those that they replace. This is done last,
+    /// and for the innermost directories first, because nothing can be put into a read-only
+    /// directory.
+    fn copy_directory_metadata(&self) -> Result<(), Error> {
+        for path in self.directories.iter().rev() {
+            let (old, new) = (disk::join(self.old, path), &disk::join(self.new, path));
+            if let Some(before) = disk::metadata(&old)?.filter(fs::Metadata::is_dir) {
+                copy_metadata(new, &old, &before, before.mode()).map_err(Error::file(new))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Makes `new` a hard link to the file `old`, or a copy if the file cannot be linked.
+pub fn duplicate(old: &Path, new: &Path) -> io::Result<()> {
+    match fs::hard_link(old, new) {
+        Err(error) if disk::is_absent(&error) || error.kind() == io::ErrorKind::AlreadyExists => {
+            Err(error)
+        }
+        Err(_) => copy(old, new),
+        Ok(()) => Ok(()),
+    }
+}
+
+/// Copies a file that cannot be linked, such as one that belongs to another user.
+fn copy(old: &Path, new: &Path) -> io::Result<()> {
+    let metadata = fs::symlink_metadata(old)?;
+    if metadata.is_symlink() {
+        return symlink(fs::read_link(old)?, new);
+    }
+    if !metadata.is_file() {
+        return Err(io::Error::new(
+            io::ErrorKind::PermissionDenied,
+            "it is neither a file nor a link and belongs to somebody else: move it away",
+        ));
+    }
+    fs::copy(old, new)?;
+    copy_metadata(new, old, &metadata, metadata.mode())
+}

@@ -1,0 +1,207 @@
+//! Plans an update: merges the local changes with the new revision before any file is changed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ecconfigd_base::print::printable;
+use ecconfigd_base::time::timed;
+use ecconfigd_momentum::checkout_obstacle;
+use git2::{Blob, Oid};
+
+use crate::merge::{MergeConflict, MergeResult, MergeStrategy, merge};
+use crate::scan::{ScannedFile, ScannedTree};
+use crate::tree_files::{
+    TreeFiles, blocking_file, is_git_internal, parent_directories, split_name, write_tree,
+};
+use crate::{Checkout, Error, FileStatus, WorkingCopy, disk};
+
+/// What an update will do.
+pub struct UpdatePlan {
+    /// One for each checkout.
+    pub(crate) checkouts: Vec<CheckoutPlan>,
+    /// Where local and new changes overlap.
+    pub conflicts: Vec<MergeConflict>,
+}
+
+/// What an update will do to the files of one checkout.
+pub(crate) struct CheckoutPlan {
+    /// The commit to check out.
+    pub target: Oid,
+    /// The files of the commit that is checked out.
+    pub base: TreeFiles,
+    /// The files of the commit to check out.
+    pub upstream: TreeFiles,
+    /// The files on disk.
+    pub scanned: ScannedTree,
+    /// The local side of the merge, as a tree in the repository.
+    pub local_tree: Oid,
+    /// The same, as a list.
+    pub local_files: TreeFiles,
+    /// The files to put into the tree, and the conflicts.
+    pub merged: MergeResult,
+}
+
+impl WorkingCopy {
+    /// Plans an update to `targets`, one commit for each checkout. Writes objects into the
+    /// repositories and changes nothing else.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if something in the tree must be moved away first, [`Error::File`] or
+    /// [`Error::Git`] if the tree or a repository cannot be read.
+    pub fn plan(&self, targets: &[Oid], strategy: MergeStrategy) -> Result<UpdatePlan, Error> {
+        let plans: Vec<CheckoutPlan> = (self.checkouts.iter().zip(targets))
+            .map(|(checkout, &target)| self.plan_checkout(checkout, target, strategy))
+            .collect::<Result<_, _>>()?;
+        let conflicts_of = |(checkout, plan): (&Checkout, &CheckoutPlan)| {
+            let prefix = checkout.prefix.as_bytes();
+            let conflicts = plan.merged.conflicts.iter().cloned();
+            conflicts.map(|conflict| conflict.with_prefix(prefix)).collect::<Vec<_>>()
+        };
+        let conflicts = self.checkouts.iter().zip(&plans).flat_map(conflicts_of).collect();
+        Ok(UpdatePlan { checkouts: plans, conflicts })
+    }
+
+    fn plan_checkout(
+        &self,
+        checkout: &Checkout,
+        target: Oid,
+        strategy: MergeStrategy,
+    ) -> Result<CheckoutPlan, Error> {
+        let head = checkout.head(self.generation)?;
+        let base = checkout.files(head)?;
+        let upstream = checkout.files(Some(target))?;
+        refuse_obstacles(checkout, &upstream)?;
+        let index = checkout.index(self.generation)?;
+        let mut scanned =
+            timed(format_args!("look at the files of {}", checkout.subcluster), || {
+                checkout.scan(&self.paths.tree, &base, &index)
+            })?;
+        let local_files = local_files(self, checkout, &base, &upstream, &mut scanned)?;
+        let tree = |files: &TreeFiles| write_tree(&checkout.repository, files);
+        let base_tree =
+            head.map_or_else(|| Ok(tree(&TreeFiles::new())?), |id| checkout.tree(id))?;
+        let local_tree = if local_files == base { base_tree } else { tree(&local_files)? };
+        let trees = [base_tree, local_tree, checkout.tree(target)?];
+        let merged =
+            timed(format_args!("merge into {target}"), || match local_tree == base_tree {
+                true => Ok(MergeResult { files: upstream.clone(), conflicts: Vec::new() }),
+                false => merge(&checkout.repository, trees, strategy),
+            })?;
+        if strategy != MergeStrategy::Refuse || merged.conflicts.is_empty() {
+            refuse_file_in_place_of_directory(checkout, &merged, &scanned)?;
+        }
+        Ok(CheckoutPlan { target, base, upstream, scanned, local_tree, local_files, merged })
+    }
+}
+
+impl UpdatePlan {
+    /// What the update does to each file on disk, as paths of the whole tree.
+    pub fn file_statuses(&self, working_copy: &WorkingCopy) -> Vec<(FileStatus, Vec<u8>)> {
+        let checkouts = working_copy.checkouts.iter().zip(&self.checkouts);
+        checkouts.flat_map(|(checkout, plan)| plan.file_statuses(checkout)).collect()
+    }
+}
+
+impl CheckoutPlan {
+    /// What the update does to each file on disk, as paths of the whole tree.
+    pub fn file_statuses(&self, checkout: &Checkout) -> Vec<(FileStatus, Vec<u8>)> {
+        let mut statuses = Vec::new();
+        let (local, merged) = (&self.local_files, &self.merged.files);
+        let conflicting: BTreeSet<&[u8]> = self.merged.conflicting_paths();
+        let all: BTreeSet<&Vec<u8>> = local.keys().chain(merged.keys()).collect();
+        for path in all {
+            let status = match (local.get(path), merged.get(path)) {
+                _ if conflicting.contains(&path[..]) => FileStatus::Conflict,
+                (before, after) if before == after => continue,
+                (None, _) => FileStatus::Added,
+                (_, None) => FileStatus::Deleted,
+                (_, after) if after == self.upstream.get(path) => FileStatus::Updated,
+                _ => FileStatus::Merged,
+            };
+            statuses.push((status, checkout.tree_path(path)));
+        }
+        statuses
+    }
+}
+
+/// Where one side has a file and the other a directory, only one of them can be in the tree.
+fn refuse_file_in_place_of_directory(
+    checkout: &Checkout,
+    merged: &MergeResult,
+    scanned: &ScannedTree,
+) -> Result<(), Error> {
+    let mut paths: Vec<_> = merged.files.keys().chain(scanned.untracked.keys()).collect();
+    // One file of a directory tells as much as all of them.
+    paths.dedup_by_key(|path| split_name(path).0);
+    for path in paths {
+        if let Some(file) = parent_directories(path).find(|path| merged.files.contains_key(*path)) {
+            return Err(Error::Refused(format!(
+                "{} is a directory on one side and a file on the other: move it away, pull, and put \
+                 back what you need",
+                String::from_utf8_lossy(&checkout.tree_path(file))
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Refuses a revision that came to the server before it refused such a push.
+fn refuse_obstacles(checkout: &Checkout, upstream: &TreeFiles) -> Result<(), Error> {
+    for (path, version) in upstream {
+        let link = match version.is_link() {
+            true => Some(checkout.repository.find_blob(version.id)?),
+            false => None,
+        };
+        let target = link.as_ref().map(Blob::content);
+        if let Some(why) = checkout_obstacle(&checkout.subcluster, path, target) {
+            return Err(Error::Refused(format!(
+                "the newest revision of {} cannot be checked out, for {} {why}; delete it there with git",
+                checkout.subcluster,
+                printable(path)
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Stores the content of every changed file in the repository and lists the local side of the
+/// merge: the tracked files as they are on disk, and the untracked files that stand where
+/// `upstream` has something. These count as tracked from then on, in `scanned` too.
+pub fn local_files(
+    working_copy: &WorkingCopy,
+    checkout: &Checkout,
+    base: &TreeFiles,
+    upstream: &TreeFiles,
+    scanned: &mut ScannedTree,
+) -> Result<TreeFiles, Error> {
+    let root = checkout.root_in(&working_copy.paths.tree);
+    for (path, file) in &mut scanned.tracked {
+        if base.get(path) != Some(&file.version) {
+            let on_disk = disk::join(&root, path);
+            file.version = disk::store_blob(&checkout.repository, &on_disk, file.version.mode)?;
+        }
+    }
+    let untracked = std::mem::take(&mut scanned.untracked).into_iter();
+    let (overlapping, others): (BTreeMap<_, _>, _) =
+        untracked.partition(|(path, _)| !is_git_internal(path) && overlaps(path, upstream));
+    scanned.untracked = others;
+    for path in overlapping.into_keys() {
+        let file = disk::join(&root, &path);
+        let mode = disk::metadata(&file)?.and_then(|metadata| disk::git_mode(&metadata));
+        let mode = mode.ok_or_else(|| special_file(&checkout.tree_path(&path)))?;
+        let version = disk::store_blob(&checkout.repository, &file, mode)?;
+        scanned.tracked.insert(path, ScannedFile { version, stat: None });
+    }
+    Ok(scanned.tracked_files())
+}
+
+/// Whether `upstream` has a file at this path, or one that cannot exist beside a file at this path.
+fn overlaps(path: &[u8], upstream: &TreeFiles) -> bool {
+    upstream.contains_key(path) || blocking_file(upstream, path).is_some()
+}
+
+fn special_file(path: &[u8]) -> Error {
+    Error::Refused(format!(
+        "{} is neither a file nor a link, and upstream has a file there: move it away",
+        String::from_utf8_lossy(path)
+    ))
+}

@@ -1,0 +1,219 @@
+//! Applies a planned update: builds the new tree and exchanges it with the old one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use ecconfigd_base::time::timed;
+use git2::{IndexEntry, IndexTime};
+
+use super::builder::TreeBuilder;
+use super::exchange::{exchange_trees, refuse_mount_points, sync_exchange};
+use super::plan::{CheckoutPlan, UpdatePlan};
+use crate::generation::Generation;
+use crate::recover::concurrent_edits;
+use crate::recover::intent::{SeenFiles, UpdateJournal};
+use crate::recover::remove_tree::discard_other_tree;
+use crate::scan::{RELIABLE_AFTER, ScannedFile, now};
+use crate::tree_files::{FileVersion, index_entry, read_tree};
+use crate::{Checkout, Error, Judges, TreeJudge, UpdatedFiles, WorkingCopy, WorkingCopyLock, disk};
+
+/// Maximum number of new files that are left without times in the index. Each look for local changes has to read those.
+const MAX_WITHOUT_STAT: usize = 64;
+
+impl WorkingCopy {
+    /// Does what was planned, completely or not at all.
+    ///
+    /// # Errors
+    /// [`Error::Check`] or [`Error::Unconfirmed`] if a judge does not accept the new tree.
+    /// [`WorkingCopy::recover`] then has to put the old one back, for it may have been judged at its place.
+    ///
+    /// [`Error::File`] or [`Error::Git`] if the new tree cannot be written, [`Error::Refused`] if
+    /// the file system cannot exchange it. The old tree is then still in place.
+    pub fn apply(
+        &mut self,
+        _lock: &WorkingCopyLock,
+        plan: UpdatePlan,
+        judges: Judges<'_>,
+    ) -> Result<UpdatedFiles, Error> {
+        let UpdatePlan { checkouts: plans, conflicts } = plan;
+        let statuses = self.checkouts.iter().zip(&plans);
+        let files = statuses.flat_map(|(checkout, plan)| plan.file_statuses(checkout)).collect();
+        let set_aside = self.replace_tree(&plans, judges)?;
+        Ok(UpdatedFiles { files, conflicts, set_aside, is_new_tree: true })
+    }
+
+    /// Builds the new tree and exchanges it with the old one. Returns the files in which concurrent
+    /// edits were set aside.
+    fn replace_tree(
+        &mut self,
+        plans: &[CheckoutPlan],
+        judges: Judges<'_>,
+    ) -> Result<Vec<Vec<u8>>, Error> {
+        refuse_mount_points(&self.paths.tree)?;
+        let generation = self.generation.map_or(Generation::A, Generation::other);
+        let seen_in = |plan: &CheckoutPlan| SeenFiles {
+            tracked: plan.local_tree,
+            untracked: plan.scanned.untracked.clone(),
+        };
+        let seen: Vec<SeenFiles> = plans.iter().map(seen_in).collect();
+        let journal = UpdateJournal::Trees { generation, seen: seen.clone() };
+        if judges.live.is_empty() {
+            self.build_and_exchange(plans, generation, judges.hidden, &journal)?;
+        } else {
+            let (seen, new) = (seen.clone(), self.new_files(plans)?);
+            let trial = UpdateJournal::Trial { generation, seen, new };
+            self.build_and_exchange(plans, generation, judges.hidden, &trial)?;
+            judges.judge_live(&self.paths.tree)?;
+            journal.write(&self.paths)?;
+        }
+        if std::mem::take(&mut self.is_moving) {
+            self.checkouts[0].record_subcluster()?;
+        }
+        let set_aside = timed("look for concurrent edits", || self.carry_over_edits(&seen))?;
+        UpdateJournal::clear(&self.paths)?;
+        discard_other_tree(&self.paths)?;
+        Ok(set_aside)
+    }
+
+    /// Builds the new tree, has it judged, and exchanges it with the old one. If this fails, nothing was
+    /// exchanged.
+    fn build_and_exchange(
+        &mut self,
+        plans: &[CheckoutPlan],
+        generation: Generation,
+        judge: Option<&dyn TreeJudge>,
+        journal: &UpdateJournal,
+    ) -> Result<(), Error> {
+        let exchanged = self
+            .build_tree(plans, generation)
+            .and_then(|()| judge.map_or(Ok(()), |judge| judge.judge(&self.paths.other_tree)))
+            .and_then(|()| journal.write(&self.paths))
+            .and_then(|()| timed("exchange the trees", || exchange_trees(&self.paths)));
+        if let Err(error) = exchanged {
+            // The next command removes what cannot be removed here.
+            let _ = discard_other_tree(&self.paths);
+            let _ = UpdateJournal::clear(&self.paths);
+            return Err(error);
+        }
+        self.generation = Some(generation);
+        sync_exchange(&self.paths)
+    }
+
+    /// Builds the new tree of a plan, has it judged, and removes it again.
+    ///
+    /// # Errors
+    /// [`Error::Check`] if it is not accepted, [`Error::File`] or [`Error::Git`] if it cannot be written.
+    pub fn judge_plan(
+        &self,
+        _lock: &WorkingCopyLock,
+        plan: &UpdatePlan,
+        judge: &dyn TreeJudge,
+    ) -> Result<(), Error> {
+        let generation = self.generation.map_or(Generation::A, Generation::other);
+        let built = self.build_tree(&plan.checkouts, generation);
+        let judged = built.and_then(|()| judge.judge(&self.paths.other_tree));
+        discard_other_tree(&self.paths)?;
+        judged
+    }
+
+    fn build_tree(&self, plans: &[CheckoutPlan], generation: Generation) -> Result<(), Error> {
+        let new_tree = &self.paths.other_tree;
+        discard_other_tree(&self.paths)?;
+        for (checkout, plan) in self.checkouts.iter().zip(plans) {
+            let (old, new) = (checkout.root_in(&self.paths.tree), checkout.root_in(new_tree));
+            let builder = TreeBuilder::new(&checkout.repository, &old, &new, &plan.scanned);
+            timed(format_args!("build the new tree of {}", checkout.subcluster), || {
+                let placed = builder.build(&plan.merged.files)?;
+                self.write_git_state(checkout, plan, generation, &placed)
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Writes git's record of the new tree: the checked-out commit and the index. `placed` are the
+    /// files in the new tree.
+    fn write_git_state(
+        &self,
+        checkout: &Checkout,
+        plan: &CheckoutPlan,
+        generation: Generation,
+        placed: &BTreeMap<Vec<u8>, ScannedFile>,
+    ) -> Result<(), Error> {
+        let old_index = checkout.index(self.generation)?;
+        let (repository, tree) = (checkout.repository.path(), checkout.root_in(&self.paths.tree));
+        let link = checkout.root_in(&self.paths.other_tree).join(".git");
+        let mut index =
+            generation.create(repository, plan.target, &tree, &link, &checkout.subcluster)?;
+        let now = wait_for_reliable_stats(placed);
+        let conflicting: BTreeSet<&[u8]> = plan.merged.conflicting_paths();
+        for (path, &version) in &plan.upstream {
+            let is_scheduled_for_deletion = plan.base.contains_key(path)
+                && !placed.contains_key(path)
+                && old_index.get_path(&disk::join("".as_ref(), path), 0).is_none();
+            if !conflicting.contains(&path[..]) && !is_scheduled_for_deletion {
+                index.add(&entry_with_stat(path, version, placed.get(path), now))?;
+            }
+        }
+        for (path, &version) in &plan.merged.files {
+            let is_scheduled_for_addition = !plan.upstream.contains_key(path)
+                && !plan.base.contains_key(path)
+                && old_index.get_path(&disk::join("".as_ref(), path), 0).is_some();
+            if is_scheduled_for_addition && !conflicting.contains(&path[..]) {
+                index.add(&index_entry(path.clone(), version, 0))?;
+            }
+        }
+        for conflict in &plan.merged.conflicts {
+            let sides = [&conflict.base, &conflict.local, &conflict.upstream];
+            for (stage, side) in (1..).zip(sides) {
+                if let Some((path, version)) = side {
+                    index.add(&index_entry(path.clone(), *version, stage))?;
+                }
+            }
+        }
+        Ok(index.write()?)
+    }
+
+    /// Carries edits over that were made in the replaced tree after it had been scanned. Returns
+    /// the files in which edits were set aside that could not be merged.
+    pub(crate) fn carry_over_edits(&self, seen: &[SeenFiles]) -> Result<Vec<Vec<u8>>, Error> {
+        let mut set_aside = Vec::new();
+        for (checkout, seen) in self.checkouts.iter().zip(seen) {
+            let tracked = read_tree(&checkout.repository, Some(seen.tracked))?;
+            let found =
+                concurrent_edits::carry_over(&self.paths, checkout, &tracked, &seen.untracked)?;
+            set_aside.extend(found);
+        }
+        Ok(set_aside)
+    }
+}
+
+/// Waits if many files are too new for the index to record their times, and returns the current time. They are not in the
+/// tree yet, so nobody edits them meanwhile.
+fn wait_for_reliable_stats(placed: &BTreeMap<Vec<u8>, ScannedFile>) -> Duration {
+    let (stats, begun) = (placed.values().filter_map(|file| file.stat), now());
+    if stats.filter(|stat| !stat.is_reliable(begun)).count() > MAX_WITHOUT_STAT {
+        std::thread::sleep(RELIABLE_AFTER);
+    }
+    now()
+}
+
+/// The index entry of a file. If the file in the tree has this version, the entry records how git
+/// can recognise it as unchanged without reading it.
+fn entry_with_stat(
+    path: &[u8],
+    version: FileVersion,
+    placed: Option<&ScannedFile>,
+    now: Duration,
+) -> IndexEntry {
+    let mut entry = index_entry(path.to_vec(), version, 0);
+    if let Some(ScannedFile { version: in_tree, stat: Some(stat) }) = placed
+        && *in_tree == version
+        && stat.is_reliable(now)
+    {
+        let (seconds, nanoseconds) = stat.modified;
+        entry.mtime = IndexTime::new(seconds as i32, nanoseconds as u32);
+        entry.ino = stat.inode as u32;
+        entry.file_size = stat.size as u32;
+    }
+    entry
+}

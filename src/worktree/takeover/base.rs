@@ -1,0 +1,92 @@
+//! Finds what Subversion has checked out in the imported history: by its number, and confirmed by its content.
+
+use std::fs;
+
+use data_encoding::HEXLOWER;
+use ecconfigd_momentum::LineEnding;
+use git2::{Oid, Repository, Signature};
+use md5::{Digest, Md5};
+use sha1::Sha1;
+
+use super::{BaseFile, Pristine, SvnCheckout};
+use crate::{Checkout, Error, FileVersion, TreeFiles, revisions, write_tree};
+
+impl SvnCheckout {
+    /// The commit with the same files. Where they are of several revisions, it is one of this node's own on top of
+    /// the oldest, as after a commit that met those of others.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if the history up to `newest` is not that of this working copy.
+    pub fn base_commit(&self, checkout: &Checkout, newest: Oid) -> Result<Oid, Error> {
+        let Checkout { repository, subcluster, .. } = checkout;
+        let mut commits = revisions(repository, newest)?;
+        commits.reverse();
+        let commit = |number: usize| {
+            commits.get(number.saturating_sub(1)).copied().ok_or_else(|| {
+            Error::Refused(format!("this node has revision {number} of {subcluster}, and the server only {}: run ecconfigd import-svn there first", commits.len()))
+        })
+        };
+        let mut files = TreeFiles::new();
+        for (path, BaseFile { revision: number, pristine }) in &self.files {
+            let version = matching(repository, commit(*number)?, path, pristine.as_ref())?.ok_or_else(|| {
+                Error::Refused(format!("revision {number} of {subcluster} at the server has not the {path:?} that Subversion has checked out here: it is another history; nothing was changed"))
+            })?;
+            files.insert(path.clone().into_bytes(), version);
+        }
+        for (directory, number) in &self.replaced {
+            let all = checkout.files(Some(commit(*number)?))?.into_iter();
+            files.extend(all.filter(|(path, _)| path.starts_with(directory.as_bytes())));
+        }
+        let numbers = self.files.values().map(|file| file.revision).chain([self.revision]);
+        let (oldest, newest) =
+            (commit(numbers.clone().min().unwrap_or(0))?, commit(numbers.max().unwrap_or(0))?);
+        if checkout.files(Some(newest))? == files {
+            return Ok(newest);
+        }
+        let (who, tree) = (
+            Signature::now("eccfg", "eccfg@localhost")?,
+            repository.find_tree(write_tree(repository, &files)?)?,
+        );
+        Ok(repository.commit(
+            None,
+            &who,
+            &who,
+            "As Subversion had checked it out",
+            &tree,
+            &[&repository.find_commit(oldest)?],
+        )?)
+    }
+}
+
+/// A file of a commit, if it is there and was imported from this text.
+fn matching(
+    repository: &Repository,
+    commit: Oid,
+    path: &str,
+    pristine: Option<&Pristine>,
+) -> Result<Option<FileVersion>, Error> {
+    let Ok(entry) = repository.find_commit(commit)?.tree()?.get_path(path.as_ref()) else {
+        return Ok(None);
+    };
+    let Ok(blob) = repository.find_blob(entry.id()) else { return Ok(None) };
+    let version = FileVersion { id: entry.id(), mode: entry.filemode() as u32 };
+    let text = [if version.is_link() { &b"link "[..] } else { b"" }, blob.content()].concat();
+    Ok(pristine.is_none_or(|it| it.is_source_of(&text)).then_some(version))
+}
+
+impl Pristine {
+    /// Whether an import can have produced `imported` from this text.
+    fn is_source_of(&self, imported: &[u8]) -> bool {
+        let is_converted =
+            |text: Vec<u8>| LineEnding::ALL.iter().any(|ending| ending.apply(&text) == imported);
+        self.is_checksum_of(imported)
+            || LineEnding::ALL.iter().any(|ending| self.is_checksum_of(&ending.apply(imported)))
+            // Mixed line endings cannot be reconstructed from the imported text.
+            || fs::read(&self.copy).is_ok_and(|text| self.is_checksum_of(&text) && is_converted(text))
+    }
+
+    fn is_checksum_of(&self, text: &[u8]) -> bool {
+        let hex = |sum: &[u8]| HEXLOWER.encode(sum);
+        self.checksum == hex(&Sha1::digest(text)) || self.checksum == hex(&Md5::digest(text))
+    }
+}

@@ -1,0 +1,187 @@
+//! Makes a working copy of Subversion one of ours, and back. The files stay where they are: the tree becomes ours
+//! with the one rename that gives it its `.git`, and Subversion's directories are moved aside after that.
+
+use std::fs::{self, File};
+use std::path::Path;
+
+use git2::{Index, Oid};
+
+use super::{SVN, SvnCheckout};
+use crate::generation::Generation;
+use crate::recover::remove_tree::remove_tree;
+use crate::scan::walk;
+use crate::tree_files::{EXECUTABLE, FILE, FileVersion, TreeFiles, index_entry};
+use crate::{
+    Checkout, Error, GLOBAL, WorkingCopy, WorkingCopyLock, WorkingCopyPaths, disk, remove_file,
+    store_file,
+};
+
+/// The file beside Subversion's directories that names the commits of which they tell.
+const COMMITS: &str = ".commits";
+
+/// The files whose executable bit did not match `svn:executable`.
+#[derive(Default)]
+pub struct ModeDifferences {
+    /// Their mode now matches it.
+    pub changed: Vec<Vec<u8>>,
+    /// Scripts and programs that stay executable, as a local change: the mail server may run them.
+    pub kept: Vec<Vec<u8>>,
+}
+
+impl WorkingCopy {
+    /// Records that the files on disk were checked out of these commits, one for each checkout.
+    ///
+    /// # Errors
+    /// [`Error::File`] or [`Error::Git`]. The tree is still Subversion's then.
+    pub fn take_over(
+        &mut self,
+        _lock: &WorkingCopyLock,
+        bases: &[(Oid, &SvnCheckout)],
+    ) -> Result<ModeDifferences, Error> {
+        let mut trees = Vec::new();
+        for (checkout, (base, svn)) in self.checkouts.iter().zip(bases) {
+            let files = checkout.files(Some(*base))?;
+            // What no update could work with is refused before anything is changed.
+            checkout.scan(&self.paths.tree, &files, &Index::new()?)?;
+            trees.push((checkout, files, svn));
+        }
+        let mut modes = ModeDifferences::default();
+        for (checkout, files, svn) in trees {
+            self.normalize(checkout, &files, svn, &mut modes)?;
+        }
+        let aside = self.paths.subversion();
+        remove_tree(&aside)?;
+        fs::create_dir(&aside).map_err(Error::file(&aside))?;
+        let commits: String = bases.iter().map(|(commit, _)| format!("{commit}\n")).collect();
+        fs::write(aside.join(COMMITS), commits).map_err(Error::file(&aside))?;
+        // The root comes last.
+        for (checkout, (base, svn)) in self.checkouts.iter().zip(bases).rev() {
+            self.record(checkout, *base, svn)?;
+        }
+        self.generation = Some(Generation::A);
+        Ok(modes)
+    }
+
+    /// Removes the differences that Subversion ignores, which would count as local changes and cause
+    /// conflicts. Subversion sees no change, so this is safe while the tree is still its own.
+    fn normalize(
+        &self,
+        checkout: &Checkout,
+        base: &TreeFiles,
+        svn: &SvnCheckout,
+        modes: &mut ModeDifferences,
+    ) -> Result<(), Error> {
+        let (repository, root) = (&checkout.repository, checkout.root_in(&self.paths.tree));
+        for (path, properties) in &svn.properties {
+            let path = path.as_bytes();
+            let Some(current) = store_file(repository, &root, path)?.filter(|it| !it.is_link())
+            else {
+                continue;
+            };
+            let normalized =
+                |id: Oid| repository.find_blob(id).map(|it| properties.normalize(it.content()));
+            let text = normalized(current.id)?;
+            let id = match base.get(path) {
+                Some(base) if base.id == current.id || normalized(base.id)? == text => base.id,
+                _ => repository.blob(&text)?,
+            };
+            let is_program = text.starts_with(b"#!") || text.starts_with(b"\x7fELF");
+            let mode = match properties.is_executable {
+                true => EXECUTABLE,
+                false if is_program && current.mode == EXECUTABLE => {
+                    modes.kept.push(checkout.tree_path(path));
+                    EXECUTABLE
+                }
+                false => FILE,
+            };
+            if (id, mode) != (current.id, current.mode) {
+                self.restore(checkout, path, FileVersion { id, mode })?;
+            }
+            modes.changed.extend((mode != current.mode).then(|| checkout.tree_path(path)));
+        }
+        Ok(())
+    }
+
+    fn record(&self, checkout: &Checkout, base: Oid, svn: &SvnCheckout) -> Result<(), Error> {
+        let (root, link) = (checkout.root_in(&self.paths.tree), &self.paths.staged_file);
+        self.paths.clear_staged_file()?;
+        let mut index = Generation::A.create(
+            checkout.repository.path(),
+            base,
+            &root,
+            link,
+            &checkout.subcluster,
+        )?;
+        let mut files = checkout.files(Some(base))?;
+        files.retain(|path, _| !svn.is_deleted(path));
+        for path in svn.added.iter().map(String::as_bytes) {
+            files.extend(
+                store_file(&checkout.repository, &root, path)?
+                    .map(|version| (path.to_vec(), version)),
+            );
+        }
+        files
+            .into_iter()
+            .try_for_each(|(path, version)| index.add(&index_entry(path, version, 0)))?;
+        index.write()?;
+        let install = || {
+            fs::create_dir_all(&root)?;
+            nix::unistd::syncfs(File::open(&root)?)?;
+            fs::rename(link, root.join(".git"))
+        };
+        install().map_err(Error::file(&root))
+    }
+
+    /// The commits that were checked out at the takeover.
+    ///
+    /// # Errors
+    /// [`Error::File`] if there was none.
+    pub fn commits_of_subversion(&self) -> Result<Vec<Oid>, Error> {
+        let file = self.paths.subversion().join(COMMITS);
+        let text = fs::read_to_string(&file).map_err(Error::file(&file))?;
+        Ok(text.lines().map(Oid::from_str).collect::<Result<_, _>>()?)
+    }
+
+    /// Moves Subversion's directories aside. Can be repeated.
+    ///
+    /// # Errors
+    /// [`Error::File`] if the tree cannot be changed.
+    pub fn set_subversion_aside(&self, _lock: &WorkingCopyLock) -> Result<(), Error> {
+        move_directories(&self.paths.tree, &self.paths.subversion())
+    }
+}
+
+impl WorkingCopyPaths {
+    /// Makes the tree Subversion's again, with the files as they are. Can be repeated.
+    ///
+    /// # Errors
+    /// [`Error::File`] if the tree cannot be changed.
+    pub fn give_back_to_subversion(&self, lock: &WorkingCopyLock) -> Result<(), Error> {
+        move_directories(&self.subversion(), &self.tree)?;
+        remove_file(&self.tree.join(".git"))?;
+        remove_file(&self.tree.join(GLOBAL).join(".git"))?;
+        self.forget_subversion(lock)
+    }
+
+    /// Deletes Subversion's directories that are aside.
+    ///
+    /// # Errors
+    /// [`Error::File`] if they cannot be deleted.
+    pub fn forget_subversion(&self, _lock: &WorkingCopyLock) -> Result<(), Error> {
+        remove_tree(&self.subversion())
+    }
+}
+
+/// Moves each `.svn` to the same place in another tree, that of the root last.
+fn move_directories(from: &Path, to: &Path) -> Result<(), Error> {
+    let mut found = walk(from, None)?.directories;
+    found.retain(|path| disk::join(from, path).ends_with(SVN));
+    found.sort_by_key(Vec::len);
+    found.iter().rev().try_for_each(|path| {
+        let target = disk::join(to, path);
+        let parent = fs::create_dir_all(target.parent().unwrap_or(to));
+        parent
+            .and_then(|()| fs::rename(disk::join(from, path), &target))
+            .map_err(Error::file(&target))
+    })
+}

@@ -1,0 +1,124 @@
+//! Subversion's working copies, as far as `eccfg takeover` has to know them. `wc_db` reads those of 1.7 and later,
+//! `entries` the older ones, and `base` finds their files among the revisions of the server.
+
+mod base;
+mod convert;
+mod entries;
+mod keywords;
+mod properties;
+mod wc_db;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use ecconfigd_base::print::{printable, printable_list};
+use ecconfigd_momentum::LiveDirectory;
+use percent_encoding::percent_decode_str;
+
+use self::properties::FileProperties;
+use crate::Error;
+
+/// The name of Subversion's own directories.
+pub const SVN: &str = ".svn";
+
+/// What Subversion has checked out of one repository.
+#[derive(Debug, Default)]
+pub struct SvnCheckout {
+    /// Where from, such as `https://HOST:2027/config/default/boot`.
+    pub url: String,
+    /// The revision of its root. Files that were committed or updated by themselves have another.
+    pub revision: usize,
+    files: BTreeMap<String, BaseFile>,
+    /// The properties of each versioned file that is not scheduled for deletion.
+    pub properties: BTreeMap<String, FileProperties>,
+    /// What the next commit would have added.
+    pub added: BTreeSet<String>,
+    /// What it would have deleted.
+    deleted: BTreeSet<String>,
+    /// Directories that a copy replaces, each with a final slash and its revision. Subversion 1.6 does
+    /// not record which files they had.
+    replaced: BTreeMap<String, usize>,
+    /// Paths that `svn switch` has pointed to another URL.
+    switched: Vec<String>,
+    conflicts: Vec<String>,
+}
+
+/// A file as it was checked out.
+#[derive(Debug)]
+struct BaseFile {
+    revision: usize,
+    pristine: Option<Pristine>,
+}
+
+/// The text of a file as the repository stores it, before line endings are converted.
+#[derive(Debug)]
+struct Pristine {
+    /// MD5 or SHA-1.
+    checksum: String,
+    /// Subversion's copy of the text, which may be missing.
+    copy: PathBuf,
+}
+
+impl SvnCheckout {
+    /// `None` if the directory is no working copy of Subversion.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if it cannot be read, or has conflicts or switched paths.
+    pub fn read(root: &Path) -> Result<Option<Self>, Error> {
+        if !root.join(SVN).exists() {
+            return Ok(None);
+        }
+        let database = root.join(SVN).join("wc.db");
+        let read =
+            if database.exists() { wc_db::read(&root.join(SVN)) } else { entries::read(root) };
+        let checkout = read.map_err(|why| Error::Refused(format!("Subversion's working copy {} cannot be read ({why}): run svn cleanup there, and try again", root.display())))?;
+        if let Some(path) = checkout.switched.first() {
+            return Err(Error::Refused(format!(
+                "the working copy has switched paths: {}\nhint: to switch the first one back, run `svn switch '{}/{path}' '{}/{path}'`",
+                printable_list(checkout.switched.iter().map(String::as_bytes)),
+                checkout.url,
+                root.display(),
+                path = printable(path.as_bytes()),
+            )));
+        }
+        if checkout.conflicts.is_empty() {
+            return Ok(Some(checkout));
+        }
+        let paths = printable_list(checkout.conflicts.iter().map(String::as_bytes));
+        Err(Error::Refused(format!(
+            "files in {} are in conflict: {paths}; resolve that with Subversion first",
+            root.display()
+        )))
+    }
+
+    /// Whether the next commit would have deleted a file of the checked-out revision.
+    pub fn is_deleted(&self, path: &[u8]) -> bool {
+        let path = String::from_utf8_lossy(path);
+        self.deleted.contains(&*path)
+            || self.replaced.keys().any(|it| path.starts_with(it.as_str()))
+    }
+
+    /// The server, which a URL of a file has not, and the subcluster.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if this is no checkout of a live configuration.
+    pub fn origin(&self, live: &LiveDirectory) -> Result<(Option<&str>, String), Error> {
+        let authority = self.url.split('/').nth(2).and_then(|it| it.rsplit('@').next());
+        let path = url_path(&self.url);
+        let mut names = path.rsplit('/');
+        let is_live = live.as_str().rsplit_terminator('/').all(|name| names.next() == Some(name));
+        match names.next().filter(|name| is_live && !name.is_empty()) {
+            Some(name) => Ok((authority.filter(|it| !it.is_empty()), name.to_owned())),
+            None => Err(Error::Refused(format!(
+                "the working copy is a checkout of {:?}, not of the directory {live} of a subcluster\nhint: if the server imported another live directory, add `--live-dir DIR`",
+                self.url
+            ))),
+        }
+    }
+}
+
+/// The decoded path of a URL, without the slashes at its ends.
+fn url_path(url: &str) -> String {
+    let path = url.splitn(4, '/').nth(3).unwrap_or_default();
+    percent_decode_str(path.trim_matches('/')).decode_utf8_lossy().into_owned()
+}

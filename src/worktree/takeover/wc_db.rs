@@ -1,0 +1,93 @@
+//! `.svn/wc.db` of Subversion 1.7 and later, whose tables `libsvn_wc/wc-metadata.sql` in its sources describes.
+
+use std::ops::RangeInclusive;
+use std::path::Path;
+
+use rusqlite::{Connection, OpenFlags, Row};
+
+use super::{BaseFile, FileProperties, Pristine, SvnCheckout};
+
+/// Those of Subversion 1.7 to 1.15.
+const FORMATS: RangeInclusive<u32> = 29..=32;
+
+const ROOT: &str =
+    "SELECT root || '/' || repos_path, revision FROM nodes JOIN repository ON id = repos_id
+    WHERE local_relpath = '' AND op_depth = 0";
+/// The layer 0 is what was checked out, and the highest one what would be committed.
+const FILES: &str = "SELECT local_relpath, op_depth, presence, revision, checksum,
+    CAST(coalesce(actual_node.properties, nodes.properties) AS BLOB)
+    FROM nodes LEFT JOIN actual_node USING (wc_id, local_relpath)
+    WHERE kind IN ('file', 'symlink') AND file_external IS NULL ORDER BY op_depth";
+const SWITCHED: &str = "SELECT node.local_relpath FROM nodes AS node, nodes AS root
+    WHERE root.local_relpath = '' AND root.op_depth = 0 AND node.op_depth = 0
+    AND node.presence = 'normal' AND node.file_external IS NULL
+    AND node.repos_path != trim(root.repos_path || '/' || node.local_relpath, '/') ORDER BY 1";
+const CONFLICTS: &str = "SELECT local_relpath FROM actual_node
+    WHERE coalesce(conflict_data, conflict_new, prop_reject, tree_conflict_data) IS NOT NULL";
+
+pub(crate) fn read(metadata: &Path) -> Result<SvnCheckout, String> {
+    let text = |error: rusqlite::Error| error.to_string();
+    let database =
+        Connection::open_with_flags(metadata.join("wc.db"), OpenFlags::SQLITE_OPEN_READ_ONLY)
+            .map_err(text)?;
+    let number = |query| database.query_row(query, [], |row| row.get::<_, u32>(0)).map_err(text);
+    match number("PRAGMA user_version")? {
+        format if !FORMATS.contains(&format) => Err(format!("its format {format} is unknown")),
+        _ if number("SELECT count(*) FROM work_queue")? > 0 => {
+            Err("a command is at work, or was interrupted".into())
+        }
+        _ => checkout(&database, metadata).map_err(text),
+    }
+}
+
+fn checkout(database: &Connection, metadata: &Path) -> rusqlite::Result<SvnCheckout> {
+    let (url, revision): (_, u32) = database.query_row(ROOT, [], |row| row.try_into())?;
+    let paths = |query| -> rusqlite::Result<Vec<String>> {
+        database.prepare(query)?.query_map([], |row| row.get(0))?.collect()
+    };
+    let (conflicts, switched) = (paths(CONFLICTS)?, paths(SWITCHED)?);
+    let mut checkout = SvnCheckout {
+        url,
+        revision: revision as usize,
+        conflicts,
+        switched,
+        ..SvnCheckout::default()
+    };
+    database
+        .prepare(FILES)?
+        .query_map([], |row| add_file(&mut checkout, row, metadata))?
+        .collect::<Result<(), _>>()?;
+    Ok(checkout)
+}
+
+fn add_file(checkout: &mut SvnCheckout, row: &Row<'_>, metadata: &Path) -> rusqlite::Result<()> {
+    let (path, layer, presence): (String, u32, String) = row.try_into()?;
+    if presence == "normal" {
+        let skel = row.get::<_, Option<Vec<u8>>>(5)?.unwrap_or_default();
+        checkout.properties.insert(path.clone(), FileProperties::from_skel(&skel));
+    } else {
+        checkout.properties.remove(&path);
+    }
+    match (layer, presence == "normal") {
+        (0, true) => {
+            let checksum = row.get::<_, Option<String>>(4)?.map(|it| it.replace("$sha1$", ""));
+            let pristine = checksum.map(|checksum| Pristine {
+                copy: metadata.join(format!("pristine/{checksum:.2}/{checksum}.svn-base")),
+                checksum,
+            });
+            checkout
+                .files
+                .insert(path, BaseFile { revision: row.get::<_, u32>(3)? as usize, pristine });
+        }
+        (0, false) => {}
+        (_, true) => {
+            checkout.deleted.remove(&path);
+            checkout.added.insert(path);
+        }
+        (_, false) => {
+            checkout.added.remove(&path);
+            checkout.deleted.insert(path);
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,215 @@
+//! The files of a git tree as one flat list, with the version of each.
+
+use std::collections::BTreeMap;
+
+use git2::{Error, Index, IndexEntry, IndexTime, ObjectType, Oid, Repository, TreeEntry};
+
+/// One version of a file: its content and its mode, as git records them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FileVersion {
+    /// The blob with the content.
+    pub id: Oid,
+    /// [`FILE`], [`EXECUTABLE`] or [`LINK`].
+    pub mode: u32,
+}
+
+impl FileVersion {
+    /// Whether this is a symbolic link.
+    pub fn is_link(self) -> bool {
+        self.mode == LINK
+    }
+}
+
+/// The git mode of a regular file.
+pub const FILE: u32 = 0o100644;
+/// The git mode of a regular file that its owner may execute.
+pub const EXECUTABLE: u32 = 0o100755;
+/// The git mode of a symbolic link.
+pub const LINK: u32 = 0o120000;
+/// The git mode of a directory.
+pub const DIRECTORY: u32 = 0o040000;
+
+/// Files by their paths below the root of a repository: bytes, with slashes between the names.
+pub type TreeFiles = BTreeMap<Vec<u8>, FileVersion>;
+
+/// A file that cannot exist beside one at `path`, because one of the two would have to be a
+/// directory.
+pub fn blocking_file<'f>(files: &'f TreeFiles, path: &[u8]) -> Option<&'f [u8]> {
+    let inside = [path, b"/"].concat();
+    let first = files.range(inside.clone()..).next().map(|(other, _)| &other[..]);
+    let below = first.filter(|other| other.starts_with(&inside));
+    below.or_else(|| {
+        let above = parent_directories(path).find_map(|directory| files.get_key_value(directory));
+        above.map(|(other, _)| &other[..])
+    })
+}
+
+/// Whether a path belongs to a git repository that somebody has created within the tree. Git tracks
+/// nothing of it, in any spelling that a file system may take for `.git`.
+pub fn is_git_internal(path: &[u8]) -> bool {
+    path.split(|&byte| byte == b'/').any(|name| name.eq_ignore_ascii_case(b".git"))
+}
+
+/// The directories that a path lies in, the outermost first.
+pub fn parent_directories(path: &[u8]) -> impl Iterator<Item = &[u8]> {
+    path.iter().enumerate().filter(|&(_, &byte)| byte == b'/').map(|(end, _)| &path[..end])
+}
+
+/// The directory of a path, which is empty at the root, and the name in it.
+pub fn split_name(path: &[u8]) -> (&[u8], &[u8]) {
+    match path.iter().rposition(|&byte| byte == b'/') {
+        Some(slash) => (&path[..slash], &path[slash + 1..]),
+        None => (&[], path),
+    }
+}
+
+/// Reads the files of a tree; there are none without a tree.
+pub fn read_tree(repository: &Repository, tree: Option<Oid>) -> Result<TreeFiles, git2::Error> {
+    tree.map_or(Ok(TreeFiles::new()), |tree| read_directory(repository, tree, b""))
+}
+
+/// Reads the files of a tree, and puts `prefix` before their paths.
+pub fn read_directory(
+    repository: &Repository,
+    tree: Oid,
+    prefix: &[u8],
+) -> Result<TreeFiles, git2::Error> {
+    // They come sorted, so the map is made of the list without a search for each.
+    let mut files = Vec::new();
+    add_files(&mut files, repository, tree, prefix)?;
+    Ok(files.into_iter().collect())
+}
+
+fn add_files(
+    files: &mut Vec<(Vec<u8>, FileVersion)>,
+    repository: &Repository,
+    tree: Oid,
+    prefix: &[u8],
+) -> Result<(), git2::Error> {
+    for entry in repository.find_tree(tree)?.iter() {
+        let path = [prefix, entry.name_bytes()].concat();
+        match entry.kind() {
+            Some(ObjectType::Tree) => {
+                add_files(files, repository, entry.id(), &[&path[..], b"/"].concat())?;
+            }
+            Some(ObjectType::Blob) => {
+                files.push((path, FileVersion { id: entry.id(), mode: entry.filemode() as u32 }));
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// Writes a tree with these files into the repository.
+///
+/// # Errors
+/// If the repository cannot be written.
+pub fn write_tree(repository: &Repository, files: &TreeFiles) -> Result<Oid, git2::Error> {
+    let mut index = Index::new()?;
+    for (path, &version) in files {
+        index.add(&index_entry(path.clone(), version, 0))?;
+    }
+    index.write_tree_to(repository)
+}
+
+/// An index entry that records nothing about the file on disk, so that git reads the file. `stage`
+/// is 0, or in a conflict 1 for the ancestor, 2 for the local side and 3 for upstream.
+pub fn index_entry(path: Vec<u8>, version: FileVersion, stage: u16) -> IndexEntry {
+    const STAGE_SHIFT: u16 = 12;
+    let never = IndexTime::new(0, 0);
+    IndexEntry {
+        ctime: never,
+        mtime: never,
+        dev: 0,
+        ino: 0,
+        mode: version.mode,
+        uid: 0,
+        gid: 0,
+        file_size: 0,
+        id: version.id,
+        flags: stage << STAGE_SHIFT,
+        flags_extended: 0,
+        path,
+    }
+}
+
+/// By path, the version of a file before and after; `None` where there is no file.
+pub type Difference = BTreeMap<Vec<u8>, [Option<FileVersion>; 2]>;
+
+/// Compares two trees.
+///
+/// # Errors
+/// If a tree cannot be read.
+pub fn difference(repository: &Repository, trees: [Oid; 2]) -> Result<Difference, Error> {
+    let mut found = Difference::new();
+    compare(&mut found, repository, trees.map(Some), b"")?;
+    Ok(found)
+}
+
+fn compare(
+    found: &mut Difference,
+    repository: &Repository,
+    trees: [Option<Oid>; 2],
+    prefix: &[u8],
+) -> Result<(), Error> {
+    let [before, after] = trees.map(|id| id.map(|id| repository.find_tree(id)).transpose());
+    let trees = [before?, after?];
+    let [mut before, mut after] = trees.each_ref().map(|tree| tree.iter().flatten().peekable());
+    loop {
+        // Entries are sorted, and a file never equals a directory of the same name.
+        let pair = match (before.peek(), after.peek()) {
+            (Some(old), Some(new)) if old < new => [before.next(), None],
+            (Some(old), Some(new)) if old > new => [None, after.next()],
+            _ => [before.next(), after.next()],
+        };
+        let Some(entry) = pair.iter().flatten().next() else { return Ok(()) };
+        let of_kind = |kind| pair.each_ref().map(|entry| version(entry.as_ref()?, kind));
+        let (files, directories) = (of_kind(ObjectType::Blob), of_kind(ObjectType::Tree));
+        if files[0] != files[1] {
+            let sides = found.entry([prefix, entry.name_bytes()].concat()).or_default();
+            // In a tree that is badly sorted, the two sides of a file are met one after the other.
+            *sides = [files[0].or(sides[0]), files[1].or(sides[1])];
+        }
+        if directories[0] != directories[1] {
+            let trees = directories.map(|directory| Some(directory?.id));
+            compare(found, repository, trees, &[prefix, entry.name_bytes(), b"/"].concat())?;
+        }
+    }
+}
+
+fn version(entry: &TreeEntry<'_>, kind: ObjectType) -> Option<FileVersion> {
+    (entry.kind() == Some(kind))
+        .then(|| FileVersion { id: entry.id(), mode: entry.filemode() as u32 })
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec;
+    use proptest::proptest;
+
+    use super::*;
+    use super::{EXECUTABLE, FILE, read_tree, write_tree};
+
+    #[test]
+    fn it_is_what_the_lists_of_all_files_differ_in() {
+        let dir = tempfile::tempdir().unwrap();
+        let repository = Repository::init_bare(dir.path()).unwrap();
+        let odb = repository.odb().unwrap();
+        odb.add_new_mempack_backend(i32::MAX).unwrap();
+        let versions = [(b"1", FILE), (b"2", FILE), (b"1", EXECUTABLE)]
+            .map(|(content, mode)| FileVersion { id: repository.blob(content).unwrap(), mode });
+        let tree = |files: Vec<(String, usize)>| {
+            let files = files.into_iter().map(|(path, number)| (path.into(), versions[number]));
+            write_tree(&repository, &files.collect()).unwrap()
+        };
+        let files = || vec(("a[-0]?(/a[-0]?){0,2}", 0..versions.len()), 0..12);
+        proptest!(|(before in files(), after in files())| {
+            let trees = [before, after].map(tree);
+            let [old, new] = trees.map(|id| read_tree(&repository, Some(id)).unwrap());
+            let sides = |path: &Vec<u8>| (path.clone(), [&old, &new].map(|it| it.get(path).copied()));
+            let expected = old.keys().chain(new.keys()).map(sides).filter(|(_, [a, b])| a != b);
+            assert_eq!(difference(&repository, trees).unwrap(), expected.collect());
+        });
+    }
+}

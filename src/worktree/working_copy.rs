@@ -1,0 +1,238 @@
+//! A tree of configuration files, its repositories, and lookups by path in the whole tree.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use ecconfigd_momentum::Address;
+use git2::Oid;
+
+use crate::generation::Generation;
+use crate::tree_files::LINK;
+use crate::{Checkout, Error, GLOBAL, LocalChange, WorkingCopyLock, WorkingCopyPaths, disk};
+
+/// A tree of configuration files and the repositories that it was checked out of.
+pub struct WorkingCopy {
+    /// Where the tree and everything that belongs to it is.
+    pub paths: WorkingCopyPaths,
+    /// The checkout of the node's subcluster, then that of `global`.
+    pub checkouts: Vec<Checkout>,
+    /// Which of git's two records describes the tree; `None` before the first checkout.
+    pub(crate) generation: Option<Generation>,
+    /// Whether the next update brings the files of another subcluster.
+    pub(crate) is_moving: bool,
+}
+
+impl WorkingCopy {
+    /// Opens the working copy at `paths`; `None` if nothing was checked out there.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if it is damaged or is not eccfg's, [`Error::File`] if it cannot be read.
+    pub fn open(paths: &WorkingCopyPaths) -> Result<Option<Self>, Error> {
+        let Some(generation) = Generation::of(&paths.tree)? else { return Ok(None) };
+        let subcluster = Checkout::open(&paths.state, false, generation)?;
+        let is_global = subcluster.subcluster == GLOBAL;
+        let mut checkouts = vec![subcluster];
+        if !is_global {
+            checkouts.push(Checkout::open(&paths.state, true, generation)?);
+        }
+        let (paths, generation) = (paths.clone(), Some(generation));
+        Ok(Some(Self { paths, checkouts, generation, is_moving: false }))
+    }
+
+    /// Whether something was checked out at `paths`.
+    ///
+    /// # Errors
+    /// As [`WorkingCopy::open`].
+    pub fn exists_at(paths: &WorkingCopyPaths) -> Result<bool, Error> {
+        Ok(Generation::of(&paths.tree)?.is_some())
+    }
+
+    /// Creates the repositories for a working copy of `subcluster`, from the server at the URL
+    /// `server`. Repositories that are there already belong to no working copy and are replaced.
+    ///
+    /// # Errors
+    /// [`Error::Git`] or [`Error::File`] if the repositories cannot be written.
+    pub fn create(
+        _lock: &WorkingCopyLock,
+        paths: &WorkingCopyPaths,
+        subcluster: &str,
+        server: &str,
+    ) -> Result<Self, Error> {
+        let mut checkouts = vec![Checkout::create(&paths.state, subcluster, server, false)?];
+        if subcluster != GLOBAL {
+            checkouts.push(Checkout::create(&paths.state, GLOBAL, server, true)?);
+        }
+        Ok(Self { paths: paths.clone(), checkouts, generation: None, is_moving: false })
+    }
+
+    /// Makes the next update bring the files of another subcluster. Until then nothing is changed on
+    /// disk.
+    pub fn move_to(&mut self, subcluster: &str) {
+        let checkout = &mut self.checkouts[0];
+        self.is_moving = checkout.subcluster != subcluster;
+        checkout.subcluster = subcluster.to_owned();
+    }
+
+    /// Whether the next update brings the files of another subcluster than those on disk.
+    pub fn is_moving(&self) -> bool {
+        self.is_moving
+    }
+
+    /// The names of its subclusters, one for each checkout.
+    pub fn subclusters(&self) -> Vec<&str> {
+        self.checkouts.iter().map(|checkout| checkout.subcluster.as_str()).collect()
+    }
+
+    /// The server that the working copy was checked out from.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if the recorded URL is not that of a server.
+    pub fn origin(&self) -> Result<Address, Error> {
+        let url = self.checkouts[0].origin()?;
+        let address = url.strip_prefix("https://").and_then(|rest| rest.split('/').next());
+        address.and_then(|address| address.parse().ok()).ok_or_else(|| {
+            Error::Refused(format!(
+                "the working copy came from {url}, which is no server's address"
+            ))
+        })
+    }
+
+    /// The commit that is checked out in one checkout.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if git's record of the tree is damaged.
+    pub fn head(&self, checkout: &Checkout) -> Result<Oid, Error> {
+        Ok(checkout.head(self.generation)?.expect("an opened working copy has a commit"))
+    }
+
+    /// The checked-out commits, one for each checkout; `None` before the first checkout.
+    ///
+    /// # Errors
+    /// As [`WorkingCopy::head`].
+    pub fn heads(&self) -> Result<Vec<Option<Oid>>, Error> {
+        self.checkouts.iter().map(|checkout| checkout.head(self.generation)).collect()
+    }
+
+    /// Whether `targets` are checked out, and no killed update is left to be finished.
+    ///
+    /// # Errors
+    /// As [`WorkingCopy::head`].
+    pub fn is_at(&self, targets: &[Oid]) -> Result<bool, Error> {
+        let heads = self.heads()?;
+        let is_same = heads.iter().zip(targets).all(|(head, target)| *head == Some(*target));
+        Ok(is_same
+            && !self.is_moving
+            && !self.paths.journal().exists()
+            && !self.paths.other_tree.exists())
+    }
+}
+
+impl WorkingCopy {
+    /// The checkout that a path of the whole tree lies in, and the path in that checkout.
+    pub fn locate<'p>(&self, path: &'p [u8]) -> (&Checkout, &'p [u8]) {
+        let (number, path) = self.locate_index(path);
+        (&self.checkouts[number], path)
+    }
+
+    /// The index of the checkout that a path of the whole tree lies in, and the path in it.
+    pub fn locate_index<'p>(&self, path: &'p [u8]) -> (usize, &'p [u8]) {
+        match path.strip_prefix(GLOBAL.as_bytes()) {
+            Some([]) if self.checkouts.len() > 1 => (1, b""),
+            Some([b'/', rest @ ..]) if self.checkouts.len() > 1 => (1, rest),
+            _ => (0, path),
+        }
+    }
+
+    /// All files of the checked-out commits, as paths of the whole tree.
+    ///
+    /// # Errors
+    /// [`Error::File`] or [`Error::Git`] if a repository cannot be read.
+    pub fn tracked_files(&self) -> Result<Vec<Vec<u8>>, Error> {
+        let mut tracked = Vec::new();
+        for checkout in &self.checkouts {
+            let files = checkout.files(checkout.head(self.generation)?)?;
+            tracked.extend(files.keys().map(|path| checkout.tree_path(path)));
+        }
+        Ok(tracked)
+    }
+
+    /// Whether anything exists on disk at this path of the whole tree.
+    pub fn exists(&self, path: &[u8]) -> bool {
+        disk::join(&self.paths.tree, path).symlink_metadata().is_ok()
+    }
+
+    /// The content of a file as it was checked out; `None` if there is none that can be read.
+    pub fn committed(&self, path: &[u8]) -> Option<Vec<u8>> {
+        let heads: Option<Vec<Oid>> = self.heads().ok()?.into_iter().collect();
+        self.content_at(&heads?, path)
+    }
+
+    /// The same in these commits, one for each checkout.
+    pub fn content_at(&self, commits: &[Oid], path: &[u8]) -> Option<Vec<u8>> {
+        let (number, path) = self.locate_index(path);
+        let checkout = &self.checkouts[number];
+        let commit = checkout.repository.find_commit(commits[number]).ok()?;
+        let file = commit.tree().ok()?.get_path(&disk::join("".as_ref(), path)).ok()?;
+        Some(checkout.repository.find_blob(file.id()).ok()?.content().to_vec())
+    }
+
+    /// When somebody has last changed a file, its name or its owner; or its directory, if the file is gone.
+    pub fn last_touched(&self, change: &LocalChange) -> Option<SystemTime> {
+        let root = self.checkouts[change.checkout].root_in(&self.paths.tree);
+        let file = disk::join(&root, &change.path);
+        let found = file.ancestors().find_map(|path| path.symlink_metadata().ok())?;
+        let seconds = u64::try_from(found.mtime().max(found.ctime())).ok()?;
+        Some(UNIX_EPOCH + Duration::from_secs(seconds))
+    }
+
+    /// The content of a changed file on disk; `None` if there is no file.
+    ///
+    /// # Errors
+    /// [`Error::File`] if the file cannot be read.
+    pub fn content(&self, change: &LocalChange) -> Result<Option<Vec<u8>>, Error> {
+        let root = self.checkouts[change.checkout].root_in(&self.paths.tree);
+        let path = self.file(change);
+        let Some(metadata) = disk::file_at(&root, &change.path)? else { return Ok(None) };
+        let content = match disk::git_mode(&metadata) {
+            Some(LINK) => {
+                fs::read_link(&path).map(|target| target.into_os_string().into_encoded_bytes())
+            }
+            Some(_) => fs::read(&path),
+            None => return Ok(None),
+        };
+        content.map(Some).map_err(Error::file(&path))
+    }
+
+    /// The path of a changed file on disk.
+    pub(crate) fn file(&self, change: &LocalChange) -> PathBuf {
+        let root = self.checkouts[change.checkout].root_in(&self.paths.tree);
+        disk::join(&root, &change.path)
+    }
+}
+
+impl WorkingCopy {
+    /// Whether a commit, which was fetched, is the newest one that a server had before, or the one that
+    /// is checked out, or comes after one of these. Before the first checkout, and for a node that moves to
+    /// another subcluster, every commit does.
+    ///
+    /// # Errors
+    /// [`Error::Git`] if the repository cannot be read.
+    pub fn is_progress(&self, checkout: &Checkout, commit: Oid) -> Result<bool, Error> {
+        if self.is_moving && checkout.prefix.is_empty() {
+            return Ok(true);
+        }
+        let repository = &checkout.repository;
+        // Of a commit that this node has made itself on top of the server's, no other descends.
+        let known = [checkout.upstream(), checkout.head(self.generation)?].into_iter().flatten();
+        let mut is_first = true;
+        for known in known.filter(|known| repository.find_commit(*known).is_ok()) {
+            if known == commit || repository.graph_descendant_of(commit, known)? {
+                return Ok(true);
+            }
+            is_first = false;
+        }
+        Ok(is_first)
+    }
+}
