@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ecconfigd_server::App;
+use ecconfigd_control::App;
 use tokio::task;
 
 use super::certificate::Certificate;
@@ -20,7 +20,7 @@ impl Reload {
         let done = task::spawn_blocking(move || {
             this.accounts();
             this.certificate.reload();
-            this.app.log().reread_repositories();
+            this.app.log.reread_repositories();
         });
         if done.await.is_ok() {
             tracing::info!("accounts, certificate and repositories have been read again");
@@ -30,7 +30,7 @@ impl Reload {
     /// Reads the accounts again whenever another member has changed them, for as long as the
     /// process runs.
     pub(super) async fn follow_accounts(self: Arc<Self>) {
-        let mut moved = self.app.log().watch_accounts().await;
+        let mut moved = self.app.log.watch_accounts().await;
         loop {
             let this = self.clone();
             let _ = task::spawn_blocking(move || this.load_accounts()).await;
@@ -43,11 +43,11 @@ impl Reload {
     /// Reads the accounts again, which somebody has changed on this host. Blocks.
     pub(super) fn accounts(&self) {
         self.load_accounts();
-        self.app.log().accounts_changed();
+        self.app.log.accounts_changed();
     }
 
     fn load_accounts(&self) {
-        match self.app.reload_accounts() {
+        match self.app.accounts.reload() {
             Ok(()) => tracing::debug!("the accounts have been read again"),
             Err(error) => tracing::error!(
                 "the accounts could not be read again, and those that were known stay in use: {error}"

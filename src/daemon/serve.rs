@@ -8,15 +8,16 @@ use std::time::Duration;
 
 use ecconfigd_base::events;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_control::App;
 use ecconfigd_git::libgit2;
-use ecconfigd_server::{Acceptor, App, ConnectionSlots, Drain, Listener, Ping};
+use ecconfigd_http::{Acceptor, ConnectionSlots, Drain, Listener, Ping};
+use ecconfigd_server::Server;
 use tokio::sync::{mpsc, watch as signal};
 use tokio::task::{self, JoinSet};
 use tokio::time::timeout;
 
 use super::args::Args;
 use super::backoff::FailureCount;
-use super::certificate;
 use super::failure::{self, Failure};
 use super::opened_state::OpenedState;
 use super::reload::Reload;
@@ -24,7 +25,8 @@ use super::signals::{SignalRequest, Signals};
 use super::sockets::{self, PassedSockets};
 use super::status::Status;
 use super::{
-    banner, first_start, logging, notify, state_directory, system_limits, watch, watchdog,
+    banner, certificate, first_start, logging, notify, state_directory, system_limits, watch,
+    watchdog,
 };
 
 /// Starts the server, and runs it until it is told to stop.
@@ -107,44 +109,31 @@ impl RunningServer {
     async fn run(self, listeners: Vec<Listener>) -> Result<(), Failure> {
         let mut signals = Signals::listen()
             .map_err(|e| Failure::system(format!("cannot listen for signals: {e}")))?;
+        let server = Arc::new(Server::start(self.status.app.clone()));
         let mut acceptors = JoinSet::new();
         let mut pings = Vec::new();
         for listener in listeners {
             let (ping, pinged) = mpsc::channel(1);
             pings.push(ping);
-            acceptors.spawn(self.acceptor(pinged).run(listener));
+            acceptors.spawn(self.acceptor(server.clone(), pinged).run(listener));
         }
         tokio::spawn(system_limits::trim_continuously());
-        tokio::spawn(self.status.app.clone().expire_cached_files());
         tokio::spawn(certificate::keep_current(self.status.certificate.clone()));
         tokio::spawn(self.reload.clone().follow_accounts());
-        let app = self.status.app.clone();
-        tokio::spawn(async move { app.save_node_reports_continuously().await });
-        tokio::spawn(self.status.app.clone().save_logins_continuously());
-        let app = self.status.app.clone();
-        tokio::spawn(async move { app.forget_nodes().await });
-        let app = self.status.app.clone();
-        tokio::spawn(async move { app.note_revisions().await });
-        tokio::spawn(self.status.app.clone().drive_rollouts());
-        tokio::spawn(self.status.app.clone().follow_settings());
-        tokio::spawn(self.status.app.clone().follow_member_list());
-        tokio::spawn(self.status.app.clone().notify());
+        self.status.app.start_tasks();
         tokio::spawn(watchdog::run(self.status.app.clone(), pings, self.drain.clone()));
         let told = self.announce();
         tokio::spawn(self.status.clone().send_changes(told));
 
         let result = self.handle_signals(&mut signals).await;
         notify::stopping();
-        self.status.app.log().prepare_stop().await;
+        self.status.app.log.prepare_stop().await;
         // Acceptors may have ended already.
         let _ = self.stop.send(true);
         wait_for(acceptors, signals).await;
-        self.status.app.log().stop().await;
+        self.status.app.log.stop().await;
         let app = self.status.app.clone();
-        let saved = task::spawn_blocking(move || {
-            app.save_node_reports();
-            app.save_logins();
-        });
+        let saved = task::spawn_blocking(move || app.save());
         let _ = timeout(LAST_WORK_TIMEOUT, saved).await;
         result
     }
@@ -155,7 +144,7 @@ impl RunningServer {
         loop {
             let request = tokio::select! {
                 request = self.next_signal(signals) => request,
-                cause = self.status.app.log().failed() => return Err(Failure::log(&cause)),
+                cause = self.status.app.log.failed() => return Err(Failure::log(&cause)),
             };
             if let SignalRequest::Stop(_) = request {
                 return Ok(());
@@ -172,10 +161,10 @@ impl RunningServer {
         }
     }
 
-    fn acceptor(&self, pinged: mpsc::Receiver<Ping>) -> Acceptor {
+    fn acceptor(&self, server: Arc<Server>, pinged: mpsc::Receiver<Ping>) -> Acceptor<Server> {
         let tls = self.status.certificate.tls().clone();
         let drain = self.drain.clone();
-        Acceptor::new(self.status.app.clone(), tls, drain, self.slots.clone(), pinged)
+        Acceptor::new(server, tls, drain, self.slots.clone(), pinged)
     }
 
     async fn next_signal(&self, signals: &mut Signals) -> SignalRequest {

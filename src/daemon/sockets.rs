@@ -6,7 +6,7 @@ use std::os::fd::AsRawFd;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use ecconfigd_server::Listener;
+use ecconfigd_http::Listener;
 use listenfd::ListenFd;
 use nix::sys::socket::sockopt::{AcceptConn, Ipv6V6Only, ReuseAddr};
 use nix::sys::socket::{

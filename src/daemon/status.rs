@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ecconfigd_control::App;
 use ecconfigd_repository::{Snapshot, SubclusterName};
-use ecconfigd_server::App;
 use tokio::time::sleep;
 
 use super::certificate::Certificate;
@@ -30,14 +30,14 @@ impl Status {
         format!(
             "listening on {}; {}; {}; certificate valid until {}",
             addresses.join(", "),
-            self.app.log().status(),
+            self.app.log.status(),
             self.subclusters(),
             self.certificate.last_day(),
         )
     }
 
     fn subclusters(&self) -> String {
-        let all = self.app.store().snapshots();
+        let all = self.app.store.snapshots();
         let mut parts: Vec<String> =
             all.iter().take(MAX_NAMED).map(|(name, snapshot)| revision(name, snapshot)).collect();
         if all.len() > MAX_NAMED {
@@ -47,7 +47,7 @@ impl Status {
             0 => {}
             in_conflict => parts.push(format!("{in_conflict} IN CONFLICT")),
         }
-        match self.app.store().count_unreadable() {
+        match self.app.store.count_unreadable() {
             0 => {}
             broken => parts.push(format!("{broken} CANNOT BE READ")),
         }

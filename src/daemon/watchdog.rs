@@ -4,7 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ecconfigd_server::{App, Drain, Ping};
+use ecconfigd_control::App;
+use ecconfigd_http::{Drain, Ping};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task;
 use tokio::time::{interval, timeout};
@@ -39,6 +40,6 @@ async fn is_healthy(app: &Arc<App>, acceptors: &[mpsc::Sender<Ping>], limit: Dur
         }
     }
     let app = app.clone();
-    let disk = task::spawn_blocking(move || app.store().dir().read_dir().is_ok());
+    let disk = task::spawn_blocking(move || app.store.dir().read_dir().is_ok());
     disk.await.unwrap_or(false)
 }

@@ -1,12 +1,12 @@
-//! The fuzz target of this folder: see [`crate::fuzzing`].
+//! The fuzz target of this crate.
 
 use bytes::Bytes;
 use ecconfigd_git::protocol::Id;
 use hyper::header::{CONTENT_RANGE, HeaderName, HeaderValue};
 use hyper::{HeaderMap, StatusCode};
 
-use super::conditional::Representation;
-use super::route::{Resource, Route};
+use crate::routes::files::conditional::Representation;
+use crate::routes::{Resource, Route};
 
 /// The address of a request, and below it its headers, of which those of conditional and partial
 /// requests are read.

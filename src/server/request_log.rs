@@ -6,15 +6,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use ecconfigd_base::metrics::{METRICS, RouteKind};
+use ecconfigd_control::Error;
+use ecconfigd_http::response::Body;
 use hyper::{Method, Request, Response};
-
-use super::error::Error;
-use super::response::Body;
 
 static NEXT_ID: AtomicU64 = AtomicU64::new(1);
 
 /// What the log tells of one request.
-pub(super) struct RequestLog {
+pub(crate) struct RequestLog {
     id: u64,
     started: Instant,
     client: IpAddr,
@@ -27,7 +26,7 @@ pub(super) struct RequestLog {
 
 impl RequestLog {
     /// Notes the request and the time.
-    pub(super) fn new<B>(client: IpAddr, request: &Request<B>) -> Self {
+    pub(crate) fn new<B>(client: IpAddr, request: &Request<B>) -> Self {
         let (method, path) = (request.method().clone(), request.uri().path().into());
         let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
         let route = RouteKind::of(request.uri().path(), request.uri().query());
@@ -40,7 +39,7 @@ impl RequestLog {
     }
 
     /// Logs why the request was not done.
-    pub(super) fn failed(&self, error: &Error) {
+    pub(crate) fn failed(&self, error: &Error) {
         let Self { id: request_id, client, .. } = self;
         let what = self.summary();
         let cause = error.chain();
@@ -60,7 +59,7 @@ impl RequestLog {
     }
 
     /// Logs the status of the answer and the time that it took.
-    pub(super) fn answered(&self, response: &Response<Body>) {
+    pub(crate) fn answered(&self, response: &Response<Body>) {
         let Self { id: request_id, client, .. } = self;
         let what = self.summary();
         let status = response.status().as_u16();

@@ -2,66 +2,122 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::SystemTime;
 
+use ecconfigd_console::{self as console, Console};
+use ecconfigd_control::{App, Caller, Error, node_identity};
 use ecconfigd_git::protocol::{MEMBERS_HEADER, Service};
+use ecconfigd_http::response::{Body, empty, redirect, without_body};
+use ecconfigd_http::{
+    AnswerQuota, ConnectionSlot, Handler, InFlight, RequestBody, Requester, WaitingHead,
+    request_bytes,
+};
 use ecconfigd_repository::{Subcluster, SubclusterName};
+use ecconfigd_tls::KeyId;
 use hyper::{Method, Request, Response};
+use rustls::ServerConfig;
+use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::answer_quota::Recipient;
-use super::app::App;
-use super::auth::authenticate;
-use super::caller::Caller;
-use super::connected_client::WaitingHead;
-use super::connection_slots::ConnectionSlot;
-use super::directory::{DirectoryIndex, IndexEntry};
-use super::error::Error;
-use super::file::{self, FileRequest, redirect};
-use super::in_flight::InFlight;
-use super::member_list::MemberListTag;
-use super::method::{require_get, require_known, require_post};
-use super::request_body::{RequestBody, request_bytes};
-use super::request_log::RequestLog;
-use super::response::{Body, X_CONFIG_REVISION, without_body};
-use super::route::{PublicRoute, Resource, Route};
-use super::{
-    console, cross_site, health, host, info_refs, members, metrics, node_identity, node_key, nodes,
-    own_password, receive_pack, saved_files, subclusters, upload_pack,
+use crate::auth::{authenticate, cross_site};
+use crate::metrics;
+use crate::request::{require_get, require_known, require_one_host, require_post};
+use crate::request_log::RequestLog;
+use crate::routes::files::conditional::X_CONFIG_REVISION;
+use crate::routes::files::directory::{DirectoryIndex, IndexEntry};
+use crate::routes::files::{self, FileRequest, Files};
+use crate::routes::git::{info_refs, receive_pack, upload_pack};
+use crate::routes::{
+    PublicRoute, Resource, Route, health, members, node_keys, nodes, password, saved_files,
+    subclusters,
 };
 
 /// The parameter by which a client asks to see everything that has been acknowledged anywhere in
 /// the cluster before.
 const CONSISTENT: &str = "consistent";
 
-/// Answers a request, whatever it is, and logs it.
-pub(super) async fn serve(
-    app: &Arc<App>,
-    client: IpAddr,
-    slot: &ConnectionSlot,
-    (request, head): (Box<Request<RequestBody>>, Option<WaitingHead>),
-    in_flight: &Arc<InFlight>,
-) -> Response<Body> {
-    slot.client().is_active();
-    let log = RequestLog::new(client, &request);
-    let is_head = *request.method() == Method::HEAD;
-    let known_members = MemberListTag::of(request.headers());
-    let mut progress = Progress::default();
-    let result = respond(app, client, (slot, head), request, &mut progress).await;
-    let recipient = Recipient { app, caller: progress.caller.as_ref(), client, in_flight };
-    let result = result.and_then(|response| recipient.count(response));
-    let mut response = result.unwrap_or_else(|error| {
-        log.failed(&error);
-        recipient.failure(&error)
-    });
-    if !response.headers().contains_key(X_CONFIG_REVISION)
-        && let Some(head) = progress.subcluster.and_then(|subcluster| subcluster.snapshot().head)
-    {
-        response.headers_mut().insert(X_CONFIG_REVISION, head.revision.into());
+/// The API and the console of one server, with the state that only they need.
+pub struct Server {
+    pub(crate) app: Arc<App>,
+    pub(crate) started: SystemTime,
+    pub(crate) answers: AnswerQuota,
+    pub(crate) files: Files,
+    console: Console,
+}
+
+impl Server {
+    /// Starts its background tasks on the current runtime.
+    pub fn start(app: Arc<App>) -> Self {
+        let (console, files) =
+            (Console::new(app.clone(), subclusters::all_events), Files::default());
+        files.start_tasks();
+        Self { app, started: SystemTime::now(), answers: AnswerQuota::default(), files, console }
     }
-    if let Some(list) = progress.caller.and(known_members).and_then(|known| known.update(app)) {
-        response.headers_mut().insert(MEMBERS_HEADER, list);
+
+    /// The response for an error. If there is no memory for its text, the status must do.
+    fn failure(&self, error: &Error, to: &dyn Requester, in_flight: &InFlight) -> Response<Body> {
+        let counted = self.answers.count(error.response(), to, in_flight);
+        counted.unwrap_or_else(|busy| Error::from(busy).response().map(|_| empty()))
     }
-    log.answered(&response);
-    if is_head { without_body(response) } else { response }
+}
+
+impl Handler for Server {
+    fn reject(
+        &self,
+        client: IpAddr,
+        error: ecconfigd_http::Error,
+        in_flight: &InFlight,
+    ) -> Response<Body> {
+        self.failure(&error.into(), &client, in_flight)
+    }
+
+    fn member_tls(&self) -> Arc<ServerConfig> {
+        self.app.log.tls()
+    }
+
+    async fn serve_member(
+        &self,
+        stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+        key: KeyId,
+        from: IpAddr,
+    ) {
+        self.app.log.serve(stream, key, from).await;
+    }
+
+    async fn serve(
+        &self,
+        client: IpAddr,
+        slot: &ConnectionSlot,
+        (request, head): (Box<Request<RequestBody>>, Option<WaitingHead>),
+        in_flight: &InFlight,
+    ) -> Response<Body> {
+        slot.client().is_active();
+        let log = RequestLog::new(client, &request);
+        let is_head = *request.method() == Method::HEAD;
+        let known_members = members::known_list(request.headers());
+        let mut progress = Progress::default();
+        let result = respond(self, client, (slot, head), request, &mut progress).await;
+        let to: &dyn Requester = progress.caller.as_ref().map_or(&client, |caller| caller);
+        let result = result.and_then(|response| Ok(self.answers.count(response, to, in_flight)?));
+        let mut response = result.unwrap_or_else(|error| {
+            log.failed(&error);
+            self.failure(&error, to, in_flight)
+        });
+        if !response.headers().contains_key(X_CONFIG_REVISION)
+            && let Some(head) =
+                progress.subcluster.and_then(|subcluster| subcluster.snapshot().head)
+        {
+            response.headers_mut().insert(X_CONFIG_REVISION, head.revision.into());
+        }
+        if let Some(list) = progress
+            .caller
+            .and(known_members)
+            .and_then(|known| self.app.member_list.update(known)?.parse().ok())
+        {
+            response.headers_mut().insert(MEMBERS_HEADER, list);
+        }
+        log.answered(&response);
+        if is_head { without_body(response) } else { response }
+    }
 }
 
 /// What is known of a request when it is answered or refused.
@@ -74,14 +130,15 @@ struct Progress {
 }
 
 async fn respond(
-    app: &Arc<App>,
+    server: &Server,
     client: IpAddr,
     (slot, head): (&ConnectionSlot, Option<WaitingHead>),
     request: Box<Request<RequestBody>>,
     progress: &mut Progress,
 ) -> Result<Response<Body>, Error> {
+    let app = &server.app;
     require_known(&request)?;
-    host::check(&request)?;
+    require_one_host(&request)?;
     match PublicRoute::parse(request.uri().path()) {
         Some(PublicRoute::Live) => return Ok(health::live()),
         Some(PublicRoute::Ready) => return Ok(health::ready(app)),
@@ -89,7 +146,7 @@ async fn respond(
     }
     cross_site::check(&request)?;
     if request.uri().path() == metrics::PATH && app.access.load().may_scrape(client) {
-        return Box::pin(metrics::get(app, client, *request)).await;
+        return Box::pin(metrics::get(server, client, *request)).await;
     }
     // A server that joins a cluster does not have the accounts yet either.
     if app.log.is_joining() {
@@ -98,12 +155,12 @@ async fn respond(
     if app.log.is_removed() {
         return Err(Error::Removed);
     }
-    if let Some(token) = node_key::token_of(request.headers()) {
+    if let Some(token) = node_keys::token_of(request.headers()) {
         if app.log.only_votes() {
             return Err(Error::OnlyVotes);
         }
         let client = (&**slot.client(), client);
-        return Box::pin(node_key::register_with_token(app, &token, client, &request)).await;
+        return Box::pin(node_keys::register_with_token(app, &token, client, &request)).await;
     }
     if console::is_page(request.uri().path()) && !app.log.only_votes() {
         let admitted = |caller: &Caller| {
@@ -111,7 +168,7 @@ async fn respond(
             drop(head);
             slot.authenticated();
         };
-        return Box::pin(console::answer(app, client, *request, admitted)).await;
+        return Box::pin(console::answer(&server.console, client, *request, admitted)).await;
     }
     let key = slot.client().key();
     let caller = &*progress.caller.insert(authenticate(app, &request, client, key).await?);
@@ -127,7 +184,7 @@ async fn respond(
     let route = route?;
     if request.uri().query().is_some_and(|query| query.split('&').any(|word| word == CONSISTENT)) {
         // Boxed, as are others below: every request would have room for this future otherwise.
-        let _share = app.requests.take(client, request_bytes(&request))?;
+        let _share = app.quotas.requests.take(client, request_bytes(&request))?;
         Box::pin(app.log.catch_up()).await?;
     }
     match route {
@@ -143,14 +200,14 @@ async fn respond(
         Route::Node(name) => Box::pin(nodes::forget(app, &name, caller, &request)).await,
         Route::NodeKeys => {
             require_get(&request)?;
-            Ok(node_key::list(app))
+            Ok(node_keys::list(app))
         }
         Route::NodeKey(wanted) => {
             let callers = (caller, &**slot.client());
-            Box::pin(node_key::answer(app, wanted, callers, &request)).await
+            Box::pin(node_keys::answer(app, wanted, callers, &request)).await
         }
-        Route::Metrics => Box::pin(metrics::get(app, client, *request)).await,
-        Route::Password => Box::pin(own_password::put(app, caller, *request)).await,
+        Route::Metrics => Box::pin(metrics::get(server, client, *request)).await,
+        Route::Password => Box::pin(password::put(app, caller, *request)).await,
         Route::Members => Box::pin(members::answer(app, caller, *request)).await,
         Route::Member(name) => Box::pin(members::answer_for_one(app, name, caller, *request)).await,
         Route::Subclusters(route) => subclusters::answer(app, route, caller, request).await,
@@ -158,18 +215,19 @@ async fn respond(
             let subcluster = app.subcluster(caller, name).await?;
             node_identity::require_access(app, caller, subcluster.name().as_str())?;
             progress.subcluster = Some(subcluster.clone());
-            answer_for_subcluster(app, subcluster, resource, caller, request).await
+            answer_for_subcluster(server, subcluster, resource, caller, request).await
         }
     }
 }
 
 async fn answer_for_subcluster(
-    app: &Arc<App>,
+    server: &Server,
     subcluster: Arc<Subcluster>,
     resource: Resource,
     caller: &Caller,
     request: Box<Request<RequestBody>>,
 ) -> Result<Response<Body>, Error> {
+    let app = &server.app;
     match resource {
         Resource::Rpc(service) => {
             require_post(&request)?;
@@ -178,7 +236,7 @@ async fn answer_for_subcluster(
                     Box::pin(upload_pack::post(app, subcluster, caller, *request)).await
                 }
                 Service::ReceivePack => {
-                    Box::pin(receive_pack::post(app, subcluster, caller, *request)).await
+                    Box::pin(receive_pack::post(server, subcluster, caller, *request)).await
                 }
             }
         }
@@ -195,7 +253,7 @@ async fn answer_for_subcluster(
             require_get(&request)?;
             let (uri, headers) = (request.uri(), request.headers());
             let request = FileRequest { path, slash, revision, uri, headers, caller };
-            file::get(app, subcluster, request).await
+            files::get(server, subcluster, request).await
         }
     }
 }

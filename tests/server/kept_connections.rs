@@ -6,7 +6,7 @@ use std::sync::Barrier;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use ecconfigd_server::limits::{DRAIN_TIMEOUT, LAST_REQUEST_TIMEOUT};
+use ecconfigd_http::limits::{DRAIN_TIMEOUT, LAST_REQUEST_TIMEOUT};
 use nix::sys::signal::Signal;
 use nix::sys::socket::setsockopt;
 use nix::sys::socket::sockopt::RcvBuf;

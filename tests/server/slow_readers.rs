@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use ecconfigd_server::limits::STREAM_BYTES;
+use ecconfigd_http::limits::STREAM_BYTES;
 
 use crate::fixture::{Clone, Options, Raw, Server, authorization, eventually, frame, shortened};
 use crate::memory::{anonymous_memory, peak_while};

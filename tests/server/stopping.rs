@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use ecconfigd_server::limits::DRAIN_TIMEOUT;
+use ecconfigd_http::limits::DRAIN_TIMEOUT;
 use nix::sys::signal::Signal;
 
 use crate::fixture::{

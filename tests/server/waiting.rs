@@ -3,7 +3,7 @@
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
-use ecconfigd_server::limits::{DRAIN_TIMEOUT, HEAD_TIMEOUT};
+use ecconfigd_http::limits::{DRAIN_TIMEOUT, HEAD_TIMEOUT};
 use nix::sys::signal::Signal;
 
 use crate::fixture::{PATIENCE, Raw, Reply, Server, authorization, eventually, succeeds};

@@ -2,6 +2,10 @@
 
 use std::time::UNIX_EPOCH;
 
+use ecconfigd_control::App;
+use ecconfigd_control::fleet::{self, NodeCondition};
+use ecconfigd_control::node_reports::AllReports;
+use ecconfigd_control::rollouts::RolloutStatus;
 use ecconfigd_replication::{LogStatus, MemberStatus};
 use nix::sys::statvfs::statvfs;
 use prometheus_client::metrics::counter::ConstCounter;
@@ -11,11 +15,7 @@ use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
 use strum::VariantArray;
 
-use crate::app::App;
-use crate::fleet::{self, NodeCondition};
-use crate::health;
-use crate::node_reports::AllReports;
-use crate::subclusters::RolloutStatus;
+use crate::routes::health;
 
 pub(super) fn of_log(
     registry: &mut Registry,
@@ -87,7 +87,12 @@ pub(super) fn of_server(registry: &mut Registry, app: &App) {
         "Whether /readyz answers 200",
         health::ready(app).status().is_success().into(),
     );
-    gauge(registry, "waiting", "Requests that wait for a change", app.long_polls.taken() as u64);
+    gauge(
+        registry,
+        "waiting",
+        "Requests that wait for a change",
+        app.quotas.long_polls.taken() as u64,
+    );
     let waiting = app.log.outbox().notifications().filter(|(_, it)| !it.is_over).count();
     gauge(registry, "notifications_pending", "Notifications that are not sent yet", waiting as u64);
     let end = app.tls.pair().expires().duration_since(UNIX_EPOCH).unwrap_or_default();

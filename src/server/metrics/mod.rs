@@ -4,42 +4,38 @@ mod gauges;
 mod process;
 
 use std::net::IpAddr;
-use std::sync::Arc;
 
 use ecconfigd_base::metrics::METRICS;
+use ecconfigd_control::Error;
+use ecconfigd_http::response::{Body, answer, full};
+use ecconfigd_http::{RequestBody, request_bytes};
 use hyper::{Request, Response, StatusCode};
 use prometheus_client::encoding::text::{encode, encode_registry};
 use prometheus_client::registry::Registry;
 
-use super::app::App;
-use super::error::Error;
-use super::method::require_get;
-use super::request_body::{RequestBody, request_bytes};
-use super::response::{Body, answer, full};
+use crate::Server;
+use crate::request::require_get;
 
-pub(super) const PATH: &str = "/metrics";
+pub(crate) const PATH: &str = "/metrics";
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// Answers a scrape.
 ///
 /// # Errors
 /// [`Error::Busy`] if there is no place for it in time.
-pub(super) async fn get(
-    app: &Arc<App>,
+pub(crate) async fn get(
+    &Server { ref app, started, .. }: &Server,
     client: IpAddr,
     request: Request<RequestBody>,
 ) -> Result<Response<Body>, Error> {
     require_get(&request)?;
-    let _share = app.requests.take(client, request_bytes(&request))?;
-    let (log, members, reports) = tokio::join!(
-        app.log.log_status(),
-        app.log.members_now(),
-        app.all_nodes.recent(&app.log, &app.nodes)
-    );
+    let _share = app.quotas.requests.take(client, request_bytes(&request))?;
+    let (log, members, reports) =
+        tokio::join!(app.log.log_status(), app.log.members_now(), app.nodes.recent());
     let worker = app.clone();
     let write = move || {
         let mut registry = Registry::default();
-        process::register(&mut registry, worker.started);
+        process::register(&mut registry, started);
         let ours = registry.sub_registry_with_prefix("ecconfigd");
         METRICS.requests.register(ours);
         gauges::of_log(ours, &worker, &log, &members);
@@ -51,5 +47,9 @@ pub(super) async fn get(
         written.expect("writing to a string cannot fail");
         text
     };
-    Ok(answer(StatusCode::OK, OPEN_METRICS, full(app.views.run_unreserved(client, write).await?)))
+    Ok(answer(
+        StatusCode::OK,
+        OPEN_METRICS,
+        full(app.pools.views.run_unreserved(client, write).await?),
+    ))
 }

@@ -1,0 +1,134 @@
+//! The lines of a file, in the colours of its syntax, with what the checks say of each.
+
+use std::ops::Range;
+
+use askama::Template;
+use ecconfigd_momentum::config::{Diagnostic, Kind, parse};
+use ecconfigd_validation::{Format, examine};
+
+use super::Phrase;
+use super::blocks::shown;
+
+/// Maximum number of bytes of a file that gets colours and diagnostics: parsing takes many times its memory.
+const MAX_PARSED: usize = 256 << 10;
+/// Maximum number of bytes of a line that are shown.
+const MAX_LINE: usize = 2_000;
+/// Maximum number of diagnostics of one line that are shown.
+const MAX_NOTES: usize = 3;
+
+/// A text, ready to give its lines.
+pub(crate) struct SourceFile<'a> {
+    pub(super) text: &'a str,
+    /// Where each line begins.
+    starts: Vec<usize>,
+    /// Where each token ends, with its class.
+    tokens: Vec<(usize, &'static str)>,
+    diagnostics: Vec<Diagnostic>,
+}
+
+/// One line.
+#[derive(Template)]
+#[template(
+    ext = "html",
+    source = r#"<span class="number">{{ number }}</span><code>
+{%- for (is_marked, piece) in pieces %}{% if *is_marked %}<mark>{{ piece|safe }}</mark>{% else %}{{ piece|safe }}{% endif %}{% endfor -%}
+{%- for note in notes %}<em>{{ note }}</em>{% endfor %}</code>"#
+)]
+pub(crate) struct SourceLine {
+    number: usize,
+    pieces: Vec<(bool, Phrase)>,
+    notes: Vec<String>,
+}
+
+/// Lines, of which some have a heading.
+#[derive(Template)]
+#[template(
+    ext = "html",
+    source = r#"<div class="code">
+{% for (heading, line) in lines %}{% if let Some(heading) = heading %}<div class="gap">{{ heading|safe }}</div>{% endif -%}
+<div class="line" id="L{{ line.number }}">{{ line|safe }}</div>
+{% endfor %}</div>"#
+)]
+pub(crate) struct SourceLines {
+    pub(crate) lines: Vec<(Option<Phrase>, SourceLine)>,
+}
+
+impl<'a> SourceFile<'a> {
+    /// `path` has the name of the subcluster in front.
+    pub(crate) fn new(path: &str, text: &'a str) -> Self {
+        let starts = text
+            .split_inclusive('\n')
+            .scan(0, |at, line| Some(std::mem::replace(at, *at + line.len())));
+        let format = Format::of(path).filter(|_| text.len() <= MAX_PARSED);
+        let has_colours =
+            matches!(format, Some(Format::Configuration | Format::MsgcServer | Format::Settings));
+        Self {
+            text,
+            starts: starts.collect(),
+            tokens: if has_colours { tokens(text) } else { Vec::new() },
+            diagnostics: format
+                .map(|format| examine(format, text.as_bytes()).into_own_diagnostics())
+                .unwrap_or_default(),
+        }
+    }
+
+    pub(crate) fn count_lines(&self) -> usize {
+        self.starts.len()
+    }
+
+    /// The indexes of the lines of which the checks say something.
+    pub(crate) fn noted_lines(&self) -> impl Iterator<Item = usize> {
+        self.diagnostics.iter().filter_map(|it| self.index_of(it))
+    }
+
+    fn index_of(&self, diagnostic: &Diagnostic) -> Option<usize> {
+        self.starts.partition_point(|start| *start <= diagnostic.span.start).checked_sub(1)
+    }
+
+    pub(super) fn text_of(&self, index: usize) -> &'a str {
+        self.text[self.starts[index]..].lines().next().unwrap_or_default()
+    }
+
+    /// The line with this index, in which these bytes are marked.
+    pub(crate) fn line(&self, index: usize, marked: Range<usize>) -> SourceLine {
+        let (start, whole) = (self.starts[index], self.text_of(index));
+        let text = &whole[..whole.floor_char_boundary(MAX_LINE)];
+        let (mut pieces, mut at) = (Vec::new(), 0);
+        while at < text.len() {
+            let token = self.tokens.get(self.tokens.partition_point(|(end, _)| *end <= start + at));
+            let (end, class) = token.map_or((text.len(), ""), |(end, class)| (end - start, class));
+            let end = [end, marked.start, marked.end]
+                .into_iter()
+                .filter(|end| *end > at)
+                .fold(text.len(), usize::min);
+            pieces.push((marked.contains(&at), Phrase::marked(class, &text[at..end])));
+            at = end;
+        }
+        let own = self.diagnostics.iter().filter(|it| self.index_of(it) == Some(index));
+        let rest = (text.len() < whole.len())
+            .then(|| format!("{} more bytes are left out", whole.len() - text.len()));
+        SourceLine {
+            number: index + 1,
+            pieces,
+            notes: own.take(MAX_NOTES).map(note).chain(rest).collect(),
+        }
+    }
+}
+
+fn tokens(text: &str) -> Vec<(usize, &'static str)> {
+    let tokens = parse(text).tokens.into_iter().map(|token| {
+        let class = match token.kind {
+            Kind::Blank if !token.span.text(text).trim().is_empty() => "comment",
+            Kind::Quoted => "quoted",
+            Kind::Word if token.starts_line => "name",
+            _ => "",
+        };
+        (token.span.end, class)
+    });
+    tokens.collect()
+}
+
+fn note(Diagnostic { severity, message, help, .. }: &Diagnostic) -> String {
+    let help = help.as_ref().map(|help| format!("; {help}"));
+    shown(&format!("{}: {message}{}", <&str>::from(severity), help.unwrap_or_default()))
+}

@@ -1,0 +1,14 @@
+//! All markup. A page is a list of blocks, and each block is a template that escapes its texts. Only the output of one
+//! template is ever put into another unescaped.
+
+mod blocks;
+mod code;
+mod diff;
+mod form;
+mod page;
+
+pub(crate) use self::blocks::{FactList, Heading, HtmlTable, Paragraph, Phrase, Preformatted};
+pub(crate) use self::code::{SourceFile, SourceLines};
+pub(crate) use self::diff::DiffRows;
+pub(crate) use self::form::HtmlForm;
+pub(crate) use self::page::{Page, see_other};

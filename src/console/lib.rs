@@ -1,0 +1,180 @@
+//! The console: pages for browsers, at `/` and below `/console/`. They are complete without their script.
+//!
+//! | file | what it knows |
+//! |---|---|
+//! | `state`, `login` | sessions, the token of forms, and who asks |
+//! | `visit`, `parameters` | what a page knows of its request, and the addresses of pages |
+//! | `html` | all markup: templates that escape whatever they are given |
+//! | `pages` | what each page says. A new one is a function there, and a line in `pages::find` |
+//!
+//! Invariant: the console changes nothing except through the functions of `control` that the API uses, and all text
+//! reaches a page through a template that escapes it.
+
+#![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
+
+mod html;
+mod login;
+mod pages;
+mod parameters;
+mod state;
+mod visit;
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use ecconfigd_control::{App, Caller, Error};
+use ecconfigd_http::response::{self, Body, full};
+use ecconfigd_http::{RequestBody, request_bytes};
+use hyper::header::{ACCEPT, AUTHORIZATION};
+use hyper::{HeaderMap, Method, Request, Response, StatusCode};
+
+use self::html::{Page, Preformatted, see_other};
+use self::login::Visitor;
+use self::parameters::{Parameters, address};
+use self::state::ConsoleState;
+use self::visit::Visit;
+
+/// The beginning of the addresses of all pages but the first.
+const PREFIX: &str = "/console/";
+/// Maximum number of bytes of a form: a file that can be edited, with each byte encoded.
+const MAX_FORM: usize = 1 << 20;
+
+const SESSION_ENDED: &str = "nothing was changed, because your session has ended: log in in another tab and load this page again, which then shows what you have typed";
+
+/// Responds with server-sent events for the changes of all subclusters.
+pub type EventStream = fn(&Arc<App>, &Caller, &HeaderMap) -> Result<Response<Body>, Error>;
+
+/// The console of one server. Sessions are not replicated.
+pub struct Console {
+    app: Arc<App>,
+    state: ConsoleState,
+    events: EventStream,
+}
+
+impl Console {
+    /// Live pages reload themselves whenever `events` sends something.
+    pub fn new(app: Arc<App>, events: EventStream) -> Self {
+        Self { app, state: ConsoleState::new(), events }
+    }
+}
+
+/// Whether an address is one of the console.
+pub fn is_page(path: &str) -> bool {
+    path == "/" || path.starts_with(PREFIX)
+}
+
+/// Answers a request for the console. `admitted` is called once it is known who asks.
+///
+/// # Errors
+/// [`Error::Unauthorized`] for programs without a password, and failures of the server. Whatever else is wrong is a page.
+pub async fn answer(
+    console: &Console,
+    client: IpAddr,
+    request: Request<RequestBody>,
+    admitted: impl FnOnce(&Caller),
+) -> Result<Response<Body>, Error> {
+    let name = request.uri().path().strip_prefix(PREFIX).unwrap_or_default().to_owned();
+    let asset =
+        |kind, content: &'static str| Ok(response::answer(StatusCode::OK, kind, full(content)));
+    match &*name {
+        "style.css" => return asset("text/css", include_str!("html/style.css")),
+        "live.js" => return asset("text/javascript", include_str!("html/live.js")),
+        "login" => return login::answer(console, client, request).await,
+        _ => {}
+    }
+    let visitor = match Visitor::of(console, client, &request, name != "events").await {
+        // A browser would ask for a password in the middle of a page. With this status it stops asking for events.
+        Err(Error::Unauthorized) if name == "events" => {
+            return Err(Error::Forbidden("the session has ended".into()));
+        }
+        // The browser keeps what was typed for as long as it stays at this address.
+        Err(Error::Unauthorized)
+            if name == "edit" && request.method() == Method::POST && is_of_person(&request) =>
+        {
+            return Ok(Page::of_error(&Error::Forbidden(SESSION_ENDED.into())).respond(None));
+        }
+        Err(Error::Unauthorized) if is_of_person(&request) => {
+            let wanted = request.uri().path_and_query().filter(|_| request.method().is_safe());
+            return Ok(see_other(&address(
+                "login",
+                &[("next", &wanted.map_or("/", |it| it.as_str()))],
+            )));
+        }
+        visitor => visitor?,
+    };
+    admitted(&visitor.caller);
+    match answer_visitor(console, &name, visitor.clone(), request).await {
+        Err(error) if !error.is_ours() => Ok(Page::of_error(&error).respond(Some(&visitor))),
+        answer => answer,
+    }
+}
+
+async fn answer_visitor(
+    console: &Console,
+    name: &str,
+    visitor: Visitor,
+    request: Request<RequestBody>,
+) -> Result<Response<Body>, Error> {
+    if request.method() == Method::POST {
+        return change(console, name, visitor, request).await;
+    }
+    if !matches!(*request.method(), Method::GET | Method::HEAD) {
+        return Err(Error::BadMethod("GET, HEAD"));
+    }
+    let app = &console.app;
+    if name == "events" {
+        return (console.events)(app, &visitor.caller, request.headers());
+    }
+    let (page, needs) = pages::find(name).ok_or(Error::NoRoute)?;
+    let mut visit = Visit::new(app, visitor, &request);
+    let _share = app.quotas.requests.take_for(&visit.visitor.caller, request_bytes(&request))?;
+    drop(request);
+    visit.ask_members(needs).await;
+    let caller = visit.visitor.caller.clone();
+    app.pools
+        .views
+        .run_for(&caller, move || Ok(page(&visit)?.respond(Some(&visit.visitor))))
+        .await?
+}
+
+async fn change(
+    console: &Console,
+    name: &str,
+    visitor: Visitor,
+    mut request: Request<RequestBody>,
+) -> Result<Response<Body>, Error> {
+    let app = &console.app;
+    let _share = app.quotas.bodies.take_for(&visitor.caller, 2 * MAX_FORM)?;
+    let form = Parameters::of_form(&mut request, MAX_FORM).await?;
+    // The account may have been changed while the form was on its way.
+    let visitor = Visitor::of(console, visitor.caller.client, &request, true).await?;
+    let typed = form.get("content").to_owned();
+    let visit = Visit { parameters: form, ..Visit::new(app, visitor.clone(), &request) };
+    match act(console, name, visit).await {
+        Err(error) if !typed.is_empty() && !error.is_ours() => {
+            let mut page = Page::of_error(&error);
+            page.section("What you have typed", Preformatted { text: typed.into() });
+            Ok(page.respond(Some(&visitor)))
+        }
+        answer => answer,
+    }
+}
+
+async fn act(console: &Console, name: &str, visit: Visit) -> Result<Response<Body>, Error> {
+    let visitor = &visit.visitor;
+    visitor.check_token(visit.parameters.get("token"))?;
+    if name == "logout" {
+        return Ok(visitor.log_out(console));
+    }
+    let (action, caller) =
+        (pages::find_action(name).ok_or(Error::NoRoute)?, visitor.caller.clone());
+    caller.require_administrator("only administrators may change anything")?;
+    console.app.pools.pushes.run_for(&caller, move || action(&visit)).await?
+}
+
+/// Whether a browser asks that has no password to send.
+fn is_of_person(request: &Request<RequestBody>) -> bool {
+    let accepted = request.headers().get(ACCEPT).and_then(|value| value.to_str().ok());
+    accepted.is_some_and(|it| it.contains("text/html"))
+        && !request.headers().contains_key(AUTHORIZATION)
+}

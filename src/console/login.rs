@@ -1,0 +1,157 @@
+//! Who asks for a page: by HTTP Basic, or by the cookie that the form gives. Both are counted and slowed alike.
+
+use std::net::IpAddr;
+use std::time::Instant;
+
+use ecconfigd_control::{Caller, Error, login};
+use ecconfigd_http::response::Body;
+use ecconfigd_http::{RequestBody, request_bytes};
+use headers::authorization::Basic;
+use headers::{Authorization, Cookie, HeaderMapExt};
+use hyper::header::{AUTHORIZATION, HeaderValue, SET_COOKIE};
+use hyper::{Method, Request, Response, StatusCode, Uri};
+use subtle::ConstantTimeEq;
+
+use crate::html::{HtmlForm, Page, see_other};
+use crate::parameters::{Parameters, address};
+use crate::{Console, is_page};
+
+/// With this prefix browsers take the cookie from this host only (RFC 6265bis, section 4.1.3.2).
+const COOKIE: &str = "__Host-ecconfigd";
+/// The header with which the script asks for a page again.
+const REFRESH: &str = "ecconfigd-refresh";
+/// Maximum number of bytes of the form.
+const MAX_FORM: usize = 8 << 10;
+
+/// Somebody who may see pages.
+#[derive(Clone)]
+pub(crate) struct Visitor {
+    pub(crate) caller: Caller,
+    /// What each form must bring back: a page of another site cannot know it.
+    pub(crate) token: String,
+    /// That of the session, unless the request has brought a password.
+    pub(crate) cookie: Option<String>,
+}
+
+impl Visitor {
+    /// The key of a node opens no page.
+    ///
+    /// # Errors
+    /// Those of [`login::log_in`].
+    pub(crate) async fn of(
+        Console { app, state, .. }: &Console,
+        client: IpAddr,
+        request: &Request<RequestBody>,
+        is_use: bool,
+    ) -> Result<Self, Error> {
+        let headers = request.headers();
+        let cookie =
+            headers.typed_get::<Cookie>().and_then(|all| all.get(COOKIE).map(str::to_owned));
+        let Some(cookie) = cookie.filter(|_| !headers.contains_key(AUTHORIZATION)) else {
+            let basic = headers.typed_get::<Authorization<Basic>>().ok_or(Error::Unauthorized)?;
+            let offered = (basic.username(), basic.password());
+            let caller = login::log_in(app, offered, client, || request_bytes(request)).await?;
+            return Ok(Self {
+                token: state.tag("basic", &caller.account.name),
+                caller,
+                cookie: None,
+            });
+        };
+        let session =
+            state.session(&cookie, is_use && !headers.contains_key(REFRESH), Instant::now());
+        let accounts = app.accounts.load();
+        let known = session.and_then(|it| {
+            accounts.with_stamp(&it.account).filter(|(_, stamp)| *stamp == it.stamp)
+        });
+        let caller = login::admit(app, known.ok_or(Error::Unauthorized)?.0, client)?;
+        Ok(Self { caller, token: state.tag("form", &cookie), cookie: Some(cookie) })
+    }
+
+    /// # Errors
+    /// [`Error::Forbidden`] if this is not the token of the visitor's forms.
+    pub(crate) fn check_token(&self, token: &str) -> Result<(), Error> {
+        match self.token.as_bytes().ct_eq(token.as_bytes()).into() {
+            true => Ok(()),
+            false => Err(Error::Forbidden(
+                "nothing was changed, because the form is not of this login: load its page again"
+                    .into(),
+            )),
+        }
+    }
+
+    pub(crate) fn log_out(&self, console: &Console) -> Response<Body> {
+        self.cookie.iter().for_each(|cookie| console.state.end(cookie));
+        with_cookie(see_other(&address("login", &[])), "; Max-Age=0")
+    }
+}
+
+/// Shows the form, or takes it.
+///
+/// # Errors
+/// If the form does not come in time, or is too large.
+pub(crate) async fn answer(
+    console: &Console,
+    client: IpAddr,
+    mut request: Request<RequestBody>,
+) -> Result<Response<Body>, Error> {
+    if request.method() != Method::POST {
+        return Ok(page(&Parameters::of_query(request.uri()), None));
+    }
+    let _share = console.app.quotas.requests.take(client, request_bytes(&request))?;
+    let form = Parameters::of_form(&mut request, MAX_FORM).await?;
+    Ok(match begin_session(console, client, &form).await {
+        Ok(cookie) => with_cookie(see_other(&next_page(form.get("next"))), &cookie),
+        Err(Error::Unauthorized) => {
+            page(&form, Some((StatusCode::FORBIDDEN, "The name or the password is wrong.".into())))
+        }
+        Err(error) => page(&form, Some((error.status(), error.public()))),
+    })
+}
+
+async fn begin_session(
+    Console { app, state, .. }: &Console,
+    client: IpAddr,
+    form: &Parameters,
+) -> Result<String, Error> {
+    let (name, password) = (form.get("account").to_owned(), form.get("password").to_owned());
+    login::log_in(app, (&name, &password), client, || 0).await?;
+    let worker = app.clone();
+    let stamp = move || {
+        // The accounts may be others by now, as after the first login with a password of the original.
+        let accounts = worker.accounts.fresh();
+        accounts.recall(&name, &password).or_else(|| Some(accounts.verify(&name, &password)?.0))?;
+        Some(accounts.with_stamp(&name)?.1.to_owned())
+    };
+    let stamp = app.pools.hashes.run(client, stamp).await?.ok_or(Error::Unauthorized)?;
+    Ok(state.begin(form.get("account"), &stamp, Instant::now()))
+}
+
+/// A link to the form must not lead to another site afterwards.
+fn next_page(wanted: &str) -> String {
+    let wanted =
+        wanted.parse::<Uri>().ok().filter(|it| it.authority().is_none() && is_page(it.path()));
+    wanted.map_or("/".to_owned(), |it| it.to_string())
+}
+
+fn page(form: &Parameters, failure: Option<(StatusCode, String)>) -> Response<Body> {
+    let mut page = Page::new("Log in");
+    if let Some((status, sentence)) = failure {
+        page.fail(status, &sentence);
+    }
+    let fields = HtmlForm::post("login", "").hidden("next", form.get("next"));
+    page.add(
+        fields
+            .field("text", "account", "Account", form.get("account"))
+            .field("password", "password", "Password", "")
+            .button("login", "Log in"),
+    );
+    page.respond(None)
+}
+
+fn with_cookie(mut response: Response<Body>, value: &str) -> Response<Body> {
+    let cookie = format!("{COOKIE}={value}; Path=/; Secure; HttpOnly; SameSite=Strict");
+    response
+        .headers_mut()
+        .insert(SET_COOKIE, HeaderValue::from_str(&cookie).expect("base64 is ASCII"));
+    response
+}

@@ -1,0 +1,143 @@
+//! What administrators change here. It takes the way of a push, with all rules and checks.
+
+use ecconfigd_control::Error;
+use ecconfigd_control::push::{Push, PushOptions};
+use ecconfigd_control::rollouts::{RolloutStatus, give_order};
+use ecconfigd_fleet::rollout::Order;
+use ecconfigd_git::protocol::{Id, NEEDS_APPROVAL, RefCommand};
+use ecconfigd_http::response::Body;
+use ecconfigd_repository::{self as repository, ChangeSource, NewFiles};
+use ecconfigd_validation::counted;
+use hyper::Response;
+
+use super::changes::add_changes;
+use super::phrases::revisions;
+use crate::html::{HtmlForm, Page, Paragraph, see_other};
+use crate::parameters::address;
+use crate::visit::{Location, Visit};
+
+/// How many of the revisions that a rollback undoes are listed.
+const LISTED: usize = 50;
+
+/// Adds the buttons for a revision.
+pub(super) fn add_buttons(visit: &Visit, at: &Location<'_>, page: &mut Page) {
+    let status = RolloutStatus::of(&at.subcluster.snapshot());
+    if at.revision == at.newest && status.wave.is_some() {
+        let form = visit.form("rollout", at);
+        page.add(match status.state {
+            "running" => {
+                form.button("pause", "Pause the rollout").button("abort", "Stop the rollout")
+            }
+            "paused" => form.button("resume", "Go on").button("abort", "Stop the rollout"),
+            _ => form.button("retry", "Begin again with the first wave"),
+        });
+    }
+    if at.revision > 1 {
+        page.add(
+            HtmlForm::get("rollback")
+                .hidden("s", at.name)
+                .hidden("r", at.revision - 1)
+                .button("", "Roll back to before this…"),
+        );
+    }
+}
+
+pub(super) fn rollout(visit: &Visit) -> Result<Response<Body>, Error> {
+    let (at, caller) = (visit.location()?, &visit.visitor.caller);
+    let (what, order) = match visit.parameters.get("do") {
+        _ if at.revision != at.newest => return Err(overtaken()),
+        "pause" => ("paused", Order::Pause),
+        "resume" => ("resumed", Order::Resume),
+        "abort" => ("stopped", Order::Stop(format!("{} has stopped it", caller.account.name))),
+        "retry" => ("began again with", Order::Retry),
+        _ => return Err(Error::BadRequest("there is no such order".into())),
+    };
+    give_order((&visit.app, caller), &at.subcluster, what, &order)?;
+    Ok(see_other(&at.address("revision", "")))
+}
+
+/// Shows what a rollback to a revision undoes, and asks.
+pub(super) fn confirm_rollback(visit: &Visit) -> Result<Page, Error> {
+    visit.visitor.caller.require_administrator("only administrators may roll back")?;
+    let at = visit.location()?;
+    let title = format!("Roll {} back to revision {}", at.name, at.revision);
+    let mut page = Page::new(format!("{title}?"));
+    let undone = (at.revision + 1..=at.newest).rev();
+    let heading = format!("This undoes {}", counted(undone.clone().count(), "revision"));
+    let facts: Result<Vec<_>, _> =
+        undone.take(LISTED).map(|number| at.subcluster.facts(number)).collect();
+    page.section(&heading, revisions(visit, facts?.into_iter().map(|facts| (at.name, facts))));
+    page.add(
+        visit
+            .form("rollback", &at)
+            .hidden("newest", at.newest)
+            .field("text", "message", "Why", title)
+            .button("rollback", "Roll back"),
+    );
+    add_changes(visit, &at, at.newest, &mut page)?;
+    Ok(page)
+}
+
+pub(super) fn rollback(visit: &Visit) -> Result<Response<Body>, Error> {
+    let at = visit.location()?;
+    let shown = visit.parameters.number("newest")?.ok_or_else(overtaken)?;
+    commit(visit, &at, shown, NewFiles::AsIn(at.revision))
+}
+
+/// Commits upon the revision `parent` with the message of the form, and leads to the new revision. What needs approval
+/// becomes a proposal.
+pub(super) fn commit(
+    visit: &Visit,
+    at: &Location<'_>,
+    parent: u64,
+    files: NewFiles<'_>,
+) -> Result<Response<Body>, Error> {
+    let (app, caller) = (&*visit.app, &visit.visitor.caller);
+    let message = visit.parameters.get("message").replace(char::is_control, " ");
+    if message.trim().is_empty() {
+        return Err(Error::BadRequest("say why: it is kept with the revision".into()));
+    }
+    let (boot, quarantine) = at.subcluster.prepare_commit(
+        parent,
+        files,
+        (&caller.author(), &message),
+        &app.spool_dir,
+    )?;
+    let push = Push { app, subcluster: &at.subcluster, caller };
+    // As a push: a password alone must not be enough where signatures are required.
+    let push = |command| {
+        push.commit_commands(
+            &[command],
+            Some(&quarantine),
+            ChangeSource::Push,
+            &PushOptions::default(),
+        )
+    };
+    match push(boot.clone()) {
+        Ok(_) => Ok(see_other(&address("revision", &[("s", &at.name), ("r", &(parent + 1))]))),
+        Err(Error::Repository(repository::Error::Stale { .. })) => Err(overtaken()),
+        Err(Error::Repository(repository::Error::BadRef(why)))
+            if why.starts_with(NEEDS_APPROVAL) =>
+        {
+            let name = format!("{:.7}", boot.new.to_string());
+            push(RefCommand {
+                name: format!("refs/heads/proposals/{name}"),
+                old: Id::ZERO,
+                ..boot
+            })?;
+            let mut page = Page::new("The change waits for approval");
+            page.add(Paragraph::of(&format!(
+                "It is not live until another administrator says: eccfg approve {name}"
+            )));
+            Ok(page.respond(Some(&visit.visitor)))
+        }
+        Err(error) => Err(error),
+    }
+}
+
+fn overtaken() -> Error {
+    repository::Error::BadRef(
+        "nothing was changed, because somebody has just committed: look at it again".into(),
+    )
+    .into()
+}

@@ -1,0 +1,147 @@
+//! The pages about the servers themselves: members, accounts, records, notifications, and what to type.
+
+use ecconfigd_base::audit::AuditRecord;
+use ecconfigd_base::time::utc;
+use ecconfigd_control::Error;
+use ecconfigd_replication::{MemberStatus, Notification};
+
+use super::phrases::ago;
+use crate::html::{HtmlTable, Page, Paragraph, Phrase, Preformatted};
+use crate::visit::Visit;
+
+/// How many rows a page has.
+const ROWS: usize = 100;
+
+pub(super) fn members(visit: &Visit) -> Result<Page, Error> {
+    let mut page = Page::live("Members");
+    page.add(member_table(visit));
+    visit.app.log.admitted().iter().for_each(|server| page.add(Paragraph::of(&server.to_string())));
+    Ok(page)
+}
+
+pub(super) fn member_table(visit: &Visit) -> HtmlTable {
+    let state = |trouble: Option<String>| {
+        trouble.map_or(Phrase::marked("ok", "ok"), |it| Phrase::marked("failed", &it))
+    };
+    let log = &visit.app.log;
+    if visit.members.is_empty() {
+        let row = [
+            log.own_name().into(),
+            "stands alone".into(),
+            state(log.impairment().map(|it| it.to_string())),
+        ];
+        return HtmlTable::new(["Server", "Role", "State"], [row]);
+    }
+    let row = |member: &MemberStatus| {
+        let role = match member.role() {
+            "leader" => "MASTER",
+            "follower" => "SLAVE",
+            _ => "SLAVE, no vote",
+        };
+        let behind = member.behind().map(|entries| entries.to_string()).unwrap_or_default();
+        [
+            member.name().into(),
+            role.into(),
+            state(member.trouble()),
+            behind.into(),
+            member.address().into(),
+            member.version().unwrap_or_default().into(),
+        ]
+    };
+    HtmlTable::new(
+        ["Server", "Role", "State", "Behind", "Address", "Version"],
+        visit.members.iter().map(row),
+    )
+}
+
+pub(super) fn accounts(visit: &Visit) -> Result<Page, Error> {
+    visit.visitor.caller.require_administrator("only administrators may see the accounts")?;
+    let accounts = visit.app.accounts.load();
+    let (shown, links) = visit.paged(accounts.list().count(), ROWS);
+    let rows = accounts.list().take(shown.end).skip(shown.start).map(|(name, role, _)| {
+        let login = visit
+            .app
+            .logins
+            .last
+            .of(name)
+            .map(|it| (ago(it.when.cast_signed()), it.from.to_string()));
+        let (when, from) = login.unwrap_or(("never".into(), String::new()));
+        [name.into(), role.to_string().into(), when, from.into()]
+    });
+    let mut page = Page::new("Accounts");
+    page.add(Paragraph::of(
+        "They are changed on a server, with ecconfigd users and ecconfigd passwd.",
+    ));
+    page.add(HtmlTable::new(["Account", "Role", "Used here", "From"], rows));
+    page.add(links);
+    Ok(page)
+}
+
+pub(super) fn audit(visit: &Visit) -> Result<Page, Error> {
+    visit.visitor.caller.require_administrator("only administrators may see the records")?;
+    let mut records = visit.app.log.audit_records();
+    records.extend(visit.app.logins.refused());
+    records.sort_by_key(|record| record.when);
+    records.reverse();
+    let (shown, links) = visit.paged(records.len(), ROWS);
+    let row =
+        |AuditRecord { when, who, from, what, .. }| [utc(when), who, what, from].map(Phrase::from);
+    let mut page = Page::new("Audit");
+    page.add(HtmlTable::new(["When", "Who", "What", "From"], records.drain(shown).map(row)));
+    page.add(links);
+    Ok(page)
+}
+
+pub(super) fn notifications(visit: &Visit) -> Result<Page, Error> {
+    let outbox = visit.app.log.outbox();
+    let mut all: Vec<&Notification> = outbox.notifications().map(|(_, it)| it).collect();
+    all.reverse();
+    let (shown, links) = visit.paged(all.len(), ROWS);
+    let row = |Notification { receiver, event, failure, is_over }: &Notification| {
+        let state = match (failure, is_over) {
+            (None, true) => Phrase::marked("ok", "sent"),
+            (None, false) => Phrase::marked("waiting", "waits"),
+            (Some(why), true) => Phrase::marked("failed", &format!("given up: {why}")),
+            (Some(why), false) => Phrase::marked("behind", &format!("tried again: {why}")),
+        };
+        [utc(event.time).into(), receiver.as_str().into(), event.text.as_str().into(), state]
+    };
+    let mut page = Page::live("Notifications");
+    page.add(Paragraph::of(
+        "The stanzas webhook and mail in global/ecconfigd.conf say who is told of what.",
+    ));
+    page.add(HtmlTable::new(["When", "To", "Event", "State"], all.drain(shown).map(row)));
+    page.add(links);
+    Ok(page)
+}
+
+pub(super) fn help(visit: &Visit) -> Result<Page, Error> {
+    let (host, account, fingerprint) =
+        (&visit.host, &visit.visitor.caller.account.name, visit.app.tls.fingerprint());
+    let mut page = Page::new("Help");
+    for (heading, text) in [
+        ("The certificate of this server", fingerprint.to_string()),
+        (
+            "Set up a node",
+            format!(
+                "eccfg bootstrap --username {account} --clustername default --fingerprint {fingerprint} {host}"
+            ),
+        ),
+        (
+            "Clone, with a copy of /var/ecconfigd/apache/server.crt",
+            format!(
+                "git clone -c http.sslCAInfo=$PWD/server.crt https://{account}@{host}/config/default"
+            ),
+        ),
+        (
+            "Get one file",
+            format!(
+                "curl --cacert server.crt --user {account} https://{host}/config/default/boot/default/ecelerity.conf"
+            ),
+        ),
+        ("Read more", "man eccfg\nman ecconfigd\nls /usr/share/doc/ecconfigd".to_owned()),
+    ] {
+        page.section(heading, Preformatted { text: text.into() });
+    }
+    Ok(page)
+}

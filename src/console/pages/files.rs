@@ -1,0 +1,106 @@
+//! Directories and files of a revision, and the search in them.
+
+use ecconfigd_control::Error;
+use ecconfigd_repository::{self as repository, BrowsedPath, SearchHit};
+
+use super::edit::is_editable;
+use super::phrases::revision_link;
+use crate::html::{
+    FactList, HtmlForm, HtmlTable, Page, Paragraph, Phrase, SourceFile, SourceLines,
+};
+use crate::visit::{Location, Visit};
+
+/// How many entries of a directory a page has.
+const ENTRIES: usize = 200;
+/// How many lines of a file.
+pub(super) const LINES: usize = 1_000;
+
+pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
+    let at = visit.location()?;
+    let found = at.subcluster.browse(at.revision, at.path)?;
+    let mut page = Page::new(at.title());
+    let link = |label, page| Phrase::link(label, at.address(page, at.path));
+    let blame = matches!(found, BrowsedPath::Text(_)).then(|| link("Blame", "blame"));
+    let edit = (visit.is_administrator() && at.revision == at.newest && is_editable(&found))
+        .then(|| link("Edit", "edit"));
+    let above = at.path.rsplit_once('/').map_or("", |(above, _)| above);
+    let up = (!at.path.is_empty()).then(|| Phrase::link("Up", at.address("files", above)));
+    let always = [revision_link(at.name, at.revision), link("History", "history")];
+    page.add(Paragraph::links(up.into_iter().chain(always).chain(blame).chain(edit)));
+    match &found {
+        BrowsedPath::Missing => {
+            return Err(repository::Error::NotFound(format!(
+                "revision {} has no {}",
+                at.revision,
+                at.title()
+            ))
+            .into());
+        }
+        BrowsedPath::Text(text) => add_lines(visit, &at, text, &mut page, |_| None),
+        BrowsedPath::Directory(names) => add_directory(visit, &at, names, &mut page),
+        BrowsedPath::Opaque(id, size) => page.add(FactList::new([
+            ("Content", "binary, or too large to be shown".into()),
+            ("Size", format!("{size} bytes").into()),
+            ("Object", id.to_string().into()),
+        ])),
+    }
+    Ok(page)
+}
+
+/// Adds one page of the lines of a file. `heading` tells what stands above the line with an index.
+pub(super) fn add_lines(
+    visit: &Visit,
+    at: &Location<'_>,
+    text: &str,
+    page: &mut Page,
+    mut heading: impl FnMut(usize) -> Option<Phrase>,
+) {
+    let file = SourceFile::new(&at.title(), text);
+    let (shown, links) = visit.paged(file.count_lines(), LINES);
+    page.add(SourceLines {
+        lines: shown.map(|index| (heading(index), file.line(index, 0..0))).collect(),
+    });
+    page.add(links);
+}
+
+fn add_directory(visit: &Visit, at: &Location<'_>, names: &[String], page: &mut Page) {
+    let (shown, links) = visit.paged(names.len(), ENTRIES);
+    let row = |name: &String| {
+        [Phrase::link(name, at.address("files", format!("{}/{name}", at.path).trim_matches('/')))]
+    };
+    page.add(search_form(at, ""));
+    page.add(HtmlTable::new(["Name"], names[shown].iter().map(row)));
+    page.add(links);
+}
+
+fn search_form(at: &Location<'_>, wanted: &str) -> HtmlForm {
+    at.in_form(HtmlForm::get("search"))
+        .field("search", "q", "Name or text", wanted)
+        .button("", "Search")
+}
+
+pub(super) fn search(visit: &Visit) -> Result<Page, Error> {
+    let (at, wanted) = (visit.location()?, visit.parameters.get("q"));
+    let mut page = Page::new(format!("Search in {} at revision {}", at.title(), at.revision));
+    page.add(search_form(&at, wanted));
+    if wanted.is_empty() {
+        return Ok(page);
+    }
+    let (hits, is_whole) = at.subcluster.search(at.revision, at.path, wanted)?;
+    let row = |SearchHit { path, line }| {
+        let file = at.address("files", &path);
+        let Some((number, text)) = line else {
+            return [Phrase::link(path, file), Phrase::default()];
+        };
+        let place = format!("{file}&page={}#L{number}", number.div_ceil(LINES));
+        [Phrase::link(format_args!("{path}:{number}"), place), Phrase::marked("typed", &text)]
+    };
+    if !is_whole {
+        page.add(Paragraph::marked(
+            "behind",
+            "There may be more: search for a longer text, or in one directory.",
+        ));
+    }
+    page.add(HtmlTable::new(["File", "Line"], hits.into_iter().map(row)));
+    Ok(page)
+}

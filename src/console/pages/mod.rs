@@ -1,0 +1,56 @@
+//! What each page says. All of them block.
+
+mod actions;
+mod changes;
+mod cluster;
+mod edit;
+mod files;
+mod history;
+mod node;
+mod nodes;
+mod overview;
+mod phrases;
+mod revision;
+
+use ecconfigd_control::Error;
+use ecconfigd_http::response::Body;
+use hyper::Response;
+
+use crate::html::Page;
+use crate::visit::{Need, Visit};
+
+type PageFunction = fn(&Visit) -> Result<Page, Error>;
+type ActionFunction = fn(&Visit) -> Result<Response<Body>, Error>;
+
+/// The page with this name, and what it needs of the other members.
+pub(crate) fn find(name: &str) -> Option<(PageFunction, &'static [Need])> {
+    Some(match name {
+        "" => (overview::page, &[Need::Members, Need::Nodes]),
+        "revision" => (revision::page, &[Need::Deliveries, Need::Nodes]),
+        "compare" => (changes::compare, &[]),
+        "files" => (files::page, &[]),
+        "search" => (files::search, &[]),
+        "history" => (history::page, &[]),
+        "blame" => (history::blame, &[]),
+        "edit" => (edit::page, &[]),
+        "rollback" => (actions::confirm_rollback, &[]),
+        "nodes" => (nodes::page, &[Need::Nodes]),
+        "node" => (node::page, &[Need::Nodes]),
+        "members" => (cluster::members, &[Need::Members]),
+        "accounts" => (cluster::accounts, &[]),
+        "audit" => (cluster::audit, &[]),
+        "notifications" => (cluster::notifications, &[]),
+        "help" => (cluster::help, &[]),
+        _ => return None,
+    })
+}
+
+/// What takes the form of an administrator with this name.
+pub(crate) fn find_action(name: &str) -> Option<ActionFunction> {
+    Some(match name {
+        "edit" => edit::submit,
+        "rollback" => actions::rollback,
+        "rollout" => actions::rollout,
+        _ => return None,
+    })
+}

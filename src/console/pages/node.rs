@@ -1,0 +1,108 @@
+//! One node: what it runs, why it has failed, and its drift.
+
+use ecconfigd_control::Error;
+use ecconfigd_control::fleet::{FleetRow, NodeCondition};
+use ecconfigd_momentum::{GLOBAL, IncludeTarget};
+use ecconfigd_repository::{self as repository, BrowsedPath, MAX_TEXT, PathContent};
+use ecconfigd_validation::{EDITS_FILE, RUNNING_FILE, drifted_options};
+
+use super::phrases::{self, ago, revision_of};
+use crate::html::{FactList, HtmlTable, Page, Paragraph, Phrase, Preformatted};
+use crate::visit::Visit;
+
+/// How many machines with one name are shown.
+const MACHINES: usize = 4;
+/// How many options that differ are shown.
+const OPTIONS: usize = 500;
+/// Maximum number of bytes of a saved file that is shown or compared.
+const MAX_SAVED: usize = MAX_TEXT / 8;
+
+pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
+    let name = visit.parameters.get("name");
+    let mut rows = visit.fleet();
+    rows.retain(|row| row.node().eq_ignore_ascii_case(name));
+    if rows.is_empty() {
+        return Err(repository::Error::NotFound(format!("no node {name} has asked yet")).into());
+    }
+    let mut page = Page::live(format!("Node {name}"));
+    for machine in
+        rows.chunk_by(|one, next| std::ptr::eq(one.received, next.received)).take(MACHINES)
+    {
+        add_machine(visit, machine, &mut page);
+    }
+    Ok(page)
+}
+
+fn add_machine(visit: &Visit, rows: &[FleetRow<'_>], page: &mut Page) {
+    let own = rows.iter().find(|row| row.part.subcluster != GLOBAL).unwrap_or(&rows[0]);
+    let (report, text) = (&own.received.report, |text: &Option<String>| {
+        Phrase::from(text.as_deref().unwrap_or_default())
+    });
+    page.add(FactList::new([
+        ("Failed with", phrases::culprit(visit, own)),
+        ("Seen", ago(own.received.seen.seconds().cast_signed())),
+        ("From", text(&own.received.from.map(|from| from.to_string()))),
+        (
+            "Known by",
+            if visit.app.log.has_node_key(&report.node) { "its key" } else { "a password" }.into(),
+        ),
+        ("Version", text(&report.version)),
+        ("Restart needed", text(&report.restart)),
+        ("Edited there", text(&report.edited)),
+        ("Runs other options", text(&report.differs)),
+    ]));
+    let row = |row: &FleetRow<'_>| {
+        [
+            phrases::runs(visit, row),
+            phrases::condition(row),
+            ago(row.part.since.seconds().cast_signed()),
+        ]
+    };
+    page.add(HtmlTable::new(["Runs", "State", "Since"], rows.iter().map(row)));
+    if own.condition == NodeCondition::Failed {
+        page.section("What the node says", Preformatted { text: own.reason().into() });
+        page.add(Paragraph::of("Correct the revision or roll it back. If the cause was on the node, run eccfg pull --retry there."));
+    }
+    let elsewhere = || format!("eccfg drift {} shows them.", report.node);
+    if report.edited.is_some() {
+        let patch =
+            saved(visit, own, EDITS_FILE).map(|patch| String::from_utf8_lossy(&patch).into());
+        page.section("Edited lines", Preformatted { text: patch.unwrap_or_else(elsewhere).into() });
+    }
+    if report.differs.is_some() {
+        let lines = options(visit, own, rows).unwrap_or_else(elsewhere);
+        page.section("Committed (-) and running (+) options", Preformatted { text: lines.into() });
+    }
+}
+
+fn saved(visit: &Visit, row: &FleetRow<'_>, file: &str) -> Option<Vec<u8>> {
+    let subcluster = visit.app.store.get(&row.part.subcluster).ok()?;
+    let newest = subcluster.resolve_revision("running", None).ok()?;
+    match subcluster.read_path(&newest, &format!("{}/{file}", row.node()), MAX_SAVED).ok()? {
+        PathContent::File(file) => Some(file.content),
+        _ => None,
+    }
+}
+
+fn options(visit: &Visit, own: &FleetRow<'_>, rows: &[FleetRow<'_>]) -> Option<String> {
+    let global = rows.iter().find(|row| row.part.subcluster == GLOBAL);
+    let drifted = drifted_options(&saved(visit, own, RUNNING_FILE)?, own.node(), &mut |path| {
+        let (row, path) =
+            path.strip_prefix("global/").map_or((Some(own), path), |path| (global, path));
+        match visit
+            .app
+            .store
+            .get(&row?.part.subcluster)
+            .ok()?
+            .browse(revision_of(visit, row?)?, path)
+            .ok()?
+        {
+            BrowsedPath::Text(text) => Some(IncludeTarget::File(text.into())),
+            BrowsedPath::Directory(names) => Some(IncludeTarget::Directory(
+                names.into_iter().filter(|it| !it.ends_with('/')).collect(),
+            )),
+            _ => None,
+        }
+    });
+    Some(drifted.iter().take(OPTIONS).map(ToString::to_string).collect())
+}

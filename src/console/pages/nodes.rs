@@ -1,0 +1,80 @@
+//! The list of nodes.
+
+use ecconfigd_control::Error;
+use ecconfigd_control::fleet::{FleetRow, NodeCondition};
+use ecconfigd_momentum::GLOBAL;
+use strum::VariantArray;
+
+use super::phrases::{self, ago, node_link, revision_of};
+use crate::html::{HtmlForm, HtmlTable, Page};
+use crate::visit::Visit;
+
+/// How many nodes a page lists.
+const NODES: usize = 100;
+/// The choice that leaves nothing out. No subcluster can be called so.
+const ANY: &str = "(any)";
+
+pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
+    let rows = chosen(visit)?;
+    let (shown, links) = visit.paged(rows.len(), NODES);
+    let row = |row: &FleetRow<'_>| {
+        [
+            node_link(row.node()),
+            phrases::condition(row),
+            phrases::runs(visit, row),
+            ago(row.received.seen.seconds().cast_signed()),
+            row.reason().into(),
+        ]
+    };
+    let mut page = Page::live("Nodes");
+    page.add(form(visit));
+    phrases::warn_of_silent_members(visit, &mut page);
+    page.add(HtmlTable::new(["Node", "State", "Runs", "Seen", "Why"], rows[shown].iter().map(row)));
+    page.add(links);
+    Ok(page)
+}
+
+fn chosen(visit: &Visit) -> Result<Vec<FleetRow<'_>>, Error> {
+    let wanted = |name| Some(visit.parameters.get(name)).filter(|value| !["", ANY].contains(value));
+    let (name, revision) =
+        (visit.parameters.get("q").to_lowercase(), visit.parameters.number("r")?);
+    let mut rows = visit.fleet();
+    rows.retain(|row| {
+        // The row for `global` mostly repeats the other one of the node.
+        let is_news = row.part.subcluster != GLOBAL
+            || row.condition == NodeCondition::Behind
+            || row.received.report.parts.len() == 1;
+        wanted("s").map_or(is_news, |subcluster| row.part.subcluster == subcluster)
+            && wanted("state").is_none_or(|state| row.condition.word() == state)
+            && row.node().contains(&name)
+            && (revision.is_none() || revision_of(visit, row) == revision)
+    });
+    match visit.parameters.get("sort") {
+        "name" => {}
+        "seen" => rows.sort_by_key(|row| row.received.seen),
+        "revision" => rows.sort_by_cached_key(|row| revision_of(visit, row)),
+        _ => rows.sort_by_key(|row| row.condition),
+    }
+    Ok(rows)
+}
+
+fn form(visit: &Visit) -> HtmlForm {
+    let (value, subclusters) = (|name| visit.parameters.get(name), visit.app.store.names());
+    HtmlForm::get("nodes")
+        .field("search", "q", "Name", value("q"))
+        .select(
+            "s",
+            "Subcluster",
+            value("s"),
+            [ANY].into_iter().chain(subclusters.iter().map(|it| it.as_str())),
+        )
+        .field("number", "r", "Revision", value("r"))
+        .select(
+            "state",
+            "State",
+            value("state"),
+            [ANY].into_iter().chain(NodeCondition::VARIANTS.iter().map(|it| it.word())),
+        )
+        .select("sort", "Sort by", value("sort"), ["state", "name", "revision", "seen"])
+        .button("", "Show")
+}

@@ -1,0 +1,198 @@
+//! The first screen: is everything as it should be, and if not, why and where.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::time::SystemTime;
+
+use ecconfigd_control::Error;
+use ecconfigd_control::fleet::{self, ConditionCounts, NodeCondition};
+use ecconfigd_control::rollouts::RolloutStatus;
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_repository::{RevisionFacts, Snapshot};
+use ecconfigd_validation::counted;
+use strum::VariantArray;
+
+use super::cluster::member_table;
+use super::phrases::{self, ago, node_link, revision_link};
+use crate::html::{HtmlTable, Page, Paragraph, Phrase};
+use crate::parameters::address;
+use crate::visit::Visit;
+
+/// How many failed nodes are named, and how many proposals of a subcluster.
+const NAMED: usize = 5;
+/// How many of the last changes are listed.
+const LAST_CHANGES: usize = 8;
+/// When a certificate needs attention, in days before its end. The server renews its own ones earlier.
+const CERTIFICATE_DAYS: i64 = 28;
+
+/// Where, what, and what to do.
+type Trouble = [Phrase; 3];
+
+pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
+    let (rows, names) = (visit.fleet(), visit.app.store.names());
+    let counts = fleet::counts(&rows);
+    let mut troubles = troubles_of_servers(visit);
+    let failed = rows.iter().filter(|row| row.condition == NodeCondition::Failed).take(NAMED);
+    troubles.extend(
+        failed
+            .map(|row| [node_link(row.node()), row.reason().into(), phrases::culprit(visit, row)]),
+    );
+    let (mut lines, mut newest) = (Vec::new(), Vec::new());
+    for name in names.iter().map(|name| name.as_str()) {
+        let Some(Ok(subcluster)) = visit.app.store.get_if_open(name) else {
+            troubles.push([
+                name.into(),
+                "Its repository cannot be read.".into(),
+                typed("journalctl -u ecconfigd"),
+            ]);
+            continue;
+        };
+        let (snapshot, counts) =
+            (subcluster.snapshot(), counts.get(name).copied().unwrap_or_default());
+        troubles.extend(troubles_of_subcluster(name, &snapshot, counts));
+        let Some(facts) = snapshot.head.and_then(|head| subcluster.facts(head.revision).ok())
+        else {
+            continue;
+        };
+        let files = Phrase::link(name, address("files", &[("s", &name)]));
+        lines.push([
+            files,
+            revision_link(name, facts.number),
+            visit.app.author(name, &facts).into(),
+            ago(facts.time),
+            phrases::rollout(&snapshot),
+            bar(name, counts),
+        ]);
+        newest.push((name, facts));
+    }
+    let mut page = Page::live("Overview");
+    match troubles.is_empty() {
+        true => page.add(Paragraph::marked("fine", "Everything is as it should be.")),
+        false => {
+            page.section("Needs attention", HtmlTable::new(["Where", "What", "Next"], troubles))
+        }
+    }
+    phrases::warn_of_silent_members(visit, &mut page);
+    page.section(
+        "Subclusters",
+        HtmlTable::new(["Subcluster", "Revision", "Author", "When", "Rollout", "Nodes"], lines),
+    );
+    page.section("Last changes", phrases::revisions(visit, last_changes(visit, newest)));
+    page.section("Members", member_table(visit));
+    Ok(page)
+}
+
+fn troubles_of_servers(visit: &Visit) -> Vec<Trouble> {
+    let (log, pair) = (&visit.app.log, visit.app.tls.pair());
+    let own = log
+        .impairment()
+        .filter(|_| visit.members.is_empty())
+        .map(|it| (log.own_name(), it.to_string()));
+    let members = visit.members.iter().filter_map(|it| Some((it.name(), it.trouble()?))).chain(own);
+    let mut troubles: Vec<Trouble> = members
+        .map(|(name, what)| [name.into(), what.into(), typed("systemctl status ecconfigd")])
+        .collect();
+    if pair.days_left(SystemTime::now()) <= CERTIFICATE_DAYS {
+        let what = format!("The certificate ends on {}.", pair.last_day());
+        troubles.push([
+            log.own_name().into(),
+            what.into(),
+            "Put a new one into /var/ecconfigd/apache.".into(),
+        ]);
+    }
+    let outbox = log.outbox();
+    let tried = outbox.notifications().filter(|(_, it)| it.is_over || it.failure.is_some());
+    let last: BTreeMap<_, _> = tried.map(|(_, it)| (&it.receiver, it)).collect();
+    let receivers = visit.app.receivers.borrow().clone();
+    for failed in
+        receivers.iter().filter_map(|it| last.get(&it.name)).filter(|it| it.failure.is_some())
+    {
+        let next = Phrase::link("See why", address("notifications", &[]));
+        troubles.push([
+            failed.receiver.clone().into(),
+            "It does not take notifications.".into(),
+            next,
+        ]);
+    }
+    troubles
+}
+
+fn troubles_of_subcluster(
+    name: &str,
+    snapshot: &Snapshot,
+    counts: ConditionCounts,
+) -> Vec<Trouble> {
+    let mut troubles = Vec::new();
+    let mut add = |what: String, next| troubles.push([name.into(), what.into(), next]);
+    if let Some(author) = &snapshot.overrides.conflict {
+        add(
+            format!("{} has put it into CONFLICT.", author.who),
+            typed(&format!("eccfg subcluster resolve {name}")),
+        );
+    }
+    if let (RolloutStatus { state: state @ ("stopped" | "paused"), reason, .. }, Some(head)) =
+        (RolloutStatus::of(snapshot), snapshot.head)
+    {
+        add(
+            format!("The rollout is {state}. {}", reason.unwrap_or_default()),
+            revision_link(name, head.revision),
+        );
+    }
+    for (condition, count) in present(counts).filter(|(it, _)| *it < NodeCondition::Waiting) {
+        // Each node is in `global`, too.
+        if name != GLOBAL || condition != NodeCondition::Gone {
+            let list = address("nodes", &[("s", &name), ("state", &condition.word())]);
+            add(
+                format!("{} {}", counted(count, "node"), condition.word()),
+                Phrase::link("List them", list),
+            );
+        }
+    }
+    for proposal in snapshot.proposals().take(NAMED) {
+        add(
+            format!("A change by {} waits for approval.", proposal.proposed_by.join(" and ")),
+            typed(&format!("eccfg approve {}", proposal.name)),
+        );
+    }
+    troubles
+}
+
+fn present(counts: ConditionCounts) -> impl Iterator<Item = (NodeCondition, usize)> {
+    NodeCondition::VARIANTS.iter().copied().zip(counts).filter(|(_, count)| *count > 0)
+}
+
+fn bar(name: &str, counts: ConditionCounts) -> Phrase {
+    let parts: Vec<_> =
+        present(counts).map(|(condition, count)| (condition.word(), count)).collect();
+    let words: Vec<String> = parts.iter().map(|(word, count)| format!("{count} {word}")).collect();
+    match parts.is_empty() {
+        true => "none yet".into(),
+        false => Phrase::link(words.join(", "), address("nodes", &[("s", &name)])).with_bar(&parts),
+    }
+}
+
+/// Merges the histories from their newest revisions, so that only those are read that are shown.
+fn last_changes<'a>(
+    visit: &Visit,
+    mut next: Vec<(&'a str, RevisionFacts)>,
+) -> Vec<(&'a str, RevisionFacts)> {
+    let mut last = Vec::new();
+    while last.len() < LAST_CHANGES && !next.is_empty() {
+        next.sort_by_key(|(_, facts)| Reverse((facts.time, facts.number)));
+        let (name, facts) = next.remove(0);
+        next.extend(
+            visit
+                .app
+                .store
+                .get(name)
+                .and_then(|it| it.facts(facts.number - 1))
+                .map(|before| (name, before)),
+        );
+        last.push((name, facts));
+    }
+    last
+}
+
+fn typed(command: &str) -> Phrase {
+    Phrase::marked("typed", command)
+}

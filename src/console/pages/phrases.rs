@@ -1,0 +1,107 @@
+//! What several pages say in the same words.
+
+use std::time::UNIX_EPOCH;
+
+use ecconfigd_base::time::utc;
+use ecconfigd_control::fleet::{FleetRow, NodeCondition};
+use ecconfigd_control::rollouts::RolloutStatus;
+use ecconfigd_repository::{RevisionFacts, Snapshot};
+
+use crate::html::{HtmlTable, Page, Paragraph, Phrase};
+use crate::parameters::address;
+use crate::visit::Visit;
+
+pub(super) fn revision_link(subcluster: &str, number: u64) -> Phrase {
+    Phrase::link(
+        format_args!("{subcluster} r{number}"),
+        address("revision", &[("s", &subcluster), ("r", &number)]),
+    )
+}
+
+pub(super) fn node_link(name: &str) -> Phrase {
+    Phrase::link(name, address("node", &[("name", &name)]))
+}
+
+pub(super) fn condition(row: &FleetRow<'_>) -> Phrase {
+    Phrase::marked(row.condition.word(), row.condition.word())
+}
+
+/// The number of the revision that a node has.
+pub(super) fn revision_of(visit: &Visit, row: &FleetRow<'_>) -> Option<u64> {
+    visit.app.store.get_if_open(&row.part.subcluster)?.ok()?.revision_of(row.part.commit?)
+}
+
+/// The same as a link.
+pub(super) fn runs(visit: &Visit, row: &FleetRow<'_>) -> Phrase {
+    let name = &row.part.subcluster;
+    revision_of(visit, row).map_or_else(
+        || format!("no revision of {name}").into(),
+        |number| revision_link(name, number),
+    )
+}
+
+/// The revision with which a node has failed, and its author.
+pub(super) fn culprit(visit: &Visit, row: &FleetRow<'_>) -> Phrase {
+    let Some((name, facts)) =
+        row.culprit(&visit.app).filter(|_| row.condition == NodeCondition::Failed)
+    else {
+        return Phrase::default();
+    };
+    let text = format!(
+        "{name} r{} by {}: {}",
+        facts.number,
+        visit.app.author(name, &facts),
+        facts.subject()
+    );
+    Phrase::link(text, address("revision", &[("s", &name), ("r", &facts.number)]))
+}
+
+/// A time in seconds since 1970, from now.
+pub(super) fn ago(time: i64) -> Phrase {
+    let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().cast_signed();
+    Phrase::from(match now.saturating_sub(time) {
+        -60..60 => "just now".to_owned(),
+        seconds @ 60..7200 => format!("{} min ago", seconds / 60),
+        seconds @ 7200..172_800 => format!("{} h ago", seconds / 3600),
+        _ => utc(time),
+    })
+}
+
+/// How far the newest revision is.
+pub(super) fn rollout(snapshot: &Snapshot) -> Phrase {
+    let status = RolloutStatus::of(snapshot);
+    match (status.state, status.wave.zip(status.waves)) {
+        (state, Some((wave, waves))) => Phrase::marked(
+            if state == "stopped" { "failed" } else { "waiting" },
+            &format!("{state} in wave {wave} of {waves}"),
+        ),
+        ("running", None) => Phrase::marked("waiting", "about to go out"),
+        _ => "for all nodes".into(),
+    }
+}
+
+/// Revisions, each with the name of its subcluster.
+pub(super) fn revisions<'a>(
+    visit: &Visit,
+    all: impl IntoIterator<Item = (&'a str, RevisionFacts)>,
+) -> HtmlTable {
+    let row = |(name, facts): (&str, RevisionFacts)| {
+        [
+            revision_link(name, facts.number),
+            facts.subject().into(),
+            visit.app.author(name, &facts).into(),
+            ago(facts.time),
+        ]
+    };
+    HtmlTable::new(["Revision", "Message", "Author", "When"], all.into_iter().map(row))
+}
+
+/// Says that a list of nodes may lack some.
+pub(super) fn warn_of_silent_members(visit: &Visit, page: &mut Page) {
+    for member in visit.reports.iter().flat_map(|reports| &reports.silent) {
+        page.add(Paragraph::marked(
+            "failed",
+            &format!("{member} did not answer: what nodes have told only there is missing."),
+        ));
+    }
+}

@@ -1,0 +1,87 @@
+//! One revision: who and why, where it runs, and what it changes.
+
+use ecconfigd_base::time::utc;
+use ecconfigd_control::Error;
+use ecconfigd_control::rollouts::RolloutStatus;
+use ecconfigd_repository::RevisionFacts;
+use ecconfigd_validation::{CommitRules, counted};
+
+use super::changes::add_changes;
+use super::{actions, phrases};
+use crate::html::{FactList, Page, Paragraph, Phrase, Preformatted};
+use crate::parameters::address;
+use crate::visit::{Location, Visit};
+
+pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
+    let at = visit.location()?;
+    let facts = at.subcluster.facts(at.revision)?;
+    let mut page = Page::new(format!("Revision {} of {}", at.revision, at.name));
+    let neighbours = [("Older", at.revision - 1), ("Newer", at.revision + 1)]
+        .into_iter()
+        .filter(|(_, it)| (1..=at.newest).contains(it));
+    let neighbours = neighbours.map(|(label, number)| {
+        Phrase::link(label, address("revision", &[("s", &at.name), ("r", &number)]))
+    });
+    let others = [("Files", "files"), ("History", "history"), ("Compare", "compare")];
+    page.add(Paragraph::links(
+        neighbours.chain(others.map(|(label, page)| Phrase::link(label, at.address(page, "")))),
+    ));
+    page.add(Preformatted { text: facts.message.as_str().into() });
+    page.add(FactList::new(
+        origin(visit, &at, &facts)?.into_iter().chain(spread(visit, &at, &facts)),
+    ));
+    if visit.is_administrator() {
+        actions::add_buttons(visit, &at, &mut page);
+    }
+    add_changes(visit, &at, at.revision - 1, &mut page)?;
+    Ok(page)
+}
+
+fn origin(
+    visit: &Visit,
+    at: &Location<'_>,
+    facts: &RevisionFacts,
+) -> Result<[(&'static str, Phrase); 5], Error> {
+    let rules = CommitRules::read(&visit.app.store.settings().unwrap_or_default(), at.name);
+    let signature = rules.describe(&at.subcluster.signature(facts.commit)?);
+    let forced = visit.app.log.forced(at.name, &[facts.commit]).remove(&facts.commit);
+    Ok([
+        ("Author", visit.app.author(at.name, facts).into()),
+        ("When", utc(facts.time).into()),
+        ("Commit", Phrase::marked("typed", &facts.commit.to_string())),
+        ("Signature", signature.as_deref().unwrap_or("none").into()),
+        ("Live although invalid", Phrase::marked("failed", &forced.unwrap_or_default())),
+    ])
+}
+
+fn spread(visit: &Visit, at: &Location<'_>, facts: &RevisionFacts) -> Vec<(&'static str, Phrase)> {
+    let rows = visit.fleet();
+    let parts = || rows.iter().map(|row| row.part).filter(|part| part.subcluster == at.name);
+    let running = parts().filter(|part| part.commit == Some(facts.commit)).count();
+    let refusing = parts()
+        .filter(|part| part.refused == Some(facts.commit) && part.refused != part.commit)
+        .count();
+    let mut spread =
+        vec![("Runs on", Phrase::link(counted(running, "node"), at.address("nodes", "")))];
+    if refusing > 0 {
+        spread.push((
+            "Refused by",
+            Phrase::link(counted(refusing, "node"), address("nodes", &[("state", &"failed")])),
+        ));
+    }
+    let delays = visit.deliveries.iter().find(|it| it.commit == facts.commit).map(|it| it.delays());
+    if let Some(delays) = delays.filter(|delays| !delays.is_empty()) {
+        let [half, most, all] = [50, 95, 100]
+            .map(|percent| delays[(delays.len() * percent).div_ceil(100) - 1].0 as f64 / 1e3);
+        spread.push((
+            "Reached nodes",
+            format!("half in {half:.1} s, 95 % in {most:.1} s, the last in {all:.1} s").into(),
+        ));
+    }
+    if at.revision == at.newest {
+        let snapshot = at.subcluster.snapshot();
+        spread.push(("Rollout", phrases::rollout(&snapshot)));
+        spread.push(("Because", RolloutStatus::of(&snapshot).reason.unwrap_or_default().into()));
+    }
+    spread
+}

@@ -1,0 +1,75 @@
+//! The values of a query or a form, and addresses with such values.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+
+use ecconfigd_control::Error;
+use ecconfigd_control::limits::BODY_IDLE_TIMEOUT;
+use ecconfigd_http::RequestBody;
+use http_body_util::{BodyExt, Limited};
+use hyper::{Request, Uri};
+use tokio::time::timeout;
+
+use crate::PREFIX;
+
+/// No page has more values.
+const MAX_VALUES: usize = 16;
+
+/// Values by their names.
+#[derive(Clone)]
+pub(crate) struct Parameters(BTreeMap<String, String>);
+
+impl Parameters {
+    pub(crate) fn of_query(uri: &Uri) -> Self {
+        Self::parse(uri.query().unwrap_or_default().as_bytes())
+    }
+
+    /// # Errors
+    /// If the body has more than `limit` bytes, or does not come in time.
+    pub(crate) async fn of_form(
+        request: &mut Request<RequestBody>,
+        limit: usize,
+    ) -> Result<Self, Error> {
+        let body =
+            timeout(BODY_IDLE_TIMEOUT, Limited::new(request.body_mut(), limit).collect()).await;
+        let body = body.map_err(|_| Error::TooSlow)?.map_err(|_| Error::TooLarge(limit as u64))?;
+        Ok(Self::parse(&body.to_bytes()))
+    }
+
+    fn parse(encoded: &[u8]) -> Self {
+        Self(form_urlencoded::parse(encoded).into_owned().take(MAX_VALUES).collect())
+    }
+
+    /// A value; empty if there is none.
+    pub(crate) fn get(&self, name: &str) -> &str {
+        self.0.get(name).map_or("", String::as_str)
+    }
+
+    /// # Errors
+    /// [`Error::BadRequest`] if there is a value that is no number.
+    pub(crate) fn number(&self, name: &str) -> Result<Option<u64>, Error> {
+        let text = Some(self.get(name)).filter(|text| !text.is_empty());
+        let number = text.map(|text| text.parse::<u32>().map(u64::from)).transpose();
+        number.map_err(|_| Error::BadRequest(format!("{name} must be a number")))
+    }
+
+    /// The address of the same page with one other value.
+    pub(crate) fn with(&self, name: &str, value: impl Display) -> String {
+        let mut values = self.0.clone();
+        values.insert(name.to_owned(), value.to_string());
+        format!(
+            "?{}",
+            form_urlencoded::Serializer::new(String::new()).extend_pairs(values).finish()
+        )
+    }
+}
+
+/// The address of a page.
+pub(crate) fn address(page: &str, values: &[(&str, &dyn Display)]) -> String {
+    let values = values
+        .iter()
+        .map(|(name, value)| (name, value.to_string()))
+        .filter(|(_, value)| !value.is_empty());
+    let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(values).finish();
+    format!("{PREFIX}{page}{}{query}", if query.is_empty() { "" } else { "?" })
+}

@@ -1,0 +1,125 @@
+//! What the console keeps in the memory of one server: sessions and the key of the tokens of forms.
+
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use hmac::{Hmac, KeyInit, Mac};
+use parking_lot::Mutex;
+use sha2::Sha256;
+
+/// A session ends when nobody has opened a page for so long.
+const IDLE_LIMIT: Duration = Duration::from_secs(30 * 60);
+/// It ends so long after the login in any case.
+const ABSOLUTE_LIMIT: Duration = Duration::from_secs(12 * 60 * 60);
+/// Maximum number of sessions of one account. The one that was used least recently goes first.
+const MAX_SESSIONS: usize = 32;
+
+/// The state of the console.
+pub(crate) struct ConsoleState {
+    mac: Hmac<Sha256>,
+    /// By the tags of their cookies, so that the time of a look-up tells nothing of a cookie.
+    sessions: Mutex<HashMap<String, ConsoleSession>>,
+}
+
+#[derive(Clone)]
+pub(crate) struct ConsoleSession {
+    pub(crate) account: String,
+    /// Stands for the password with which it began.
+    pub(crate) stamp: String,
+    begun: Instant,
+    used: Instant,
+}
+
+impl ConsoleState {
+    pub(crate) fn new() -> Self {
+        let mac = Hmac::new_from_slice(&random()).expect("any length is a key");
+        Self { mac, sessions: Mutex::default() }
+    }
+
+    /// Something that only this process can make of a text, and that is another for each purpose.
+    pub(crate) fn tag(&self, purpose: &str, text: &str) -> String {
+        URL_SAFE_NO_PAD.encode(
+            self.mac.clone().chain_update(format!("{purpose}\0{text}")).finalize().into_bytes(),
+        )
+    }
+
+    /// Begins a session, and returns its cookie.
+    pub(crate) fn begin(&self, account: &str, stamp: &str, now: Instant) -> String {
+        let mut sessions = self.sessions.lock();
+        sessions.retain(|_, session| session.is_valid(now));
+        let own = sessions.iter().filter(|(_, session)| session.account == account);
+        if own.clone().count() >= MAX_SESSIONS {
+            let oldest = own.min_by_key(|(_, session)| session.used).map(|(tag, _)| tag.clone());
+            sessions.remove(&oldest.unwrap_or_default());
+        }
+        let cookie = URL_SAFE_NO_PAD.encode(random());
+        let session = ConsoleSession {
+            account: account.to_owned(),
+            stamp: stamp.to_owned(),
+            begun: now,
+            used: now,
+        };
+        sessions.insert(self.tag("session", &cookie), session);
+        cookie
+    }
+
+    /// The session of a cookie. What a page asks for by itself is no use that keeps it.
+    pub(crate) fn session(
+        &self,
+        cookie: &str,
+        is_use: bool,
+        now: Instant,
+    ) -> Option<ConsoleSession> {
+        let mut sessions = self.sessions.lock();
+        let session =
+            sessions.get_mut(&self.tag("session", cookie)).filter(|it| it.is_valid(now))?;
+        if is_use {
+            session.used = now;
+        }
+        Some(session.clone())
+    }
+
+    pub(crate) fn end(&self, cookie: &str) {
+        self.sessions.lock().remove(&self.tag("session", cookie));
+    }
+}
+
+impl ConsoleSession {
+    fn is_valid(&self, now: Instant) -> bool {
+        now < self.used + IDLE_LIMIT && now < self.begun + ABSOLUTE_LIMIT
+    }
+}
+
+fn random() -> [u8; 32] {
+    let mut bytes = [0; 32];
+    getrandom::fill(&mut bytes).expect("a system that has given random numbers for TLS gives more");
+    bytes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_session_ends_after_half_an_hour_without_use_and_after_twelve_hours() {
+        let (state, now) = (ConsoleState::new(), Instant::now());
+        let minutes = |is_use| {
+            let cookie = state.begin("admin", "", now);
+            (1..).find(|minute| {
+                state.session(&cookie, is_use, now + Duration::from_secs(minute * 60)).is_none()
+            })
+        };
+        assert_eq!([minutes(false), minutes(true)], [Some(30), Some(720)]);
+    }
+
+    #[test]
+    fn many_logins_end_only_sessions_of_the_same_account() {
+        let (state, now) = (ConsoleState::new(), Instant::now());
+        let cookie = state.begin("admin", "", now);
+        (0..100).for_each(|_| drop(state.begin("reader", "", now)));
+        assert!(state.session(&cookie, true, now).is_some());
+        assert_eq!(state.sessions.lock().len(), MAX_SESSIONS + 1);
+    }
+}

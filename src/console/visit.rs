@@ -1,0 +1,142 @@
+//! What a page knows of its request. `s` is the subcluster, `r` the revision and `path` a path in it.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use ecconfigd_control::fleet::{self, FleetRow};
+use ecconfigd_control::node_reports::{AllReports, RevisionDelivery};
+use ecconfigd_control::{App, Error};
+use ecconfigd_replication::MemberStatus;
+use ecconfigd_repository::Subcluster;
+use hyper::Request;
+use hyper::header::HOST;
+
+use crate::html::{HtmlForm, Paragraph, Phrase};
+use crate::login::Visitor;
+use crate::parameters::{Parameters, address};
+
+/// What a page needs of the other members.
+#[derive(PartialEq, Eq)]
+pub(crate) enum Need {
+    Nodes,
+    Members,
+    Deliveries,
+}
+
+/// One request for a page.
+pub(crate) struct Visit {
+    pub(crate) app: Arc<App>,
+    pub(crate) visitor: Visitor,
+    pub(crate) parameters: Parameters,
+    /// By which name and port the browser has reached this server.
+    pub(crate) host: String,
+    pub(crate) reports: Option<Arc<AllReports>>,
+    pub(crate) members: Vec<MemberStatus>,
+    pub(crate) deliveries: Vec<RevisionDelivery>,
+}
+
+/// A path in a revision of a subcluster.
+pub(crate) struct Location<'a> {
+    pub(crate) subcluster: Arc<Subcluster>,
+    pub(crate) name: &'a str,
+    pub(crate) revision: u64,
+    pub(crate) newest: u64,
+    pub(crate) path: &'a str,
+}
+
+impl Visit {
+    pub(crate) fn new<B>(app: &Arc<App>, visitor: Visitor, request: &Request<B>) -> Self {
+        let host = request.headers().get(HOST).and_then(|host| host.to_str().ok());
+        let host =
+            host.or(request.uri().authority().map(|it| it.as_str())).unwrap_or("HOST").to_owned();
+        let parameters = Parameters::of_query(request.uri());
+        Self {
+            app: app.clone(),
+            visitor,
+            parameters,
+            host,
+            reports: None,
+            members: Vec::new(),
+            deliveries: Vec::new(),
+        }
+    }
+
+    pub(crate) async fn ask_members(&mut self, needs: &[Need]) {
+        let App { log, nodes, .. } = &*self.app;
+        let wants = |need| needs.contains(&need);
+        let name = self.parameters.get("s").to_owned();
+        let reports = wants(Need::Nodes).then(|| nodes.recent());
+        let members = wants(Need::Members).then(|| log.members_now());
+        let deliveries = wants(Need::Deliveries).then(|| nodes.deliveries(name));
+        let (reports, members, deliveries) =
+            tokio::join!(async { Some(reports?.await) }, async { Some(members?.await) }, async {
+                Some(deliveries?.await)
+            },);
+        self.reports = reports;
+        self.members = members.unwrap_or_default();
+        self.deliveries = deliveries.unwrap_or_default();
+    }
+
+    pub(crate) fn fleet(&self) -> Vec<FleetRow<'_>> {
+        self.reports.as_ref().map(|reports| fleet::rows(&self.app, reports)).unwrap_or_default()
+    }
+
+    /// Without `r`, the newest revision is meant. Blocks.
+    ///
+    /// # Errors
+    /// If there is no such subcluster.
+    pub(crate) fn location(&self) -> Result<Location<'_>, Error> {
+        let (name, path) =
+            (self.parameters.get("s"), self.parameters.get("path").trim_matches('/'));
+        let subcluster = self.app.store.get(name)?;
+        let newest = subcluster.snapshot().head.map_or(0, |head| head.revision);
+        Ok(Location {
+            subcluster,
+            name,
+            revision: self.parameters.number("r")?.unwrap_or(newest),
+            newest,
+            path,
+        })
+    }
+
+    pub(crate) fn is_administrator(&self) -> bool {
+        self.visitor.caller.is_administrator()
+    }
+
+    /// A form that changes something at this location.
+    pub(crate) fn form(&self, action: &str, at: &Location<'_>) -> HtmlForm {
+        at.in_form(HtmlForm::post(action, &self.visitor.token))
+    }
+
+    /// Which of so many things the parameter `page` shows, and the links to the others.
+    pub(crate) fn paged(&self, count: usize, size: usize) -> (Range<usize>, Paragraph) {
+        let last = count.div_ceil(size).max(1);
+        let page = self.parameters.get("page").parse().unwrap_or(1).clamp(1, last);
+        let range = (page - 1) * size..count.min(page * size);
+        let targets = [("First", 1), ("Previous", page - 1), ("Next", page + 1), ("Last", last)];
+        let targets = targets
+            .into_iter()
+            .filter(|(_, target)| *target != page && (1..=last).contains(target));
+        let links = targets
+            .map(|(label, target)| Phrase::link(label, self.parameters.with("page", target)));
+        let place =
+            (last > 1).then(|| format!("{} to {} of {count}", range.start + 1, range.end).into());
+        (range, Paragraph::links(place.into_iter().chain(links)))
+    }
+}
+
+impl Location<'_> {
+    /// The address of a page about a path in this revision.
+    pub(crate) fn address(&self, page: &str, path: &str) -> String {
+        address(page, &[("s", &self.name), ("r", &self.revision), ("path", &path)])
+    }
+
+    pub(crate) fn in_form(&self, form: HtmlForm) -> HtmlForm {
+        form.hidden("s", self.name).hidden("r", self.revision).hidden("path", self.path)
+    }
+
+    /// The name of the subcluster, and the path behind it.
+    pub(crate) fn title(&self) -> String {
+        format!("{}/{}", self.name, self.path).trim_end_matches('/').to_owned()
+    }
+}

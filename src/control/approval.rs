@@ -1,0 +1,227 @@
+//! Approving and rejecting proposals. Whether a push needs approval is decided by the policy.
+
+use ecconfigd_git::protocol::{Id, RefCommand};
+use ecconfigd_repository::{
+    self as repository, ChangeProposal, ChangeSource, Operation, RefTransaction, RefUpdate, Review,
+    Snapshot, Subcluster,
+};
+use ecconfigd_validation::CommitRules;
+use serde::Serialize;
+
+use crate::App;
+use crate::error::Error;
+use crate::push::{Push, PushOptions};
+use crate::subclusters::Administrator;
+
+/// How often an approval is tried, because others commit or approve at the same moment.
+const MAX_ATTEMPTS: usize = 6;
+
+/// Records an approval. With the last one that is needed the proposal goes live.
+///
+/// # Errors
+/// If there is no such proposal, the caller is its author, it is not what the caller has looked at, or its files
+/// cannot go live.
+pub async fn approve(
+    administrator: Administrator,
+    subcluster: String,
+    (name, commit): (String, Id),
+    options: PushOptions,
+) -> Result<ProposalStatus, Error> {
+    // Others may have approved it, or changed the rules, through another member.
+    administrator.app.log.catch_up().await?;
+    let work = move |administrator: &Administrator| {
+        let subcluster = administrator.app.store.get(&subcluster)?;
+        for _ in 0..MAX_ATTEMPTS {
+            match try_approve(administrator, &subcluster, (&name, commit), &options) {
+                Ok(Some(status)) => return Ok(status),
+                Ok(None) | Err(Error::Repository(repository::Error::Stale { .. })) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Err(Error::Busy)
+    };
+    administrator.run(work).await
+}
+
+/// Returns `None` if the approvals have to be counted again: another one may have been recorded beside this one.
+fn try_approve(
+    administrator: &Administrator,
+    subcluster: &Subcluster,
+    (name, commit): (&str, Id),
+    options: &PushOptions,
+) -> Result<Option<ProposalStatus>, Error> {
+    let Administrator { app, caller } = administrator;
+    let (snapshot, account) = (subcluster.snapshot(), &caller.account.name);
+    let mut proposal = find(&snapshot, name)?;
+    let is_new = !proposal.approved_by.contains(account);
+    proposal.approved_by.extend(is_new.then(|| account.clone()));
+    let mut status = ProposalStatus::read(app, subcluster, &snapshot, &proposal)?;
+    if let Some(reason) = obstacle(&proposal, &status, commit, account) {
+        return Err(Error::BadRequest(reason));
+    }
+    if status.approved_by.len() >= status.required {
+        let (boot, quarantine) =
+            subcluster.prepare_merge(&snapshot, &proposal, &caller.author(), &app.spool_dir)?;
+        let (commands, source) = ([boot, proposal.deletion()], ChangeSource::Approved(&proposal));
+        let applied = Push { app, subcluster, caller }.commit_commands(
+            &commands,
+            quarantine.as_ref(),
+            source,
+            options,
+        )?;
+        status.revision = applied.head.map(|head| head.revision);
+    } else if is_new {
+        let RefCommand { name, old, new } = snapshot.approval(&proposal, account);
+        let record =
+            RefTransaction { updates: vec![RefUpdate { name, old, new }], ..Default::default() };
+        administrator.propose(subcluster.name(), Operation::Move(record), caller.author(), None)?;
+    }
+    if is_new {
+        audit(administrator, "approved", subcluster, &proposal);
+    }
+    Ok((!is_new || status.revision.is_some()).then_some(status))
+}
+
+/// Why this account cannot approve this commit of a proposal.
+fn obstacle(
+    proposal: &ChangeProposal,
+    status: &ProposalStatus,
+    commit: Id,
+    account: &String,
+) -> Option<String> {
+    let name = &proposal.name;
+    Some(if proposal.commit != commit {
+        format!("somebody has just pushed to the proposal {name}: look at it again")
+    } else if proposal.proposed_by.is_empty() {
+        format!(
+            "no server has recorded who pushed the proposal {name}: reject it, and have it pushed again"
+        )
+    } else if proposal.proposed_by.contains(account) || status.author.eq_ignore_ascii_case(account)
+    {
+        format!(
+            "{account} is an author of the proposal {name}: another administrator has to approve it"
+        )
+    } else if status.files == 0 {
+        format!("the proposal {name} changes no file: eccfg reject {name} deletes it")
+    } else {
+        return None;
+    })
+}
+
+/// Deletes a proposal.
+///
+/// # Errors
+/// If there is no such proposal, or the change could not be committed.
+pub async fn reject(
+    administrator: Administrator,
+    subcluster: String,
+    name: String,
+) -> Result<(), Error> {
+    let work = move |administrator: &Administrator| {
+        let Administrator { app, caller } = administrator;
+        let subcluster = &*app.store.get(&subcluster)?;
+        let proposal = find(&subcluster.snapshot(), &name)?;
+        let push = Push { app, subcluster, caller };
+        push.commit_commands(
+            &[proposal.deletion()],
+            None,
+            ChangeSource::Server,
+            &PushOptions::default(),
+        )?;
+        audit(administrator, "rejected", subcluster, &proposal);
+        Ok(())
+    };
+    administrator.run(work).await
+}
+
+fn audit(
+    Administrator { app, caller }: &Administrator,
+    verb: &str,
+    subcluster: &Subcluster,
+    proposal: &ChangeProposal,
+) {
+    let (name, commit, by) =
+        (&proposal.name, proposal.commit.to_string(), proposal.proposed_by.join(" and "));
+    let what = format!(
+        "{verb} the proposal {name} for {} (commit {commit:.12}, pushed by {by})",
+        subcluster.name()
+    );
+    app.log.audit(caller.audit_record(what));
+}
+
+/// A proposal, as clients are told.
+#[derive(Serialize)]
+pub struct ProposalStatus {
+    subcluster: String,
+    name: String,
+    commit: Id,
+    pub(crate) author: String,
+    message: String,
+    /// How many files it changes.
+    pub files: usize,
+    proposed_by: Vec<String>,
+    pub(crate) approved_by: Vec<String>,
+    /// How many approvals it needs in all.
+    pub(crate) required: usize,
+    /// The revision that it has just become.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub revision: Option<u64>,
+    /// Its changed lines, if it alone was asked for.
+    #[serde(flatten)]
+    patch: Option<ProposalPatch>,
+}
+
+#[derive(Serialize)]
+struct ProposalPatch {
+    patch: String,
+    /// Whether nothing is left out, such as binary files.
+    patch_is_whole: bool,
+}
+
+impl ProposalStatus {
+    /// Blocks.
+    ///
+    /// # Errors
+    /// If the proposal or the settings cannot be read.
+    pub fn read(
+        app: &App,
+        subcluster: &Subcluster,
+        snapshot: &Snapshot,
+        proposal: &ChangeProposal,
+    ) -> Result<Self, Error> {
+        let Review { author, message, paths } = subcluster.review(snapshot, proposal)?;
+        let subcluster = subcluster.name().to_string();
+        let rules = CommitRules::read(&app.store.settings()?, &subcluster);
+        let required = paths.iter().map(|path| rules.approvals_for(path)).fold(1, usize::max);
+        let ChangeProposal { name, commit, proposed_by, approved_by } = proposal.clone();
+        let (files, revision, patch) = (paths.len(), None, None);
+        Ok(Self {
+            subcluster,
+            name,
+            commit,
+            author,
+            message,
+            files,
+            proposed_by,
+            approved_by,
+            required,
+            revision,
+            patch,
+        })
+    }
+
+    /// Adds the changed lines, and whether nothing is left out of them.
+    pub fn with_patch(self, (patch, patch_is_whole): (String, bool)) -> Self {
+        Self { patch: Some(ProposalPatch { patch, patch_is_whole }), ..self }
+    }
+}
+
+/// The proposal with this name.
+///
+/// # Errors
+/// If there is none.
+pub fn find(snapshot: &Snapshot, name: &str) -> Result<ChangeProposal, Error> {
+    let missing =
+        || format!("there is no proposal {}: eccfg proposals lists all", name.escape_debug());
+    Ok(snapshot.proposal(name).ok_or_else(|| repository::Error::NotFound(missing()))?)
+}

@@ -1,0 +1,41 @@
+//! Noticing that the state of subclusters has changed.
+
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::task::Poll;
+
+use tokio::sync::futures::OwnedNotified;
+
+use crate::app::App;
+
+/// Everything that can change the state of some subclusters, from the moment when this was made.
+/// Nothing runs while nothing changes.
+pub struct ChangeListener(Vec<Pin<Box<OwnedNotified>>>);
+
+impl ChangeListener {
+    /// Listens for changes of these subclusters, or of all if none is named.
+    pub fn new(app: &App, names: &[String]) -> Self {
+        let store = &app.store;
+        let mut sources = vec![Box::pin(store.changed())];
+        let mut add = |name: &str| {
+            // The store tells when a subcluster that cannot be read can be read again.
+            if let Some(Ok(subcluster)) = store.get_if_open(name) {
+                sources.push(Box::pin(subcluster.changed()));
+            }
+        };
+        match names.is_empty() {
+            true => store.names().iter().for_each(|name| add(name.as_str())),
+            false => names.iter().for_each(|name| add(name)),
+        }
+        Self(sources)
+    }
+
+    /// Returns when something may have changed.
+    pub async fn changed(&mut self) {
+        poll_fn(|context| {
+            let mut polled = self.0.iter_mut().map(|source| source.as_mut().poll(context));
+            if polled.any(|polled| polled.is_ready()) { Poll::Ready(()) } else { Poll::Pending }
+        })
+        .await;
+    }
+}

@@ -1,0 +1,44 @@
+//! The server's use cases. The API and the console call the same functions.
+//!
+//! | module | use case |
+//! |---|---|
+//! | [`login`] | check a password, and slow down guessing |
+//! | [`push`] | receive, authorize, validate and commit a change |
+//! | [`approval`] | approve or reject a proposal |
+//! | [`rollouts`] | roll a revision out in waves |
+//! | [`subclusters`] | create, copy, delete or lock a subcluster |
+//! | [`saved_files`] | commit the files that nodes save |
+//! | [`join_token`], [`node_keys`] | register a node, or revoke its key |
+//! | [`node_identity`] | what a node with a key may do |
+//! | [`node_reports`], [`fleet`] | what nodes report, from all members |
+//! | [`members`] | which servers the cluster has |
+//! | `notifications` | notice events, and send webhooks and mail |
+//!
+//! Invariant: every change goes through the replicated log, and every change of a subcluster's files through
+//! [`push::Push`], so that no interface can skip a rule. Nothing here reads a request.
+
+#![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
+
+mod app;
+pub mod approval;
+mod caller;
+pub mod changes;
+mod error;
+pub mod fleet;
+pub mod join_token;
+pub mod limits;
+pub mod login;
+pub mod members;
+pub mod node_identity;
+pub mod node_keys;
+pub mod node_reports;
+mod notifications;
+pub mod push;
+pub mod rollouts;
+pub mod saved_files;
+mod shared_keys;
+pub mod subclusters;
+
+pub use self::app::{App, Pools, Quotas};
+pub use self::caller::Caller;
+pub use self::error::{Error, unreadable};

@@ -1,0 +1,121 @@
+//! Checking a password: in turn, and counted even if the request that brought it is given up.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use ecconfigd_accounts::Account;
+use ecconfigd_base::events;
+use ecconfigd_base::metrics::METRICS;
+use tokio::time::sleep;
+
+use super::attempts::LoginRefusal;
+use super::throttle::{Decision, FREE_FAILURES};
+use crate::app::App;
+
+/// A name and a password that a request brought.
+pub(crate) struct OfferedCredentials {
+    pub(crate) name: String,
+    pub(crate) password: String,
+    pub(crate) client: IpAddr,
+    /// Stands for name and password.
+    pub(crate) tag: [u8; 32],
+}
+
+impl OfferedCredentials {
+    /// The account that they belong to. A failure has been counted and logged when this returns,
+    /// and a right password is remembered.
+    ///
+    /// # Errors
+    /// Why the login is refused.
+    pub(crate) async fn check(&self, app: &Arc<App>) -> Result<Account, LoginRefusal> {
+        let Self { name, client, .. } = self;
+        let mut turn = app.logins.throttle.turn(*client).await?;
+        // The password may have been verified while this request waited for its turn.
+        let recalled = app.accounts.load().recall(name, &self.password);
+        match app.logins.throttle.decide(*client, name, recalled.is_some()) {
+            Decision::Check => {}
+            Decision::Refuse => return Err(LoginRefusal::TooMany),
+            Decision::Delay(delay) => {
+                drop(turn);
+                sleep(delay).await;
+                app.logins.throttle.delayed(*client);
+                turn = app.logins.throttle.turn(*client).await?;
+            }
+        }
+        let account = match recalled {
+            Some(account) => account,
+            None => self.verify(app).await?,
+        };
+        drop(turn);
+        app.logins.throttle.succeeded(*client, &account.name);
+        Ok(account)
+    }
+
+    async fn verify(&self, app: &Arc<App>) -> Result<Account, LoginRefusal> {
+        let (name, password, worker) = (self.name.clone(), self.password.clone(), app.clone());
+        let verified = app.pools.hashes.run(self.client, move || {
+            let accounts = worker.accounts.fresh();
+            // The password may have been verified while this check waited for its place.
+            if let Some(account) = accounts.recall(&name, &password) {
+                return Some(account);
+            }
+            let (account, is_md5) = accounts.verify(&name, &password)?;
+            if is_md5 {
+                rehash(&worker, &account, &password);
+            }
+            Some(account)
+        });
+        match verified.await {
+            Ok(Some(account)) => Ok(account),
+            Ok(None) => Err(refuse(app, &self.name, self.client, self.tag)),
+            Err(ecconfigd_http::Error::Busy) => Err(LoginRefusal::Busy),
+            Err(_) => Err(LoginRefusal::Failed),
+        }
+    }
+}
+
+/// Moves a password from the original's file, which has MD5 digests, to this server's.
+fn rehash(app: &App, account: &Account, password: &str) {
+    let name = &account.name;
+    match app.accounts.file.add(name, account.role, password) {
+        Ok(()) => tracing::info!(
+            account = name,
+            "the password of {name} is now kept as an argon2id hash; its line in svn-auth.htdigest stays, and has no effect any more",
+        ),
+        Err(error) => tracing::warn!(
+            account = name,
+            "the password of {name} stays an MD5 digest in svn-auth.htdigest: {error}",
+        ),
+    }
+}
+
+/// Counts a failed login and logs it.
+pub(crate) fn refuse(app: &App, name: &str, client: IpAddr, tag: [u8; 32]) -> LoginRefusal {
+    METRICS.auth_failures.inc();
+    let failures = app.logins.throttle.failed(client, tag);
+    let account = name.escape_default().to_string();
+    log_refused(&account, client, failures);
+    app.logins.note_refused(name, app.accounts.load().contains(name), client);
+    LoginRefusal::WrongPassword
+}
+
+/// The first failures are logged one by one, further ones ever more rarely, so that an attacker
+/// cannot fill the log.
+fn log_refused(account: &str, client: IpAddr, failures: u32) {
+    if failures <= FREE_FAILURES {
+        tracing::info!(
+            account,
+            %client,
+            failures,
+            "login of {account} from {client} refused: unknown name or wrong password",
+        );
+    } else if (failures - FREE_FAILURES).is_power_of_two() {
+        tracing::warn!(
+            message_id = events::LOGINS_REFUSED,
+            account,
+            %client,
+            failures,
+            "{failures} logins from {client} have been refused, the last one of {account}: its further ones are slowed down",
+        );
+    }
+}

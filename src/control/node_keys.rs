@@ -1,0 +1,93 @@
+//! Registering a node with the key that its connection proves, and revoking that key.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use ecconfigd_base::time::unix_now;
+use ecconfigd_momentum::is_node_name;
+use ecconfigd_replication::{ANY_KEY, NodeKey, NodeKeyChange};
+use ecconfigd_repository::SubclusterName;
+use ecconfigd_tls::KeyId;
+
+use crate::{App, Caller, Error};
+
+/// The node that a request is about, and what it says of it.
+#[derive(Debug, PartialEq, Eq)]
+pub struct NodeKeyRequest {
+    /// The host name, as it came.
+    pub node: String,
+    /// The subcluster that the key opens; the default one if none.
+    pub subcluster: Option<String>,
+    /// The id of the key whose place the new one takes, or [`ANY_KEY`].
+    pub replaces: Option<String>,
+}
+
+impl NodeKeyRequest {
+    pub(crate) fn registration(
+        &self,
+        key: Option<&str>,
+        by: &str,
+        token: Option<String>,
+    ) -> Result<NodeKeyChange, Error> {
+        let Self { node, subcluster, replaces } = self;
+        if !is_node_name(node) {
+            return Err(Error::BadRequest("this is no name of a node".into()));
+        }
+        if subcluster.as_ref().is_some_and(|name| SubclusterName::new(name).is_none()) {
+            return Err(Error::BadRequest("this is no name of a subcluster".into()));
+        }
+        let is_key = |id: &String| id == ANY_KEY || id.parse::<KeyId>().is_ok();
+        if replaces.as_ref().is_some_and(|id| !is_key(id)) {
+            return Err(Error::BadRequest("replaces= takes the id of a key, or any".into()));
+        }
+        let key = key.ok_or_else(|| {
+            Error::BadRequest("a node is registered by itself, with eccfg register: the connection must prove its key".into())
+        })?;
+        let of = NodeKey {
+            node: node.to_ascii_lowercase(),
+            subcluster: subcluster.clone(),
+            by: by.to_owned(),
+            when: unix_now(),
+            revoked: None,
+        };
+        let replaces = replaces.clone();
+        Ok(NodeKeyChange::Register { key: key.to_string(), of, replaces, token })
+    }
+}
+
+/// Registers a node on the authority of an administrator. `key` is the one that the connection has proved.
+///
+/// # Errors
+/// [`Error::BadRequest`] for malformed names or without a key, and if the change could not be committed.
+pub async fn register(
+    app: &Arc<App>,
+    wanted: &NodeKeyRequest,
+    key: Option<&str>,
+    caller: &Caller,
+) -> Result<(), Error> {
+    run(app, caller.client, wanted.registration(key, &caller.account.name, None)?).await?;
+    app.log.audit(caller.audit_record(format!("registered the node {}", wanted.node)));
+    Ok(())
+}
+
+/// Ends the key of a node, if it has one. Returns whether it had.
+///
+/// # Errors
+/// If the change could not be committed.
+pub async fn revoke(app: &Arc<App>, node: &str, caller: &Caller) -> Result<bool, Error> {
+    let node = node.to_ascii_lowercase();
+    let has_key = app.log.has_node_key(&node);
+    if has_key {
+        run(app, caller.client, NodeKeyChange::Revoke { node, when: unix_now() }).await?;
+    }
+    Ok(has_key)
+}
+
+pub(crate) async fn run(
+    app: &Arc<App>,
+    client: IpAddr,
+    change: NodeKeyChange,
+) -> Result<(), Error> {
+    let worker = app.clone();
+    Ok(app.pools.pushes.run(client, move || worker.log.change_node_keys(change)).await??)
+}

@@ -1,0 +1,392 @@
+//! One push, from its bytes to its report: received into a quarantine, judged, proposed.
+
+mod log;
+mod options;
+mod prepared;
+mod rebase;
+mod report;
+
+use std::io::BufRead;
+
+use ecconfigd_accounts::Role;
+use ecconfigd_base::metrics::METRICS;
+use ecconfigd_git::protocol::{PushRequest, RefCommand, Reporting, report};
+use ecconfigd_repository::{
+    self as repository, Applied, BOOT, ChangeSource, Judgement, Operation, Origin, OthersRevisions,
+    PackLimits, PushRights, Pusher, Quarantine, ReceiveOptions, RefTransaction, RefUpdate,
+    Subcluster, SubclusterChange, Verdict, judge,
+};
+
+use self::report::{CommandOutcome, of_others, result};
+use crate::app::App;
+use crate::caller::Caller;
+use crate::error::Error;
+use crate::rollouts;
+
+pub use self::options::PushOptions;
+pub use self::rebase::CommitQueues;
+
+/// git's own phrase, which its client turns into advice for the person (`push_update_ref_status` in
+/// its transport-helper.c).
+const FETCH_FIRST: &str = "fetch first";
+/// git's own phrase for a command that failed because others did (`execute_commands_atomic` in its
+/// receive-pack.c).
+const ATOMIC_FAILURE: &str = "atomic push failure";
+
+/// Maximum number of references that change together unless the client asks for it: each takes an open file.
+const MAX_TOGETHER: usize = 64;
+
+/// A push to a subcluster.
+pub struct Push<'a> {
+    /// The server that receives it.
+    pub app: &'a App,
+    /// Whose references it changes.
+    pub subcluster: &'a Subcluster,
+    /// Whose rights apply, and whom the log names.
+    pub caller: &'a Caller,
+}
+
+/// What a push brings beside the values of references.
+#[derive(Clone, Copy)]
+struct Pushed<'a> {
+    quarantine: Option<&'a Quarantine>,
+    of_others: Option<&'a OthersRevisions>,
+    forced: Option<&'a str>,
+    options: &'a PushOptions,
+}
+
+impl<'a> Pushed<'a> {
+    fn new(
+        quarantine: Option<&'a Quarantine>,
+        judgement: &'a Judgement,
+        options: &'a PushOptions,
+    ) -> Self {
+        let (of_others, forced) = (of_others(&judgement.verdicts), judgement.forced.as_deref());
+        Self { quarantine, of_others, forced, options }
+    }
+}
+
+impl Push<'_> {
+    /// Does the push, and returns the report for the client. `used_quarantine` is set to the
+    /// quarantine whose pack has been taken in, for the caller to remove: only directories are left
+    /// of it. The quarantine of a refused push is removed here. Ends early when the client does not
+    /// wait any more (`is_wanted`), unless the change has been proposed. Calls `only_waits` when a small
+    /// push has nothing left to do but to wait for the log. Blocks.
+    ///
+    /// # Errors
+    /// If the request is malformed, or the client has gone away. Whatever is wrong with the push
+    /// itself is in the report.
+    pub fn run(
+        &self,
+        input: impl BufRead,
+        may_rebase: bool,
+        is_wanted: &dyn Fn() -> bool,
+        only_waits: impl FnOnce(),
+        used_quarantine: &mut Option<Quarantine>,
+    ) -> Result<Vec<u8>, Error> {
+        let (request, pack) = PushRequest::parse(input)?;
+        if request.commands.is_empty() {
+            return Ok(Vec::new());
+        }
+        if let Err(error) = request.check_count() {
+            return Ok(self.unpack_failed(&request, error.into()));
+        }
+        if let Err(error) = self.subcluster.check_not_in_conflict() {
+            return Ok(self.refuse(&request, &error.to_string()));
+        }
+        let options = match PushOptions::read(&request.options) {
+            Ok(options) => options,
+            Err(missing) => return Ok(self.refuse(&request, &missing)),
+        };
+        let intake = ReceiveOptions { limits: self.allowance(), should_continue: is_wanted };
+        let quarantine = match request.brings_pack() {
+            false => None,
+            true => match Quarantine::receive(self.subcluster, pack, &intake) {
+                Ok(quarantine) => Some(quarantine),
+                Err(repository::Error::Cancelled) => return Err(Error::ClientGone),
+                Err(error) => return Ok(self.unpack_failed(&request, error.into())),
+            },
+        };
+        if let Some(quarantine) = quarantine.iter().find(|q| !self.app.log.keeps(q)) {
+            quarantine.start_sync();
+        }
+        let keyed = self.nodes_with_keys();
+        let force_invalid = options.force_invalid.as_deref();
+        let pusher = Pusher { force_invalid, ..self.pusher(&keyed) };
+        let mut judgement =
+            match self.judge(quarantine.as_ref(), &request.commands, pusher, is_wanted) {
+                // The settings are in another repository, and git would hide a status.
+                Err(error @ repository::Error::Unreadable { .. }) => {
+                    return Ok(self.refuse(&request, &Error::from(error).public()));
+                }
+                judgement => judgement?,
+            };
+        judgement.findings.text.push_str(&options.unknown.concat());
+        let may_rebase = may_rebase && matches!(judgement.verdicts[..], [Verdict::Allowed { .. }]);
+        let rebase =
+            || self.rebase(&request, quarantine.as_ref().filter(|_| may_rebase)?, pusher, &options);
+        if let Some(report) = rebase() {
+            return Ok(report);
+        }
+        if !may_rebase
+            && request.commands.len() == 1
+            && quarantine.iter().all(|q| self.app.log.keeps(q))
+        {
+            only_waits();
+        }
+        let outcomes = self.decide(&request, &judgement, quarantine.as_ref(), &options);
+        // Another member's commit has come first.
+        if matches!(&outcomes[..], [Err(why)] if why == FETCH_FIRST)
+            && let Some(report) = rebase()
+        {
+            return Ok(report);
+        }
+        if outcomes.iter().any(Result::is_ok) {
+            *used_quarantine = quarantine;
+        }
+        Ok(self.report_of(&request, &judgement, outcomes))
+    }
+
+    /// Refuses all commands before the pack is looked at.
+    fn refuse(&self, request: &PushRequest, reason: &str) -> Vec<u8> {
+        let refused = |_: &RefCommand| Verdict::Refused(reason.to_owned());
+        let verdicts = request.commands.iter().map(refused).collect();
+        let judgement = Judgement { verdicts, ..Judgement::default() };
+        self.report_of(
+            request,
+            &judgement,
+            self.decide(request, &judgement, None, &PushOptions::default()),
+        )
+    }
+
+    fn judge(
+        &self,
+        quarantine: Option<&Quarantine>,
+        commands: &[RefCommand],
+        pusher: Pusher<'_>,
+        is_wanted: &dyn Fn() -> bool,
+    ) -> Result<Judgement, repository::Error> {
+        let judgement =
+            judge(&self.app.store, self.subcluster, quarantine, commands, pusher, is_wanted)?;
+        for verdict in &judgement.verdicts {
+            match verdict {
+                Verdict::Refused(why) if *why == judgement.findings.summary => {
+                    METRICS.refusals.count("invalid")
+                }
+                Verdict::Refused(_) => METRICS.refusals.count("policy"),
+                Verdict::Allowed { .. } => {}
+            }
+        }
+        Ok(judgement)
+    }
+
+    /// Returns a report that tells why the push could not be received: git takes a status for a
+    /// broken connection and prints "Everything up-to-date". Blocks.
+    ///
+    /// # Errors
+    /// The same failure if the client wants no report.
+    pub fn fail(&self, input: impl BufRead, failure: Error) -> Result<Vec<u8>, Error> {
+        match PushRequest::parse(input) {
+            Ok((request, _)) if request.reporting == Reporting::Status => {
+                Ok(self.unpack_failed(&request, failure))
+            }
+            _ => Err(failure),
+        }
+    }
+
+    /// The nodes whose files this caller may not write, as they have keys. Sorted. Administrators may write all files,
+    /// and a node with a key its own alone.
+    fn nodes_with_keys(&self) -> Vec<String> {
+        if self.caller.is_administrator() || self.caller.node.is_some() {
+            return Vec::new();
+        }
+        let keys = self.app.log.node_keys();
+        let mut nodes: Vec<String> = keys.into_iter().map(|(_, key)| key.node).collect();
+        nodes.sort_unstable();
+        nodes
+    }
+
+    fn pusher<'a>(&'a self, keyed: &'a [String]) -> Pusher<'a> {
+        let rights = match (self.caller.role(), &self.caller.node) {
+            (Role::Administrator, _) => PushRights::All,
+            (_, Some(node)) => PushRights::RunningOf(&node.name),
+            _ => PushRights::RunningExcept(keyed),
+        };
+        Pusher {
+            account: &self.caller.account.name,
+            rights,
+            force_invalid: None,
+            source: ChangeSource::Push,
+        }
+    }
+
+    fn allowance(&self) -> PackLimits {
+        match self.caller.role() {
+            Role::Administrator => PackLimits::ADMINISTRATOR,
+            Role::Service | Role::Reader => PackLimits::NODE,
+        }
+    }
+
+    fn unpack_failed(&self, request: &PushRequest, error: Error) -> Vec<u8> {
+        self.log_failure(&error);
+        let results: Vec<_> = request
+            .commands
+            .iter()
+            .map(|command| result(command, Some("unpacker error".into())))
+            .collect();
+        report(request, Err(&error.public()), &results, "")
+    }
+
+    fn decide(
+        &self,
+        request: &PushRequest,
+        judgement: &Judgement,
+        quarantine: Option<&Quarantine>,
+        options: &PushOptions,
+    ) -> Vec<CommandOutcome> {
+        let verdicts = &judgement.verdicts;
+        let judged = request.commands.iter().zip(verdicts);
+        let allowed = judged.filter(|(_, verdict)| matches!(verdict, Verdict::Allowed { .. }));
+        let allowed: Vec<RefCommand> = allowed.map(|(command, _)| command.clone()).collect();
+        let pushed = Pushed::new(quarantine, judgement, options);
+        let changed = match request.atomic {
+            false => self.change_each(&allowed, pushed),
+            true if allowed.len() < verdicts.len() => {
+                vec![Err(ATOMIC_FAILURE.into()); allowed.len()]
+            }
+            true => vec![self.outcome(self.propose(&allowed, pushed)); allowed.len()],
+        };
+        let outcomes = self.outcomes(request, verdicts, changed);
+        self.log_findings(&request.commands, judgement, &outcomes);
+        outcomes
+    }
+
+    /// Changes references that do not depend on each other: many with one entry of the log and, if one of
+    /// them is in the way of the others, each half of them by itself.
+    fn change_each(&self, commands: &[RefCommand], pushed: Pushed<'_>) -> Vec<CommandOutcome> {
+        use repository::Error::{BadRef, Locked, Stale};
+        let halves = || {
+            let (first, second) = commands.split_at(commands.len() / 2);
+            [self.change_each(first, pushed), self.change_each(second, pushed)].concat()
+        };
+        match commands.len() {
+            0 => Vec::new(),
+            1..=MAX_TOGETHER => match self.propose(commands, pushed) {
+                Err(Stale { .. } | BadRef(_) | Locked(_)) if commands.len() > 1 => halves(),
+                result => vec![self.outcome(result); commands.len()],
+            },
+            _ => halves(),
+        }
+    }
+
+    /// The outcome of each command, which is logged. `changed` are the outcomes of those that are allowed.
+    fn outcomes(
+        &self,
+        request: &PushRequest,
+        verdicts: &[Verdict],
+        changed: Vec<CommandOutcome>,
+    ) -> Vec<CommandOutcome> {
+        let (judged, mut changed) = (request.commands.iter().zip(verdicts), changed.into_iter());
+        judged
+            .map(|(command, verdict)| {
+                let outcome = match verdict {
+                    Verdict::Allowed { .. } => changed.next().expect("each allowed one has one"),
+                    Verdict::Refused(reason) => Err(reason.clone()),
+                };
+                self.log(command, verdict, &outcome);
+                outcome
+            })
+            .collect()
+    }
+
+    /// Changes the references of all commands together.
+    fn propose(
+        &self,
+        commands: &[RefCommand],
+        pushed: Pushed<'_>,
+    ) -> Result<Applied, repository::Error> {
+        let boot = commands.iter().find(|command| command.name == BOOT);
+        if let Some(boot) = boot {
+            let request = pushed.options.plan.as_ref();
+            rollouts::hold_nodes(self.app, self.subcluster, boot, request, &self.caller.author())?;
+        }
+        let applied = self.app.log.propose(&self.entry(commands, pushed), pushed.quarantine)?;
+        if applied.renumbered > 0 {
+            self.warn_renumbered(applied.renumbered);
+        }
+        if let Some(boot) = boot {
+            self.deviate_from_waves(boot, pushed.options);
+        }
+        Ok(applied)
+    }
+
+    /// Skips the waves of a new revision if that is asked for, and records who has deviated from the settings.
+    fn deviate_from_waves(&self, boot: &RefCommand, options: &PushOptions) {
+        let Self { app, subcluster, caller } = *self;
+        let name = subcluster.name();
+        let record = |what| app.log.audit(caller.audit_record(what));
+        if options.plan.is_some() {
+            record(format!("gave a revision of {name} waves of its own"));
+        }
+        if options.now {
+            match rollouts::skip_waves(app, subcluster, boot.new, &caller.author()) {
+                Ok(()) => record(format!("let all nodes of {name} have a revision at once")),
+                // The revision is committed, and the client must be told so.
+                Err(error) => tracing::error!(
+                    subcluster = %name,
+                    "the waves of the new revision of {name} could not be skipped; eccfg rollout promote does that: {error}",
+                ),
+            }
+        }
+    }
+
+    /// The outcome that the client is told.
+    fn outcome(&self, result: Result<Applied, repository::Error>) -> CommandOutcome {
+        match result {
+            Ok(applied) => Ok(applied),
+            Err(repository::Error::Stale { .. }) => {
+                METRICS.refusals.count("stale");
+                Err(FETCH_FIRST.into())
+            }
+            Err(error) => {
+                let error = Error::from(error);
+                self.log_failure(&error);
+                Err(error.public())
+            }
+        }
+    }
+
+    fn entry(&self, commands: &[RefCommand], pushed: Pushed<'_>) -> SubclusterChange {
+        let update = |command: &RefCommand| RefUpdate {
+            name: command.name.clone(),
+            old: command.old,
+            new: command.new,
+        };
+        let moves_boot = commands.iter().any(|command| command.name == BOOT);
+        let of_others = pushed.of_others.filter(|_| moves_boot);
+        let (snapshot, account) = (self.subcluster.snapshot(), &self.caller.account.name);
+        let records: Vec<RefCommand> =
+            commands.iter().flat_map(|it| snapshot.proposal_records(it, account)).collect();
+        let change = RefTransaction {
+            updates: commands.iter().chain(&records).map(update).collect(),
+            pack: pushed.quarantine.and_then(Quarantine::pack).map(str::to_owned),
+            origin: of_others.map(|revisions| Origin::Pushed(revisions.commits.clone())),
+            forced: pushed.forced.filter(|_| moves_boot).map(str::to_owned),
+            rollouts: None,
+        };
+        SubclusterChange {
+            subcluster: self.subcluster.name().to_string(),
+            change: Operation::Move(change),
+            author: self.caller.author(),
+        }
+    }
+
+    fn report_of(
+        &self,
+        request: &PushRequest,
+        judgement: &Judgement,
+        outcomes: Vec<CommandOutcome>,
+    ) -> Vec<u8> {
+        self::report::report_of(request, &self.caller.account.name, judgement, outcomes)
+    }
+}

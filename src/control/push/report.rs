@@ -1,0 +1,73 @@
+//! The report on a push, with the message that the person sees behind `remote:`.
+
+use ecconfigd_git::protocol::{FORCE_INVALID, PushRequest, RefCommand, RefResult, report};
+use ecconfigd_repository::{Applied, BOOT, Judgement, OthersRevisions, Verdict};
+
+/// How many authors the message names.
+const MAX_AUTHORS: usize = 5;
+
+/// The outcome of a command: done, or why not.
+pub(crate) type CommandOutcome = Result<Applied, String>;
+
+/// The report for the client of this account.
+pub(crate) fn report_of(
+    request: &PushRequest,
+    account: &str,
+    judgement: &Judgement,
+    outcomes: Vec<CommandOutcome>,
+) -> Vec<u8> {
+    let committed = committed(request, account, of_others(&judgement.verdicts), &outcomes);
+    let message = findings_text(judgement) + &committed;
+    let finished = request.commands.iter().zip(outcomes);
+    let results: Vec<_> =
+        finished.map(|(command, outcome)| result(command, outcome.err())).collect();
+    report(request, Ok(()), &results, &message)
+}
+
+/// What the original said of a new revision. A second line names the authors, if the account has pushed
+/// revisions of others.
+fn committed(
+    request: &PushRequest,
+    account: &str,
+    of_others: Option<&OthersRevisions>,
+    outcomes: &[CommandOutcome],
+) -> String {
+    let mut finished = request.commands.iter().zip(outcomes);
+    let boot = finished.find(|(command, _)| command.name == BOOT);
+    let Some((_, Ok(Applied { head: Some(head), .. }))) = boot else { return String::new() };
+    let committed = format!("Committed revision {}.\n", head.revision);
+    let Some(OthersRevisions { authors, .. }) = of_others else { return committed };
+    let label = if authors.len() == 1 { "Author" } else { "Authors" };
+    let named: Vec<&str> = authors.iter().take(MAX_AUTHORS).map(String::as_str).collect();
+    let more = match authors.len() - named.len() {
+        0 => String::new(),
+        more => format!(" and {more} more"),
+    };
+    format!("{committed}{label}: {}{more} (by {account})\n", named.join(", "))
+}
+
+/// The revisions of a push that name another author than the account, if there are any.
+pub(crate) fn of_others(verdicts: &[Verdict]) -> Option<&OthersRevisions> {
+    verdicts.iter().find_map(|verdict| match verdict {
+        Verdict::Allowed { of_others, .. } if !of_others.commits.is_empty() => Some(of_others),
+        _ => None,
+    })
+}
+
+/// The line of a command in the report.
+pub(crate) fn result(command: &RefCommand, refused: Option<String>) -> RefResult {
+    RefResult { name: command.name.clone(), refused }
+}
+
+/// The text for the person who pushes: each mistake, and what becomes of them.
+fn findings_text(Judgement { findings, forced, .. }: &Judgement) -> String {
+    let end = match forced {
+        Some(reason) => format!("This goes live all the same: {reason}\n"),
+        None if findings.has_errors => format!(
+            "Nothing was changed. If this must go live all the same:\n\
+             git push -o {FORCE_INVALID}=REASON, or eccfg commit --{FORCE_INVALID} REASON\n"
+        ),
+        None => String::new(),
+    };
+    format!("{}{end}", findings.text)
+}

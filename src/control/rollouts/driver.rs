@@ -1,0 +1,149 @@
+//! The leader brings revisions to the nodes, wave by wave, and stops those that fail.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ecconfigd_fleet::rollout::{
+    NodeState, Order, Rollout, RolloutState, Rollouts, Step, decide, over,
+};
+use ecconfigd_repository::{Author, Error, Subcluster};
+use tokio::task;
+use tokio::time::sleep;
+
+use super::journal::tell;
+use super::orders::{newest, propose, rollouts_of};
+use super::progress::{count_nodes, has_registered_node, node_state, trusted_reports};
+use super::watched::Watched;
+use crate::app::App;
+use crate::changes::ChangeListener;
+use crate::node_reports::ReceivedReport;
+
+/// How often the nodes are looked at while a revision is on its way.
+const ACTIVE_INTERVAL: Duration = Duration::from_millis(500);
+/// How often it is looked whether this server leads, and whether a policy has gone.
+const IDLE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Drives the rollouts of all subclusters whenever this server leads, for as long as the process runs.
+pub(crate) async fn drive(app: Arc<App>) {
+    let mut seen: HashMap<String, Watched> = HashMap::new();
+    loop {
+        // Listens before it looks, so that no change between the two is missed.
+        let mut changes = ChangeListener::new(&app, &[]);
+        let mut is_active = false;
+        match app.log.is_leader() {
+            true => {
+                for name in app.store.names() {
+                    if let Some(Ok(subcluster)) = app.store.get_if_open(name.as_str()) {
+                        is_active |= drive_one(&app, &subcluster, &mut seen).await;
+                    }
+                }
+            }
+            false => seen.clear(),
+        }
+        tokio::select! {
+            () = changes.changed() => {}
+            () = sleep(if is_active { ACTIVE_INTERVAL } else { IDLE_INTERVAL }) => {}
+        }
+    }
+}
+
+/// Does what is next for one subcluster. Returns whether nodes have to be looked at soon again.
+async fn drive_one(
+    app: &Arc<App>,
+    subcluster: &Arc<Subcluster>,
+    seen: &mut HashMap<String, Watched>,
+) -> bool {
+    let snapshot = subcluster.snapshot();
+    let rollouts = rollouts_of(&snapshot);
+    let has_new_revision = rollouts.newest() != newest(&snapshot);
+    if rollouts.newest().is_none()
+        || rollouts.current().is_some() && !has_new_revision && !is_running(&rollouts)
+    {
+        return false;
+    }
+    let next = match rollouts.current() {
+        Some(rollout) if !has_new_revision => {
+            let reports = app.nodes.collect().await;
+            let nodes = trusted_reports(app, &reports, &rollouts);
+            next_order(subcluster, rollout, &nodes, seen).and_then(|order| rollouts.after(order))
+        }
+        _ => with_new_revision(app, subcluster, &rollouts).await.unwrap_or_else(|error| {
+            tracing::warn!(subcluster = %subcluster.name(), "nodes wait for a new revision: {error}");
+            None
+        }),
+    };
+    let Some(next) = next else { return is_running(&rollouts) };
+    let (worker, changed) = (app.clone(), subcluster.clone());
+    let proposed = next.clone();
+    let author = Author::of_server();
+    let done = task::spawn_blocking(move || propose(&worker, &changed, proposed, author)).await;
+    match done {
+        Ok(Ok(true)) => tell(subcluster, &rollouts, &next),
+        Ok(Ok(false)) | Err(_) => {}
+        Ok(Err(error)) => {
+            tracing::warn!(subcluster = %subcluster.name(), "a rollout could not go on and is tried again: {error}");
+        }
+    }
+    true
+}
+
+/// The state with a revision that it does not know yet. None if there is none, and the policy is what it was.
+async fn with_new_revision(
+    app: &Arc<App>,
+    subcluster: &Arc<Subcluster>,
+    rollouts: &Rollouts,
+) -> Result<Option<Rollouts>, Error> {
+    let (worker, name) = (app.clone(), subcluster.name().to_string());
+    let plan = task::spawn_blocking(move || worker.store.rollout_plan(&name)).await;
+    let plan = plan.map_err(|error| Error::Io(std::io::Error::other(error)))??;
+    let Some(newest) = newest(&subcluster.snapshot()) else { return Ok(None) };
+    let is_new = rollouts.newest() != Some(newest);
+    let is_frozen = plan.as_ref().is_some_and(|plan| plan.is_frozen);
+    let requested = rollouts.requested_for(newest.commit).filter(|_| is_new);
+    Ok(match requested.cloned().or(plan) {
+        None => rollouts.without_waves(newest),
+        Some(plan) if is_new && !is_frozen => {
+            let reports = app.nodes.collect().await;
+            let fleet = count_nodes(&trusted_reports(app, &reports, rollouts), subcluster);
+            // After a loss of power no report may be left, and the nodes are there all the same.
+            let fleet = fleet.max(has_registered_node(app, subcluster, rollouts).into());
+            rollouts.after(Order::Begin(newest, plan, fleet as u32))
+        }
+        _ => None,
+    })
+}
+
+fn is_running(rollouts: &Rollouts) -> bool {
+    rollouts.current().is_some_and(|rollout| rollout.state == RolloutState::Running)
+}
+
+fn next_order(
+    subcluster: &Subcluster,
+    rollout: &Rollout,
+    reports: &[&ReceivedReport],
+    seen: &mut HashMap<String, Watched>,
+) -> Option<Order> {
+    let name = subcluster.name().to_string();
+    let watched = seen.entry(name.clone()).or_insert_with(|| Watched::new(rollout));
+    if !watched.is_of(rollout) {
+        *watched = Watched::new(rollout);
+    }
+    let nodes: Vec<NodeState> =
+        reports.iter().filter_map(|report| node_state(report, &name, rollout, watched)).collect();
+    let is_complete = watched.is_complete(count_nodes(reports, subcluster), rollout.fleet);
+    let step = decide(rollout, &nodes);
+    if step != Step::Watch {
+        watched.is_unsettled();
+    }
+    match step {
+        Step::Do(order @ Order::Stop(_)) => Some(order),
+        // Nodes that have failed may have told only a server that is away.
+        _ if !is_complete => None,
+        Step::Do(order) => Some(order),
+        Step::Watch if watched.has_settled(Duration::from_secs(rollout.plan.bake.into())) => {
+            Some(over(rollout))
+        }
+        Step::Watch | Step::Wait => None,
+    }
+}

@@ -1,0 +1,177 @@
+//! Changes of the replicated state of rollouts.
+
+use std::sync::Arc;
+
+use ecconfigd_fleet::rollout::{Order, PlanRequest, RequestedPlan, Rollouts, Target};
+use ecconfigd_git::protocol::{Id, RefCommand};
+use ecconfigd_repository::{
+    Author, Error, Operation, RefTransaction, Snapshot, Subcluster, SubclusterChange,
+};
+use ecconfigd_validation::requested_plan;
+
+use crate::Caller;
+use crate::app::App;
+
+/// Has all nodes keep what they have when the live configuration is about to move, if revisions go out in waves. The
+/// leader then decides who gets the new one. Blocks.
+///
+/// # Errors
+/// If the settings cannot be read, the request does not fit them, or the state could not be changed.
+pub(crate) fn hold_nodes(
+    app: &App,
+    subcluster: &Subcluster,
+    boot: &RefCommand,
+    request: Option<&PlanRequest>,
+    author: &Author,
+) -> Result<(), Error> {
+    let name = subcluster.name().as_str();
+    let request = match request {
+        Some(request) => {
+            let plan =
+                requested_plan(&app.store.settings()?, name, request).map_err(Error::BadRef)?;
+            Some(RequestedPlan { after: boot.old, commit: boot.new, plan })
+        }
+        None if app.store.rollout_plan(name)?.is_none() => return Ok(()),
+        None => None,
+    };
+    change(app, subcluster, author, |rollouts, newest| {
+        rollouts.before_push(newest?, request.clone())
+    })
+}
+
+/// Has all nodes run this commit, whatever was planned, unless somebody has committed upon it meanwhile. Blocks.
+///
+/// # Errors
+/// If the state could not be changed.
+pub(crate) fn skip_waves(
+    app: &App,
+    subcluster: &Subcluster,
+    commit: Id,
+    author: &Author,
+) -> Result<(), Error> {
+    change(app, subcluster, author, |rollouts, newest| {
+        let known = rollouts.newest().filter(|_| newest.is_some_and(|it| it.commit == commit))?;
+        (Some(known) != newest || rollouts.current().is_some()).then(|| rollouts.all_at(newest))
+    })
+}
+
+/// Ends that administrators hold a node, in all subclusters. Blocks.
+///
+/// # Errors
+/// If the state could not be changed.
+pub fn unhold(app: &App, node: &str, author: &Author) -> Result<(), Error> {
+    for name in app.store.names() {
+        let Some(Ok(subcluster)) = app.store.get_if_open(name.as_str()) else { continue };
+        change(app, &subcluster, author, |rollouts, _| {
+            rollouts.after(Order::Unhold(node.to_owned()))
+        })?;
+    }
+    Ok(())
+}
+
+/// Proposes what `next` makes of the state and the newest revision, if anything. If the leader has just decided
+/// something, that counts first. Blocks.
+fn change(
+    app: &App,
+    subcluster: &Subcluster,
+    author: &Author,
+    next: impl Fn(&Rollouts, Option<Target>) -> Option<Rollouts>,
+) -> Result<(), Error> {
+    loop {
+        let snapshot = subcluster.snapshot();
+        let Some(next) = next(&rollouts_of(&snapshot), newest(&snapshot)) else { return Ok(()) };
+        if propose(app, subcluster, next, author.clone())? {
+            return Ok(());
+        }
+    }
+}
+
+/// Proposes a new state. Returns false, with nothing changed, if it was made of an older one than there is. Blocks.
+///
+/// # Errors
+/// If it could not be committed.
+pub(crate) fn propose(
+    app: &App,
+    subcluster: &Subcluster,
+    next: Rollouts,
+    author: Author,
+) -> Result<bool, Error> {
+    let change = RefTransaction { rollouts: Some(next), ..RefTransaction::default() };
+    let entry = SubclusterChange {
+        subcluster: subcluster.name().to_string(),
+        change: Operation::Move(change),
+        author,
+    };
+    match app.log.propose(&entry, None) {
+        Ok(_) => Ok(true),
+        Err(Error::Stale { .. }) => Ok(false),
+        Err(error) => Err(error),
+    }
+}
+
+/// The state that a snapshot has.
+pub(super) fn rollouts_of(snapshot: &Snapshot) -> Rollouts {
+    snapshot.overrides.rollouts.clone().unwrap_or_default()
+}
+
+/// The newest revision of the live configuration.
+pub(super) fn newest(snapshot: &Snapshot) -> Option<Target> {
+    snapshot.head.map(|head| Target { commit: head.commit, revision: head.revision })
+}
+
+/// How often an order is given again because the leader has just decided something.
+const MAX_ATTEMPTS: usize = 10;
+
+/// Gives the order of an administrator, and records it with the verb `what`. Blocks.
+///
+/// # Errors
+/// If it makes no sense now, or could not be committed.
+pub fn give_order(
+    (app, caller): (&App, &Caller),
+    subcluster: &Subcluster,
+    what: &str,
+    order: &Order,
+) -> Result<(), crate::Error> {
+    let name = subcluster.name();
+    for _ in 0..MAX_ATTEMPTS {
+        let rollouts = subcluster.snapshot().overrides.rollouts.clone().unwrap_or_default();
+        let Some(next) = rollouts.after(order.clone()) else {
+            return Err(crate::Error::BadRequest(format!(
+                "this makes no sense for {name} now: eccfg rollout tells how its rollout is, and eccfg nodes which nodes are held"
+            )));
+        };
+        if propose(app, subcluster, next, caller.author())? {
+            app.log.audit(caller.audit_record(format!("{what} the rollout of {name}")));
+            return Ok(());
+        }
+    }
+    Err(crate::Error::Busy)
+}
+
+/// The revision that a node has, as far as it has told.
+///
+/// # Errors
+/// [`Error::BadRequest`](crate::Error::BadRequest) if no machine with this name has reported one, or several disagree.
+pub async fn present_revision(
+    app: &Arc<App>,
+    subcluster: &Subcluster,
+    node: &str,
+) -> Result<Target, crate::Error> {
+    let all = app.nodes.collect().await;
+    let mut commits = all.reports.iter().filter_map(|received| {
+        let is_meant = received.report.node.eq_ignore_ascii_case(node);
+        let mut parts = received.report.parts.iter().filter(|_| is_meant);
+        parts.find(|part| part.subcluster == subcluster.name().as_str())?.commit
+    });
+    let (commit, node) = (commits.next(), node.escape_debug());
+    if commits.any(|other| Some(other) != commit) {
+        return Err(crate::Error::BadRequest(format!(
+            "several machines say that they are {node}, with different revisions: eccfg nodes tells from where"
+        )));
+    }
+    let revision = |commit| Some(Target { commit, revision: subcluster.revision_of(commit)? });
+    commit.and_then(revision).ok_or_else(|| {
+        let name = subcluster.name();
+        crate::Error::BadRequest(format!("no node {node} has told which revision of {name} it has"))
+    })
+}

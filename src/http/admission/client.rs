@@ -1,0 +1,200 @@
+//! One connection's client, as the code that gives out places for connections sees it.
+
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, LazyLock, OnceLock};
+use std::time::{Duration, Instant};
+
+use ecconfigd_tls::KeyId;
+use hyper::Request;
+use tokio::sync::Notify;
+
+use crate::Error;
+use crate::connection::read_ahead::ReadAhead;
+use crate::limits::MAX_UNAUTHENTICATED_HEADS;
+use crate::request_body::head_bytes;
+
+/// The time that others are counted from, as they must fit into an atomic number.
+static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);
+
+/// A client that is connected.
+pub struct ConnectedClient {
+    /// Its IPv4 address, or the /64 of its IPv6 address.
+    network: IpAddr,
+    /// The id of the key that it has proved to have, if it is a node with one.
+    key: OnceLock<Arc<str>>,
+    is_authenticated: AtomicBool,
+    /// In milliseconds since [`EPOCH`].
+    last_active: AtomicU64,
+    /// Bytes of the request heads that wait for their password to be checked.
+    waiting_heads: AtomicUsize,
+    read_ahead: Arc<ReadAhead>,
+    is_evicted: AtomicBool,
+    evicted: Notify,
+}
+
+impl ConnectedClient {
+    pub(crate) fn new(network: IpAddr) -> Arc<Self> {
+        let client = Self {
+            network,
+            key: OnceLock::new(),
+            is_authenticated: AtomicBool::new(false),
+            last_active: AtomicU64::new(0),
+            waiting_heads: AtomicUsize::new(0),
+            read_ahead: Arc::default(),
+            is_evicted: AtomicBool::new(false),
+            evicted: Notify::new(),
+        };
+        client.is_active();
+        Arc::new(client)
+    }
+
+    pub(crate) fn network(&self) -> IpAddr {
+        self.network
+    }
+
+    /// Notes that the client has proved to have this key.
+    pub(crate) fn has_key(&self, key: &KeyId) {
+        let _ = self.key.set(key.to_string().into());
+    }
+
+    /// The id of the key that the client has proved to have.
+    pub fn key(&self) -> Option<&Arc<str>> {
+        self.key.get()
+    }
+
+    /// What the server has read from it ahead of time.
+    pub(crate) fn read_ahead(&self) -> &Arc<ReadAhead> {
+        &self.read_ahead
+    }
+
+    /// Notes that a password of this client has been accepted. Returns whether it is the first.
+    /// Costs next to nothing otherwise.
+    pub(crate) fn authenticate(&self) -> bool {
+        let is_first = !self.is_authenticated.load(Ordering::Relaxed)
+            && !self.is_authenticated.swap(true, Ordering::Relaxed);
+        if is_first {
+            self.read_ahead.lift_limit();
+        }
+        is_first
+    }
+
+    pub(crate) fn is_authenticated(&self) -> bool {
+        self.is_authenticated.load(Ordering::Relaxed)
+    }
+
+    /// Notes that the client has sent something. Only that of unauthenticated clients matters.
+    pub fn is_active(&self) {
+        if !self.is_authenticated.load(Ordering::Relaxed) {
+            self.was_active(Instant::now());
+        }
+    }
+
+    pub(crate) fn was_active(&self, when: Instant) {
+        let since = when.saturating_duration_since(*EPOCH).as_millis() as u64;
+        self.last_active.store(since, Ordering::Relaxed);
+    }
+
+    pub(crate) fn last_active(&self) -> Instant {
+        *EPOCH + Duration::from_millis(self.last_active.load(Ordering::Relaxed))
+    }
+
+    /// Has the connection closed to make room for another one.
+    pub(crate) fn evict(&self) {
+        self.is_evicted.store(true, Ordering::Relaxed);
+        self.evicted.notify_one();
+    }
+
+    #[cfg(test)]
+    pub(crate) fn is_evicted(&self) -> bool {
+        self.is_evicted.load(Ordering::Relaxed)
+    }
+
+    /// Returns when the connection has to make room for another one.
+    pub(crate) async fn evicted(&self) {
+        self.evicted.notified().await;
+    }
+
+    /// Counts the head of an unauthenticated client's request until its password has been checked:
+    /// HTTP/2 brings many at once. A request that is too much is dropped here and now, and not when
+    /// it is its turn to be refused.
+    ///
+    /// # Errors
+    /// [`Error::TooManyLogins`] if too many bytes wait already.
+    pub(crate) fn count_head<B>(
+        self: &Arc<Self>,
+        request: Request<B>,
+    ) -> Result<CountedRequest<B>, Error> {
+        if self.is_authenticated.load(Ordering::Relaxed) {
+            return Ok((request, None));
+        }
+        let bytes = head_bytes(request.headers());
+        let before = self.waiting_heads.fetch_add(bytes, Ordering::Relaxed);
+        let head = WaitingHead { client: self.clone(), bytes };
+        // One head alone is never too large: its connection has taken it.
+        match before == 0 || before + bytes <= MAX_UNAUTHENTICATED_HEADS {
+            true => Ok((request, Some(head))),
+            false => Err(Error::TooManyLogins),
+        }
+    }
+}
+
+/// A request, and its head if that counts.
+pub(crate) type CountedRequest<B> = (Request<B>, Option<WaitingHead>);
+
+/// A request's head that counts as waiting. To be dropped when the password has been checked.
+pub struct WaitingHead {
+    client: Arc<ConnectedClient>,
+    bytes: usize,
+}
+
+impl Drop for WaitingHead {
+    fn drop(&mut self) {
+        self.client.waiting_heads.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use super::*;
+
+    fn request(bytes: usize) -> Request<()> {
+        Request::builder().header("x", "x".repeat(bytes)).body(()).unwrap()
+    }
+
+    fn client() -> Arc<ConnectedClient> {
+        ConnectedClient::new(Ipv4Addr::LOCALHOST.into())
+    }
+
+    #[test]
+    fn of_the_heads_of_an_unauthenticated_client_only_so_much_waits() {
+        let client = client();
+        let mut waiting = Vec::new();
+        while let Ok(counted) = client.count_head(request(8 << 10)) {
+            waiting.push(counted);
+        }
+        assert_eq!(waiting.len(), 3);
+        waiting.pop();
+        assert!(client.count_head(request(8 << 10)).is_ok());
+        waiting.clear();
+        assert_eq!(client.waiting_heads.load(Ordering::Relaxed), 0);
+    }
+
+    #[test]
+    fn one_head_alone_is_not_refused_and_many_small_ones_neither() {
+        let client = client();
+        assert!(client.count_head(request(MAX_UNAUTHENTICATED_HEADS + 1)).is_ok());
+        let counted: Vec<_> = (0..64).map(|_| client.count_head(request(300))).collect();
+        assert!(counted.iter().all(Result::is_ok));
+    }
+
+    #[test]
+    fn heads_of_an_authenticated_client_do_not_count() {
+        let client = client();
+        client.authenticate();
+        let counted: Vec<_> = (0..64).map(|_| client.count_head(request(16 << 10))).collect();
+        assert!(counted.iter().all(|counted| matches!(counted, Ok((_, None)))));
+    }
+}

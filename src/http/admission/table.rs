@@ -1,0 +1,131 @@
+//! Who has the places for connections, and whose connection makes room for another one.
+
+use std::collections::{HashMap, VecDeque};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use ecconfigd_base::events;
+use tokio::sync::oneshot;
+
+use super::client::ConnectedClient;
+use crate::limits::EVICTION_IDLE_TIME;
+
+/// How often the log tells that there is no place.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The connections that there are.
+#[derive(Default)]
+pub(crate) struct SlotTable {
+    pub(crate) connections: usize,
+    pub(crate) unauthenticated: usize,
+    pub(crate) waiting: usize,
+    pub(crate) networks: HashMap<IpAddr, NetworkConnections>,
+    warned: Option<Instant>,
+}
+
+/// The connections from one network.
+#[derive(Default)]
+pub(crate) struct NetworkConnections {
+    pub(crate) connections: usize,
+    unauthenticated: Vec<Arc<ConnectedClient>>,
+    /// Clients that wait until another one may be unauthenticated.
+    pub(crate) waiting: VecDeque<(Arc<ConnectedClient>, oneshot::Sender<()>)>,
+}
+
+/// What there are too many of.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Shortage {
+    Connections,
+    /// Unauthenticated connections, for which newcomers can wait.
+    Unauthenticated,
+}
+
+impl Shortage {
+    fn count(self, network: &NetworkConnections) -> usize {
+        match self {
+            Self::Connections => network.connections,
+            Self::Unauthenticated => network.unauthenticated.len(),
+        }
+    }
+}
+
+impl SlotTable {
+    /// Adds a client to the unauthenticated ones.
+    pub(crate) fn admit(&mut self, client: Arc<ConnectedClient>) {
+        self.unauthenticated += 1;
+        self.networks.entry(client.network()).or_default().unauthenticated.push(client);
+    }
+
+    /// Removes a client from the unauthenticated ones, and from those that wait to be one.
+    pub(crate) fn remove(&mut self, client: &Arc<ConnectedClient>) {
+        let Some(network) = self.networks.get_mut(&client.network()) else { return };
+        let is_client = |other: &Arc<ConnectedClient>| Arc::ptr_eq(other, client);
+        if let Some(index) = network.unauthenticated.iter().position(is_client) {
+            network.unauthenticated.swap_remove(index);
+            self.unauthenticated -= 1;
+        } else if let Some(index) = network.waiting.iter().position(|(other, _)| is_client(other)) {
+            network.waiting.remove(index);
+            self.waiting -= 1;
+        }
+    }
+
+    /// Closes an unauthenticated connection, if one has to make room for one of this network.
+    pub(crate) fn evict_for(&mut self, newcomer: IpAddr, shortage: Shortage) -> bool {
+        let Some(client) = self.eviction_candidate(newcomer, shortage) else { return false };
+        let (from, total) = (client.network(), self.unauthenticated);
+        let has = self.networks.get(&from).map_or(0, |network| network.unauthenticated.len());
+        self.remove(&client);
+        client.evict();
+        self.warn(from, || {
+            format!(
+                "no place is left for another connection: of the {total} connections without an accepted password those that have been idle longest are closed, beginning with those of {from}, which has {has}"
+            )
+        });
+        true
+    }
+
+    /// The client that has been idle longest, of the network that has most connections of the kind.
+    ///
+    /// None makes room for a network that has more, and no busy one for a network that has as many.
+    /// Among the connections of one network all make room for new ones.
+    fn eviction_candidate(
+        &self,
+        newcomer: IpAddr,
+        shortage: Shortage,
+    ) -> Option<Arc<ConnectedClient>> {
+        let candidates = self.networks.iter().filter(|(_, it)| !it.unauthenticated.is_empty());
+        let (address, largest) = candidates.max_by_key(|(_, network)| shortage.count(network))?;
+        let oldest = largest.unauthenticated.iter().min_by_key(|client| client.last_active())?;
+        let most = shortage.count(largest);
+        let own = self.networks.get(&newcomer).map_or(0, |network| shortage.count(network));
+        let is_idle = || oldest.last_active().elapsed() >= EVICTION_IDLE_TIME;
+        let may_be_busy = *address == newcomer && shortage == Shortage::Connections;
+        (most > own + 1 || most >= own && (may_be_busy || is_idle())).then(|| oldest.clone())
+    }
+
+    /// Admits clients that have waited until there may be another unauthenticated one: first those
+    /// of the networks that have fewest.
+    pub(crate) fn admit_waiting(&mut self, max_unauthenticated: usize) {
+        while self.waiting > 0 && self.unauthenticated < max_unauthenticated {
+            let waiting = self.networks.values_mut().filter(|network| !network.waiting.is_empty());
+            let fewest = waiting.min_by_key(|network| network.unauthenticated.len());
+            let Some((client, turn)) = fewest.and_then(|network| network.waiting.pop_front())
+            else {
+                return;
+            };
+            self.waiting -= 1;
+            if turn.send(()).is_ok() {
+                self.admit(client);
+            }
+        }
+    }
+
+    /// Logs that connections are refused or closed, unless that was logged a moment ago.
+    pub(crate) fn warn(&mut self, client: IpAddr, sentence: impl FnOnce() -> String) {
+        if self.warned.is_none_or(|warned| warned.elapsed() >= WARNING_INTERVAL) {
+            self.warned = Some(Instant::now());
+            tracing::warn!(message_id = events::NO_PLACE, %client, "{}", sentence());
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! Bounds what answers hold in memory until their clients have taken them, in all and for each
+//! address: HTTP/2 lets a client ask for as much as it likes and take nothing.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use bytes::Bytes;
+use http_body_util::BodyExt;
+use hyper::Response;
+use hyper::body::{Body as _, Frame, SizeHint};
+
+use crate::Error;
+use crate::in_flight::InFlight;
+use crate::limits::{
+    ANSWER_IN_PIECES, MAX_ANSWERS, MAX_ANSWERS_PER_ADDRESS, MAX_SMALL_ANSWERS,
+    MAX_SMALL_ANSWERS_PER_ADDRESS, RESERVED_ANSWERS, RESERVED_SMALL_ANSWERS, SMALL_ANSWER,
+    STREAM_BYTES,
+};
+use crate::quota::{Quota, QuotaShare, Requester};
+use crate::response::{Body, ReadInPieces};
+
+/// Marks an answer that tells what has been done already. It must be sent in any case, so its share
+/// was taken before the work began.
+#[derive(Clone)]
+pub struct Reserved(Arc<QuotaShare>);
+
+/// Marks the answer to a question that has waited. Its stream counts as waiting until it is
+/// answered.
+#[derive(Clone)]
+pub struct CountedStream(pub Arc<QuotaShare>);
+
+/// The memory for responses that clients have not read yet.
+pub struct AnswerQuota {
+    large: Arc<Quota>,
+    /// Includes the HTTP/2 streams that they are sent on.
+    small: Arc<Quota>,
+}
+
+impl Default for AnswerQuota {
+    fn default() -> Self {
+        Self {
+            large: Quota::with_reserve(RESERVED_ANSWERS, MAX_ANSWERS, MAX_ANSWERS_PER_ADDRESS),
+            small: Quota::with_reserve(
+                RESERVED_SMALL_ANSWERS,
+                MAX_SMALL_ANSWERS,
+                MAX_SMALL_ANSWERS_PER_ADDRESS,
+            ),
+        }
+    }
+}
+
+impl AnswerQuota {
+    /// Reserves memory for a response of up to `bytes`, before the work that it reports begins.
+    ///
+    /// # Errors
+    /// [`Error::Busy`] if too much is on its way already.
+    pub fn reserve(&self, to: &impl Requester, bytes: usize) -> Result<Reserved, Error> {
+        Ok(Reserved(Arc::new(self.small.take_for(to, bytes)?)))
+    }
+
+    /// The answer, which counts for as long as it is on its way.
+    ///
+    /// # Errors
+    /// [`Error::Busy`] if too much is on its way already.
+    pub fn count(
+        &self,
+        mut response: Response<Body>,
+        to: &(impl Requester + ?Sized),
+        in_flight: &InFlight,
+    ) -> Result<Response<Body>, Error> {
+        if response.body().is_end_stream() {
+            return Ok(response);
+        }
+        let extensions = response.extensions_mut();
+        if let Some(Reserved(share)) = extensions.remove() {
+            return Ok(counted(response, share, None));
+        }
+        let stream = extensions.remove::<CountedStream>().map(|CountedStream(share)| share);
+        let is_in_pieces = extensions.remove::<ReadInPieces>().is_some();
+        let content = match response.body().size_hint().exact() {
+            Some(bytes) if !is_in_pieces => usize::try_from(bytes).unwrap_or(usize::MAX),
+            _ => ANSWER_IN_PIECES,
+        };
+        let is_small = content <= SMALL_ANSWER;
+        // hyper's buffer for HTTP/1, which a connection has anyhow, takes it as a whole.
+        if is_small && !in_flight.is_http2() {
+            return Ok(response);
+        }
+        let bytes = match stream.is_some() || in_flight.is_alone() {
+            true => content,
+            false => content.saturating_add(STREAM_BYTES),
+        };
+        let quota = if is_small { &self.small } else { &self.large };
+        Ok(counted(response, Arc::new(quota.take_for(to, bytes)?), stream))
+    }
+}
+
+fn counted(
+    response: Response<Body>,
+    share: Arc<QuotaShare>,
+    stream: Option<Arc<QuotaShare>>,
+) -> Response<Body> {
+    response.map(|body| CountedBody { body, _share: share, _stream: stream }.boxed_unsync())
+}
+
+struct CountedBody {
+    body: Body,
+    _share: Arc<QuotaShare>,
+    _stream: Option<Arc<QuotaShare>>,
+}
+
+impl hyper::body::Body for CountedBody {
+    type Data = Bytes;
+    type Error = io::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
+        Pin::new(&mut self.body).poll_frame(context)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}

@@ -1,0 +1,125 @@
+//! A connection that speaks HTTP/1, as those of nodes do.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use hyper::header::{CONNECTION, HeaderValue};
+use hyper::server::conn::http1;
+use hyper::service::{Service, service_fn};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt};
+use tokio::time::timeout;
+
+use super::delivery::Delivery;
+use super::parking::{self, Parking, PendingAnswer};
+use super::poll_once::poll_once;
+use super::{Connection, Stream, all_answered};
+use crate::Handler;
+use crate::in_flight::RequestsInFlight;
+use crate::limits::{HEAD_TIMEOUT, HTTP1_BUFFER, WRITE_TIMEOUT};
+
+const CLOSE: HeaderValue = HeaderValue::from_static("close");
+
+/// A connection whose request waits without hyper.
+struct Parked {
+    stream: Stream,
+    answer: PendingAnswer,
+    /// Whether hyper had read something behind the request. That is lost, so the connection ends with the answer, and
+    /// the client sends it again (RFC 9112, section 9.3.2).
+    has_lost_input: bool,
+}
+
+impl<H: Handler> Connection<H> {
+    /// Serves requests until the connection ends.
+    pub(super) async fn http1(
+        mut self,
+        mut stream: Stream,
+        has_unsent: &Arc<AtomicBool>,
+        delivery: &Delivery,
+    ) -> hyper::Result<()> {
+        // Boxed, so that its memory is free while the connection is parked.
+        while let Some(parked) = Box::pin(self.until_parked(stream, has_unsent, delivery)).await? {
+            let Some(open) = self.answer_parked(parked).await? else { break };
+            stream = open;
+        }
+        Ok(())
+    }
+
+    /// Has hyper serve requests until one waits for news. `None` if the connection ends first.
+    ///
+    /// When the server stops, a client that sends another request learns from the answer that the
+    /// connection ends. Without a request the connection is closed after a moment, as one may be on
+    /// its way.
+    async fn until_parked(
+        &mut self,
+        stream: Stream,
+        has_unsent: &Arc<AtomicBool>,
+        delivery: &Delivery,
+    ) -> hyper::Result<Option<Parked>> {
+        let requests = RequestsInFlight::new(false, self.slot.client().read_ahead().clone());
+        let parking = Parking::new(requests.clone(), has_unsent.clone());
+        let (service, offering) = (self.service(&requests), parking.clone());
+        let service = service_fn(move |request| {
+            let is_allowed = Parking::allows(&request);
+            offering.clone().offer(is_allowed, poll_once(service.call(request)))
+        });
+        let mut connection = http1::Builder::new()
+            .timer(TokioTimer::new())
+            .header_read_timeout(HEAD_TIMEOUT)
+            .max_buf_size(HTTP1_BUFFER)
+            .serve_connection(TokioIo::new(stream), service);
+        let served = async {
+            tokio::select! {
+                result = &mut connection => return result,
+                () = self.drain.requested() => {}
+                () = delivery.stalled(WRITE_TIMEOUT.get()) => {
+                    self.log_stalled();
+                    return Ok(());
+                }
+            }
+            tokio::select! {
+                result = &mut connection => return result,
+                () = all_answered(&requests, has_unsent) => {}
+            }
+            Pin::new(&mut connection).graceful_shutdown();
+            // hyper goes on waiting for a request head that has begun.
+            tokio::select! {
+                result = &mut connection => result,
+                () = all_answered(&requests, has_unsent) => Ok(()),
+            }
+        };
+        let answer = tokio::select! {
+            biased;
+            result = served => return result.map(|()| None),
+            answer = parking.taken() => answer,
+        };
+        let http1::Parts { io, read_buf, .. } = connection.into_parts();
+        Ok(Some(Parked { stream: io.into_inner(), answer, has_lost_input: !read_buf.is_empty() }))
+    }
+
+    /// Waits for the answer and writes it. Returns the stream when hyper is needed again, and `None` if the connection
+    /// ends first.
+    async fn answer_parked(&mut self, parked: Parked) -> hyper::Result<Option<Stream>> {
+        let Parked { mut stream, answer, has_lost_input } = parked;
+        let Ok(mut response) = tokio::select! {
+            answered = answer => answered,
+            () = parking::closed(&mut stream) => return Ok(None),
+        };
+        if has_lost_input {
+            response.headers_mut().insert(CONNECTION, CLOSE);
+        }
+        let is_last = response.headers().get(CONNECTION).is_some_and(|value| value == CLOSE);
+        Box::pin(parking::write_answer(&mut stream, response)).await?;
+        // All nodes are answered at once, and update their files before they ask again.
+        let is_needed = !is_last
+            && tokio::select! {
+                sent = timeout(HEAD_TIMEOUT, stream.fill_buf()) => matches!(sent, Ok(Ok([_, ..]))),
+                () = self.drain.requested() => true,
+            };
+        if !is_needed {
+            let _ = stream.shutdown().await;
+        }
+        Ok(is_needed.then_some(stream))
+    }
+}

@@ -1,0 +1,214 @@
+//! One connection: TLS, then HTTP/1.1 or HTTP/2, until either side ends it.
+
+pub(crate) mod delivery;
+mod http1;
+mod http2;
+mod parking;
+mod poll_once;
+pub(crate) mod read_ahead;
+mod socket;
+
+use std::convert::Infallible;
+use std::io;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use ecconfigd_tls::{KeyId, MEMBER_PROTOCOL, NODE_PROTOCOL, ServerTls};
+use hyper::body::Incoming;
+use hyper::header::{CONNECTION, HeaderValue};
+use hyper::service::{Service, service_fn};
+use hyper::{Request, Response};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use rustls::server::Acceptor;
+use tokio::net::TcpStream;
+use tokio::sync::Notify;
+use tokio::time::timeout;
+use tokio_rustls::LazyConfigAcceptor;
+use tokio_rustls::server::TlsStream;
+
+use self::delivery::Delivery;
+use self::http2::StreamExecutor;
+use self::socket::Socket;
+use crate::Handler;
+use crate::admission::ConnectionSlot;
+use crate::answer_body::AnswerBody;
+use crate::drain::Drain;
+use crate::in_flight::RequestsInFlight;
+use crate::limits::{
+    HANDSHAKE_TIMEOUT, HEAD_TIMEOUT, HTTP2_WINDOW, LAST_REQUEST_TIMEOUT, MAX_HEAD, MAX_STREAMS,
+};
+use crate::request_body::RequestBody;
+
+/// Boxed, as each future that hands it on would keep room for it otherwise.
+type Stream = Box<TlsStream<Socket>>;
+
+/// A connection that has been accepted.
+pub(crate) struct Connection<H> {
+    pub(crate) handler: Arc<H>,
+    pub(crate) tls: Arc<ServerTls>,
+    pub(crate) client: IpAddr,
+    pub(crate) drain: Drain,
+    pub(crate) slot: Arc<ConnectionSlot>,
+}
+
+impl<H: Handler> Connection<H> {
+    /// Serves the connection until it ends. Failures are the client's, and are logged at level 6.
+    pub(crate) async fn run(self, stream: TcpStream) {
+        let client = self.client;
+        if let Err(error) = stream.set_nodelay(true) {
+            tracing::debug!(%client, "connection from {client}: {error}");
+        }
+        let socket = Socket::new(stream, self.slot.client().read_ahead().clone());
+        let has_unsent = socket.has_unsent();
+        // Boxed, so that its memory is free while the connection waits for requests.
+        let handshake = Box::pin(self.handshake(socket));
+        let stream = match timeout(HANDSHAKE_TIMEOUT.get(), handshake).await {
+            Ok(Ok(stream)) => stream,
+            Ok(Err(error)) => {
+                return tracing::debug!(%client, "TLS handshake with {client} failed: {error}");
+            }
+            Err(_) => return tracing::debug!(%client, "TLS handshake with {client} took too long"),
+        };
+        if stream.get_ref().1.alpn_protocol() == Some(MEMBER_PROTOCOL) {
+            return self.serve_member(*stream);
+        }
+        if let Some(key) = proved_key(&stream) {
+            self.slot.client().has_key(&key);
+        }
+        self.slot.client().is_active();
+        let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
+        let result = match is_http2 {
+            // Boxed, as nodes speak HTTP/1, which needs less room.
+            true => Box::pin(self.http2(stream, &has_unsent)).await,
+            false => {
+                let delivery = Arc::new(Delivery::default());
+                delivery.clone().watch(self.http1(stream, &has_unsent, &delivery)).await
+            }
+        };
+        if let Err(error) = result {
+            tracing::debug!(%client, "connection from {client} ended: {error}");
+        }
+    }
+
+    /// Members of the cluster and nodes with a key connect to the same port, and show certificates of their
+    /// own.
+    async fn handshake(&self, socket: Socket) -> io::Result<Stream> {
+        let start = LazyConfigAcceptor::new(Acceptor::default(), socket).await?;
+        let hello = start.client_hello();
+        let offers = |wanted| {
+            hello.alpn().is_some_and(|mut offered| offered.any(|protocol| protocol == wanted))
+        };
+        let config = match () {
+            () if offers(MEMBER_PROTOCOL) => self.handler.member_tls(),
+            () if offers(NODE_PROTOCOL) => self.tls.config_for_nodes(),
+            () => self.tls.config(),
+        };
+        start.into_stream(config).await.map(Box::new)
+    }
+
+    /// Serves a member in a task of its own, which goes on while the connections of clients are
+    /// drained: their last requests need the other members.
+    fn serve_member(self, stream: TlsStream<Socket>) {
+        let Some(key) = proved_key(&stream) else { return };
+        // The handshake has proved that it is a member.
+        self.slot.authenticated();
+        tokio::spawn(async move { self.handler.serve_member(stream, key, self.client).await });
+    }
+
+    /// When the server stops, HTTP/2 tells the client which requests will still be answered. The
+    /// connection of a client that does not close it then is closed when it has its answers.
+    async fn http2(mut self, stream: Stream, has_unsent: &AtomicBool) -> hyper::Result<()> {
+        let read_ahead = self.slot.client().read_ahead();
+        read_ahead.limit();
+        let requests = RequestsInFlight::new(true, read_ahead.clone());
+        let all_stalled = Arc::new(Notify::new());
+        let service = self.service(&requests);
+        let executor = StreamExecutor {
+            client: self.client,
+            requests: requests.clone(),
+            all_stalled: all_stalled.clone(),
+        };
+        let connection = hyper::server::conn::http2::Builder::new(executor)
+            .timer(TokioTimer::new())
+            .max_concurrent_streams(MAX_STREAMS)
+            .max_header_list_size(MAX_HEAD as u32)
+            .initial_stream_window_size(HTTP2_WINDOW)
+            .initial_connection_window_size(HTTP2_WINDOW)
+            // It asks whether the client is still there, and closes no idle connection.
+            .keep_alive_interval(HEAD_TIMEOUT)
+            // hyper takes the next piece of an answer only when all before it is on its way.
+            .max_send_buf_size(1)
+            .serve_connection(TokioIo::new(stream), service);
+        tokio::pin!(connection);
+        tokio::select! {
+            result = &mut connection => return result,
+            () = self.drain.requested() => {}
+            () = requests.idle_for(HEAD_TIMEOUT) => {}
+            () = all_stalled.notified() => self.log_stalled(),
+        }
+        connection.as_mut().graceful_shutdown();
+        tokio::select! {
+            result = &mut connection => result,
+            () = all_answered(&requests, has_unsent) => Ok(()),
+        }
+    }
+
+    fn log_stalled(&self) {
+        let client = self.client;
+        tracing::debug!(%client, "{client} does not take its answers: the connection is closed");
+    }
+
+    /// Answers each request of this connection. With HTTP/2, each is answered in a task of its own.
+    fn service(
+        &self,
+        requests: &Arc<RequestsInFlight>,
+    ) -> impl Service<
+        Request<Incoming>,
+        Response = Response<AnswerBody>,
+        Error = Infallible,
+        Future: Send + 'static,
+    > + use<H> {
+        let (handler, client, requests) = (self.handler.clone(), self.client, requests.clone());
+        let (drain, slot) = (self.drain.clone(), self.slot.clone());
+        service_fn(move |request: Request<Incoming>| {
+            let (handler, drain, slot) = (handler.clone(), drain.clone(), slot.clone());
+            let in_flight = requests.start();
+            let counted = slot.client().count_head(request);
+            // Boxed, as each future that hands it on would keep room for it while a node waits.
+            let counted = counted.map(|(request, head)| {
+                (Box::new(RequestBody::of(request, in_flight.clone())), head)
+            });
+            async move {
+                let mut response = match counted {
+                    Ok(request) => handler.serve(client, &slot, request, &in_flight).await,
+                    Err(error) => handler.reject(client, error, &in_flight),
+                };
+                if drain.is_requested() && !in_flight.is_http2() {
+                    response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+                }
+                let answer = |body| AnswerBody::new(body, Delivery::current(), in_flight);
+                Ok::<Response<AnswerBody>, Infallible>(response.map(answer))
+            }
+        })
+    }
+}
+
+/// The key of the certificate that the client has shown, if it was asked for one.
+fn proved_key(stream: &TlsStream<Socket>) -> Option<KeyId> {
+    let certificate = stream.get_ref().1.peer_certificates()?.first()?;
+    KeyId::of(certificate).ok()
+}
+
+/// Returns when every request has been answered to its last byte, and no other one has come for a
+/// moment.
+async fn all_answered(requests: &RequestsInFlight, has_unsent: &AtomicBool) {
+    let has_unsent = || has_unsent.load(Ordering::Relaxed);
+    loop {
+        let is_sent = !has_unsent();
+        requests.idle_for(LAST_REQUEST_TIMEOUT).await;
+        if is_sent && !has_unsent() {
+            return;
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! The socket of a connection, with a time limit for writing and a limit for reading.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, ready};
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+use tokio_io_timeout::TimeoutStream;
+
+use super::read_ahead::ReadAhead;
+use crate::limits::WRITE_TIMEOUT;
+
+/// A socket. Writing fails when the other side takes nothing for [`WRITE_TIMEOUT`].
+pub(crate) struct Socket {
+    stream: Pin<Box<TimeoutStream<TcpStream>>>,
+    has_unsent: Arc<AtomicBool>,
+    read_ahead: Arc<ReadAhead>,
+}
+
+impl Socket {
+    pub(crate) fn new(stream: TcpStream, read_ahead: Arc<ReadAhead>) -> Self {
+        let mut stream = TimeoutStream::new(stream);
+        stream.set_write_timeout(Some(WRITE_TIMEOUT.get()));
+        Self { stream: Box::pin(stream), has_unsent: Arc::default(), read_ahead }
+    }
+
+    /// Whether something has been written that the system has not taken yet. hyper and TLS flush
+    /// after the last piece of it.
+    pub(crate) fn has_unsent(&self) -> Arc<AtomicBool> {
+        self.has_unsent.clone()
+    }
+}
+
+impl AsyncRead for Socket {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        ready!(self.read_ahead.poll_room(context));
+        let before = buffer.filled().len();
+        let result = self.stream.as_mut().poll_read(context, buffer);
+        self.read_ahead.has_read(buffer.filled().len() - before);
+        result
+    }
+}
+
+impl AsyncWrite for Socket {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        content: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.has_unsent.store(true, Ordering::Relaxed);
+        self.stream.as_mut().poll_write(context, content)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        content: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        self.has_unsent.store(true, Ordering::Relaxed);
+        match content {
+            // TLS mostly writes one record, and the system call for one piece is cheaper.
+            [piece] => self.stream.as_mut().poll_write(context, piece),
+            pieces => self.stream.as_mut().poll_write_vectored(context, pieces),
+        }
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let flushed = self.stream.as_mut().poll_flush(context);
+        if flushed.is_ready() {
+            self.has_unsent.store(false, Ordering::Relaxed);
+        }
+        flushed
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.stream.as_mut().poll_shutdown(context)
+    }
+}

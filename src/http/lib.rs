@@ -1,0 +1,83 @@
+//! HTTP over TLS: connections, admission control, quotas, long-poll parking and draining.
+//!
+//! [`Acceptor`] accepts a connection if `admission` has a slot for it. `connection` does the handshake, speaks HTTP/1.1
+//! or HTTP/2, and passes each request to a [`Handler`]. [`Quota`] shares out memory, [`WorkPool`] threads for blocking
+//! work, and [`limits`] has the numbers.
+//!
+//! Invariant: this crate knows no route, account or repository, and whatever a client can make it hold (connections,
+//! bytes, queue entries, time) is bounded, in total and per address.
+
+#![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
+
+mod accept;
+mod admission;
+mod answer_body;
+mod answer_quota;
+mod connection;
+mod drain;
+mod in_flight;
+pub mod limits;
+pub mod query;
+mod quota;
+mod request_body;
+pub mod response;
+mod work_pool;
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use ecconfigd_tls::KeyId;
+use hyper::{Request, Response};
+use rustls::ServerConfig;
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use self::response::Body;
+
+pub use self::accept::{Acceptor, Listener, Ping};
+pub use self::admission::{ConnectedClient, ConnectionSlot, ConnectionSlots, WaitingHead};
+pub use self::answer_quota::{AnswerQuota, CountedStream, Reserved};
+pub use self::drain::Drain;
+pub use self::in_flight::InFlight;
+pub use self::quota::{Quota, QuotaShare, Requester, network};
+pub use self::request_body::{RequestBody, request_bytes};
+pub use self::work_pool::{WorkPermit, WorkPool};
+
+/// Why this layer rejects a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Error {
+    /// A quota is used up, or no thread became free in time.
+    Busy,
+    /// Too many requests of one connection wait for its first password to be checked.
+    TooManyLogins,
+    /// The URL is not UTF-8 or contains control characters.
+    BadUrl,
+    /// Blocking work panicked.
+    Panicked,
+}
+
+/// The application behind the connections. Its futures are not boxed, so their size counts for every waiting node.
+pub trait Handler: Send + Sync + 'static {
+    /// Responds to a request. The handler drops the [`WaitingHead`] and calls [`ConnectionSlot::authenticated`] once it
+    /// knows who the client is.
+    fn serve(
+        &self,
+        client: IpAddr,
+        slot: &ConnectionSlot,
+        request: (Box<Request<RequestBody>>, Option<WaitingHead>),
+        in_flight: &InFlight,
+    ) -> impl Future<Output = Response<Body>> + Send;
+
+    /// Responds to a request that admission control has dropped.
+    fn reject(&self, client: IpAddr, error: Error, in_flight: &InFlight) -> Response<Body>;
+
+    /// The TLS configuration for members of the cluster. It must accept no other client.
+    fn member_tls(&self) -> Arc<ServerConfig>;
+
+    /// Serves the connection of the member that has proved this key, until it ends.
+    fn serve_member(
+        &self,
+        stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+        key: KeyId,
+        from: IpAddr,
+    ) -> impl Future<Output = ()> + Send;
+}

@@ -1,0 +1,231 @@
+//! A limited amount of something, such as bytes of memory, of which one address and everybody but
+//! administrators get only a part.
+
+use std::collections::HashMap;
+use std::net::{IpAddr, Ipv6Addr};
+use std::sync::Arc;
+
+use parking_lot::{Mutex, MutexGuard};
+
+use crate::Error;
+
+/// Whose request it is, as far as quotas and queues care.
+pub trait Requester: Sync {
+    /// The address that the request came from.
+    fn address(&self) -> IpAddr;
+
+    /// Whether it may use what is reserved for administrators.
+    fn is_privileged(&self) -> bool;
+}
+
+/// A client that has not authenticated.
+impl Requester for IpAddr {
+    fn address(&self) -> IpAddr {
+        *self
+    }
+
+    fn is_privileged(&self) -> bool {
+        false
+    }
+}
+
+/// An administrator at this address.
+#[cfg(test)]
+pub(crate) struct Privileged(pub(crate) IpAddr);
+
+#[cfg(test)]
+impl Requester for Privileged {
+    fn address(&self) -> IpAddr {
+        self.0
+    }
+
+    fn is_privileged(&self) -> bool {
+        true
+    }
+}
+
+/// An amount that requests take shares of.
+pub struct Quota {
+    total: usize,
+    per_address: usize,
+    /// The part of `total` that only administrators get.
+    reserved: usize,
+    taken: Mutex<Taken>,
+}
+
+#[derive(Default)]
+struct Taken {
+    total: usize,
+    by_network: HashMap<IpAddr, usize>,
+}
+
+/// A part of a [`Quota`] that somebody holds. Dropping it gives the part back, so whatever uses the
+/// part holds this.
+pub struct QuotaShare {
+    quota: Arc<Quota>,
+    network: IpAddr,
+    is_administrators: bool,
+    amount: usize,
+}
+
+impl Quota {
+    /// A quota of `total`, of which one address gets `per_address` at the most.
+    pub fn new(total: usize, per_address: usize) -> Arc<Self> {
+        Self::with_reserve(0, total, per_address)
+    }
+
+    /// The same, with `reserved` of it for administrators alone. The limit for one address does not
+    /// hold for them either, as others behind their address may have reached it.
+    pub fn with_reserve(reserved: usize, total: usize, per_address: usize) -> Arc<Self> {
+        Arc::new(Self { total, per_address, reserved, taken: Mutex::default() })
+    }
+
+    /// Takes a share for a client whose account does not matter or is not known yet.
+    ///
+    /// # Errors
+    /// [`Error::Busy`] if less than `amount` is left for this client.
+    pub fn take(self: &Arc<Self>, client: IpAddr, amount: usize) -> Result<QuotaShare, Error> {
+        self.share(false, client, amount)
+    }
+
+    /// Takes a share for a caller.
+    ///
+    /// # Errors
+    /// [`Error::Busy`] if less than `amount` is left for this caller.
+    pub fn take_for(
+        self: &Arc<Self>,
+        caller: &(impl Requester + ?Sized),
+        amount: usize,
+    ) -> Result<QuotaShare, Error> {
+        self.share(caller.is_privileged(), caller.address(), amount)
+    }
+
+    fn share(
+        self: &Arc<Self>,
+        is_administrators: bool,
+        client: IpAddr,
+        amount: usize,
+    ) -> Result<QuotaShare, Error> {
+        let (quota, network) = (self.clone(), network(client));
+        let mut share = QuotaShare { quota, network, is_administrators, amount: 0 };
+        share.resize(amount)?;
+        Ok(share)
+    }
+
+    /// How much is taken.
+    pub fn taken(&self) -> usize {
+        self.lock().total
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Taken> {
+        self.taken.lock()
+    }
+}
+
+impl QuotaShare {
+    /// Takes more, or gives some back.
+    ///
+    /// # Errors
+    /// [`Error::Busy`] if there is not so much left; the share stays as it is.
+    pub fn resize(&mut self, amount: usize) -> Result<(), Error> {
+        if amount == self.amount {
+            return Ok(());
+        }
+        let mut taken = self.quota.lock();
+        let others = taken.total - self.amount;
+        let of_network = taken.by_network.get(&self.network).copied().unwrap_or_default();
+        let of_network = of_network - self.amount;
+        let Quota { total, per_address, reserved, .. } = *self.quota;
+        let is_too_much = match self.is_administrators {
+            true => others + amount > total,
+            false => others + amount > total - reserved || of_network + amount > per_address,
+        };
+        if amount > self.amount && is_too_much {
+            return Err(Error::Busy);
+        }
+        taken.total = others + amount;
+        match of_network + amount {
+            0 => drop(taken.by_network.remove(&self.network)),
+            some => drop(taken.by_network.insert(self.network, some)),
+        }
+        drop(taken);
+        self.amount = amount;
+        Ok(())
+    }
+}
+
+impl Drop for QuotaShare {
+    fn drop(&mut self) {
+        self.resize(0).expect("giving back is never refused");
+    }
+}
+
+/// The network that limits are counted for: an IPv4 address, or the /64 of an IPv6 address, as one
+/// host has all addresses of that to choose from.
+pub fn network(address: IpAddr) -> IpAddr {
+    match address.to_canonical() {
+        IpAddr::V6(v6) => {
+            let [a, b, c, d, ..] = v6.segments();
+            Ipv6Addr::new(a, b, c, d, 0, 0, 0, 0).into()
+        }
+        v4 => v4,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use super::*;
+
+    const HERE: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
+    const THERE: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 2));
+
+    #[test]
+    fn one_address_does_not_get_all() {
+        let quota = Quota::new(3, 2);
+        let mut held = vec![quota.take(HERE, 1).unwrap(), quota.take(HERE, 1).unwrap()];
+        assert!(quota.take(HERE, 1).is_err());
+        held.push(quota.take(THERE, 1).unwrap());
+        assert!(quota.take(THERE, 1).is_err());
+        held.remove(0);
+        assert!(quota.take(HERE, 1).is_ok());
+    }
+
+    #[test]
+    fn administrators_have_some_left_when_others_have_all_they_may() {
+        let quota = Quota::with_reserve(1, 4, 2);
+        let others = [HERE, HERE, THERE].map(|client| quota.take(client, 1).unwrap());
+        assert!(quota.take(THERE, 1).is_err());
+        let administrator = Privileged(HERE);
+        assert!(quota.take_for(&THERE, 1).is_err());
+        let reserved = quota.take_for(&administrator, 1).unwrap();
+        assert!(quota.take_for(&administrator, 1).is_err());
+        drop((others, reserved));
+        assert_eq!(quota.taken(), 0);
+    }
+
+    #[test]
+    fn what_is_given_back_can_be_had_and_nothing_is_left_in_the_end() {
+        let quota = Quota::new(100, 80);
+        let mut share = quota.take(HERE, 50).unwrap();
+        assert!(share.resize(81).is_err());
+        share.resize(80).unwrap();
+        let other = quota.take(THERE, 20).unwrap();
+        assert!(quota.take(THERE, 1).is_err());
+        share.resize(10).unwrap();
+        assert!(quota.take(HERE, 70).is_ok());
+        drop((share, other));
+        let taken = quota.lock();
+        assert!(taken.total == 0 && taken.by_network.is_empty());
+    }
+
+    #[test]
+    fn addresses_of_one_ipv6_network_are_one_and_those_of_ipv4_are_not() {
+        let of = |text: &str| network(text.parse().unwrap());
+        assert_eq!(of("2001:db8::1"), of("2001:db8::ffff:1"));
+        assert_ne!(of("2001:db8::1"), of("2001:db8:0:1::1"));
+        assert_ne!(of("192.0.2.1"), of("192.0.2.2"));
+        assert_eq!(of("::ffff:192.0.2.1"), of("192.0.2.1"));
+    }
+}

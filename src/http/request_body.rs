@@ -1,0 +1,110 @@
+//! The body of a request, which is read to its end even if nobody wants it.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use http_body_util::BodyExt;
+use hyper::body::{Body, Frame, Incoming, SizeHint};
+use hyper::{HeaderMap, Request};
+use tokio::time::timeout;
+
+use crate::in_flight::InFlight;
+use crate::limits::{DISCARD_TIMEOUT, HTTP2_WINDOW, MAX_DISCARDED_BODY};
+
+/// A request's body. When the body of an HTTP/2 request is dropped, the rest of it is read and
+/// discarded, up to a limit.
+///
+/// With HTTP/2, an answer may come before the end of the body (RFC 9113, section 8.1). But libcurl
+/// 7.88, and so the git of many nodes, reports a broken stream then instead of the answer. With
+/// HTTP/1 it reports the answer.
+pub struct RequestBody {
+    /// None only while this is dropped.
+    body: Option<Incoming>,
+    in_flight: Arc<InFlight>,
+}
+
+impl RequestBody {
+    /// Wraps the body of a request.
+    pub(crate) fn of(request: Request<Incoming>, in_flight: Arc<InFlight>) -> Request<Self> {
+        request.map(|body| Self { body: Some(body), in_flight })
+    }
+
+    /// The request that this belongs to.
+    pub fn in_flight(&self) -> &InFlight {
+        &self.in_flight
+    }
+}
+
+/// Bytes that a request takes in memory while it waits, with the part of its body that has come.
+pub fn request_bytes<B: Body>(request: &Request<B>) -> usize {
+    let window = u64::from(HTTP2_WINDOW);
+    let body = request.body().size_hint().upper().map_or(window, |length| length.min(window));
+    head_bytes(request.headers()) + body as usize
+}
+
+/// Bytes that the head of a request takes in memory.
+pub(crate) fn head_bytes(headers: &HeaderMap) -> usize {
+    /// Bytes that a field takes beside its name and its value, at the least.
+    const FIELD: usize = 64;
+    headers.iter().map(|(name, value)| name.as_str().len() + value.len() + FIELD).sum()
+}
+
+impl Body for RequestBody {
+    type Data = Bytes;
+    type Error = hyper::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
+        match &mut self.body {
+            Some(body) => {
+                let frame = ready!(Pin::new(body).poll_frame(context));
+                self.in_flight.has_taken(data_length(&frame));
+                Poll::Ready(frame)
+            }
+            None => Poll::Ready(None),
+        }
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.as_ref().is_none_or(Body::is_end_stream)
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.as_ref().map(Body::size_hint).unwrap_or_default()
+    }
+}
+
+impl Drop for RequestBody {
+    fn drop(&mut self) {
+        let rest =
+            self.body.take().filter(|body| self.in_flight.is_http2() && !body.is_end_stream());
+        if let Some(rest) = rest {
+            let in_flight = self.in_flight.clone();
+            tokio::spawn(async move {
+                let _ = timeout(DISCARD_TIMEOUT, discard(rest, &in_flight)).await;
+                drop(in_flight);
+            });
+        }
+    }
+}
+
+async fn discard(mut body: Incoming, in_flight: &InFlight) {
+    let mut discarded = 0;
+    while let frame @ Some(Ok(_)) = body.frame().await {
+        let length = data_length(&frame);
+        in_flight.has_taken(length);
+        discarded += length;
+        if discarded > MAX_DISCARDED_BODY {
+            return;
+        }
+    }
+}
+
+fn data_length(frame: &Option<Result<Frame<Bytes>, hyper::Error>>) -> usize {
+    let data = frame.as_ref().and_then(|frame| frame.as_ref().ok()?.data_ref());
+    data.map_or(0, Bytes::len)
+}

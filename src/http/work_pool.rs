@@ -1,0 +1,296 @@
+//! Bounded blocking work: a limited number of places for each kind of it, a limited queue for them,
+//! and a time limit for waiting. Some places are reserved for administrators, whose changes must
+//! get through whatever nodes and readers ask for.
+
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
+use tokio::sync::oneshot::{self, Sender};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::task;
+use tokio::time::timeout;
+
+use crate::Error;
+use crate::limits::{MAX_QUEUED, MAX_QUEUED_PER_ADDRESS, QUEUE_TIMEOUT};
+use crate::quota::{Quota, Requester, network};
+
+/// The places for one kind of blocking work.
+pub struct WorkPool {
+    all: PlaceQueue,
+    /// The places that are not reserved for administrators. Others take one of these first.
+    unreserved: PlaceQueue,
+}
+
+impl WorkPool {
+    /// A pool of so many places, of which `reserved` are for administrators.
+    pub fn new(places: usize, reserved: usize) -> Self {
+        Self { all: PlaceQueue::new(places), unreserved: PlaceQueue::new(places - reserved) }
+    }
+
+    /// Does blocking work for a client on a thread of its own, as soon as any place is free.
+    ///
+    /// # Errors
+    /// [`Error::Busy`] if there is no place in time; [`Error::Panicked`] if the work panics.
+    pub async fn run<T: Send + 'static>(
+        &self,
+        client: IpAddr,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Error> {
+        let place = WorkPermit { _any: self.all.take(client).await?, _unreserved: None };
+        place.run(|sender| _ = sender.send(work())).await
+    }
+
+    /// The same, but never in a place that is reserved for administrators.
+    ///
+    /// # Errors
+    /// As [`WorkPool::run`].
+    pub async fn run_unreserved<T: Send + 'static>(
+        &self,
+        client: IpAddr,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Error> {
+        let unreserved = Some(self.unreserved.take(client).await?);
+        let place = WorkPermit { _any: self.all.take(client).await?, _unreserved: unreserved };
+        place.run(|sender| _ = sender.send(work())).await
+    }
+
+    /// Does blocking work for a caller, whose role decides which places it may have.
+    ///
+    /// # Errors
+    /// As [`WorkPool::run`].
+    pub async fn run_for<T: Send + 'static>(
+        &self,
+        caller: &impl Requester,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Error> {
+        self.run_with_sender(caller, |sender| _ = sender.send(work())).await
+    }
+
+    /// The same for work that sends its result itself. It may go on afterwards, and may look
+    /// whether anybody still waits for the result ([`Sender::is_closed`]). It keeps its place until
+    /// it ends.
+    ///
+    /// # Errors
+    /// As [`WorkPool::run`].
+    pub async fn run_with_sender<T: Send + 'static>(
+        &self,
+        caller: &impl Requester,
+        work: impl FnOnce(Sender<T>) + Send + 'static,
+    ) -> Result<T, Error> {
+        self.place_for(caller).await?.run(work).await
+    }
+
+    /// Waits for a place that the caller may have.
+    ///
+    /// # Errors
+    /// [`Error::Busy`] if there is none in time.
+    pub async fn place_for(&self, caller: &impl Requester) -> Result<WorkPermit, Error> {
+        let unreserved = match caller.is_privileged() {
+            true => None,
+            false => Some(self.unreserved.take(caller.address()).await?),
+        };
+        Ok(WorkPermit { _any: self.all.take(caller.address()).await?, _unreserved: unreserved })
+    }
+
+    /// Has work that goes on take a place of this pool and free its own, if one is free here.
+    pub fn take_over(&self, place: &mut WorkPermit) {
+        if let Ok(free) = self.all.free.clone().try_acquire_owned() {
+            *place = WorkPermit { _any: free, _unreserved: None };
+        }
+    }
+
+    /// Waits for work that somebody else does, without a place. It counts as waiting for one.
+    ///
+    /// # Errors
+    /// [`Error::Busy`] if too many wait already.
+    pub async fn wait_for(
+        &self,
+        caller: &impl Requester,
+        work: impl Future<Output = ()>,
+    ) -> Result<(), Error> {
+        let queue = if caller.is_privileged() { &self.all } else { &self.unreserved };
+        let _waiting = queue.waiting.take(caller.address(), 1)?;
+        work.await;
+        Ok(())
+    }
+}
+
+/// A place that somebody has.
+pub struct WorkPermit {
+    _any: OwnedSemaphorePermit,
+    _unreserved: Option<OwnedSemaphorePermit>,
+}
+
+impl WorkPermit {
+    async fn run<T: Send + 'static>(
+        self,
+        work: impl FnOnce(Sender<T>) + Send + 'static,
+    ) -> Result<T, Error> {
+        self.run_with_place(|sender, _| work(sender)).await
+    }
+
+    /// Does work that may exchange its place ([`WorkPool::take_over`]).
+    ///
+    /// # Errors
+    /// [`Error::Panicked`] if the work panics.
+    pub async fn run_with_place<T: Send + 'static>(
+        mut self,
+        work: impl FnOnce(Sender<T>, &mut Self) + Send + 'static,
+    ) -> Result<T, Error> {
+        let (sender, result) = oneshot::channel();
+        task::spawn_blocking(move || work(sender, &mut self));
+        result.await.map_err(|_| Error::Panicked)
+    }
+}
+
+/// Places, and those who wait for one.
+///
+/// Of each address one request stands in the semaphore's queue; its others wait behind that one. So
+/// addresses take turns, however many requests one of them has.
+struct PlaceQueue {
+    free: Arc<Semaphore>,
+    waiting: Arc<Quota>,
+    turns: Mutex<HashMap<IpAddr, Weak<Semaphore>>>,
+}
+
+impl PlaceQueue {
+    fn new(places: usize) -> Self {
+        let waiting = Quota::new(MAX_QUEUED, MAX_QUEUED_PER_ADDRESS);
+        Self { free: Arc::new(Semaphore::new(places)), waiting, turns: Mutex::default() }
+    }
+
+    async fn take(&self, client: IpAddr) -> Result<OwnedSemaphorePermit, Error> {
+        if let Ok(place) = self.free.clone().try_acquire_owned() {
+            return Ok(place);
+        }
+        let _waiting = self.waiting.take(client, 1)?;
+        let turn = self.turn_of(client);
+        let place = async {
+            let _turn = turn.acquire().await;
+            self.free.clone().acquire_owned().await
+        };
+        match timeout(QUEUE_TIMEOUT, place).await {
+            Ok(place) => Ok(place.expect("the semaphore is never closed")),
+            Err(_) => Err(Error::Busy),
+        }
+    }
+
+    /// What the requests of one address take turns with.
+    fn turn_of(&self, client: IpAddr) -> Arc<Semaphore> {
+        let mut turns = self.turns.lock();
+        turns.retain(|_, turn| turn.strong_count() > 0);
+        let known = turns.entry(network(client)).or_default();
+        known.upgrade().unwrap_or_else(|| {
+            let turn = Arc::new(Semaphore::new(1));
+            *known = Arc::downgrade(&turn);
+            turn
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+    use std::sync::mpsc;
+
+    use super::*;
+    use crate::quota::Privileged;
+
+    const HERE: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
+    const THERE: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 2));
+
+    async fn until_waiting(pool: &WorkPool, count: usize) {
+        while pool.all.waiting.taken() != count {
+            task::yield_now().await;
+        }
+    }
+
+    #[tokio::test]
+    async fn a_place_is_taken_until_its_work_ends_though_nobody_waits_for_it() {
+        let pool = Arc::new(WorkPool::new(1, 0));
+        let (started, is_started) = oneshot::channel();
+        let (end, ends) = mpsc::channel::<()>();
+        let asking = {
+            let pool = pool.clone();
+            let work = move || {
+                let _ = started.send(());
+                let _ = ends.recv();
+            };
+            tokio::spawn(async move { pool.run(HERE, work).await })
+        };
+        is_started.await.unwrap();
+        asking.abort();
+        assert!(asking.await.unwrap_err().is_cancelled());
+        assert_eq!(pool.all.free.available_permits(), 0);
+        let next = tokio::spawn(async move { pool.run(HERE, || "done").await });
+        drop(end);
+        assert_eq!(next.await.unwrap().unwrap(), "done");
+    }
+
+    #[tokio::test]
+    async fn whoever_gives_up_waiting_waits_no_more() {
+        let pool = Arc::new(WorkPool::new(0, 0));
+        let waiting = pool.clone();
+        let asking = tokio::spawn(async move { waiting.run(HERE, || ()).await });
+        until_waiting(&pool, 1).await;
+        asking.abort();
+        assert!(asking.await.unwrap_err().is_cancelled());
+        assert_eq!(pool.all.waiting.taken(), 0);
+    }
+
+    #[tokio::test]
+    async fn one_address_does_not_fill_the_queue() {
+        let pool = Arc::new(WorkPool::new(0, 0));
+        let mut waiting = task::JoinSet::new();
+        let mut wait = |client| {
+            let pool = pool.clone();
+            waiting.spawn(async move { pool.run(client, || ()).await });
+        };
+        (0..MAX_QUEUED_PER_ADDRESS).for_each(|_| wait(HERE));
+        until_waiting(&pool, MAX_QUEUED_PER_ADDRESS).await;
+        assert!(matches!(pool.run(HERE, || ()).await, Err(Error::Busy)));
+        wait(THERE);
+        until_waiting(&pool, MAX_QUEUED_PER_ADDRESS + 1).await;
+    }
+
+    #[tokio::test]
+    async fn addresses_take_turns_however_many_requests_one_of_them_has() {
+        let pool = Arc::new(WorkPool::new(1, 0));
+        let occupied = pool.all.take(HERE).await.unwrap();
+        let (done, order) = mpsc::channel();
+        let mut waiting = task::JoinSet::new();
+        for (count, client) in [HERE, HERE, HERE, HERE, THERE].into_iter().enumerate() {
+            let (worker, done) = (pool.clone(), done.clone());
+            waiting.spawn(async move { worker.run(client, move || done.send(client)).await });
+            until_waiting(&pool, count + 1).await;
+        }
+        drop(occupied);
+        waiting.join_all().await;
+        assert_eq!(order.try_iter().collect::<Vec<_>>()[..2], [HERE, THERE]);
+    }
+
+    #[tokio::test]
+    async fn others_leave_places_for_administrators() {
+        let pool = Arc::new(WorkPool::new(3, 1));
+        let (end, ended) = mpsc::channel::<()>();
+        let ended = Arc::new(Mutex::new(ended));
+        let others: Vec<_> = (0..20)
+            .map(|_| {
+                let (pool, ended) = (pool.clone(), ended.clone());
+                // Until the other end is dropped.
+                let work = move || _ = ended.lock().recv();
+                tokio::spawn(async move { pool.run_for(&HERE, work).await })
+            })
+            .collect();
+        while pool.unreserved.free.available_permits() > 0 {
+            task::yield_now().await;
+        }
+        assert_eq!(pool.run_for(&Privileged(HERE), || 7).await.unwrap(), 7);
+        drop(end);
+        for other in others {
+            other.await.unwrap().unwrap();
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! Requests and answers in JSON.
+
+use std::io::Read;
+use std::sync::Arc;
+
+use ecconfigd_control::limits::MAX_JSON_BODY;
+use ecconfigd_control::{App, Caller, Error};
+use ecconfigd_http::RequestBody;
+use ecconfigd_http::response::{Body, JSON, answer, full};
+use hyper::body::Body as _;
+use hyper::header::CONTENT_TYPE;
+use hyper::{Request, Response, StatusCode};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::upload::Upload;
+use crate::auth;
+
+/// Reads a request's body, which must have the content type of JSON: a page that a browser shows
+/// cannot send such a request to another server without that server's consent.
+///
+/// # Errors
+/// [`Error::NotJson`], [`Error::TooLarge`], [`Error::BadRequest`] if it is not what `T` expects,
+/// and those of [`Upload::receive`] and [`auth::confirm`].
+pub(crate) async fn read<T: DeserializeOwned>(
+    app: &Arc<App>,
+    caller: &Caller,
+    request: Request<RequestBody>,
+) -> Result<T, Error> {
+    let (head, body) = request.into_parts();
+    let content_type = head.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
+    let kind = content_type.and_then(|value| value.split(';').next());
+    if !kind.is_some_and(|kind| kind.trim().eq_ignore_ascii_case(JSON)) {
+        return Err(Error::NotJson);
+    }
+    // Nobody reads on for git's sake here.
+    if body.size_hint().lower() > MAX_JSON_BODY {
+        return Err(Error::TooLarge(MAX_JSON_BODY));
+    }
+    let upload = Upload::receive(&head.headers, body, MAX_JSON_BODY, app, caller).await?;
+    auth::confirm(app, &head.headers, caller).await?;
+    let mut content = Vec::new();
+    let mut reader = upload.reader().take(MAX_JSON_BODY + 1);
+    reader.read_to_end(&mut content).map_err(|_| Error::ClientGone)?;
+    if content.len() as u64 > MAX_JSON_BODY {
+        return Err(Error::TooLarge(MAX_JSON_BODY));
+    }
+    serde_json::from_slice(&content).map_err(|error| {
+        let what = error.to_string().replace(char::is_control, " ");
+        Error::BadRequest(format!("malformed request: {what}"))
+    })
+}
+
+/// An answer in JSON.
+pub(crate) fn respond(status: StatusCode, content: &impl Serialize) -> Response<Body> {
+    answer(status, JSON, full(line(content)))
+}
+
+/// A value in JSON, with the end of the line that terminals need.
+pub(crate) fn line(value: &impl Serialize) -> Vec<u8> {
+    let mut line = serde_json::to_vec(value).expect("names and numbers can be written as JSON");
+    line.push(b'\n');
+    line
+}

@@ -1,0 +1,127 @@
+//! Taking in a request's body: bounded in size and time, spooled to disk when it is large.
+
+use std::io::{BufReader, Read};
+use std::sync::Arc;
+
+use bytes::BytesMut;
+use ecconfigd_control::limits::{BODY_IDLE_TIMEOUT, BODY_TIMEOUT};
+use ecconfigd_control::{App, Caller, Error};
+use ecconfigd_http::{QuotaShare, RequestBody};
+use ecconfigd_repository::Spool;
+use flate2::read::GzDecoder;
+use http_body_util::BodyExt;
+use hyper::body::Body as _;
+use hyper::header::{CONTENT_ENCODING, HeaderMap};
+use tokio::time::{Instant, timeout};
+
+use super::spool::BodySpooler;
+
+/// Bytes gathered before they are written to a file.
+const CHUNK: usize = 256 << 10;
+
+/// A body that has been received as a whole.
+pub(crate) struct Upload {
+    spool: Spool,
+    is_gzip: bool,
+    /// Of the memory for bodies.
+    _share: QuotaShare,
+}
+
+impl Upload {
+    /// How many bytes have come.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.spool.len()
+    }
+
+    /// Receives the body. No thread waits for the client.
+    ///
+    /// # Errors
+    /// [`Error::TooLarge`] if it has more than `limit` bytes, which are read to their end:
+    /// git shows no answer that comes before. [`Error::TooSlow`], [`Error::ClientGone`],
+    /// [`Error::Busy`] if there is no memory for it, and the failure to write it to the disk.
+    pub(crate) async fn receive(
+        headers: &HeaderMap,
+        body: RequestBody,
+        limit: u64,
+        app: &Arc<App>,
+        caller: &Caller,
+    ) -> Result<Self, Error> {
+        match Self::receive_what_fits(headers, body, limit, app, caller).await? {
+            (upload, None) => Ok(upload),
+            (_, Some(failure)) => Err(failure),
+        }
+    }
+
+    /// The same, but if it is too large or the disk does not take all of it, its beginning and the
+    /// reason.
+    ///
+    /// # Errors
+    /// As [`Upload::receive`], but for these two.
+    pub(crate) async fn receive_what_fits(
+        headers: &HeaderMap,
+        body: RequestBody,
+        limit: u64,
+        app: &Arc<App>,
+        caller: &Caller,
+    ) -> Result<(Self, Option<Error>), Error> {
+        let is_gzip = match headers.get(CONTENT_ENCODING).map(|value| value.as_bytes()) {
+            None | Some(b"identity") => false,
+            Some(b"gzip" | b"x-gzip") => true,
+            Some(_) => return Err(Error::BadContentType),
+        };
+        let mut share = app.quotas.bodies.take_for(caller, 0)?;
+        let spooler = receive(body, limit, app, caller, &mut share).await?;
+        let (spool, failure) = spooler.finish();
+        Ok((Self { spool, is_gzip, _share: share }, failure))
+    }
+
+    /// Reads the body from its start, unpacked. Blocks.
+    pub(crate) fn reader(&self) -> UploadReader<'_> {
+        let plain = self.spool.reader();
+        BufReader::new(match self.is_gzip {
+            true => Box::new(GzDecoder::new(BufReader::new(plain))),
+            false => Box::new(plain),
+        })
+    }
+}
+
+/// Reads an [`Upload`].
+pub(crate) type UploadReader<'a> = BufReader<Box<dyn Read + 'a>>;
+
+async fn receive(
+    mut body: RequestBody,
+    limit: u64,
+    app: &App,
+    caller: &Caller,
+    share: &mut QuotaShare,
+) -> Result<BodySpooler, Error> {
+    let mut spooler = BodySpooler::new(&app.spool_dir);
+    let deadline = Instant::now() + BODY_TIMEOUT;
+    let mut received = 0;
+    // As it was announced, or as it turns out.
+    let mut length = body.size_hint().lower();
+    let mut gathered = BytesMut::new();
+    loop {
+        let pause = BODY_IDLE_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
+        let frame = match timeout(pause, body.frame()).await {
+            Err(_) => return Err(Error::TooSlow),
+            Ok(None) => break,
+            Ok(Some(frame)) => frame.map_err(|_| Error::ClientGone)?,
+        };
+        let Ok(data) = frame.into_data() else { continue };
+        received += data.len() as u64;
+        length = length.max(received);
+        share.resize(spooler.in_memory() + gathered.len() + data.len())?;
+        gathered.extend_from_slice(&data);
+        if gathered.len() >= CHUNK {
+            spooler = spooler
+                .check_length(length, limit)
+                .add(gathered.split().freeze(), app, caller)
+                .await?;
+            share.resize(spooler.in_memory())?;
+        }
+    }
+    let spooler = spooler.check_length(length, limit).add(gathered.freeze(), app, caller).await?;
+    share.resize(spooler.in_memory())?;
+    Ok(spooler)
+}

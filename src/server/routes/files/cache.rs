@@ -1,0 +1,70 @@
+//! A cache of small files in memory: a fleet of nodes asks for the same ones again and again.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ecconfigd_base::bounded_cache::BoundedCache;
+use ecconfigd_control::limits::{MAX_CACHED_BYTES, MAX_CACHED_FILE};
+use ecconfigd_git::protocol::Id;
+
+use super::conditional::Representation;
+
+/// The commit, its number if it is a revision of the live configuration, and the path. Together
+/// they always name the same content.
+type Key = (Id, Option<u64>, String);
+
+/// What an entry takes beside its content and its path.
+const OVERHEAD: usize = 3072;
+/// A file that is not asked for stays at least this long, and at most twice as long.
+const UNUSED_TIME: Duration = Duration::from_secs(15);
+
+/// The cache.
+pub(crate) struct FileCache(BoundedCache<Key, Arc<Representation>>);
+
+impl Default for FileCache {
+    fn default() -> Self {
+        Self(BoundedCache::new(MAX_CACHED_BYTES))
+    }
+}
+
+impl FileCache {
+    /// Drops files that nobody asks for any more. Each revision leaves some behind.
+    pub(super) async fn expire(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(UNUSED_TIME).await;
+            self.0.age();
+        }
+    }
+
+    /// The file, if it is in the cache.
+    pub(crate) fn get(&self, key: &Key) -> Option<Arc<Representation>> {
+        self.0.get(key)
+    }
+
+    /// Adds a file that has been read, if it is small.
+    pub(crate) fn insert(&self, key: Key, file: &Arc<Representation>) {
+        if file.len() <= MAX_CACHED_FILE as u64 {
+            let bytes = file.len() as usize + key.2.len() + OVERHEAD;
+            self.0.insert(key, file.clone(), bytes);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+
+    #[test]
+    fn small_files_are_cached_and_large_ones_are_not() {
+        let files = FileCache::default();
+        for (bytes, is_cached) in [(MAX_CACHED_FILE, true), (MAX_CACHED_FILE + 1, false)] {
+            let content = Bytes::from(vec![b'#'; bytes]).into();
+            let file = Arc::new(Representation::new("text/plain", content, Id::ZERO, 0));
+            let key = (Id::ZERO, None, bytes.to_string());
+            files.insert(key.clone(), &file);
+            assert_eq!(files.get(&key).is_some(), is_cached);
+        }
+    }
+}

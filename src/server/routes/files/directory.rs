@@ -1,0 +1,131 @@
+//! An index of a directory: JSON for programs, HTML for people.
+
+use std::fmt::Write;
+
+use ecconfigd_git::protocol::Id;
+use ecconfigd_http::response::{Body, answer, full};
+use ecconfigd_repository::{DirEntry, EntryKind};
+use hyper::header::{ACCEPT, HeaderMap, HeaderValue, VARY};
+use hyper::{Response, StatusCode};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use serde::Serialize;
+
+use crate::request::json;
+
+/// Characters that are escaped within one part of a path.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+
+const STYLE: &str = "body{font:1rem/1.5 monospace;margin:2rem}td{padding-right:2rem}";
+
+/// One entry of an index.
+#[derive(Serialize)]
+pub(crate) struct IndexEntry {
+    pub(crate) name: String,
+    pub(crate) kind: &'static str,
+    pub(crate) size: Option<u64>,
+    pub(crate) id: Option<Id>,
+}
+
+impl From<DirEntry> for IndexEntry {
+    fn from(entry: DirEntry) -> Self {
+        let kind = match entry.kind {
+            EntryKind::Directory => "directory",
+            EntryKind::File => "file",
+            EntryKind::Executable => "executable",
+            EntryKind::Link => "link",
+        };
+        Self { name: entry.name, kind, size: entry.size, id: Some(entry.id) }
+    }
+}
+
+/// An index.
+pub(crate) struct DirectoryIndex<'a> {
+    pub(crate) title: &'a str,
+    /// The revision that was asked for. Links lead to the same one.
+    pub(crate) revision: Option<&'a str>,
+    /// What people read above the entries: which revision this is, and whose.
+    pub(crate) heading: Option<String>,
+    pub(crate) entries: Vec<IndexEntry>,
+}
+
+impl DirectoryIndex<'_> {
+    /// Answers with JSON if the client accepts that by name, else with HTML.
+    pub(crate) fn respond(&self, headers: &HeaderMap) -> Response<Body> {
+        let mut response = match wants_json(headers) {
+            true => answer(StatusCode::OK, "application/json", full(json::line(&self.entries))),
+            false => answer(StatusCode::OK, "text/html; charset=utf-8", full(self.html())),
+        };
+        response.headers_mut().insert(VARY, HeaderValue::from_static("accept"));
+        response
+    }
+
+    fn html(&self) -> String {
+        let title = escape(self.title);
+        let query = self.revision.map(|revision| format!("?r={}", encode(revision)));
+        let query = query.unwrap_or_default();
+        let heading = self.heading.as_deref().map(|text| format!("<p>{}</p>", escape(text)));
+        let heading = heading.unwrap_or_default();
+        let mut page = format!(
+            "<!DOCTYPE html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"><title>{title}</title>\
+             <style>{STYLE}</style></head><body><h1>{title}</h1>{heading}<table>\n\
+             <tr><td><a href=\"../{query}\">../</a></td><td></td></tr>\n"
+        );
+        for entry in &self.entries {
+            let slash = if entry.kind == "directory" { "/" } else { "" };
+            let link: Vec<String> = entry.name.split('/').map(encode).collect();
+            let size = entry.size.map(|size| size.to_string()).unwrap_or_default();
+            // Writing to a String cannot fail.
+            let _ = writeln!(
+                page,
+                "<tr><td><a href=\"{}{slash}{query}\">{}{slash}</a></td><td>{size}</td></tr>",
+                link.join("/"),
+                escape(&entry.name),
+            );
+        }
+        page + "</table></body></html>\n"
+    }
+}
+
+/// Whether the client accepts JSON by name, and not with a weight of zero (RFC 9110, section
+/// 12.5.1).
+fn wants_json(headers: &HeaderMap) -> bool {
+    let accepts = headers.get_all(ACCEPT).iter().filter_map(|value| value.to_str().ok());
+    accepts.flat_map(|value| value.split(',')).any(|range| {
+        let mut parts = range.split(';').map(str::trim);
+        let is_json =
+            parts.next().is_some_and(|kind| kind.eq_ignore_ascii_case("application/json"));
+        let weight = parts.find_map(|part| part.strip_prefix("q=")?.parse::<f32>().ok());
+        is_json && weight != Some(0.0)
+    })
+}
+
+fn encode(part: &str) -> String {
+    utf8_percent_encode(part, ESCAPED).to_string()
+}
+
+fn escape(text: &str) -> String {
+    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_cannot_break_out_of_the_page() {
+        let name = "<script>alert(\"1\")</script>&%2e".to_owned();
+        let entries = vec![IndexEntry { name, kind: "file", size: Some(3), id: None }];
+        let page = DirectoryIndex {
+            title: "\"<b>",
+            revision: None,
+            heading: Some("<b>Jane".into()),
+            entries,
+        }
+        .html();
+        assert!(!page.contains("<script>") && !page.contains("<b>"), "{page}");
+        assert!(
+            page.contains("href=\"%3Cscript%3Ealert%28%221%22%29%3C/script%3E%26%252e\""),
+            "{page}"
+        );
+    }
+}

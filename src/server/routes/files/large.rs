@@ -1,0 +1,126 @@
+//! Copies of large files on disk, from which they are sent piece by piece. All clients that ask for
+//! a file at the same time share one copy, so memory does not grow with the number of slow clients.
+
+use std::collections::HashMap;
+use std::io;
+use std::net::IpAddr;
+use std::path::Path;
+use std::pin::Pin;
+use std::sync::{Arc, Weak};
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use ecconfigd_control::Error;
+use ecconfigd_control::limits::{MAX_LARGE_FILES, MAX_LARGE_FILES_PER_ADDRESS};
+use ecconfigd_git::protocol::Id;
+use ecconfigd_http::limits::FILE_PIECE;
+use ecconfigd_http::{Quota, QuotaShare};
+use ecconfigd_repository::{Spool, Subcluster};
+use hyper::body::{Body, Frame, SizeHint};
+use parking_lot::{Mutex, MutexGuard};
+use tokio::task::{JoinHandle, spawn_blocking};
+
+/// A copy of a large file. It is deleted when nobody has this any more.
+pub(crate) struct LargeFile {
+    pub(crate) spool: Spool,
+    pub(crate) is_text: bool,
+    /// Of the disk, taken by the client that asked first.
+    _share: QuotaShare,
+}
+
+/// The copies that there are.
+pub(crate) struct LargeFiles {
+    copies: Mutex<HashMap<Id, Weak<LargeFile>>>,
+    disk: Arc<Quota>,
+}
+
+impl Default for LargeFiles {
+    fn default() -> Self {
+        let disk = Quota::new(MAX_LARGE_FILES, MAX_LARGE_FILES_PER_ADDRESS);
+        Self { copies: Mutex::default(), disk }
+    }
+}
+
+impl LargeFiles {
+    /// The copy of a file of `length` bytes. If there is none, it is made in `spool_dir`, which
+    /// blocks and takes the memory of the whole file for a moment.
+    ///
+    /// # Errors
+    /// [`Error::Busy`] if copies take too much of the disk, and failures of reading and writing.
+    pub(crate) fn get(
+        &self,
+        subcluster: &Subcluster,
+        (id, length): (Id, u64),
+        client: IpAddr,
+        spool_dir: &Path,
+    ) -> Result<Arc<LargeFile>, Error> {
+        if let Some(file) = self.find(id) {
+            return Ok(file);
+        }
+        let share = self.disk.take(client, usize::try_from(length).unwrap_or(usize::MAX))?;
+        let (spool, is_text) = subcluster.spool_file(id, spool_dir)?;
+        let file = Arc::new(LargeFile { spool, is_text, _share: share });
+        let mut copies = self.lock();
+        copies.retain(|_, file| file.strong_count() > 0);
+        copies.insert(id, Arc::downgrade(&file));
+        Ok(file)
+    }
+
+    /// The copy of a file, if there is one.
+    pub(crate) fn find(&self, id: Id) -> Option<Arc<LargeFile>> {
+        self.lock().get(&id)?.upgrade()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, HashMap<Id, Weak<LargeFile>>> {
+        // Each copy stands for itself, so those that a panic left are good.
+        self.copies.lock()
+    }
+}
+
+/// Reads each piece of the file when hyper asks for it, and none ahead.
+pub(crate) struct FileBody {
+    file: Arc<LargeFile>,
+    offset: u64,
+    end: u64,
+    reading: Option<JoinHandle<io::Result<Bytes>>>,
+}
+
+impl FileBody {
+    /// The bytes from `start` up to `end`.
+    pub(crate) fn new(file: Arc<LargeFile>, start: u64, end: u64) -> Self {
+        Self { file, offset: start, end, reading: None }
+    }
+}
+
+impl Body for FileBody {
+    type Data = Bytes;
+    type Error = io::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
+        if self.is_end_stream() {
+            return Poll::Ready(None);
+        }
+        let (file, offset) = (self.file.clone(), self.offset);
+        let length = FILE_PIECE.min(usize::try_from(self.end - offset).unwrap_or(FILE_PIECE));
+        let reading = self
+            .reading
+            .get_or_insert_with(|| spawn_blocking(move || file.spool.read_at(offset, length)));
+        let read = ready!(Pin::new(reading).poll(context)).map_err(io::Error::other).flatten();
+        self.reading = None;
+        if let Ok(piece) = &read {
+            self.offset += piece.len() as u64;
+        }
+        Poll::Ready(Some(read.map(Frame::data)))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.offset == self.end
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        SizeHint::with_exact(self.end - self.offset)
+    }
+}

@@ -1,0 +1,241 @@
+//! `GET NAME/BRANCH/PATH`: a file or a directory at a revision.
+
+mod cache;
+pub(crate) mod conditional;
+pub(crate) mod directory;
+mod large;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use ecconfigd_control::limits::LARGE_FILE;
+use ecconfigd_control::{App, Caller, Error};
+use ecconfigd_git::protocol::Id;
+use ecconfigd_http::response::{Body, JSON, TEXT, redirect};
+use ecconfigd_repository::{
+    self as repository, BOOT, Blob, Head, PathContent, ResolvedRevision, Snapshot, Subcluster,
+    is_text,
+};
+use hyper::header::HeaderMap;
+use hyper::{Response, Uri};
+
+use self::cache::FileCache;
+use self::conditional::{Representation, add_commit};
+use self::directory::{DirectoryIndex, IndexEntry};
+use self::large::LargeFiles;
+use crate::Server;
+
+const BINARY: &str = "application/octet-stream";
+
+/// The files that are ready to be sent.
+#[derive(Default)]
+pub(crate) struct Files {
+    cache: Arc<FileCache>,
+    large: Arc<LargeFiles>,
+}
+
+impl Files {
+    pub(crate) fn start_tasks(&self) {
+        tokio::spawn(self.cache.clone().expire());
+    }
+}
+
+/// A request for something below a subcluster's address.
+pub(crate) struct FileRequest<'a> {
+    /// The branch, and the path in it.
+    pub(crate) path: String,
+    /// Whether the address ended in a slash.
+    pub(crate) slash: bool,
+    pub(crate) revision: Option<String>,
+    pub(crate) uri: &'a Uri,
+    pub(crate) headers: &'a HeaderMap,
+    pub(crate) caller: &'a Caller,
+}
+
+/// Answers with a file, a directory, the branches of the subcluster, or the way to the right
+/// address.
+///
+/// # Errors
+/// If there is no such thing, if it cannot be read, or if there is no place for reading in time.
+pub(crate) async fn get(
+    server: &Server,
+    subcluster: Arc<Subcluster>,
+    request: FileRequest<'_>,
+) -> Result<Response<Body>, Error> {
+    if request.path.is_empty() {
+        return match request.slash {
+            true => Ok(branches(&subcluster, request.headers)),
+            false => Ok(add_slash(request.uri)),
+        };
+    }
+    let snapshot = subcluster.snapshot();
+    let (branch, path) = split_branch(&snapshot, &request.path)?;
+    let newest = newest(&snapshot, branch).filter(|_| request.revision.is_none() && !request.slash);
+    if let Some((commit, revision)) = newest
+        && let Some(file) = server.files.cache.get(&(commit, revision, path.to_owned()))
+    {
+        return file.respond(request.headers);
+    }
+    // Boxed, as every request would have room for this future otherwise.
+    Box::pin(read(server, subcluster, &request, branch, path)).await
+}
+
+/// Answers with what is not in the cache of files.
+async fn read(
+    server: &Server,
+    subcluster: Arc<Subcluster>,
+    request: &FileRequest<'_>,
+    branch: &str,
+    path: &str,
+) -> Result<Response<Body>, Error> {
+    let (place, found, author) = {
+        let (branch, path) = (branch.to_owned(), path.to_owned());
+        let (revision, subcluster) = (request.revision.clone(), subcluster.clone());
+        let read = move || {
+            let place = subcluster.resolve_revision(&branch, revision.as_deref())?;
+            let found = subcluster.read_path(&place, &path, LARGE_FILE)?;
+            let is_directory = matches!(found, PathContent::Directory(_));
+            let author = is_directory.then(|| subcluster.author_of(place.commit)).transpose()?;
+            Ok::<_, repository::Error>((place, found, author))
+        };
+        server.app.pools.reads.run_for(request.caller, read).await??
+    };
+    let mut response = match found {
+        PathContent::Directory(_) if !request.slash => add_slash(request.uri),
+        PathContent::Directory(entries) => DirectoryIndex {
+            title: &request.path,
+            revision: request.revision.as_deref(),
+            heading: author.map(|author| heading(&server.app, &subcluster, &place, &author)),
+            entries: entries.into_iter().map(IndexEntry::from).collect(),
+        }
+        .respond(request.headers),
+        PathContent::File(_) | PathContent::Large(..) if request.slash => {
+            let text = format!(
+                "\"{}\" is a file: leave the slash at the end out",
+                request.path.escape_default()
+            );
+            return Err(repository::Error::NotFound(text).into());
+        }
+        PathContent::File(blob) => {
+            let file = Arc::new(file(path, blob, &place));
+            if request.revision.is_none() {
+                let key = (place.commit, place.revision, path.to_owned());
+                server.files.cache.insert(key, &file);
+            }
+            return file.respond(request.headers);
+        }
+        PathContent::Large(id, length) => {
+            return large(server, subcluster, request, &place, (id, length), path).await;
+        }
+    };
+    add_commit(response.headers_mut(), place.commit, place.revision);
+    Ok(response)
+}
+
+/// Which revision a page shows, its author, and the account that pushed it if that is another.
+fn heading(app: &App, subcluster: &Subcluster, place: &ResolvedRevision, author: &str) -> String {
+    let revision = match place.revision {
+        Some(number) => format!("Revision {number}"),
+        None => format!("Commit {:.7}", place.commit.to_string()),
+    };
+    let account = app.log.pusher(subcluster.name().as_str(), place.commit);
+    let account = account.map(|account| format!(" (by {account})")).unwrap_or_default();
+    format!("{revision}: {author}{account}")
+}
+
+/// Answers with a file that is too large to be in memory for each client that asks for it.
+async fn large(
+    server: &Server,
+    subcluster: Arc<Subcluster>,
+    request: &FileRequest<'_>,
+    place: &ResolvedRevision,
+    (id, length): (Id, u64),
+    path: &str,
+) -> Result<Response<Body>, Error> {
+    let answer = |content_type, content| {
+        Representation::new(content_type, content, id, place.time).at(place.commit, place.revision)
+    };
+    // If the client has the file already, it need not be read.
+    let representation = answer(BINARY, Bytes::new().into());
+    if let Some(not_modified) = representation.not_modified(request.headers) {
+        return Ok(not_modified);
+    }
+    let copy = server.files.large.find(id);
+    let file = match copy {
+        Some(file) => file,
+        None => {
+            let (worker, large) = (server.app.clone(), server.files.large.clone());
+            let client = request.caller.client;
+            let copy = move || large.get(&subcluster, (id, length), client, &worker.spool_dir);
+            server.app.pools.large_reads.run_for(request.caller, copy).await??
+        }
+    };
+    answer(content_type(path, file.is_text), file.into()).respond(request.headers)
+}
+
+/// The newest commit of a branch, and its number if it is a revision of the live configuration.
+fn newest(snapshot: &Snapshot, branch: &str) -> Option<(Id, Option<u64>)> {
+    let newest = snapshot.branch(branch)?;
+    let is_live = |head: &Head| newest.name == BOOT && head.commit == newest.target;
+    Some((newest.target, snapshot.head.filter(is_live).map(|head| head.revision)))
+}
+
+/// Splits a path into a branch and the path in it. Names of branches may hold slashes, but no
+/// branch's name is the beginning of another's up to a slash.
+fn split_branch<'a>(snapshot: &Snapshot, path: &'a str) -> Result<(&'a str, &'a str), Error> {
+    let ends = path.match_indices('/').map(|(index, _)| index).chain([path.len()]);
+    for end in ends {
+        let (branch, rest) = path.split_at(end);
+        if snapshot.branch(branch).is_some() {
+            return Ok((branch, rest.trim_start_matches('/')));
+        }
+    }
+    let text = format!("there is no branch that \"{}\" begins with", path.escape_default());
+    Err(repository::Error::NotFound(text).into())
+}
+
+fn file(path: &str, blob: Blob, place: &ResolvedRevision) -> Representation {
+    let Blob { id, content } = blob;
+    let content_type = content_type(path, is_text(&content));
+    let content = Bytes::from(content).into();
+    Representation::new(content_type, content, id, place.time).at(place.commit, place.revision)
+}
+
+/// The content type of a file: text, JSON or bytes, and nothing that a browser would run.
+fn content_type(path: &str, is_text: bool) -> &'static str {
+    match is_text {
+        true if path.ends_with(".json") => JSON,
+        true => TEXT,
+        false => BINARY,
+    }
+}
+
+/// Lists the branches of a subcluster.
+fn branches(subcluster: &Subcluster, headers: &HeaderMap) -> Response<Body> {
+    let snapshot = subcluster.snapshot();
+    let branches = snapshot.refs().iter().filter_map(|reference| {
+        let name = reference.name.strip_prefix("refs/heads/")?;
+        Some(IndexEntry {
+            name: name.to_owned(),
+            kind: "directory",
+            size: None,
+            id: Some(reference.target),
+        })
+    });
+    DirectoryIndex {
+        title: subcluster.name().as_str(),
+        revision: None,
+        heading: None,
+        entries: branches.collect(),
+    }
+    .respond(headers)
+}
+
+/// Redirects to the same address with a slash at its end: relative links in an index only work so.
+fn add_slash(uri: &Uri) -> Response<Body> {
+    // Relative, so that the address stays right behind a proxy; the last part is repeated.
+    let last = uri.path().rsplit('/').next().unwrap_or_default();
+    let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
+    // With the dot, a name such as `a:b` is not taken for a scheme, nor `\\b` for a host.
+    redirect(&format!("./{last}/{query}"))
+}

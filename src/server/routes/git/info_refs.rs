@@ -1,0 +1,47 @@
+//! `GET NAME/info/refs?service=…`: the references of a subcluster, from memory.
+
+use ecconfigd_accounts::Role;
+use ecconfigd_control::{Caller, Error};
+use ecconfigd_git::protocol::{Service, Version, advertise, advertise_v2};
+use ecconfigd_http::response::{Body, full};
+use ecconfigd_repository::{BOOT, Subcluster};
+use hyper::Response;
+use hyper::header::HeaderMap;
+
+use crate::routes::git;
+
+/// Lists the references for a fetch or a push.
+///
+/// # Errors
+/// [`Error::Forbidden`] if the caller may not push, and a refusal if the subcluster is in CONFLICT.
+pub(crate) fn get(
+    subcluster: &Subcluster,
+    service: Service,
+    caller: &Caller,
+    headers: &HeaderMap,
+) -> Result<Response<Body>, Error> {
+    if service == Service::ReceivePack {
+        may_push(caller)?;
+    }
+    subcluster.check_not_in_conflict()?;
+    let body = match (service, git::version(headers)) {
+        (Service::UploadPack, Version::V2) => advertise_v2(),
+        // There is no version 2 of pushing; git's servers answer as for version 0.
+        (service, version) => {
+            let version = if version == Version::V1 { Version::V1 } else { Version::V0 };
+            advertise(service, version, BOOT, subcluster.snapshot().advertised())
+        }
+    };
+    Ok(git::service_answer(service, "advertisement", full(body)))
+}
+
+/// Lets those pass that may push. Readers learn before they send anything that they may not.
+///
+/// # Errors
+/// [`Error::Forbidden`].
+pub(crate) fn may_push(caller: &Caller) -> Result<(), Error> {
+    match caller.role() {
+        Role::Administrator | Role::Service => Ok(()),
+        Role::Reader => Err(caller.forbidden("this account may only read")),
+    }
+}

@@ -1,0 +1,36 @@
+//! What the routes of git's protocol have in common.
+
+pub(crate) mod info_refs;
+mod pack_body;
+pub(crate) mod receive_pack;
+pub(crate) mod upload_pack;
+
+use ecconfigd_control::Error;
+use ecconfigd_git::protocol::{Service, Version};
+use ecconfigd_http::response::{Body, answer};
+use hyper::header::{CONTENT_TYPE, HeaderMap};
+use hyper::{Response, StatusCode};
+
+/// The version of the protocol that a client asks for.
+pub(crate) fn version(headers: &HeaderMap) -> Version {
+    let header = headers.get("git-protocol");
+    header.map(|value| Version::from_header(value.as_bytes())).unwrap_or_default()
+}
+
+/// Refuses a request that does not have the content type of the service, as git's servers do.
+///
+/// # Errors
+/// [`Error::BadContentType`].
+pub(crate) fn check_content_type(headers: &HeaderMap, service: Service) -> Result<(), Error> {
+    let expected = format!("application/x-{}-request", service.name());
+    match headers.get(CONTENT_TYPE) {
+        Some(value) if value.as_bytes() == expected.as_bytes() => Ok(()),
+        _ => Err(Error::BadContentType),
+    }
+}
+
+/// The answer of a service; `kind` is `advertisement` or `result`.
+pub(crate) fn service_answer(service: Service, kind: &str, body: Body) -> Response<Body> {
+    let content_type = format!("application/x-{}-{kind}", service.name());
+    answer(StatusCode::OK, &content_type, body)
+}

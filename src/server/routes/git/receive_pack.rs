@@ -1,0 +1,73 @@
+//! `POST NAME/git-receive-pack`: push.
+
+use std::sync::Arc;
+
+use ecconfigd_base::metrics::METRICS;
+use ecconfigd_control::limits::MAX_PUSH_BODY;
+use ecconfigd_control::push::Push;
+use ecconfigd_control::{Caller, Error};
+use ecconfigd_git::protocol::{REBASE_HEADER, Service};
+use ecconfigd_http::limits::SMALL_ANSWER;
+use ecconfigd_http::response::{Body, full};
+use ecconfigd_http::{RequestBody, WorkPermit};
+use ecconfigd_repository::{MAX_FINDINGS, Subcluster};
+use hyper::{Request, Response};
+use tokio::sync::oneshot::Sender;
+
+use super::info_refs::may_push;
+use crate::request::upload::Upload;
+use crate::routes::git;
+use crate::{Server, auth};
+
+/// Takes in a push, and answers with git's report of it.
+///
+/// # Errors
+/// [`Error::Forbidden`] if the caller may not push, and if the push could not be taken in. Whatever
+/// is wrong with the push itself is in the report.
+pub(crate) async fn post(
+    Server { app, answers, .. }: &Server,
+    subcluster: Arc<Subcluster>,
+    caller: &Caller,
+    request: Request<RequestBody>,
+) -> Result<Response<Body>, Error> {
+    may_push(caller)?;
+    let (head, body) = request.into_parts();
+    git::check_content_type(&head.headers, Service::ReceivePack)?;
+    let received = Upload::receive_what_fits(&head.headers, body, MAX_PUSH_BODY, app, caller);
+    let (upload, failure) = received.await?;
+    METRICS.receive_pack_bytes.inc_by(upload.bytes());
+    auth::confirm(app, &head.headers, caller).await?;
+    // Taken before the work begins, as the report must be sent in any case afterwards.
+    let report_share = answers.reserve(caller, SMALL_ANSWER + MAX_FINDINGS)?;
+    let may_rebase = head.headers.contains_key(REBASE_HEADER) && caller.is_administrator();
+    let _turn = if may_rebase { app.commit_queues.turn(subcluster.name()).await } else { None };
+    let (worker, pusher) = (app.clone(), caller.clone());
+    let work = move |answer: Sender<_>, place: &mut WorkPermit| {
+        let push = Push { app: &worker, subcluster: &subcluster, caller: &pusher };
+        let mut used_quarantine = None;
+        let only_waits = || {
+            if pusher.is_administrator() {
+                worker.pools.proposed_pushes.take_over(place);
+            }
+        };
+        let report = match failure {
+            None => push.run(
+                upload.reader(),
+                may_rebase,
+                &|| !answer.is_closed(),
+                only_waits,
+                &mut used_quarantine,
+            ),
+            Some(failure) => push.fail(upload.reader(), failure),
+        };
+        // A client that has gone away meanwhile needs no report.
+        let _ = answer.send(report);
+        // After the answer, as removing directories takes the disk as long as much of the push
+        // itself.
+        drop(used_quarantine);
+    };
+    let report = app.pools.pushes.place_for(caller).await?.run_with_place(work).await??;
+    let mut response = git::service_answer(Service::ReceivePack, "result", full(report));
+    response.extensions_mut().insert(report_share);
+    Ok(response)
+}

@@ -1,0 +1,133 @@
+//! `POST NAME/git-upload-pack`: clone and fetch.
+
+use std::io::Read;
+use std::sync::Arc;
+
+use ecconfigd_base::metrics::METRICS;
+use ecconfigd_control::limits::MAX_FETCH_BODY;
+use ecconfigd_control::{App, Caller, Error};
+use ecconfigd_git::protocol::{
+    self, BatchEnd, FetchRequest, Id, LsRefs, Service, V2Command, Version, parse_fetch_v0,
+    parse_v2, pkt,
+};
+use ecconfigd_http::RequestBody;
+use ecconfigd_http::response::{Body, full};
+use ecconfigd_repository::{self as repository, BOOT, FetchAnswer, Subcluster};
+use hyper::{Request, Response};
+use tokio::sync::oneshot::Sender;
+
+use super::pack_body;
+use crate::request::upload::Upload;
+use crate::routes::git;
+
+/// What a client asks for.
+enum FetchCommand {
+    Nothing,
+    LsRefs(LsRefs),
+    /// A pack. Version 0 of the protocol tells how the batch of commits that the client has ended.
+    Pack(FetchRequest, Option<BatchEnd>),
+}
+
+/// Answers a command of a fetch.
+///
+/// # Errors
+/// If the request is malformed or too large, or the pack cannot be made. What git shows to the
+/// person is in the answer instead.
+pub(crate) async fn post(
+    app: &Arc<App>,
+    subcluster: Arc<Subcluster>,
+    caller: &Caller,
+    request: Request<RequestBody>,
+) -> Result<Response<Body>, Error> {
+    let (head, body) = request.into_parts();
+    git::check_content_type(&head.headers, Service::UploadPack)?;
+    let limit = MAX_FETCH_BODY as u64;
+    let version = git::version(&head.headers);
+    let command = match Upload::receive(&head.headers, body, limit, app, caller).await {
+        Ok(upload) => app.pools.reads.run_for(caller, move || parse(&upload, version)).await?,
+        Err(error) => Err(error),
+    };
+    let body = match (command, subcluster.check_not_in_conflict()) {
+        (Ok(FetchCommand::Nothing), _) => full(""),
+        (Err(error), _) => refusal(error)?,
+        (_, Err(conflict)) => refusal(conflict.into())?,
+        (Ok(FetchCommand::LsRefs(ls_refs)), Ok(())) => {
+            full(ls_refs.answer(BOOT, subcluster.snapshot().advertised()))
+        }
+        (Ok(FetchCommand::Pack(request, end)), Ok(())) => {
+            // The request is in memory until it is answered, and may have many ids.
+            let ids = request.wants.len() + request.haves.len() + request.shallow.len();
+            let bytes = ids * size_of::<Id>();
+            let _share = app.quotas.bodies.take_for(caller, bytes)?;
+            fetch(app, subcluster, caller, request, end).await?
+        }
+    };
+    Ok(git::service_answer(Service::UploadPack, "result", body))
+}
+
+fn parse(upload: &Upload, version: Version) -> Result<FetchCommand, Error> {
+    let input = upload.reader().take(MAX_FETCH_BODY as u64);
+    Ok(match version {
+        Version::V2 => match parse_v2(input)? {
+            None => FetchCommand::Nothing,
+            Some(V2Command::LsRefs(ls_refs)) => FetchCommand::LsRefs(ls_refs),
+            Some(V2Command::Fetch(request)) => FetchCommand::Pack(request, None),
+        },
+        _ => match parse_fetch_v0(input)? {
+            None => FetchCommand::Nothing,
+            Some((request, end)) => FetchCommand::Pack(request, Some(end)),
+        },
+    })
+}
+
+async fn fetch(
+    app: &Arc<App>,
+    subcluster: Arc<Subcluster>,
+    caller: &Caller,
+    request: FetchRequest,
+    end: Option<BatchEnd>,
+) -> Result<Body, Error> {
+    let request = Arc::new(request);
+    let answer = loop {
+        let (shared, subcluster, request) = (app.clone(), subcluster.clone(), request.clone());
+        let work = move |answer: Sender<_>| {
+            let is_wanted = || !answer.is_closed();
+            let found = subcluster.fetch(&request, end, &shared.spool_dir, &is_wanted);
+            // A client that has gone away meanwhile needs no answer.
+            let _ = answer.send(found);
+        };
+        match app.pools.packs.run_with_sender(caller, work).await? {
+            // Another fetch is making the same pack. Others need the place meanwhile.
+            Err(repository::Error::InProgress(making)) => {
+                app.pools.packs.wait_for(caller, making.finished()).await?;
+            }
+            answer => break answer,
+        }
+    };
+    match answer {
+        Ok(FetchAnswer { lines, pack: None }) => Ok(full(lines)),
+        Ok(FetchAnswer { lines, pack: Some(pack) }) => {
+            METRICS.upload_pack_bytes.inc_by(pack.len());
+            Ok(pack_body::pack_body(lines, pack, request.sideband))
+        }
+        Err(error) => refusal(error.into()),
+    }
+}
+
+/// Refuses a well-formed request within the protocol, where git shows the reason to the person. Any
+/// other error becomes a status.
+fn refusal(error: Error) -> Result<Body, Error> {
+    use protocol::Error::{Filter, TooMany, Unsupported};
+    use repository::Error::{InConflict, NotFound, Protocol};
+    match error {
+        Error::TooLarge(_)
+        | Error::Repository(
+            InConflict(_) | NotFound(_) | Protocol(TooMany { .. } | Unsupported(_) | Filter(_)),
+        ) => {
+            let mut lines = Vec::new();
+            pkt::line(&mut lines, format_args!("ERR {error}"));
+            Ok(full(lines))
+        }
+        error => Err(error),
+    }
+}

@@ -1,0 +1,101 @@
+//! `/members`: the servers of the cluster. Administrators admit servers here, and put them out.
+
+use std::sync::Arc;
+
+use ecconfigd_control::{App, Caller, Error};
+use ecconfigd_git::protocol::KNOWN_MEMBERS_HEADER;
+use ecconfigd_http::RequestBody;
+use ecconfigd_http::response::Body;
+use ecconfigd_momentum::is_node_name;
+use ecconfigd_replication::{Admitted, MemberStatus};
+use ecconfigd_tls::KeyId;
+use hyper::{HeaderMap, Method, Request, Response, StatusCode};
+use serde::{Deserialize, Serialize};
+
+use crate::request::json;
+
+/// The body of a request to admit a server.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, expecting = "an object with \"name\" and \"key\"")]
+struct AdmitRequest {
+    /// The host name by which the cluster's files list the server.
+    name: String,
+    /// The key of the server's certificate, `sha256//BASE64`.
+    key: String,
+}
+
+#[derive(Serialize)]
+struct Members {
+    members: Vec<MemberStatus>,
+    /// The servers that have been admitted and are not members yet.
+    admitted: Vec<Admitted>,
+}
+
+/// Lists the members, or admits a server.
+///
+/// # Errors
+/// [`Error::BadMethod`], [`Error::Forbidden`] for all but administrators who admit one, and
+/// [`Error::BadRequest`] if its name or key is malformed.
+pub(crate) async fn answer(
+    app: &Arc<App>,
+    caller: &Caller,
+    request: Request<RequestBody>,
+) -> Result<Response<Body>, Error> {
+    match *request.method() {
+        Method::GET | Method::HEAD => {
+            let members = app.log.members_now().await;
+            let admitted = app.log.admitted();
+            Ok(json::respond(StatusCode::OK, &Members { members, admitted }))
+        }
+        Method::POST => admit(app, caller, request).await,
+        _ => Err(Error::BadMethod("GET, HEAD, POST")),
+    }
+}
+
+async fn admit(
+    app: &Arc<App>,
+    caller: &Caller,
+    request: Request<RequestBody>,
+) -> Result<Response<Body>, Error> {
+    caller.require_administrator("only administrators may let servers into the cluster")?;
+    let AdmitRequest { name, key } = json::read(app, caller, request).await?;
+    if !is_node_name(&name) {
+        return Err(Error::BadRequest("this is no host name".into()));
+    }
+    let key: KeyId = key.parse().map_err(|()| {
+        Error::BadRequest("this is no key: it is written sha256//, and 32 bytes in base64".into())
+    })?;
+    let (worker, server) = (app.clone(), name.clone());
+    let introduction =
+        app.pools.pushes.run_for(caller, move || worker.log.admit(&server, key)).await??;
+    let what = format!("let the server {name} with the key {key} into the cluster");
+    app.log.audit(caller.audit_record(what));
+    Ok(json::respond(StatusCode::OK, &introduction))
+}
+
+/// `DELETE /members/NAME`: puts the server out of the cluster.
+///
+/// # Errors
+/// [`Error::BadMethod`], [`Error::Forbidden`] for all but administrators, and if the change could
+/// not be committed.
+pub(crate) async fn answer_for_one(
+    app: &Arc<App>,
+    name: String,
+    caller: &Caller,
+    request: Request<RequestBody>,
+) -> Result<Response<Body>, Error> {
+    if *request.method() != Method::DELETE {
+        return Err(Error::BadMethod("DELETE"));
+    }
+    caller.require_administrator("only administrators may put servers out of the cluster")?;
+    let (worker, server) = (app.clone(), name.clone());
+    app.pools.pushes.run_for(caller, move || worker.log.revoke_admission(&server)).await??;
+    let what = format!("put the server {name} out of the cluster");
+    app.log.audit(caller.audit_record(what));
+    Ok(json::respond(StatusCode::OK, &()))
+}
+
+/// The tag of the member list that a client knows; `None` if it wants no list.
+pub(crate) fn known_list(headers: &HeaderMap) -> Option<u64> {
+    headers.get(KNOWN_MEMBERS_HEADER)?.to_str().ok()?.parse().ok()
+}

@@ -1,0 +1,241 @@
+//! What each address means. `service` calls the function that answers it.
+//!
+//! The patterns of a router do not fit these addresses: names of branches and files hold slashes,
+//! and git adds its own parts behind them. So the path is taken apart here, once, into a [`Route`].
+
+pub(crate) mod files;
+pub(crate) mod git;
+pub(crate) mod health;
+pub(crate) mod members;
+pub(crate) mod node_keys;
+mod node_list;
+pub(crate) mod nodes;
+pub(crate) mod password;
+pub(crate) mod saved_files;
+pub(crate) mod subclusters;
+
+use ecconfigd_control::Error;
+use ecconfigd_control::limits::MAX_URL;
+use ecconfigd_control::node_keys::NodeKeyRequest;
+use ecconfigd_git::protocol::Service;
+use ecconfigd_http::query::{decode, parameter};
+
+use self::nodes::NodesQuery;
+use self::subclusters::SubclustersRoute;
+
+/// An address that is answered without a password.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum PublicRoute {
+    /// `/livez`: whether the process answers.
+    Live,
+    /// `/readyz`: whether the server can serve.
+    Ready,
+}
+
+impl PublicRoute {
+    /// None for addresses that need a password.
+    pub(crate) fn parse(path: &str) -> Option<Self> {
+        match path {
+            "/livez" => Some(Self::Live),
+            "/readyz" => Some(Self::Ready),
+            _ => None,
+        }
+    }
+}
+
+/// The parts of an address that needs a password.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Route {
+    /// `/config`, which redirects to the list of subclusters.
+    ToList,
+    /// `/config/`: the list of subclusters.
+    List,
+    /// `/subclusters…`: the state of subclusters, and changes of them.
+    Subclusters(SubclustersRoute),
+    /// `/nodes?…`: what the nodes have.
+    Nodes(NodesQuery),
+    /// `/nodes/NAME`: one of them.
+    Node(String),
+    /// `/nodes/NAME/key?subcluster=NAME&replaces=KEY`: its key.
+    NodeKey(NodeKeyRequest),
+    /// `/node-keys`: which nodes have one.
+    NodeKeys,
+    /// `/metrics`: for Prometheus.
+    Metrics,
+    /// `/password`: that of the account that asks.
+    Password,
+    /// `/members`: the servers of the cluster.
+    Members,
+    /// `/members/NAME`: one of these servers.
+    Member(String),
+    /// `/config/NAME…`: something of one subcluster.
+    Subcluster { name: String, resource: Resource },
+}
+
+/// Something of one subcluster.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Resource {
+    /// `NAME/info/refs?service=…`
+    InfoRefs(Service),
+    /// `NAME/git-upload-pack` or `NAME/git-receive-pack`
+    Rpc(Service),
+    /// `NAME/`, `NAME/BRANCH/PATH`: the branches, a directory or a file. `path` is what follows the
+    /// name, and `slash` tells whether it ended in one.
+    File { path: String, slash: bool, revision: Option<String> },
+}
+
+impl Route {
+    /// Reads an address as it came: percent-encoded, and possibly hostile.
+    ///
+    /// # Errors
+    /// [`Error::NoRoute`] if there is no such address, [`Error::BadUrl`] if it is malformed or too
+    /// long, and [`Error::BadRequest`] if a parameter is.
+    pub(crate) fn parse(path: &str, query: Option<&str>) -> Result<Self, Error> {
+        if path.len() + query.map_or(0, str::len) > MAX_URL {
+            return Err(Error::BadUrl);
+        }
+        match path {
+            "/config" => return Ok(Self::ToList),
+            "/config/" => return Ok(Self::List),
+            "/members" => return Ok(Self::Members),
+            crate::metrics::PATH => return Ok(Self::Metrics),
+            "/node-keys" => return Ok(Self::NodeKeys),
+            "/password" => return Ok(Self::Password),
+            "/nodes" => return NodesQuery::parse(query).map(Self::Nodes),
+            _ => {}
+        }
+        if let Some(name) = path.strip_prefix("/nodes/") {
+            let Some(name) = name.strip_suffix("/key") else {
+                return Ok(Self::Node(decode(name)?));
+            };
+            return Ok(Self::NodeKey(NodeKeyRequest {
+                node: decode(name)?,
+                subcluster: parameter(query, "subcluster")?,
+                replaces: parameter(query, "replaces")?,
+            }));
+        }
+        if let Some(name) = path.strip_prefix("/members/") {
+            return Ok(Self::Member(decode(name)?));
+        }
+        if let Some(below) = path.strip_prefix("/subclusters") {
+            return SubclustersRoute::parse(&decode(below)?, query).map(Self::Subclusters);
+        }
+        let rest = decode(path.strip_prefix("/config/").ok_or(Error::NoRoute)?)?;
+        let (name, below) = match rest.split_once('/') {
+            Some((name, below)) => (name, Some(below)),
+            None => (rest.as_str(), None),
+        };
+        let name = name.strip_suffix(".git").unwrap_or(name).to_owned();
+        let resource = Resource::parse(below, query)?;
+        Ok(Self::Subcluster { name, resource })
+    }
+}
+
+impl Resource {
+    fn parse(below: Option<&str>, query: Option<&str>) -> Result<Self, Error> {
+        let below_text = below.unwrap_or_default();
+        if let Some(service) = Service::from_name(below_text) {
+            return Ok(Self::Rpc(service));
+        }
+        if let ("info/refs", Some(name)) = (below_text, parameter(query, "service")?) {
+            let unknown = || Error::BadRequest("there is no such service".into());
+            return Service::from_name(&name).map(Self::InfoRefs).ok_or_else(unknown);
+        }
+        let slash = below.is_some_and(|below| below.is_empty() || below.ends_with('/'));
+        let path = below_text.strip_suffix('/').unwrap_or(below_text).to_owned();
+        let is_plain = |part: &str| !part.is_empty() && part != "." && part != "..";
+        if !path.is_empty() && !path.split('/').all(is_plain) {
+            return Err(Error::BadUrl);
+        }
+        Ok(Self::File { path, slash, revision: parameter(query, "r")? })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn subcluster(name: &str, resource: Resource) -> Route {
+        Route::Subcluster { name: name.into(), resource }
+    }
+
+    fn tree(path: &str, slash: bool) -> Resource {
+        Resource::File { path: path.into(), slash, revision: None }
+    }
+
+    #[test]
+    fn every_address_of_the_manual_is_understood() {
+        let cases = [
+            ("/config/", None, Route::List),
+            ("/config/default", None, subcluster("default", tree("", false))),
+            ("/config/default/", None, subcluster("default", tree("", true))),
+            ("/config/west/boot", None, subcluster("west", tree("boot", false))),
+            (
+                "/config/west/boot/a%20b/c.conf",
+                None,
+                subcluster("west", tree("boot/a b/c.conf", false)),
+            ),
+            (
+                "/config/west.git/info/refs",
+                Some("service=git-upload-pack"),
+                subcluster("west", Resource::InfoRefs(Service::UploadPack)),
+            ),
+            (
+                "/config/west/git-receive-pack",
+                None,
+                subcluster("west", Resource::Rpc(Service::ReceivePack)),
+            ),
+            ("/config/west/info/refs", None, subcluster("west", tree("info/refs", false))),
+        ];
+        for (path, query, route) in cases {
+            assert_eq!(Route::parse(path, query).unwrap(), route, "{path}");
+        }
+    }
+
+    #[test]
+    fn two_addresses_need_no_password() {
+        assert_eq!(PublicRoute::parse("/livez"), Some(PublicRoute::Live));
+        assert_eq!(PublicRoute::parse("/readyz"), Some(PublicRoute::Ready));
+        assert_eq!(PublicRoute::parse("/config/"), None);
+    }
+
+    #[test]
+    fn a_revision_can_be_asked_for() {
+        let route = Route::parse("/config/west/boot/x", Some("a=b&r=12")).unwrap();
+        let Route::Subcluster { resource: Resource::File { revision, .. }, .. } = route else {
+            panic!("not a file")
+        };
+        assert_eq!(revision.as_deref(), Some("12"));
+    }
+
+    #[test]
+    fn hostile_addresses_are_refused() {
+        for path in [
+            "/config/default/boot/../../../etc/passwd",
+            "/config/default/boot/%2e%2e/x",
+            "/config/default/boot/%2E%2E%2Fx",
+            "/config/default/boot//x",
+            "/config/default/boot/./x",
+            "/config/default/boot/a%00b",
+            "/config/default/boot/a%0Ab",
+            "/config/default/boot/%ff%fe",
+            "/config/default/boot/%c0%ae%c0%ae/x",
+        ] {
+            assert!(matches!(Route::parse(path, None), Err(Error::BadUrl)), "{path}");
+        }
+        let long = format!("/config/default/boot/{}", "a".repeat(MAX_URL));
+        assert!(matches!(Route::parse(&long, None), Err(Error::BadUrl)));
+        assert!(matches!(Route::parse("/etc/passwd", None), Err(Error::NoRoute)));
+    }
+
+    proptest! {
+        #[test]
+        fn no_address_leads_outside(path in "/config/[a-z./%0-9A-F]{0,40}") {
+            if let Ok(Route::Subcluster { resource: Resource::File { path, .. }, .. }) = Route::parse(&path, None) {
+                prop_assert!(path.split('/').all(|part| part != ".." && part != "."));
+            }
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! `/nodes/NAME/key`: a node is registered with the key that its connection proves, and its key is revoked.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use ecconfigd_control::node_keys::{self, NodeKeyRequest};
+use ecconfigd_control::{App, Caller, Error, join_token};
+use ecconfigd_http::ConnectedClient;
+use ecconfigd_http::response::Body;
+use ecconfigd_replication::NodeKey;
+use ecconfigd_repository as repository;
+use headers::authorization::{Authorization, Bearer};
+use headers::{HeaderMap, HeaderMapExt};
+use hyper::{Method, Request, Response, StatusCode};
+
+use super::Route;
+use crate::request::json;
+
+/// Lists the nodes that have a key.
+pub(crate) fn list(app: &App) -> Response<Body> {
+    let mut keys: Vec<NodeKey> = app.log.node_keys().into_iter().map(|(_, key)| key).collect();
+    keys.sort_by(|a, b| a.node.cmp(&b.node));
+    json::respond(StatusCode::OK, &keys)
+}
+
+/// Registers the node for an administrator, or revokes its key.
+///
+/// # Errors
+/// [`Error::BadMethod`], [`Error::Forbidden`] for everybody else, and if the change could not be committed.
+pub(crate) async fn answer<B>(
+    app: &Arc<App>,
+    wanted: NodeKeyRequest,
+    (caller, client): (&Caller, &ConnectedClient),
+    request: &Request<B>,
+) -> Result<Response<Body>, Error> {
+    caller.require_administrator("only administrators may change the keys of nodes")?;
+    match *request.method() {
+        Method::PUT => {
+            node_keys::register(app, &wanted, client.key().map(|key| &**key), caller).await?
+        }
+        Method::DELETE => {
+            // Another member may have registered it a moment ago.
+            app.log.catch_up().await?;
+            if !node_keys::revoke(app, &wanted.node, caller).await? {
+                let node = wanted.node.escape_debug();
+                let missing = format!("the node {node} has no key: eccfg nodes keys lists all");
+                return Err(repository::Error::NotFound(missing).into());
+            }
+            let what = format!("revoked the key of the node {}", wanted.node.escape_debug());
+            app.log.audit(caller.audit_record(what));
+        }
+        _ => return Err(Error::BadMethod("PUT, DELETE")),
+    }
+    Ok(json::respond(StatusCode::OK, &serde_json::json!({})))
+}
+
+/// The one-time token that a request brings in place of a password.
+pub(crate) fn token_of(headers: &HeaderMap) -> Option<String> {
+    let Authorization(token) = headers.typed_get::<Authorization<Bearer>>()?;
+    Some(token.token().to_owned())
+}
+
+/// Registers a node for whoever has a one-time token for it.
+///
+/// # Errors
+/// [`Error::Unauthorized`] if the token is not valid, which counts as a failed login, [`Error::BadMethod`], and
+/// if the change could not be committed.
+pub(crate) async fn register_with_token(
+    app: &Arc<App>,
+    token: &str,
+    client: (&ConnectedClient, IpAddr),
+    request: &Request<impl Sized>,
+) -> Result<Response<Body>, Error> {
+    let (client, address) = client;
+    let uri = request.uri();
+    let Ok(Route::NodeKey(wanted)) = Route::parse(uri.path(), uri.query()) else {
+        return Err(Error::Unauthorized);
+    };
+    if *request.method() != Method::PUT {
+        return Err(Error::BadMethod("PUT"));
+    }
+    join_token::register(app, token, &wanted, client.key().map(|key| &**key), address).await?;
+    Ok(json::respond(StatusCode::OK, &serde_json::json!({})))
+}

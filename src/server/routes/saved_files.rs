@@ -1,0 +1,69 @@
+//! `PUT /config/NAME/running/NODE/FILE`: a node saves a file of its own.
+//!
+//! The server makes the commit, upon whatever the newest one is. So nodes that save at the same moment do not
+//! get in each other's way, as they do with pushes.
+
+use std::io::Read;
+use std::sync::Arc;
+
+use ecconfigd_accounts::Role;
+use ecconfigd_control::limits::MAX_SAVED_FILE;
+use ecconfigd_control::{App, Caller, Error, node_identity};
+use ecconfigd_http::RequestBody;
+use ecconfigd_http::response::Body;
+use ecconfigd_momentum::is_node_name;
+use ecconfigd_repository::{SavedFile, Subcluster};
+use hyper::{Request, Response, StatusCode};
+
+use crate::auth;
+use crate::request::json;
+use crate::request::upload::Upload;
+
+/// The directory of addresses in which files can be saved: the branch `running`.
+const BRANCH: &str = "running/";
+
+/// Answers with the commit that has the file, or `null` if that was there already.
+///
+/// # Errors
+/// [`Error::BadMethod`] for other branches, [`Error::Forbidden`] for readers, [`Error::BadRequest`] if the path
+/// does not begin with the name of a node, [`Error::TooLarge`], and those of a push.
+pub(crate) async fn put(
+    app: &Arc<App>,
+    subcluster: Arc<Subcluster>,
+    path: &str,
+    caller: &Caller,
+    request: Request<RequestBody>,
+) -> Result<Response<Body>, Error> {
+    let Some(path) = path.strip_prefix(BRANCH) else { return Err(Error::BadMethod("GET, HEAD")) };
+    if caller.role() == Role::Reader {
+        return Err(caller.forbidden("only nodes and administrators may save files"));
+    }
+    let (node, path) = match path.split_once('/') {
+        Some((node, _)) if is_node_name(node) => (node.to_owned(), path.to_owned()),
+        _ => {
+            return Err(Error::BadRequest(
+                "the path of a saved file begins with the name of its node".into(),
+            ));
+        }
+    };
+    let saver = &node_identity::saver(app, caller, &node)?;
+    let (head, body) = request.into_parts();
+    let upload = Upload::receive(&head.headers, body, MAX_SAVED_FILE, app, saver).await?;
+    auth::confirm(app, &head.headers, caller).await?;
+    let content = app.pools.writes.run(caller.client, move || read(&upload)).await??;
+    let share = app.quotas.bodies.take_for(saver, content.len())?;
+    let file = SavedFile { node, path, content };
+    let commit = app.saves.save(app, subcluster, saver, (file, share)).await?;
+    Ok(json::respond(StatusCode::OK, &serde_json::json!({ "commit": commit })))
+}
+
+/// The content of a file, unpacked. Blocks.
+fn read(upload: &Upload) -> Result<Vec<u8>, Error> {
+    let mut content = Vec::new();
+    let read = upload.reader().take(MAX_SAVED_FILE + 1).read_to_end(&mut content);
+    read.map_err(|_| Error::BadRequest("the file cannot be unpacked".into()))?;
+    match content.len() as u64 > MAX_SAVED_FILE {
+        true => Err(Error::TooLarge(MAX_SAVED_FILE)),
+        false => Ok(content),
+    }
+}

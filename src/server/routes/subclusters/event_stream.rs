@@ -1,0 +1,146 @@
+//! The state of subclusters as server-sent events (WHATWG HTML, section 9.2), one for each change:
+//! for browsers and scripts.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use ecconfigd_control::limits::{KEEP_ALIVE_INTERVAL, MAX_EVENT_STREAM};
+use ecconfigd_control::{App, Caller, Error, node_identity};
+use ecconfigd_http::QuotaShare;
+use ecconfigd_http::response::{Body, EVENTS, answer};
+use headers::{ETag, HeaderMap, HeaderMapExt, IfNoneMatch};
+use http_body_util::BodyExt;
+use hyper::body::{Body as HttpBody, Frame};
+use hyper::header::HeaderValue;
+use hyper::{Response, StatusCode};
+use tokio::time::{Instant, timeout_at};
+
+use super::long_poll::wait_for_change;
+use super::status_list::status_list;
+use crate::routes::files::conditional::TaggedContent;
+
+/// A comment, which tells nothing but that the connection is alive.
+const COMMENT: &[u8] = b":\n\n";
+
+/// Answers with all changes from now on, and with what the client has missed: its request tells
+/// what it has, and `status` is the present state.
+pub(super) fn respond(
+    app: &Arc<App>,
+    names: Vec<String>,
+    caller: &Caller,
+    share: QuotaShare,
+    (headers, status): (&HeaderMap, &TaggedContent),
+) -> Response<Body> {
+    let last = headers.get("last-event-id").and_then(|id| id.to_str().ok());
+    let condition = last.and_then(|id| id.parse::<ETag>().ok()).map(IfNoneMatch::from);
+    let condition = condition.or_else(|| headers.typed_get());
+    let known = status.is_known(condition.as_ref()).then(|| status.tag().to_owned());
+    let caller = caller.clone();
+    let ends = Instant::now() + MAX_EVENT_STREAM;
+    let events = EventSource { app: app.clone(), names, caller, known, ends, _share: share };
+    let body = EventBody(Box::pin(events.next())).boxed_unsync();
+    let mut response = answer(StatusCode::OK, EVENTS, body);
+    // nginx would keep events until it has 4 kB of them.
+    response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
+    response
+}
+
+/// Answers with the changes of all subclusters.
+///
+/// # Errors
+/// [`Error::Busy`] if too many requests wait.
+pub(crate) fn all_events(
+    app: &Arc<App>,
+    caller: &Caller,
+    headers: &HeaderMap,
+) -> Result<Response<Body>, Error> {
+    let (share, status) =
+        (app.quotas.long_polls.take(caller.client, 1)?, status_list(app, &[], None)?);
+    Ok(respond(app, Vec::new(), caller, share, (headers, &status)))
+}
+
+/// Whether the client would rather have events than one answer.
+pub(super) fn is_wanted(headers: &HeaderMap) -> bool {
+    let accepted = headers.get_all(hyper::header::ACCEPT).iter().filter_map(|it| it.to_str().ok());
+    let kinds = accepted.flat_map(|accepted| accepted.split(','));
+    let mut kinds = kinds.map(|kind| kind.split(';').next().unwrap_or_default().trim());
+    kinds.any(|kind| kind.eq_ignore_ascii_case(EVENTS))
+}
+
+/// The events for one client.
+struct EventSource {
+    app: Arc<App>,
+    names: Vec<String>,
+    caller: Caller,
+    /// The tag of the state that the client has.
+    known: Option<String>,
+    ends: Instant,
+    /// Of the requests that may wait.
+    _share: QuotaShare,
+}
+
+impl EventSource {
+    /// The next piece of the answer; none at its end.
+    async fn next(mut self) -> (Self, Option<Bytes>) {
+        let Some(known) = &self.known else {
+            let status = status_list(&self.app, &self.names, None).ok();
+            let event = status.map(|status| self.event(&status));
+            return (self, event);
+        };
+        let pause = self.ends.min(Instant::now() + KEEP_ALIVE_INTERVAL.get());
+        let change = wait_for_change(&self.app, (&self.names, None), known, MAX_EVENT_STREAM);
+        let changed = tokio::select! {
+            changed = timeout_at(pause, change) => changed,
+            _ = node_identity::revoked(&self.app, &self.caller) => return (self, None),
+        };
+        let is_over = self.is_over();
+        let piece = match changed {
+            // A stream that is left open must not outlive its account.
+            _ if is_over => None,
+            Err(_) => Some(Bytes::from_static(COMMENT)),
+            // The client asks again, and is told what is wrong.
+            Ok(Err(_)) => None,
+            Ok(Ok(status)) => Some(self.event(&status)),
+        };
+        (self, piece)
+    }
+
+    fn is_over(&self) -> bool {
+        Instant::now() >= self.ends || self.app.drain.is_requested() || !self.is_caller_known()
+    }
+
+    fn is_caller_known(&self) -> bool {
+        match &self.caller.node {
+            Some(node) => node.check(&self.app).is_ok(),
+            None => self.app.accounts.load().contains(&self.caller.account.name),
+        }
+    }
+
+    fn event(&mut self, status: &TaggedContent) -> Bytes {
+        self.known = Some(status.tag().to_owned());
+        let mut event = format!("id: {}\ndata: ", status.tag()).into_bytes();
+        event.extend_from_slice(status.content().trim_ascii_end());
+        event.extend_from_slice(b"\n\n");
+        event.into()
+    }
+}
+
+/// The body that consists of the events. It holds the future that makes the next one.
+struct EventBody(Pin<Box<dyn Future<Output = (EventSource, Option<Bytes>)> + Send>>);
+
+impl HttpBody for EventBody {
+    type Data = Bytes;
+    type Error = io::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
+        let (events, piece) = ready!(self.0.as_mut().poll(context));
+        self.0 = Box::pin(events.next());
+        Poll::Ready(piece.map(|piece| Ok(Frame::data(piece))))
+    }
+}

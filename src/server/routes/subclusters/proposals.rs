@@ -1,0 +1,95 @@
+//! `/subclusters/NAME/proposals…`: the changes that wait for approval.
+
+use std::sync::Arc;
+
+use ecconfigd_control::approval::{self, ProposalStatus, find};
+use ecconfigd_control::push::PushOptions;
+use ecconfigd_control::subclusters::Administrator;
+use ecconfigd_control::{App, Caller, Error, node_identity};
+use ecconfigd_git::protocol::Id;
+use ecconfigd_http::RequestBody;
+use ecconfigd_http::response::Body;
+use hyper::{Request, Response, StatusCode};
+use serde::Deserialize;
+
+use crate::request::json;
+
+/// Maximum number of proposals of one subcluster that are listed.
+const MAX_LISTED: usize = 200;
+
+/// Lists the proposals of a subcluster.
+///
+/// # Errors
+/// If there is no such subcluster, or it cannot be read.
+pub(super) async fn list(
+    app: &Arc<App>,
+    caller: &Caller,
+    subcluster: String,
+) -> Result<Response<Body>, Error> {
+    let (subcluster, worker) = (app.subcluster(caller, subcluster).await?, app.clone());
+    let read = move || {
+        let snapshot = subcluster.snapshot();
+        let proposals = snapshot.proposals().take(MAX_LISTED);
+        proposals
+            .map(|it| ProposalStatus::read(&worker, &subcluster, &snapshot, &it))
+            .collect::<Result<Vec<_>, _>>()
+    };
+    Ok(json::respond(StatusCode::OK, &app.pools.reads.run_for(caller, read).await??))
+}
+
+/// Answers with one proposal and its patch.
+///
+/// # Errors
+/// If there is no such proposal, or it cannot be read.
+pub(super) async fn get(
+    app: &Arc<App>,
+    caller: &Caller,
+    subcluster: String,
+    name: String,
+) -> Result<Response<Body>, Error> {
+    let (subcluster, worker) = (app.subcluster(caller, subcluster).await?, app.clone());
+    let snapshot = subcluster.snapshot();
+    let proposal = find(&snapshot, &name)?;
+    node_identity::require_access(app, caller, subcluster.name().as_str())?;
+    let read = move || {
+        let patch = subcluster.patch(&snapshot, &proposal)?;
+        let status = ProposalStatus::read(&worker, &subcluster, &snapshot, &proposal);
+        status.map(|status| status.with_patch(patch))
+    };
+    Ok(json::respond(StatusCode::OK, &app.pools.reads.run_for(caller, read).await??))
+}
+
+/// The body of an approval.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ApprovalRequest {
+    /// The commit that the administrator has looked at.
+    commit: Id,
+    /// How it is to go live, as the options of a push say that.
+    #[serde(default)]
+    options: Vec<String>,
+}
+
+/// `POST`: records an approval.
+pub(super) async fn approve(
+    administrator: Administrator,
+    subcluster: String,
+    name: String,
+    request: Request<RequestBody>,
+) -> Result<Response<Body>, Error> {
+    let Administrator { app, caller } = &administrator;
+    let ApprovalRequest { commit, options } = json::read(app, caller, request).await?;
+    let options = PushOptions::read(&options).map_err(Error::BadRequest)?;
+    let status = approval::approve(administrator, subcluster, (name, commit), options).await?;
+    Ok(json::respond(StatusCode::OK, &status))
+}
+
+/// `DELETE`: deletes the proposal.
+pub(super) async fn reject(
+    administrator: Administrator,
+    subcluster: String,
+    name: String,
+) -> Result<Response<Body>, Error> {
+    approval::reject(administrator, subcluster, name).await?;
+    Ok(json::respond(StatusCode::OK, &serde_json::json!({})))
+}

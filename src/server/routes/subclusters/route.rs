@@ -1,0 +1,123 @@
+//! The addresses below `/subclusters`.
+
+use ecconfigd_control::Error;
+
+use super::status_query::StatusQuery;
+
+/// An address below `/subclusters`.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum SubclustersRoute {
+    /// `/subclusters?name=NAME&name=…`: the state of these, or of all if none is named.
+    Status(Box<StatusQuery>),
+    /// `/subclusters/NAME…`: something of one.
+    One(String, SubclusterResource),
+}
+
+/// What is asked of one subcluster.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum SubclusterResource {
+    /// `/subclusters/NAME`
+    Status,
+    /// `/subclusters/NAME/undelete`
+    Undelete,
+    /// `/subclusters/NAME/copy`
+    Copy,
+    /// `/subclusters/NAME/conflict`
+    Conflict,
+    /// `/subclusters/NAME/master`
+    Master,
+    /// `/subclusters/NAME/slaves`
+    Slaves,
+    /// `/subclusters/NAME/deliveries`
+    Deliveries,
+    /// `/subclusters/NAME/rollout`
+    Rollout,
+    /// `/subclusters/NAME/proposals`
+    Proposals,
+    /// `/subclusters/NAME/proposals/PROPOSAL`
+    Proposal(String),
+    /// `/subclusters/NAME/override`
+    Override,
+}
+
+impl SubclustersRoute {
+    /// Reads what follows `/subclusters`, decoded, and the query as it came.
+    ///
+    /// # Errors
+    /// [`Error::NoRoute`] if there is no such address, and those of [`StatusQuery::parse`].
+    pub(crate) fn parse(below: &str, query: Option<&str>) -> Result<Self, Error> {
+        let Some(below) = below.strip_prefix('/') else {
+            return match below {
+                "" => StatusQuery::parse(query).map(|query| Self::Status(query.into())),
+                _ => Err(Error::NoRoute),
+            };
+        };
+        let (name, what) = match below.split_once('/') {
+            None => (below, SubclusterResource::Status),
+            Some((name, what)) => (name, SubclusterResource::parse(what).ok_or(Error::NoRoute)?),
+        };
+        match name {
+            "" => Err(Error::NoRoute),
+            _ => Ok(Self::One(name.to_owned(), what)),
+        }
+    }
+}
+
+impl SubclusterResource {
+    fn parse(word: &str) -> Option<Self> {
+        match word {
+            "undelete" => Some(Self::Undelete),
+            "copy" => Some(Self::Copy),
+            "conflict" => Some(Self::Conflict),
+            "master" => Some(Self::Master),
+            "slaves" => Some(Self::Slaves),
+            "deliveries" => Some(Self::Deliveries),
+            "rollout" => Some(Self::Rollout),
+            "override" => Some(Self::Override),
+            "proposals" => Some(Self::Proposals),
+            _ => word.strip_prefix("proposals/").map(|name| Self::Proposal(name.to_owned())),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_number_of_subclusters_can_be_named() {
+        let names = |query| match SubclustersRoute::parse("", query).unwrap() {
+            SubclustersRoute::Status(query) => query.names,
+            SubclustersRoute::One(..) => panic!("not a list"),
+        };
+        assert_eq!(names(None), [""; 0]);
+        assert_eq!(names(Some("name=west&x=y&name=%65ast&name=west")), ["east", "west"]);
+    }
+
+    #[test]
+    fn every_address_is_understood_and_no_other() {
+        let one = |below: &str| SubclustersRoute::parse(below, None).map_err(|_| ());
+        assert_eq!(
+            one("/west"),
+            Ok(SubclustersRoute::One("west".into(), SubclusterResource::Status))
+        );
+        for (word, what) in [
+            ("undelete", SubclusterResource::Undelete),
+            ("copy", SubclusterResource::Copy),
+            ("conflict", SubclusterResource::Conflict),
+            ("master", SubclusterResource::Master),
+            ("slaves", SubclusterResource::Slaves),
+            ("deliveries", SubclusterResource::Deliveries),
+            ("rollout", SubclusterResource::Rollout),
+            ("override", SubclusterResource::Override),
+        ] {
+            assert_eq!(
+                one(&format!("/west/{word}")),
+                Ok(SubclustersRoute::One("west".into(), what))
+            );
+        }
+        for below in ["/", "//copy", "/west/", "/west/copy/", "/west/other", "/west/copy/x", "x"] {
+            assert_eq!(one(below), Err(()), "{below}");
+        }
+    }
+}
