@@ -7,14 +7,12 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use ecconfigd_accounts as accounts;
-use ecconfigd_accounts::SERVICE;
+use ecconfigd_accounts::{self as accounts, SERVICE};
 use ecconfigd_backup as backup;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
 use ecconfigd_repository as repository;
-use ecconfigd_subversion::import;
-use ecconfigd_subversion::takeover;
+use ecconfigd_subversion::{import, takeover};
 use ecconfigd_tls as tls;
 
 /// The target of the log line with the message. It is logged at all log levels.

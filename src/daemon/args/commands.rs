@@ -10,11 +10,11 @@ use ecconfigd_repository::SubclusterName;
 use ecconfigd_validation::ReportFormat;
 
 use super::subversion::{self, ImportOptions, TakeoverOptions};
-use crate::daemon::token::parse_time;
+use crate::daemon::commands::create_token::parse_time;
 
 /// What to do instead of serving.
 #[derive(Debug, Subcommand)]
-pub(in crate::daemon) enum Command {
+pub(crate) enum Command {
     /// Set the password of an account, or make an account.
     ///
     /// Asks on a terminal; otherwise reads the first line of the standard input. A running server
@@ -178,7 +178,7 @@ pub(in crate::daemon) enum Command {
 }
 
 #[derive(Debug, Subcommand)]
-pub(in crate::daemon) enum NotifyCommand {
+pub(crate) enum NotifyCommand {
     /// Send a test from this server, and tell whether it was taken.
     Test {
         /// The name of the stanza, or `mail` for such a stanza without one.
@@ -187,29 +187,29 @@ pub(in crate::daemon) enum NotifyCommand {
 }
 
 #[derive(Debug, clap::Args)]
-pub(in crate::daemon) struct PasswdOptions {
+pub(crate) struct PasswdOptions {
     /// Make the account if there is none of this name. On a terminal you are asked.
     #[arg(long)]
-    pub(in crate::daemon) create: bool,
+    pub(crate) create: bool,
     #[command(flatten)]
-    pub(in crate::daemon) account: AccountOptions,
+    pub(crate) account: AccountOptions,
 }
 
 #[derive(Debug, clap::Args)]
-pub(in crate::daemon) struct AccountOptions {
+pub(crate) struct AccountOptions {
     /// What the account may do: administrator, service (read, and save running configurations) or
     /// reader [default: its role, or reader if it is new].
     #[arg(long)]
-    pub(in crate::daemon) role: Option<Role>,
+    pub(crate) role: Option<Role>,
     /// Take a password that is easy to guess.
     #[arg(long)]
-    pub(in crate::daemon) force: bool,
+    pub(crate) force: bool,
     /// The account's name.
-    pub(in crate::daemon) name: String,
+    pub(crate) name: String,
 }
 
 #[derive(Debug, Subcommand)]
-pub(in crate::daemon) enum UsersCommand {
+pub(crate) enum UsersCommand {
     /// Make an account, and set its password: the same as `passwd --create`, for new names only.
     #[command(alias = "create")]
     Add(AccountOptions),
@@ -224,7 +224,7 @@ pub(in crate::daemon) enum UsersCommand {
 impl Command {
     /// Whether the command reads or writes a file of the caller, who may be root. Such a command
     /// gives up the rights of root itself, after it has opened that file.
-    pub(in crate::daemon) fn has_archive(&self) -> bool {
+    pub(crate) fn has_archive(&self) -> bool {
         matches!(
             self,
             Self::Backup { .. }
@@ -236,7 +236,7 @@ impl Command {
     }
 
     /// Whether the command tells what the server's files say.
-    pub(in crate::daemon) fn reads_state(&self) -> bool {
+    pub(crate) fn reads_state(&self) -> bool {
         matches!(
             self,
             Self::Users { command: None, delete: None }

@@ -1,11 +1,10 @@
 //! A bounded queue between the threads that log and the one that writes.
 
-use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Sender, channel};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{io, thread};
 
 use prometheus_client::metrics::counter::Counter;
 use tracing::Level;

@@ -2,7 +2,7 @@
 //!
 //! `original_site` finds it, with the help of `apache_conf`, and `rights` makes accounts and rules of its users.
 //! `staging` holds the new server's files while the original still serves. `record` exchanges the two, and knows
-//! the way back. The order of the steps is in `daemon/takeover`.
+//! the way back. The order of the steps is in `daemon/commands/takeover`.
 
 mod apache_conf;
 mod original_site;

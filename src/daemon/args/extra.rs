@@ -1,0 +1,160 @@
+//! Further arguments: the words of `EXTRA_ARGS` and `ECCONFIGD_ARGS`, in the environment or else in the
+//! file `environment`.
+//!
+//! The unit does not name that file (EnvironmentFile=), as systemd would read it as root, and would
+//! ignore lines that begin with `export`.
+
+use std::env::var_os;
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::path::Path;
+
+use ecconfigd_momentum::Environment;
+
+use crate::daemon::failure::Failure;
+
+/// The mail server takes arguments from the variable of this name, too, and from the same file.
+const SHARED: &str = "EXTRA_ARGS";
+/// Both variables. The later one wins.
+const NAMES: [&str; 2] = [SHARED, "ECCONFIGD_ARGS"];
+
+/// The further arguments of one variable.
+#[derive(Debug, Default)]
+pub(crate) struct ExtraArgs {
+    pub(crate) words: Vec<OsString>,
+    /// Where they come from, for messages.
+    pub(crate) origin: String,
+    /// What was ignored.
+    pub(crate) warnings: Vec<String>,
+}
+
+impl ExtraArgs {
+    /// The arguments from the environment.
+    ///
+    /// # Errors
+    /// If a quote in a variable does not end.
+    pub(crate) fn from_environment() -> Result<Vec<Self>, Failure> {
+        let set = NAMES.into_iter().filter_map(|name| Some((name, var_os(name)?)));
+        set.map(|(name, value)| Self::new(&value, name.to_owned())).collect()
+    }
+
+    /// The arguments from the file, of variables that the environment has not, not even empty ones. If the
+    /// file cannot be read, there are none, and a warning.
+    ///
+    /// # Errors
+    /// If a quote in a variable does not end.
+    pub(crate) fn from_file(path: &Path, command: &clap::Command) -> Result<Vec<Self>, Failure> {
+        let environment = match Environment::read(path) {
+            Ok(environment) => environment,
+            Err(error) => {
+                let cause = match ecconfigd_base::files::check_visible(path) {
+                    Ok(()) => format!("{error}; let the user of this service read it"),
+                    Err(hidden) => hidden.to_string(),
+                };
+                let warning = format!(
+                    "arguments in {} are ignored, as the file cannot be read: {cause}",
+                    path.display(),
+                );
+                return Ok(vec![Self { warnings: vec![warning], ..Self::default() }]);
+            }
+        };
+        let wanted = NAMES.into_iter().filter(|name| var_os(name).is_none());
+        let found = wanted.map(|name| {
+            let value = environment.variables.get(name).map(String::as_str).unwrap_or_default();
+            let mut found = Self::new(value.as_ref(), format!("{name} in {}", path.display()))?;
+            found.warnings = warnings(&environment, path, name);
+            if name == SHARED {
+                found.leave_out_others(command);
+            }
+            Ok(found)
+        });
+        found.collect()
+    }
+
+    fn new(value: &OsStr, origin: String) -> Result<Self, Failure> {
+        match shlex::bytes::split(value.as_bytes()) {
+            Some(words) => {
+                let words = words.into_iter().map(OsString::from_vec).collect();
+                Ok(Self { words, origin, warnings: Vec::new() })
+            }
+            None => Err(Failure::usage(format!(
+                "{origin}: a quote does not end; fix it in the environment file"
+            ))),
+        }
+    }
+
+    /// Leaves out the words that are no options of this program, with a warning.
+    fn leave_out_others(&mut self, command: &clap::Command) {
+        let mut others = Vec::new();
+        let mut words = std::mem::take(&mut self.words).into_iter();
+        while let Some(word) = words.next() {
+            let text = word.to_string_lossy().into_owned();
+            let (name, value) = text.split_once('=').map_or((&*text, None), |(n, v)| (n, Some(v)));
+            let is_it = |option: &&clap::Arg| {
+                name.strip_prefix("--").is_some_and(|name| option.get_long() == Some(name))
+            };
+            match command.get_arguments().find(is_it) {
+                None => others.push(text),
+                Some(option) => {
+                    self.words.push(word);
+                    let takes_value = value.is_none() && option.get_action().takes_values();
+                    self.words.extend(takes_value.then(|| words.next()).flatten());
+                }
+            }
+        }
+        if !others.is_empty() {
+            self.warnings.push(format!(
+                "{}: \"{}\" is taken for the mail server's and ignored; arguments of ecconfigd alone belong into ECCONFIGD_ARGS",
+                self.origin,
+                others.join(" ").escape_debug(),
+            ));
+        }
+    }
+}
+
+/// Warnings about malformed lines that have the variable's name. The file is made for shells, so
+/// other lines may have forms that are not understood here.
+fn warnings(environment: &Environment, path: &Path, name: &str) -> Vec<String> {
+    let (path, bad_lines) = (path.display(), environment.bad_lines.iter());
+    let ours = bad_lines.filter(|bad| bad.text.contains(name));
+    ours.map(|bad| format!("{path} line {} is left out: {}", bad.line, bad.problem)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    use super::*;
+    use crate::daemon::args::Args;
+
+    fn of(value: &str) -> ExtraArgs {
+        ExtraArgs::new(value.as_ref(), SHARED.into()).unwrap()
+    }
+
+    #[test]
+    fn quoted_words_stay_together() {
+        assert_eq!(of("--root '/a b' --debug").words, ["--root", "/a b", "--debug"]);
+        assert!(ExtraArgs::new("--root 'x".as_ref(), SHARED.into()).is_err());
+    }
+
+    #[test]
+    fn the_mail_servers_words_are_left_out_with_a_warning() {
+        for (given, own, others) in [
+            ("-n service1 --log-level 5 -d", "--log-level 5", "-n service1 -d"),
+            (
+                "-c ping --log-level=5 --vote-only users",
+                "--log-level=5 --vote-only",
+                "-c ping users",
+            ),
+            ("--debug", "--debug", ""),
+        ] {
+            let mut extra = of(given);
+            extra.leave_out_others(&Args::command());
+            assert_eq!(extra.words.join(OsStr::new(" ")), own);
+            assert_eq!(
+                extra.warnings.concat().contains(&format!("\"{others}\"")),
+                !others.is_empty()
+            );
+        }
+    }
+}

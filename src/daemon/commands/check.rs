@@ -1,0 +1,43 @@
+//! `ecconfigd check NAME`.
+
+use std::process::ExitCode;
+
+use ecconfigd_base::layout::Layout;
+use ecconfigd_base::print;
+use ecconfigd_git::libgit2;
+use ecconfigd_repository::{Error, SubclusterName, WholeReport};
+use ecconfigd_validation::{Look, ReportFormat};
+
+use crate::daemon::failure::Failure;
+use crate::daemon::start::system_limits;
+
+/// Judges the live files of a subcluster, all as if they were new. The exit code tells whether there are
+/// errors.
+///
+/// # Errors
+/// If there is no such subcluster, or it cannot be read.
+pub(crate) fn check(
+    layout: &Layout,
+    name: &str,
+    format: ReportFormat,
+) -> Result<ExitCode, Failure> {
+    system_limits::set_umask();
+    libgit2::configure().map_err(Failure::system)?;
+    let dir = layout.repositories();
+    let missing = || Failure::usage(format!("there is no subcluster {name:?}"));
+    let known = SubclusterName::new(name).ok_or_else(missing)?;
+    let checked = WholeReport::of(&dir, &known).map_err(|error| match error {
+        Error::NoSubcluster(_) => missing(),
+        error => Failure::repositories(&dir, error),
+    })?;
+    if checked.report.diagnostics.is_empty() && format == ReportFormat::Human {
+        print::line(format_args!("Nothing is wrong with the files of {name}."));
+        return Ok(ExitCode::SUCCESS);
+    }
+    let content = |path: &str| checked.content(path);
+    print::text(&format.show(&checked.report, &content, Look::default()));
+    Ok(match checked.report.has_errors() {
+        true => ExitCode::FAILURE,
+        false => ExitCode::SUCCESS,
+    })
+}

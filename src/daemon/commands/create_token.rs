@@ -1,0 +1,75 @@
+//! `ecconfigd token`: lets one node register itself without a password.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use ecconfigd_accounts::{JoinTokenHash, new_join_token};
+use ecconfigd_base::{audit as records, print};
+use ecconfigd_momentum::is_node_name;
+use ecconfigd_replication::{self as replication, NodeKeyChange};
+
+use super::{audit, local_server, members};
+use crate::daemon::args::Args;
+use crate::daemon::failure::Failure;
+
+/// Maximum time for which a token may be valid.
+const MAX_TIME: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+
+/// Makes a token for this node and prints it. The servers keep its hash only.
+///
+/// # Errors
+/// If the name is none of a node, or the server does not answer or refuses.
+pub(crate) fn token(args: &Args, node: &str, valid_for: Duration) -> Result<(), Failure> {
+    if !is_node_name(node) {
+        return Err(Failure::usage(format!("{node:?} cannot be the name of a node")));
+    }
+    let token = new_join_token()
+        .map_err(|error| Failure::system(format!("the system gives no random numbers: {error}")))?;
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let change = NodeKeyChange::AddToken {
+        hash: JoinTokenHash::of(&token).to_string(),
+        node: node.to_ascii_lowercase(),
+        by: records::operator_name().to_owned(),
+        when: now.as_secs().cast_signed(),
+        until: (now + valid_for).as_secs().cast_signed(),
+    };
+    let address = local_server::address(args);
+    let added = replication::change_node_key(&args.layout(), address, change);
+    added.map_err(|error| members::no_answer(address, &error))?.map_err(Failure::unavailable)?;
+    audit::note(&args.layout(), format!("made a token for the node {node}"));
+    print::line(token);
+    Ok(())
+}
+
+/// Reads a time such as `30m`, `1h` or `2d`.
+pub(crate) fn parse_time(text: &str) -> Result<Duration, String> {
+    let usage = || "write a number and s, m, h or d, such as 30m or 1h".to_owned();
+    let (number, unit) = text.split_at_checked(text.len().saturating_sub(1)).ok_or_else(usage)?;
+    let seconds = match unit {
+        "s" => 1,
+        "m" => 60,
+        "h" => 60 * 60,
+        "d" => 24 * 60 * 60,
+        _ => return Err(usage()),
+    };
+    let number: u32 = number.parse().map_err(|_| usage())?;
+    let time = Duration::from_secs(u64::from(number) * seconds);
+    match time.is_zero() || time > MAX_TIME {
+        true => Err("a token is valid for 1s at the least and 30d at the most".into()),
+        false => Ok(time),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_has_a_unit_and_an_end() {
+        assert_eq!(parse_time("90s"), Ok(Duration::from_secs(90)));
+        assert_eq!(parse_time("1h"), Ok(Duration::from_secs(3600)));
+        assert_eq!(parse_time("30d"), Ok(MAX_TIME));
+        for wrong in ["", "h", "1", "1w", "-1h", "0m", "31d", "1é", "99999999999d"] {
+            assert!(parse_time(wrong).is_err(), "{wrong}");
+        }
+    }
+}

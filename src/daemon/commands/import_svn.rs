@@ -1,0 +1,201 @@
+//! `ecconfigd import-svn` and `export-svn`
+
+use std::fs;
+use std::io::{BufWriter, IsTerminal, Write, stdout};
+use std::path::Path;
+
+use ecconfigd_accounts::AccountsFile;
+use ecconfigd_base::layout::Layout;
+use ecconfigd_base::{files, print};
+use ecconfigd_git::libgit2;
+use ecconfigd_replication as replication;
+use ecconfigd_repository::{Author, ImportedHistory, SubclusterName};
+use ecconfigd_subversion::import::{self, AuthorMap, Conversion, DumpSource, ImportSettings};
+use ecconfigd_subversion::takeover::is_original_in_place;
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+
+use super::{audit, local_server};
+use crate::daemon::args::{Args, ConversionOptions, ImportOptions};
+use crate::daemon::failure::Failure;
+use crate::daemon::start::opened_state::OpenedState;
+use crate::daemon::start::{system_limits, user};
+
+/// Imports a history, through the server if it runs.
+///
+/// # Errors
+/// If the source is damaged, or the subcluster has another history. Nothing has been imported then.
+pub(crate) fn import(args: &Args, options: &ImportOptions) -> Result<(), Failure> {
+    system_limits::set_umask();
+    system_limits::raise_descriptors();
+    libgit2::configure().map_err(Failure::system)?;
+    let (layout, name) = (args.layout(), options.name.as_str());
+    let is_originals = is_original_in_place(&layout);
+    if is_originals && !options.dry_run {
+        return Err(Failure::usage(format!(
+            "{} is the original's: ecconfigd takeover --plan tells how to take it over, and with --root DIR this command imports elsewhere",
+            layout.state().display()
+        )));
+    }
+    let authors = authors(&options.conversion)?;
+    let source = DumpSource::open(&options.source, &options.svn_option)?;
+    if !options.dry_run {
+        user::make_state(&layout)?;
+    }
+    let _owner = layout
+        .state()
+        .exists()
+        .then(|| files::act_as_owner_of(&layout.state()))
+        .transpose()
+        .map_err(Failure::system)?;
+    let place = if options.dry_run { None } else { Some(Place::open(args)?) };
+    let above = if options.dry_run { std::env::temp_dir() } else { layout.spool() };
+    let temporary =
+        tempfile::tempdir_in(&above).map_err(|error| Failure::cannot_write(&above, &error))?;
+    let repositories =
+        if is_originals { temporary.path().to_owned() } else { layout.repositories() };
+    let settings = ImportSettings {
+        subcluster: name,
+        repository: &repositories.join(name),
+        temporary: temporary.path(),
+        authors: &authors,
+        live: &options.live_dir,
+        running: &options.conversion.running,
+        replaces: options.replace,
+        verifies: options.verify,
+    };
+    let conversion = convert(source, &settings, "--live-dir DIR")?;
+    if let Some((place, history)) = place.as_ref().zip(history_of(name, &conversion)) {
+        place.import(args, history)?;
+        audit::note(
+            &layout,
+            format!("imported {name} from Subversion, up to revision {}", conversion.newest),
+        );
+    }
+    print_result(name, &conversion, if options.dry_run { "would be imported" } else { "imported" });
+    Ok(())
+}
+
+/// Who has the log.
+enum Place {
+    Server,
+    ThisProcess(Box<OpenedState>),
+}
+
+impl Place {
+    fn open(args: &Args) -> Result<Self, Failure> {
+        if local_server::runs_or_starts(args) {
+            return Ok(Self::Server);
+        }
+        if AccountsFile::of(&args.layout()).is_of_member() {
+            return Err(Failure::unavailable(
+                "this server is a member of a cluster, and has to run for an import: systemctl start ecconfigd",
+            ));
+        }
+        Ok(Self::ThisProcess(OpenedState::open(args)?.into()))
+    }
+
+    fn import(&self, args: &Args, history: ImportedHistory) -> Result<(), Failure> {
+        let imported = match self {
+            Self::Server => {
+                replication::import(&args.layout(), local_server::address(args), &history)
+                    .unwrap_or_else(|error| Err(error.to_string()))
+            }
+            Self::ThisProcess(state) => {
+                state.log.import(history).map_err(|error| error.to_string())
+            }
+        };
+        imported.map_err(|why| {
+            Failure::unavailable(format!(
+                "the import has failed: {why}; the same command can be run again"
+            ))
+        })
+    }
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        if let Self::ThisProcess(state) = self {
+            state.runtime.block_on(state.log.stop());
+        }
+    }
+}
+
+/// Reads the file of authors, if one is named.
+pub(crate) fn authors(options: &ConversionOptions) -> Result<AuthorMap, Failure> {
+    let read = |path: &Path| {
+        fs::read(path)
+            .map_err(|error| Failure::usage(format!("{} cannot be read: {error}", path.display())))
+    };
+    Ok(AuthorMap::parse(&options.authors.as_deref().map(read).transpose()?.unwrap_or_default())?)
+}
+
+/// Converts a dump, with a progress bar on a terminal. `live_option` is how this command names another
+/// live directory.
+pub(crate) fn convert(
+    source: DumpSource,
+    settings: &ImportSettings<'_>,
+    live_option: &str,
+) -> Result<Conversion, Failure> {
+    let (bar, template) = match source.revisions {
+        Some(count) => (ProgressBar::new(count), "{msg}: revision {pos} of {len} {wide_bar} {eta}"),
+        None => (ProgressBar::no_length(), "{msg}: revision {pos}"),
+    };
+    let style = ProgressStyle::with_template(template).expect("the templates above are valid");
+    let bar = bar
+        .with_style(style)
+        .with_finish(ProgressFinish::AndClear)
+        .with_message(settings.subcluster.to_owned());
+    Conversion::of(source.dump, settings, &|revision| bar.set_position(revision)).map_err(|error| {
+        let hint = match error {
+            import::Error::NoLiveDirectory { .. } => format!("\nhint: to name the directory that nodes check out, add `{live_option}` (/ is the root)"),
+            _ => String::new(),
+        };
+        let mut failure = Failure::from(error);
+        failure.message =
+            format!("nothing was imported into {}: {}{hint}", settings.subcluster, failure.message);
+        failure
+    })
+}
+
+/// What is to be imported; `None` if nothing is new.
+pub(crate) fn history_of(name: &str, conversion: &Conversion) -> Option<ImportedHistory> {
+    (!conversion.updates.is_empty()).then(|| ImportedHistory {
+        subcluster: name.to_owned(),
+        pack: conversion.pack.path().to_owned(),
+        updates: conversion.updates.clone(),
+        author: Author::of_server(),
+    })
+}
+
+pub(crate) fn print_result(name: &str, conversion: &Conversion, done: &str) {
+    let Conversion { known, newest, report, updates, .. } = conversion;
+    print::line(match updates.is_empty() {
+        true => format!("{name}: nothing new; revision {newest} was imported before."),
+        false => format!("{name}: revisions {} to {newest} {done}.", known + 1),
+    });
+    report.iter().for_each(|line| print::line(format_args!("  {line}")));
+}
+
+/// Writes a dump to the standard output.
+///
+/// # Errors
+/// If there is no such subcluster or revision, or the dump cannot be written.
+pub(crate) fn export(
+    layout: &Layout,
+    name: &SubclusterName,
+    after: Option<u64>,
+) -> Result<(), Failure> {
+    libgit2::configure().map_err(Failure::system)?;
+    let repository = layout.repositories().join(name.as_str());
+    if !repository.exists() {
+        return Err(Failure::usage(format!("there is no subcluster {name}")));
+    }
+    if stdout().is_terminal() {
+        return Err(Failure::usage(
+            "a dump is not for a terminal: send it to a file, or to svnadmin load",
+        ));
+    }
+    let mut output = BufWriter::new(stdout());
+    import::export(&repository, after, &mut output)?;
+    Ok(output.flush().map_err(import::Error::Io)?)
+}

@@ -1,0 +1,42 @@
+//! Where the server of this machine listens: for the commands that ask it.
+
+use std::io::{Read, Write};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream};
+use std::time::Duration;
+
+use crate::daemon::args::{Args, PORT};
+use crate::daemon::start::lock;
+use crate::daemon::systemd::socket_unit;
+
+/// The address that `--listen` names, or else that of the running server, or else that of the socket at
+/// which systemd waits for a first connection, or else the usual one.
+pub(crate) fn address(args: &Args) -> SocketAddr {
+    let found = args.listen.or_else(|| lock::server_address(&args.layout()));
+    let found = found.or_else(|| args.root.is_none().then(socket_unit::address).flatten());
+    reachable(found.unwrap_or((Ipv4Addr::UNSPECIFIED, PORT).into()))
+}
+
+/// Whether the server runs, after systemd has been made to start it if that waits at its port.
+pub(crate) fn runs_or_starts(args: &Args) -> bool {
+    const START_TIME: Duration = Duration::from_secs(60);
+    let runs = || lock::server_address(&args.layout()).is_some();
+    if !runs() && args.root.is_none() {
+        // A server that has started ends this connection, which is no TLS. If nobody listens, that is the answer.
+        let _ = TcpStream::connect_timeout(&address(args), START_TIME).and_then(|mut stream| {
+            stream.set_read_timeout(Some(START_TIME))?;
+            stream.write_all(b"GET /livez HTTP/1.0\r\n\r\n")?;
+            stream.read(&mut [0])
+        });
+    }
+    runs()
+}
+
+/// The address by which this machine reaches a server that listens on all of its addresses.
+fn reachable(address: SocketAddr) -> SocketAddr {
+    let has_ipv4 = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).is_ok();
+    match address.ip().is_unspecified() {
+        false => address,
+        true if has_ipv4() => (Ipv4Addr::LOCALHOST, address.port()).into(),
+        true => (Ipv6Addr::LOCALHOST, address.port()).into(),
+    }
+}

@@ -1,0 +1,72 @@
+//! `--nagios`: answers by the Monitoring Plugins Development Guidelines, which Nagios and Icinga follow.
+
+use std::process::ExitCode;
+use std::time::Instant;
+
+use ecconfigd_base::print;
+use ecconfigd_replication::{self as replication, MemberStatus};
+
+use super::local_server;
+use super::members::no_answer;
+use super::ping::readiness;
+use crate::daemon::args::Args;
+use crate::daemon::failure::Failure;
+
+/// The result of a check. Its number is the exit code.
+#[derive(Clone, Copy, strum::Display)]
+#[strum(serialize_all = "UPPERCASE")]
+pub(crate) enum ServiceState {
+    Ok = 0,
+    Warning = 1,
+    Critical = 2,
+    Unknown = 3,
+}
+
+/// A state, and a sentence with performance data behind a `|`.
+type Checked = Result<(ServiceState, String), Failure>;
+
+/// Prints the result of a check. A server that does not answer is critical.
+pub(crate) fn run(args: &Args, check: fn(&Args) -> Checked) -> ExitCode {
+    let (state, text) = match Failure::unless_readable(&args.layout()) {
+        Ok(()) => check(args).unwrap_or_else(|failure| (ServiceState::Critical, failure.message)),
+        Err(failure) => (ServiceState::Unknown, failure.message),
+    };
+    print::line(format_args!("ECCONFIGD {state} - {text}"));
+    ExitCode::from(state as u8)
+}
+
+/// Critical unless the server is ready.
+pub(crate) fn ping(args: &Args) -> Checked {
+    let (address, begun) = (local_server::address(args), Instant::now());
+    let (is_ready, said) = readiness(args, address)?;
+    let state = match (is_ready, &*said) {
+        (true, "ok") => ServiceState::Ok,
+        (true, _) => ServiceState::Warning,
+        (false, _) => ServiceState::Critical,
+    };
+    Ok((state, format!("{address} says: {said} | time={:.3}s;;;0", begun.elapsed().as_secs_f64())))
+}
+
+/// A warning if a member is not well, and critical if nothing can be changed.
+pub(crate) fn members(args: &Args) -> Checked {
+    let address = local_server::address(args);
+    let members = replication::ask_members(&args.layout(), address)
+        .map_err(|error| no_answer(address, &error))?;
+    let troubles =
+        members.iter().filter_map(|it| Some(format!("; {} {}", it.name(), it.trouble()?)));
+    let troubles: Vec<String> = troubles.collect();
+    let has_leader = members.iter().any(|it| it.role() == "leader" && it.trouble().is_none());
+    let state = match (has_leader, troubles.len()) {
+        (true, 0) => ServiceState::Ok,
+        (true, _) => ServiceState::Warning,
+        (false, _) => ServiceState::Critical,
+    };
+    let (all, well, troubles) = (members.len(), members.len() - troubles.len(), troubles.concat());
+    let behind = members.iter().filter_map(MemberStatus::behind).max().unwrap_or_default();
+    Ok((
+        state,
+        format!(
+            "{well} of {all} members are well{troubles} | well={well};;;0;{all} behind={behind};;;0"
+        ),
+    ))
+}

@@ -1,0 +1,118 @@
+//! `ecconfigd ping`: whether the server on this machine works. Scripts use it, such as the init
+//! script while it waits for the start.
+
+use std::io;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use ecconfigd_base::print;
+use ecconfigd_tls::{self as tls, Fingerprint};
+use http_body_util::{BodyExt, Empty, Limited};
+use hyper::client::conn::http1;
+use hyper::header::HOST;
+use hyper::{Request, StatusCode};
+use hyper_util::rt::TokioIo;
+use rustls::ClientConfig;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+
+use super::local_server;
+use crate::daemon::args::Args;
+use crate::daemon::failure::Failure;
+
+/// Timeout for each step: connecting, the TLS handshake, the response header and the body.
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum size of a response body, in bytes.
+const MAX_BODY: usize = 4096;
+
+/// Asks `/livez` over TLS, and `/readyz` for a line about what it can do. Only the certificate on this
+/// machine is trusted.
+///
+/// # Errors
+/// If the server does not answer, or answers that it does not work.
+pub(crate) fn ping(args: &Args, quiet: bool) -> Result<(), Failure> {
+    let address = local_server::address(args);
+    let (status, _) = get(args, address, "/livez")?;
+    if status != StatusCode::OK {
+        return Err(Failure::unavailable(format!(
+            "ecconfigd on {address} is not well: HTTP/1.1 {status}"
+        )));
+    }
+    if !quiet {
+        let (is_ready, said) = readiness(args, address)?;
+        print::line(match (is_ready, &*said) {
+            (true, "ok") => format!("ecconfigd on {address} is ready."),
+            (true, said) => {
+                format!("ecconfigd on {address} is ready, but: {}", said.escape_default())
+            }
+            (_, said) => {
+                format!(
+                    "ecconfigd on {address} is running, but not ready: {}",
+                    said.escape_default()
+                )
+            }
+        });
+    }
+    Ok(())
+}
+
+/// Whether `/readyz` answers 200, and what it says.
+///
+/// # Errors
+/// If the server does not answer.
+pub(crate) fn readiness(args: &Args, address: SocketAddr) -> Result<(bool, String), Failure> {
+    let (status, body) = get(args, address, "/readyz")?;
+    Ok((status == StatusCode::OK, String::from_utf8_lossy(&body).trim().to_owned()))
+}
+
+fn get(args: &Args, address: SocketAddr, path: &str) -> Result<(StatusCode, Bytes), Failure> {
+    let certificate = known_certificate(&args.layout().certificates())?;
+    let config = tls::trust_only(certificate)?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime
+        .and_then(|runtime| runtime.block_on(request(address, config, path)))
+        .map_err(|error| no_answer(address, &error))
+}
+
+/// The certificate that the first start of the server made.
+fn known_certificate(prefix: &Path) -> Result<Fingerprint, Failure> {
+    if !prefix.join("server.crt").exists() {
+        return Err(Failure::unavailable(format!(
+            "there is no certificate in {}: the server has never been started here; start it with systemctl start ecconfigd",
+            prefix.display(),
+        )));
+    }
+    tls::fingerprint(prefix).map_err(Failure::unavailable)
+}
+
+fn no_answer(address: SocketAddr, error: &io::Error) -> Failure {
+    Failure::unavailable(match error.kind() {
+        io::ErrorKind::TimedOut => format!(
+            "ecconfigd on {address} has not answered within {} s: look at `systemctl status ecconfigd` and its log, and at the disk it may wait for",
+            TIMEOUT.as_secs(),
+        ),
+        _ => format!("no answer from ecconfigd on {address}: {error}"),
+    })
+}
+
+async fn request(
+    address: SocketAddr,
+    config: ClientConfig,
+    path: &str,
+) -> io::Result<(StatusCode, Bytes)> {
+    let stream = timeout(TIMEOUT, TcpStream::connect(address)).await??;
+    let handshake = TlsConnector::from(Arc::new(config)).connect(address.ip().into(), stream);
+    let stream = TokioIo::new(timeout(TIMEOUT, handshake).await??);
+    let (mut sender, connection) = http1::handshake(stream).await.map_err(io::Error::other)?;
+    // The task ends with the runtime, and its errors reach the sender.
+    tokio::spawn(connection);
+    let request = Request::get(path).header(HOST, "localhost").body(Empty::<Bytes>::new());
+    let response = sender.send_request(request.map_err(io::Error::other)?);
+    let (head, body) = timeout(TIMEOUT, response).await?.map_err(io::Error::other)?.into_parts();
+    let body = timeout(TIMEOUT, Limited::new(body, MAX_BODY).collect()).await?;
+    Ok((head.status, body.map_err(io::Error::other)?.to_bytes()))
+}

@@ -1,0 +1,292 @@
+//! The steps of a takeover. Until the original is stopped, nothing of it changes; if a later step fails, it is
+//! brought back.
+
+use std::fs::{self, File, Permissions};
+use std::io::{self, Write};
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use ecconfigd_accounts::SERVICE;
+use ecconfigd_base::files::Owner;
+use ecconfigd_base::print;
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_repository::{
+    self as repository, Author, Operation, Store, SubclusterChange, SubclusterName,
+};
+use ecconfigd_subversion::import::{AuthorMap, DumpSource, ImportSettings};
+use ecconfigd_subversion::takeover::{OriginalRepository, OriginalSite, Staging, TakeoverRecord};
+use ecconfigd_tls as tls;
+use nix::unistd::geteuid;
+
+use super::plan::TakeoverPlan;
+use super::{fail_if_any, switch, undo};
+use crate::daemon::args::{Args, ConversionOptions};
+use crate::daemon::commands::import_svn;
+use crate::daemon::failure::Failure;
+use crate::daemon::start::first_start;
+
+pub(super) fn take_over(
+    args: &Args,
+    plan: &TakeoverPlan<'_>,
+    options: &ConversionOptions,
+) -> Result<(), Failure> {
+    let layout = plan.layout;
+    plan.print_cost();
+    print::line(format_args!("1. Backing up into {}", plan.backup().display()));
+    back_up(plan).map_err(|error| Failure::cannot_write(&plan.backup(), &error))?;
+    let prepared =
+        (!plan.site.repositories.is_empty()).then(|| prepare(args, plan, options)).transpose();
+    let prepared =
+        prepared.map_err(|failure| with(failure, "the original has not been touched"))?;
+    print::line("4. Stopping the original");
+    if let Err(failure) = exchange(plan, prepared) {
+        let back =
+            TakeoverRecord::read(layout).map_err(Failure::from).and_then(|record| match record {
+                Some(record) => undo::undo(layout, record, None, false),
+                None => switch(layout, "start-original"),
+            });
+        return Err(match back {
+            Ok(()) => with(failure, "the original is as before"),
+            Err(other) => with(
+                failure,
+                &format!(
+                    "the original is NOT back ({}): run ecconfigd takeover --undo",
+                    other.message
+                ),
+            ),
+        });
+    }
+    plan.print_not_carried();
+    print::line(
+        "This host is taken over. The way back is ecconfigd takeover --undo, until --finish.",
+    );
+    if let Ok(fingerprint) = tls::fingerprint(&layout.certificates()) {
+        print::line(format_args!(
+            "Next, on each node: /usr/lib/ecconfigd/eccfg takeover --fingerprint {fingerprint}"
+        ));
+    }
+    Ok(())
+}
+
+fn prepare<'a>(
+    args: &Args,
+    plan: &'a TakeoverPlan<'a>,
+    options: &'a ConversionOptions,
+) -> Result<Prepared<'a>, Failure> {
+    let authors = import_svn::authors(options)?;
+    first_start::make_state(plan.layout)?;
+    let mut prepared = Prepared::new(args, plan, &plan.layout.state(), authors, &options.running)?;
+    print::line("2. Importing");
+    for repository in &plan.site.repositories {
+        prepared.imported.push(prepared.import(repository, "imported")?);
+    }
+    print::line("3. Carrying over accounts, rights, key and certificate");
+    let certificate = prepared.write_credentials()?;
+    plan.print_rights();
+    print::line(format_args!("     {certificate}"));
+    Ok(prepared)
+}
+
+/// Runs every step that does not stop or change the original, and discards the results. Continues
+/// after an error, so that one run reports all of them.
+pub(super) fn dry_run(
+    args: &Args,
+    plan: &TakeoverPlan<'_>,
+    options: &ConversionOptions,
+) -> Result<(), Failure> {
+    print::line("\nDry run of the backup and the import:");
+    let mut failures = plan.obstacles();
+    let backup = write_backup(plan, &mut io::sink());
+    failures.extend(backup.err().map(|error| Failure::cannot_write(&plan.backup(), &error)));
+    if !plan.site.repositories.is_empty() {
+        let tried = try_preparing(args, plan, options, &mut failures);
+        failures.extend(tried.err());
+    }
+    print::line(match failures.is_empty() {
+        true => "Nothing has been changed. To take over, run this command without --plan.",
+        false => "Nothing has been changed. These errors would stop the takeover:",
+    });
+    fail_if_any(failures)
+}
+
+fn try_preparing(
+    args: &Args,
+    plan: &TakeoverPlan<'_>,
+    options: &ConversionOptions,
+    failures: &mut Vec<Failure>,
+) -> Result<(), Failure> {
+    let authors = import_svn::authors(options).unwrap_or_else(|failure| {
+        failures.push(failure);
+        AuthorMap::default()
+    });
+    let create = || {
+        let directory = tempfile::tempdir()?;
+        // The service's user has to reach its own directory inside.
+        fs::set_permissions(&directory, Permissions::from_mode(0o711)).map(|()| directory)
+    };
+    let directory =
+        create().map_err(|error| Failure::cannot_write(&std::env::temp_dir(), &error))?;
+    let prepared = Prepared::new(args, plan, directory.path(), authors, &options.running)?;
+    for repository in &plan.site.repositories {
+        failures.extend(prepared.import(repository, "would be imported").err());
+    }
+    failures.extend(prepared.write_credentials().map(print::line).err());
+    prepared.commit_writers()
+}
+
+fn exchange(plan: &TakeoverPlan<'_>, prepared: Option<Prepared<'_>>) -> Result<(), Failure> {
+    TakeoverRecord::begin(plan.layout)?;
+    switch(plan.layout, "stop-original")?;
+    if !OriginalSite::find(plan.layout, &plan.options)?.is_same_as(&plan.site) {
+        return Err(Failure::temporary(
+            "subclusters, accounts or rights have changed meanwhile: run the takeover again",
+        ));
+    }
+    let staging = prepared.map(Prepared::complete).transpose()?;
+    print::line("5. Exchanging the data");
+    staging.map_or(Ok(()), |staging| TakeoverRecord::put_in_place(plan.layout, &staging))?;
+    print::line("6. Exchanging the programs, and starting");
+    switch(plan.layout, "in")?;
+    Ok(TakeoverRecord::complete(plan.layout)?)
+}
+
+/// Adds the consequence to the first line, before any details and hints.
+fn with(mut failure: Failure, consequence: &str) -> Failure {
+    let end = failure.message.find('\n').unwrap_or(failure.message.len());
+    failure.message.insert_str(end, &format!("; {consequence}"));
+    failure
+}
+
+fn back_up(plan: &TakeoverPlan<'_>) -> io::Result<()> {
+    let new = plan.backup().with_extension("new");
+    let mut file = File::create(&new)?;
+    write_backup(plan, &mut file)?;
+    file.sync_all()?;
+    fs::rename(new, plan.backup())
+}
+
+fn write_backup(plan: &TakeoverPlan<'_>, to: &mut impl Write) -> io::Result<()> {
+    let mut tar = Command::new("tar");
+    tar.args(["--create", "--directory=/", "--files-from=/dev/null", "--file=-", "--"]);
+    tar.args(plan.site.paths.iter().filter_map(|path| path.strip_prefix("/").ok()));
+    let tar = tar.stdout(Stdio::piped()).spawn();
+    let mut tar = tar.map_err(|error| io::Error::other(format!("cannot run tar: {error}")))?;
+    let copied = tar.stdout.take().map(|mut archive| io::copy(&mut archive, to));
+    let status = tar.wait()?;
+    copied.transpose()?;
+    // With 1, a file has changed meanwhile, as the logs of a running server do.
+    match status.code() {
+        Some(0 | 1) => Ok(()),
+        _ => Err(io::Error::other("tar has failed")),
+    }
+}
+
+/// All that can be done while the original serves.
+struct Prepared<'a> {
+    plan: &'a TakeoverPlan<'a>,
+    staging: Staging,
+    store: Store,
+    authors: AuthorMap,
+    running: &'a str,
+    /// The newest imported revision of each repository.
+    imported: Vec<u64>,
+}
+
+impl<'a> Prepared<'a> {
+    /// Creates an empty staging directory in `parent`.
+    fn new(
+        args: &Args,
+        plan: &'a TakeoverPlan<'a>,
+        parent: &Path,
+        authors: AuthorMap,
+        running: &'a str,
+    ) -> Result<Self, Failure> {
+        let owner = if args.root.is_none() {
+            Owner::account(SERVICE, geteuid()).map_err(Failure::system)?
+        } else {
+            None
+        };
+        let staging = Staging::create(parent, owner)?;
+        let store = {
+            let _owner = staging.act_as_owner()?;
+            first_start::make_directories(&staging.layout)?;
+            Store::open(staging.layout.repositories()).map_err(Failure::system)?
+        };
+        Ok(Self { plan, staging, store, authors, running, imported: Vec::new() })
+    }
+
+    /// Writes accounts, key and certificate. Returns what became of the last two.
+    fn write_credentials(&self) -> Result<&'static str, Failure> {
+        let _owner = self.staging.act_as_owner()?;
+        self.staging.write_accounts(&self.plan.site.rights)?;
+        Ok(self.staging.write_pair(self.plan.site.pair.as_ref())?)
+    }
+
+    /// Returns the newest revision. There is no log yet: the first start begins one with what is there.
+    fn import(&self, repository: &OriginalRepository, done: &str) -> Result<u64, Failure> {
+        let (source, name) = (DumpSource::open(&repository.path, &[])?, repository.name.as_str());
+        let _owner = self.staging.act_as_owner()?;
+        let settings = ImportSettings {
+            subcluster: name,
+            repository: &self.store.dir().join(name),
+            temporary: &self.staging.layout.spool(),
+            authors: &self.authors,
+            live: &repository.live,
+            running: self.running,
+            replaces: false,
+            verifies: true,
+        };
+        let conversion = import_svn::convert(source, &settings, &format!("--live-dir {name}=DIR"))
+            .map_err(|mut failure| {
+                failure.message +=
+                    &format!("\nhint: to leave this repository out, add `--skip {name}`");
+                failure
+            })?;
+        if let Some(history) = import_svn::history_of(name, &conversion) {
+            let applied = self
+                .store
+                .prepare_import(history)
+                .and_then(|(change, pack)| self.store.apply(&change, Some(&pack)));
+            applied
+                .map_err(|error| Failure::system(format!("{name} cannot be imported: {error}")))?;
+        }
+        import_svn::print_result(name, &conversion, done);
+        Ok(conversion.newest)
+    }
+
+    /// Adds what the original has taken until it was stopped.
+    fn complete(self) -> Result<Staging, Failure> {
+        for (repository, imported) in self.plan.site.repositories.iter().zip(&self.imported) {
+            if repository.newest() != Some(*imported) {
+                self.import(repository, "imported")?;
+            }
+        }
+        self.commit_writers()?;
+        Ok(self.staging)
+    }
+
+    fn commit_writers(&self) -> Result<(), Failure> {
+        if let writers @ [_, ..] = &self.plan.site.rights.writers[..] {
+            let _owner = self.staging.act_as_owner()?;
+            self.make_global().map_err(Failure::system)?;
+            self.staging.commit_writers(writers)?;
+        }
+        Ok(())
+    }
+
+    fn make_global(&self) -> Result<(), repository::Error> {
+        let (name, author) =
+            (SubclusterName::new(GLOBAL).expect("it is a lower-case word"), Author::of_server());
+        if !self.store.is_taken(&name) {
+            let first = self.store.without_files(&name, &author)?;
+            let change = SubclusterChange {
+                subcluster: GLOBAL.into(),
+                change: Operation::Create(first.change),
+                author,
+            };
+            self.store.apply(&change, Some(&first.quarantine))?;
+        }
+        Ok(())
+    }
+}

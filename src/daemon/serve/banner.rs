@@ -1,0 +1,67 @@
+//! The banner for somebody who starts the server by hand: how to log in, and what to do next.
+
+use std::io::{IsTerminal, Write, stdout};
+use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
+
+use ecconfigd_base::layout::Layout;
+use ecconfigd_base::version;
+use ecconfigd_tls::Fingerprint;
+
+/// Prints the banner on standard output, unless the server runs as a service.
+pub(crate) fn print(layout: &Layout, addresses: &[SocketAddr], fingerprint: Fingerprint) {
+    let is_installed = layout.root() == Path::new("/");
+    let is_service = is_installed || std::env::var_os("NOTIFY_SOCKET").is_some();
+    if is_service && !stdout().is_terminal() {
+        return;
+    }
+    let host = addresses.first().map_or("localhost".into(), host);
+    let initial_passwords = layout.initial_passwords();
+    let password = if initial_passwords.exists() {
+        format!("see {}", quoted(&initial_passwords))
+    } else if is_installed {
+        "to set a new one, run `ecconfigd passwd admin`".to_owned()
+    } else {
+        format!("to set a new one, run `ecconfigd --root {} passwd admin`", quoted(layout.root()))
+    };
+    let certificate = quoted(&layout.certificates().join("server.crt"));
+    // A demo is usually started in the project's own checkout, where a clone would be in the way.
+    let clone =
+        if is_installed { "config".to_owned() } else { quoted(&layout.root().join("clone")) };
+    let banner = format!(
+        "
+ecconfigd {} is running. Press Ctrl-C to stop it.
+
+  Console      https://{host}/
+  Account      admin
+  Password     {password}
+  Fingerprint  {fingerprint}
+
+Next, clone the configuration in another terminal:
+
+  export GIT_SSL_CAINFO={certificate}
+  git clone https://admin@{host}/config/default {clone}
+
+",
+        version::full(),
+    );
+    crate::daemon::logging::flush();
+    // The server works without its banner.
+    let _ = stdout().write_all(banner.as_bytes());
+}
+
+/// The path as one word of a shell command.
+fn quoted(path: &Path) -> String {
+    let path = path.to_string_lossy();
+    shlex::try_quote(&path).map_or_else(|_| path.to_string(), String::from)
+}
+
+/// The address as the host and port of a URL.
+fn host(address: &SocketAddr) -> String {
+    let port = address.port();
+    match address.ip() {
+        ip if ip.is_unspecified() => format!("localhost:{port}"),
+        IpAddr::V4(ip) => format!("{ip}:{port}"),
+        IpAddr::V6(ip) => format!("[{ip}]:{port}"),
+    }
+}

@@ -1,0 +1,212 @@
+//! Starting the server, running it, and stopping it.
+
+mod banner;
+pub(super) mod certificate;
+mod reload;
+mod signals;
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use ecconfigd_base::events;
+use ecconfigd_base::layout::Layout;
+use ecconfigd_control::App;
+use ecconfigd_git::libgit2;
+use ecconfigd_http::{Acceptor, ConnectionSlots, Drain, Listener, Ping};
+use ecconfigd_server::Server;
+use tokio::sync::{mpsc, watch as signal};
+use tokio::task::{self, JoinSet};
+use tokio::time::timeout;
+
+use self::reload::Reload;
+use self::signals::{SignalRequest, Signals};
+use super::args::Args;
+use super::failure::{self, Failure};
+use super::logging;
+use super::start::backoff::FailureCount;
+use super::start::opened_state::OpenedState;
+use super::start::{first_start, state_directory, system_limits};
+use super::systemd::sockets::{self, PassedSockets};
+use super::systemd::status::Status;
+use super::systemd::{notify, watchdog};
+
+/// Starts the server, and runs it until it is told to stop.
+///
+/// # Errors
+/// If the server cannot be started, or the cluster's log fails.
+pub(crate) fn serve(args: &Args, passed: &mut PassedSockets) -> Result<(), Failure> {
+    // These must come before the first thread.
+    system_limits::set_umask();
+    system_limits::return_freed_memory();
+    libgit2::configure().map_err(Failure::system)?;
+    logging::start(args.level()).map_err(Failure::no_thread)?;
+    args.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+
+    let failures = FailureCount::of(&args.layout());
+    failures.wait_and_count(passed);
+    let result = start_and_run(args, passed, failures.clone());
+    let is_restarted = |failure: &Failure| !failure::is_permanent(failure.code().into());
+    if !result.as_ref().is_err_and(is_restarted) {
+        failures.reset();
+    }
+    result
+}
+
+fn start_and_run(
+    args: &Args,
+    passed: &mut PassedSockets,
+    failures: FailureCount,
+) -> Result<(), Failure> {
+    let slots = ConnectionSlots::new(system_limits::raise_descriptors());
+    let layout = args.layout();
+    state_directory::check_available(&layout)?;
+    first_start::make_state(&layout)?;
+    state_directory::guard(&layout)?;
+    let OpenedState { mut lock, certificate, store, runtime, port, log } = OpenedState::open(args)?;
+    first_start::make_repositories(&store, &log)?;
+    if args.vote_only && !log.is_member() {
+        tracing::warn!(
+            "this server is to vote only (--vote-only), but is no member of a cluster yet: admit it to one (eccfg join HOST, then systemctl restart ecconfigd)"
+        );
+    }
+    let (stop, drain) = Drain::new();
+    let app =
+        Arc::new(App::new(&layout, store.clone(), log, certificate.tls().clone(), drain.clone())?);
+
+    let listeners = sockets::listen(args, passed)?;
+    let addresses = sockets::addresses(&listeners);
+    let lock_file = layout.lock();
+    lock.tell_addresses(&addresses).map_err(|e| Failure::cannot_write(&lock_file, &e))?;
+    port.store(addresses.first().map_or(0, SocketAddr::port), Ordering::Relaxed);
+    let reload = Arc::new(Reload { app: app.clone(), certificate: certificate.clone() });
+    let reloading = reload.clone();
+    reload::watch_accounts(&layout, move || reloading.accounts());
+    store.start_upkeep(layout.spool()).map_err(Failure::no_thread)?;
+    runtime.spawn(failures.reset_when_stable());
+    let status = Arc::new(Status { addresses, app, certificate });
+    let running = RunningServer { layout, status, reload, slots, stop, drain };
+    let result = runtime.block_on(running.run(listeners));
+    // A thread that waits for a disk which does not answer must not keep the process from ending.
+    runtime.shutdown_timeout(LAST_WORK_TIMEOUT);
+    notify::finish();
+    tracing::info!("stopped");
+    result
+}
+
+/// How long blocking work may go on after the last connection has ended.
+const LAST_WORK_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The server while it runs.
+struct RunningServer {
+    layout: Layout,
+    status: Arc<Status>,
+    reload: Arc<Reload>,
+    slots: ConnectionSlots,
+    stop: signal::Sender<bool>,
+    drain: Drain,
+}
+
+impl RunningServer {
+    async fn run(self, listeners: Vec<Listener>) -> Result<(), Failure> {
+        let mut signals = Signals::listen()
+            .map_err(|e| Failure::system(format!("cannot listen for signals: {e}")))?;
+        let server = Arc::new(Server::start(self.status.app.clone()));
+        let mut acceptors = JoinSet::new();
+        let mut pings = Vec::new();
+        for listener in listeners {
+            let (ping, pinged) = mpsc::channel(1);
+            pings.push(ping);
+            acceptors.spawn(self.acceptor(server.clone(), pinged).run(listener));
+        }
+        tokio::spawn(system_limits::trim_continuously());
+        tokio::spawn(certificate::keep_current(self.status.certificate.clone()));
+        tokio::spawn(self.reload.clone().follow_accounts());
+        self.status.app.start_tasks();
+        tokio::spawn(watchdog::run(self.status.app.clone(), pings, self.drain.clone()));
+        let told = self.announce();
+        tokio::spawn(self.status.clone().send_changes(told));
+
+        let result = self.handle_signals(&mut signals).await;
+        notify::stopping();
+        self.status.app.log.prepare_stop().await;
+        // Acceptors may have ended already.
+        let _ = self.stop.send(true);
+        wait_for(acceptors, signals).await;
+        self.status.app.log.stop().await;
+        let app = self.status.app.clone();
+        let saved = task::spawn_blocking(move || app.save());
+        let _ = timeout(LAST_WORK_TIMEOUT, saved).await;
+        result
+    }
+
+    /// Reloads whenever a signal asks for it, and returns when one asks to stop, even during a
+    /// reload. Fails if the cluster's log fails.
+    async fn handle_signals(&self, signals: &mut Signals) -> Result<(), Failure> {
+        loop {
+            let request = tokio::select! {
+                request = self.next_signal(signals) => request,
+                cause = self.status.app.log.failed() => return Err(Failure::log(&cause)),
+            };
+            if let SignalRequest::Stop(_) = request {
+                return Ok(());
+            }
+            notify::reloading();
+            tokio::select! {
+                () = self.reload.everything() => {}
+                signal = signals.stop() => {
+                    log_stopping(signal);
+                    return Ok(());
+                }
+            }
+            notify::ready(&self.status.line());
+        }
+    }
+
+    fn acceptor(&self, server: Arc<Server>, pinged: mpsc::Receiver<Ping>) -> Acceptor<Server> {
+        let tls = self.status.certificate.tls().clone();
+        let drain = self.drain.clone();
+        Acceptor::new(server, tls, drain, self.slots.clone(), pinged)
+    }
+
+    async fn next_signal(&self, signals: &mut Signals) -> SignalRequest {
+        let request = signals.next().await;
+        match request {
+            SignalRequest::Stop(signal) => log_stopping(signal),
+            SignalRequest::Reload => tracing::info!("reloading because of SIGHUP"),
+        }
+        request
+    }
+
+    /// Logs that the server has started, and tells systemd and the person at the terminal. Returns the status
+    /// line that systemd has got.
+    fn announce(&self) -> String {
+        let version = ecconfigd_base::version::full();
+        let status = self.status.line();
+        tracing::info!(message_id = events::STARTED, "ecconfigd {version} started: {status}");
+        banner::print(
+            &self.layout,
+            &self.status.addresses,
+            self.status.certificate.tls().fingerprint(),
+        );
+        notify::ready(&status);
+        status
+    }
+}
+
+fn log_stopping(signal: &str) {
+    tracing::info!(message_id = events::STOPPING, "stopping because of {signal}");
+}
+
+/// Waits until the acceptors have finished, or a second signal asks not to wait for them.
+async fn wait_for(mut acceptors: JoinSet<io::Result<()>>, mut signals: Signals) {
+    let finished = async { while acceptors.join_next().await.is_some() {} };
+    tokio::select! {
+        () = finished => {}
+        signal = signals.stop_again() => {
+            tracing::warn!("requests in flight are cut because of a second {signal}");
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! Reading files again that have changed, while connections stay open.
+
+use std::ffi::OsStr;
+use std::sync::Arc;
+use std::{io, thread};
+
+use ecconfigd_base::layout::Layout;
+use ecconfigd_control::App;
+use inotify::{Inotify, WatchMask};
+use tokio::task;
+
+use super::certificate::Certificate;
+
+/// The parts of the server that can be reloaded.
+pub(crate) struct Reload {
+    pub(crate) app: Arc<App>,
+    pub(crate) certificate: Arc<Certificate>,
+}
+
+impl Reload {
+    /// Reloads accounts, certificate and repositories.
+    pub(crate) async fn everything(self: &Arc<Self>) {
+        let this = self.clone();
+        let done = task::spawn_blocking(move || {
+            this.accounts();
+            this.certificate.reload();
+            this.app.log.reread_repositories();
+        });
+        if done.await.is_ok() {
+            tracing::info!("accounts, certificate and repositories have been read again");
+        }
+    }
+
+    /// Reads the accounts again whenever another member has changed them, for as long as the
+    /// process runs.
+    pub(crate) async fn follow_accounts(self: Arc<Self>) {
+        let mut moved = self.app.log.watch_accounts().await;
+        loop {
+            let this = self.clone();
+            let _ = task::spawn_blocking(move || this.load_accounts()).await;
+            if moved.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Reads the accounts again, which somebody has changed on this host. Blocks.
+    pub(crate) fn accounts(&self) {
+        self.load_accounts();
+        self.app.log.accounts_changed();
+    }
+
+    fn load_accounts(&self) {
+        match self.app.accounts.reload() {
+            Ok(()) => tracing::debug!("the accounts have been read again"),
+            Err(error) => tracing::error!(
+                "the accounts could not be read again, and those that were known stay in use: {error}"
+            ),
+        }
+    }
+}
+
+/// The files that hold accounts.
+const ACCOUNTS: [&str; 3] = ["accounts", "accounts.changes", "svn-auth.htdigest"];
+
+/// Calls `changed` when another program has changed the accounts. This runs in a thread of its own, which
+/// ends with the process. If the files cannot be watched, a warning tells to run `systemctl reload`.
+pub(crate) fn watch_accounts(layout: &Layout, changed: impl Fn() + Send + 'static) {
+    let started = watches(layout).and_then(|inotify| {
+        thread::Builder::new().name("watch".into()).spawn(move || read_events(inotify, changed))
+    });
+    if let Err(error) = started {
+        tracing::warn!(
+            "changes of the accounts are not noticed by themselves ({error}): run `systemctl reload ecconfigd` after each",
+        );
+    }
+}
+
+fn watches(layout: &Layout) -> io::Result<Inotify> {
+    let inotify = Inotify::init()?;
+    let mask = WatchMask::CLOSE_WRITE | WatchMask::MOVED_TO | WatchMask::DELETE;
+    for dir in [layout.state(), layout.repositories()] {
+        inotify.watches().add(dir, mask)?;
+    }
+    Ok(inotify)
+}
+
+fn read_events(mut inotify: Inotify, changed: impl Fn()) {
+    let mut buffer = [0; 4096];
+    loop {
+        let events = match inotify.read_events_blocking(&mut buffer) {
+            Ok(events) => events,
+            Err(error) => {
+                return tracing::warn!(
+                    "changes of the accounts are not noticed by themselves any more ({error}): run `systemctl reload ecconfigd` after each"
+                );
+            }
+        };
+        let is_account = |name: &OsStr| ACCOUNTS.iter().any(|file| name == *file);
+        if events.filter_map(|event| event.name).any(is_account) {
+            changed();
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! Delays the start after repeated crashes. systemd can do that only since version 254 (`RestartSteps=`), and
+//! its start limit closes the port permanently.
+
+use std::fs;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use ecconfigd_base::backoff::Backoff;
+use ecconfigd_base::layout::Layout;
+
+use crate::daemon::systemd::notify;
+use crate::daemon::systemd::sockets::PassedSockets;
+
+/// A server that has run this long has recovered.
+const STABLE_AFTER: Duration = Duration::from_secs(60);
+/// Also the longest time that the server stays down after the cause is gone.
+const MAX_DELAY: Duration = Duration::from_secs(15);
+
+/// The file that counts consecutive failed runs. A run counts as failed until it resets the file, so that
+/// SIGKILL counts too. Errors are ignored: without the file, restarts are only not delayed.
+#[derive(Clone)]
+pub(crate) struct FailureCount(PathBuf);
+
+impl FailureCount {
+    pub(crate) fn of(layout: &Layout) -> Self {
+        Self(layout.runtime().join("failures"))
+    }
+
+    /// Waits as long as the previous failures demand, and counts this run. Clients are rejected meanwhile, so
+    /// that they fail over without a timeout.
+    pub(crate) fn wait_and_count(&self, sockets: &PassedSockets) {
+        // Only a service manager restarts the server.
+        if std::env::var_os("NOTIFY_SOCKET").is_none() {
+            return;
+        }
+        let failures = fs::read_to_string(&self.0).ok().and_then(|text| text.trim().parse().ok());
+        let failures: u32 = failures.unwrap_or(0);
+        if let Some(delay) = delay(failures) {
+            // An administrator who restarts the service during the wait gets an immediate start.
+            self.reset();
+            let text = format!(
+                "waiting {} s before starting, because the last {failures} runs failed",
+                delay.as_secs()
+            );
+            tracing::warn!("{text}");
+            notify::status(&text);
+            sockets.reject_clients_for(delay);
+        }
+        let _ = fs::write(&self.0, format!("{}\n", failures.saturating_add(1)));
+    }
+
+    pub(crate) fn reset(&self) {
+        let _ = fs::remove_file(&self.0);
+    }
+
+    pub(crate) async fn reset_when_stable(self) {
+        tokio::time::sleep(STABLE_AFTER).await;
+        let _ = tokio::task::spawn_blocking(move || self.reset()).await;
+    }
+}
+
+fn delay(failures: u32) -> Option<Duration> {
+    Some(Backoff::new(Duration::from_secs(2), MAX_DELAY).delay(failures.checked_sub(3)?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_delay_starts_at_the_third_failure_and_doubles_up_to_a_limit() {
+        let seconds = [0, 2, 3, 4, 5, 6, u32::MAX].map(|it| delay(it).map(|it| it.as_secs()));
+        assert_eq!(seconds, [None, None, Some(2), Some(4), Some(8), Some(15), Some(15)]);
+    }
+}

@@ -1,0 +1,152 @@
+//! Making the directories and repositories that are missing at the first start. Every step can be
+//! repeated after it was interrupted.
+
+use std::fs::{self, DirBuilder};
+use std::io::ErrorKind;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::Path;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use ecconfigd_base::layout::Layout;
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_replication::{self as replication, Log};
+use ecconfigd_repository::{
+    Author, Operation, PreparedChange, Store, SubclusterChange, SubclusterName,
+};
+use ecconfigd_subversion::import::IMPORT_TAG;
+use nix::sys::stat::{Mode, umask};
+
+use crate::daemon::failure::Failure;
+
+/// The subclusters that every installation has.
+const REPOSITORIES: [&str; 2] = ["global", "default"];
+
+/// Makes the directories. Everybody may read that of the certificate, as clients on this machine
+/// need it, and only the service's group the others.
+///
+/// # Errors
+/// If a directory cannot be made.
+pub(crate) fn make_directories(layout: &Layout) -> Result<(), Failure> {
+    make_state(layout)?;
+    make_directory(&layout.certificates(), 0o755, false)?;
+    make_directory(&layout.repositories(), 0o750, false)?;
+    make_directory(&layout.spool(), 0o700, false)
+}
+
+/// Makes the directory of the service's files. Everybody may enter it, to reach the certificate.
+///
+/// # Errors
+/// If it cannot be made.
+pub(crate) fn make_state(layout: &Layout) -> Result<(), Failure> {
+    let state = layout.state();
+    if let Some(above) = state.parent() {
+        make_directory(above, 0o750, true)?;
+    }
+    make_directory(&state, 0o755, false)
+}
+
+/// Makes a directory with its final mode. If the mode were set afterwards and the process were
+/// killed before that, the directory would keep the wrong mode for ever.
+fn make_directory(path: &Path, mode: u32, with_parents: bool) -> Result<(), Failure> {
+    let usual = umask(Mode::empty());
+    let made = DirBuilder::new().recursive(with_parents).mode(mode).create(path);
+    umask(usual);
+    match made {
+        Err(e) if e.kind() == ErrorKind::AlreadyExists => Ok(()),
+        made => made.map_err(|e| cannot_make(path, e)),
+    }
+}
+
+fn cannot_make(path: &Path, error: std::io::Error) -> Failure {
+    Failure::cannot_create(format!(
+        "cannot make the directory {}: {error}; make it for the user of this service, or give --root",
+        path.display(),
+    ))
+}
+
+/// Removes the files that a killed server or import left in the spool directory.
+///
+/// # Errors
+/// If a file cannot be removed.
+pub(crate) fn empty_spool(layout: &Layout) -> Result<(), Failure> {
+    let spool = layout.spool();
+    let failed = |e| Failure::cannot_create(format!("cannot empty {}: {e}", spool.display()));
+    for entry in fs::read_dir(&spool).map_err(failed)? {
+        let path = entry.map_err(failed)?.path();
+        let is_temporary =
+            path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b".tmp"));
+        let remove =
+            if is_temporary && path.is_dir() { fs::remove_dir_all } else { fs::remove_file };
+        remove(path).map_err(failed)?;
+    }
+    Ok(())
+}
+
+/// Moves the repositories of a server that joins a cluster aside, as it gets those of the cluster. Returns
+/// whether this server is a member that has lost its directory of the cluster.
+///
+/// # Errors
+/// If they cannot be moved.
+pub(crate) fn put_aside(layout: &Layout) -> Result<bool, Failure> {
+    let failed = |e| {
+        let path = layout.repositories();
+        Failure::cannot_create(format!(
+            "cannot move away the repositories in {} for those of the cluster: {e}",
+            path.display(),
+        ))
+    };
+    if let Some(aside) = replication::put_aside(layout).map_err(failed)? {
+        tracing::warn!(
+            "this server joins a cluster and gets its repositories from the others; those it had are kept in {}",
+            aside.display(),
+        );
+    }
+    let unusable = |e| {
+        let path = layout.cluster_members();
+        Failure::cannot_create(format!(
+            "cannot take up who the members of the cluster are from {}: {e}",
+            path.display(),
+        ))
+    };
+    let has_lost_log = replication::restore_membership(layout).map_err(unusable)?;
+    if has_lost_log {
+        tracing::error!(
+            "{} is gone, and with it the cluster's log: this server comes to the other members as one that has lost its disk, and changes nothing before they have given it everything again; if they are lost for good, stop it and run ecconfigd recover --force-new-cluster",
+            layout.cluster().display(),
+        );
+    }
+    Ok(has_lost_log)
+}
+
+/// Makes the repositories that are missing. Members of a cluster get them from the others.
+///
+/// # Errors
+/// If a repository cannot be made.
+pub(crate) fn make_repositories(store: &Store, log: &Log) -> Result<(), Failure> {
+    if log.is_member() {
+        return Ok(());
+    }
+    let is_migrated = || store.snapshots().iter().any(|(_, it)| it.get(IMPORT_TAG).is_some());
+    for name in REPOSITORIES {
+        let name = SubclusterName::new(name).expect("the names above are lower-case words");
+        if store.is_taken(&name) {
+            continue;
+        }
+        let author = this_program();
+        let failed = |e| Failure::repositories(store.dir(), e);
+        let first = match name.as_str() == GLOBAL && is_migrated() {
+            true => store.without_files(&name, &author),
+            false => store.from_templates(&name, &author),
+        };
+        let PreparedChange { change, quarantine } = first.map_err(failed)?;
+        let (subcluster, change) = (name.to_string(), Operation::Create(change));
+        log.propose(&SubclusterChange { subcluster, change, author }, Some(&quarantine))
+            .map_err(failed)?;
+    }
+    Ok(())
+}
+
+fn this_program() -> Author {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    Author { who: "ecconfigd".into(), from: "localhost".into(), when: now.as_secs() as i64 }
+}

@@ -1,0 +1,113 @@
+//! The accounts of a new installation and their first passwords.
+
+use std::fs::{self, Permissions};
+use std::io;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use ecconfigd_accounts::{self as accounts, ADMIN, Accounts, SERVICE};
+use ecconfigd_base::files;
+use ecconfigd_base::layout::Layout;
+
+use crate::daemon::failure::Failure;
+
+/// The mode of the original's password file: the original may still have to read it.
+const HTDIGEST_MODE: u32 = 0o640;
+/// Maximum size in bytes of a file with a password from systemd.
+const MAX_CREDENTIAL: u64 = 4096;
+
+/// Makes the accounts that are missing, with the passwords that systemd passes or with generated
+/// ones, which are written to a file for the administrator. Returns whether any were generated.
+/// Members of a cluster have the accounts of the cluster, so none are made.
+///
+/// # Errors
+/// If an account cannot be made, or a password from systemd cannot be used.
+pub(crate) fn make_accounts(layout: &Layout) -> Result<bool, Failure> {
+    let file = accounts::AccountsFile::of(layout);
+    if file.is_of_member() {
+        return Ok(false);
+    }
+    let known = Accounts::load(&file, &layout.htdigest(), None)?;
+    let mut is_generated = false;
+    for name in [ADMIN, SERVICE].into_iter().filter(|name| !known.contains(name)) {
+        let password = match credential(layout, name)? {
+            Some(password) => password,
+            None => {
+                is_generated = true;
+                generated_password(&layout.initial_passwords(), name)?
+            }
+        };
+        file.set_password(name, None, &password)?;
+        tracing::info!(account = name, "the account {name} has been made");
+    }
+    look_at_original(layout, &Accounts::load(&file, &layout.htdigest(), None)?);
+    Ok(is_generated)
+}
+
+/// Takes the original's password file away from strangers, whom its digests would help to guess, and tells
+/// which accounts can do less here than the original's files say.
+fn look_at_original(layout: &Layout, accounts: &Accounts) {
+    let path = layout.htdigest();
+    if let Ok(metadata) = fs::metadata(&path)
+        && metadata.permissions().mode() & !HTDIGEST_MODE & 0o777 != 0
+        && let Err(error) = fs::set_permissions(&path, Permissions::from_mode(HTDIGEST_MODE))
+    {
+        let path = path.display();
+        tracing::warn!(
+            "{path} has digests of passwords and can be read by others than the service ({error}): chmod 0640 {path}"
+        );
+    }
+    accounts::differences(layout, accounts).iter().for_each(|line| tracing::warn!("{line}"));
+}
+
+/// The initial password that the administrator has supplied, if any. systemd passes it with `LoadCredential=`
+/// (systemd.exec(5)), but looks in `/etc/credstore` only since version 251, so the file is also read directly.
+fn credential(layout: &Layout, name: &str) -> Result<Option<String>, Failure> {
+    let file = format!("{name}-password");
+    let passed =
+        std::env::var_os("CREDENTIALS_DIRECTORY").map(|dir| PathBuf::from(dir).join(&file));
+    let is_passed_by_systemd = passed.is_some();
+    let path = passed.filter(|path| path.exists());
+    let path = path.unwrap_or_else(|| layout.credential_store().join(&file));
+    let failed = |e| Failure::config(format!("cannot read the credential {}: {e}", path.display()));
+    match fs::metadata(&path) {
+        Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
+        // The directory may well be empty: systemd creates it with mode 700.
+        Err(e) if e.kind() == io::ErrorKind::PermissionDenied => {
+            if !is_passed_by_systemd {
+                tracing::warn!(
+                    "cannot look for {} ({e}), so the password of {name} is generated. To choose one, run `ecconfigd passwd {name}`.",
+                    path.display()
+                );
+            }
+            return Ok(None);
+        }
+        Err(e) => return Err(failed(e)),
+        Ok(metadata) if metadata.len() > MAX_CREDENTIAL => {
+            return Err(failed(io::ErrorKind::FileTooLarge.into()));
+        }
+        Ok(_) => {}
+    }
+    let text = fs::read_to_string(&path).map_err(failed)?;
+    let password = text.trim_end_matches(['\n', '\r']);
+    accounts::check_password(password)
+        .map_err(|e| Failure::config(format!("the credential {}: {e}", path.display())))?;
+    Ok(Some(password.to_owned()))
+}
+
+/// The password in the file of generated passwords; a new one is generated if the file has none for
+/// this account. It is on disk before the account gets it, so a crash cannot lose it.
+fn generated_password(path: &Path, name: &str) -> Result<String, Failure> {
+    let failed = |e| Failure::cannot_write(path, &e);
+    let text = match fs::read_to_string(path) {
+        Err(e) if e.kind() == io::ErrorKind::NotFound => String::new(),
+        other => other.map_err(failed)?,
+    };
+    let written = text.lines().filter_map(|line| line.split_once(' '));
+    if let Some((_, password)) = written.into_iter().find(|(written, _)| *written == name) {
+        return Ok(password.to_owned());
+    }
+    let password = accounts::generate()?;
+    files::replace_private(path, &format!("{text}{name} {password}\n")).map_err(failed)?;
+    Ok(password)
+}

@@ -1,0 +1,89 @@
+//! The lock that keeps a second server from using the same files.
+
+use std::fs::{File, OpenOptions};
+use std::io::{self, Write};
+use std::net::SocketAddr;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+use std::process;
+
+use ecconfigd_base::layout::Layout;
+use nix::errno::Errno;
+use nix::fcntl::{FcntlArg, fcntl};
+use nix::libc::{self, F_UNLCK, F_WRLCK, O_NOFOLLOW, SEEK_SET};
+
+use crate::daemon::failure::Failure;
+use crate::daemon::systemd::socket_unit;
+
+/// The lock. The system releases it when the process ends, however that happens.
+pub(crate) struct ServerLock {
+    file: File,
+}
+
+impl ServerLock {
+    /// Writes down where the server listens, for commands that ask it.
+    pub(crate) fn tell_addresses(&mut self, addresses: &[SocketAddr]) -> io::Result<()> {
+        addresses.iter().try_for_each(|address| writeln!(self.file, "{address}"))
+    }
+}
+
+/// The first address of the server that holds the lock; none if there is no such server, or this user may
+/// not know.
+pub(crate) fn server_address(layout: &Layout) -> Option<SocketAddr> {
+    let path = layout.lock();
+    holder(&File::open(&path).ok()?).ok()??;
+    io::read_to_string(File::open(&path).ok()?).ok()?.lines().nth(1)?.parse().ok()
+}
+
+/// Takes the lock.
+///
+/// # Errors
+/// If another process has it, which the message names, or the file cannot be written.
+pub(crate) fn take(layout: &Layout) -> Result<ServerLock, Failure> {
+    let path = layout.lock();
+    let failed = |e| Failure::cannot_write(&path, &e);
+    let mut options = OpenOptions::new();
+    options.create(true).truncate(false).read(true).write(true).custom_flags(O_NOFOLLOW);
+    let mut file = options.open(&path).map_err(failed)?;
+    while !try_lock(&file).map_err(|e| failed(e.into()))? {
+        if let Some(holder) = holder(&file).map_err(|e| failed(e.into()))? {
+            let is_beside_service = layout.root() == Path::new("/")
+                && std::env::var_os("NOTIFY_SOCKET").is_none()
+                && socket_unit::is_active();
+            let hint = match is_beside_service {
+                true => socket_unit::STOP_HINT,
+                false => "Stop it first, or use --root.",
+            };
+            return Err(Failure::temporary(format!(
+                "another ecconfigd (process {holder}) serves {} already. {hint}",
+                layout.state().display(),
+            )));
+        }
+    }
+    // For people only: the number may be of an earlier process.
+    let written = file.set_len(0).and_then(|()| writeln!(file, "{}", process::id()));
+    written.map_err(failed)?;
+    Ok(ServerLock { file })
+}
+
+/// A lock of fcntl_locking(2) on the whole file: for this kind of lock, the system tells which
+/// process holds it.
+fn whole_file() -> libc::flock {
+    let (l_type, l_whence) = (F_WRLCK as libc::c_short, SEEK_SET as libc::c_short);
+    libc::flock { l_type, l_whence, l_start: 0, l_len: 0, l_pid: 0 }
+}
+
+fn try_lock(file: &File) -> Result<bool, Errno> {
+    match fcntl(file, FcntlArg::F_SETLK(&whole_file())) {
+        Ok(_) => Ok(true),
+        Err(Errno::EACCES | Errno::EAGAIN) => Ok(false),
+        Err(error) => Err(error),
+    }
+}
+
+/// The process that holds the lock; none if it has just ended.
+fn holder(file: &File) -> Result<Option<libc::pid_t>, Errno> {
+    let mut found = whole_file();
+    fcntl(file, FcntlArg::F_GETLK(&mut found))?;
+    Ok((found.l_type != F_UNLCK as libc::c_short).then_some(found.l_pid))
+}

@@ -1,0 +1,70 @@
+//! The server's files, opened by the one process that may change them.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU16;
+use std::time::SystemTime;
+
+use ecconfigd_accounts as accounts;
+use ecconfigd_backup as backup;
+use ecconfigd_replication::{Log, Setting};
+use ecconfigd_repository::Store;
+use tokio::runtime::{self, Runtime};
+
+use super::cluster_name;
+use super::lock::{self, ServerLock};
+use super::{first_start, initial_accounts, system_limits};
+use crate::daemon::args::Args;
+use crate::daemon::failure::Failure;
+use crate::daemon::serve::certificate::Certificate;
+
+pub(crate) struct OpenedState {
+    pub(crate) log: Log,
+    /// Where this server listens, for the other members.
+    pub(crate) port: Arc<AtomicU16>,
+    pub(crate) runtime: Runtime,
+    pub(crate) store: Arc<Store>,
+    pub(crate) certificate: Arc<Certificate>,
+    pub(crate) lock: ServerLock,
+}
+
+impl OpenedState {
+    /// Takes the lock, makes what is missing except repositories, and starts the log.
+    ///
+    /// # Errors
+    /// If another process has the files, or they cannot be used.
+    pub(crate) fn open(args: &Args) -> Result<Self, Failure> {
+        system_limits::check_threads().map_err(Failure::no_thread)?;
+        let layout = args.layout();
+        first_start::make_state(&layout)?;
+        let lock = lock::take(&layout)?;
+        backup::complete_restore(&layout)?;
+        let has_lost_log = first_start::put_aside(&layout)?;
+        first_start::make_directories(&layout)?;
+        first_start::empty_spool(&layout)?;
+        let certificate = Arc::new(Certificate::start(&layout, SystemTime::now())?);
+        let open = match accounts::AccountsFile::of(&layout).is_of_member() {
+            true => Store::open_for_member,
+            false => Store::open,
+        };
+        let store = open(layout.repositories())
+            .map_err(|e| Failure::repositories(&layout.repositories(), e))?;
+        let store = Arc::new(store);
+        let runtime = runtime::Builder::new_multi_thread().enable_all().build();
+        let runtime = runtime.map_err(Failure::no_thread)?;
+        initial_accounts::make_accounts(&layout)?;
+        let setting = Setting {
+            layout: layout.clone(),
+            store: store.clone(),
+            tls: certificate.tls().clone(),
+            runtime: runtime.handle().clone(),
+            only_votes: args.vote_only,
+            only_follows: args.follow_only,
+            has_lost_log,
+            port: Arc::default(),
+        };
+        let port = setting.port.clone();
+        let log = Log::start(setting, cluster_name(&layout))
+            .map_err(|error| Failure::log_unusable(&layout.cluster(), &error))?;
+        Ok(Self { log, port, runtime, store, certificate, lock })
+    }
+}

@@ -1,0 +1,93 @@
+//! What the operating system allows the process: modes of new files, descriptors, threads and memory.
+
+use std::time::Duration;
+use std::{io, thread};
+
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use nix::sys::stat::{Mode, umask};
+use parking_lot::RwLock;
+
+/// Lets only the owner and the group read new files and directories, whatever umask the process was
+/// started with. The few files that everybody may read get their modes where they are made.
+pub(crate) fn set_umask() {
+    umask(Mode::S_IWGRP | Mode::S_IRWXO);
+}
+
+/// Raises the limit of descriptors as far as the system allows, and returns it.
+pub(crate) fn raise_descriptors() -> u64 {
+    match getrlimit(Resource::RLIMIT_NOFILE) {
+        Ok((soft, hard)) => {
+            if setrlimit(Resource::RLIMIT_NOFILE, hard, hard).is_ok() {
+                hard
+            } else {
+                soft
+            }
+        }
+        // The usual limit of Linux.
+        Err(_) => 1024,
+    }
+}
+
+/// Threads that an idle server needs besides one worker per core: about six permanent ones, and some for
+/// blocking work.
+const MIN_OTHER_THREADS: usize = 12;
+
+/// Checks that the server can have the threads that it needs. tokio panics if it gets none, and queues work
+/// forever if it gets too few.
+///
+/// # Errors
+/// The error of the first thread that cannot be started.
+pub(crate) fn check_threads() -> io::Result<()> {
+    let needed = thread::available_parallelism().map_or(1, usize::from) + MIN_OTHER_THREADS;
+    let gate = RwLock::new(());
+    thread::scope(|scope| {
+        let closed = gate.write();
+        let start = |_| thread::Builder::new().spawn_scoped(scope, || drop(gate.read()));
+        let started: io::Result<Vec<_>> = (0..needed).map(start).collect();
+        drop(closed);
+        // Unlike the end of the scope, a join waits until the system has ended the thread.
+        started.map(|threads| threads.into_iter().for_each(|thread| _ = thread.join()))
+    })
+}
+
+/// Allocations of this size and above return to the system when they are freed.
+const MMAP_THRESHOLD: std::ffi::c_int = 4 << 20;
+
+/// Has the allocator return the memory for hashing passwords to the system. By default, glibc keeps
+/// 19 MiB for each thread that has hashed one, as it adapts to repeated allocations (mallopt(3),
+/// M_MMAP_THRESHOLD).
+///
+/// Also has threads share few arenas, unless `MALLOC_ARENA_MAX` says how many: what is free in one is of no use to
+/// the others. Small allocations come from a cache of each thread in any case.
+#[expect(unsafe_code, reason = "nothing wraps mallopt")]
+pub(crate) fn return_freed_memory() {
+    #[cfg(target_env = "gnu")]
+    {
+        let arenas =
+            std::thread::available_parallelism().map_or(1, |count| count.get().div_ceil(2));
+        let arenas = std::env::var_os("MALLOC_ARENA_MAX")
+            .is_none()
+            .then_some((libc::M_ARENA_MAX, arenas as libc::c_int));
+        for (option, value) in [(libc::M_MMAP_THRESHOLD, MMAP_THRESHOLD)].into_iter().chain(arenas)
+        {
+            // SAFETY: mallopt takes two numbers, and there is no second thread yet.
+            // If it fails, the allocator only keeps more free memory.
+            unsafe { libc::mallopt(option, value) };
+        }
+    }
+}
+
+/// Time between two returns of free memory.
+const TRIM_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Returns free memory to the system, for as long as the server runs. By itself glibc returns only the ends of its
+/// arenas, so each stays as large as it has ever been (malloc_trim(3)).
+#[expect(unsafe_code, reason = "nothing wraps malloc_trim")]
+pub(crate) async fn trim_continuously() {
+    loop {
+        tokio::time::sleep(TRIM_INTERVAL).await;
+        #[cfg(target_env = "gnu")]
+        // SAFETY: malloc_trim takes a number, and may be called from any thread.
+        let _ = tokio::task::spawn_blocking(|| unsafe { libc::malloc_trim(0) }).await;
+    }
+}

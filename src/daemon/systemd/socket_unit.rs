@@ -1,0 +1,52 @@
+//! What systemd knows about `ecconfigd.socket`, for commands and for a server that is started by hand.
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::process::Command;
+
+/// Exists if systemd runs (sd_booted(3)).
+const SYSTEMD: &str = "/run/systemd/system";
+
+/// The hint for somebody who needs the port or the lock while the unit is active.
+pub(crate) const STOP_HINT: &str = "First run `systemctl stop ecconfigd.socket ecconfigd.service`.";
+
+/// The unit's first address, which the administrator may have changed.
+pub(crate) fn address() -> Option<SocketAddr> {
+    first_address(&property("Listen")?)
+}
+
+/// Whether systemd holds the unit's port.
+pub(crate) fn is_active() -> bool {
+    property("ActiveState").is_some_and(|state| state.trim() == "ActiveState=active")
+}
+
+/// Lines of the form `NAME=VALUE`. systemd 219 has no `--value`.
+fn property(name: &str) -> Option<String> {
+    if !Path::new(SYSTEMD).exists() {
+        return None;
+    }
+    // systemctl has no short timeout of its own.
+    let mut command = Command::new("timeout");
+    command.args(["5", "systemctl", "show", "--property", name, "ecconfigd.socket"]);
+    String::from_utf8(command.output().ok()?.stdout).ok()
+}
+
+fn first_address(shown: &str) -> Option<SocketAddr> {
+    shown.split(['=', ' ', '\n']).find_map(|word| word.parse().ok())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_address_is_found_in_the_output_of_old_and_new_versions() {
+        for shown in [
+            "Listen=[::]:2028 (Stream)\nListen=192.0.2.1:2029 (Stream)\n",
+            "ListenStream=[::]:2028\n",
+        ] {
+            assert_eq!(first_address(shown), "[::]:2028".parse().ok());
+        }
+        assert_eq!(first_address("Listen=/run/ecconfigd (Stream)\n"), None);
+    }
+}

@@ -1,0 +1,155 @@
+//! The sockets that accept connections: those that systemd passes, or one that the server opens.
+
+use std::io::{self, ErrorKind};
+use std::net::{SocketAddr, TcpListener};
+use std::os::fd::AsRawFd;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use ecconfigd_http::Listener;
+use listenfd::ListenFd;
+use nix::sys::socket::sockopt::{AcceptConn, Ipv6V6Only, ReuseAddr};
+use nix::sys::socket::{
+    self, AddressFamily, Backlog, SockFlag, SockType, SockaddrIn6, getsockopt, setsockopt,
+};
+
+use super::socket_unit;
+use crate::daemon::args::Args;
+use crate::daemon::failure::Failure;
+
+/// The shortest time between two starts that clients trigger while the configuration is wrong.
+const RETRIGGER_INTERVAL: Duration = Duration::from_secs(2);
+/// How long a client may wait until it is rejected.
+const REJECT_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Sockets that systemd or another parent has passed, with their names.
+pub(crate) struct PassedSockets {
+    sockets: Vec<TcpListener>,
+    names: String,
+}
+
+impl PassedSockets {
+    /// Takes the sockets from the environment. There must not be a second thread yet.
+    ///
+    /// # Errors
+    /// If a descriptor that was passed is no listening TCP socket.
+    pub(crate) fn take() -> Result<Self, Failure> {
+        let names = std::env::var("LISTEN_FDNAMES").unwrap_or_default();
+        let mut passed = ListenFd::from_env();
+        let mut sockets = Vec::new();
+        for index in 0..passed.len() {
+            let socket = passed.take_tcp_listener(index).ok().flatten();
+            let socket = socket.filter(is_listening).ok_or_else(|| {
+                Failure::config(format!(
+                    "descriptor {} that was passed (LISTEN_FDS) is no listening TCP socket: fix ecconfigd.socket",
+                    index + 3,
+                ))
+            })?;
+            sockets.push(socket);
+        }
+        Ok(Self { sockets, names })
+    }
+
+    /// Call this before exiting with an error that systemd does not retry. It would start the service again
+    /// at once for a connection that still waits, in an endless loop.
+    pub(crate) fn reject_waiting_clients(&self) {
+        if self.close_backlog() > 0 {
+            self.reject_clients_for(RETRIGGER_INTERVAL);
+        }
+    }
+
+    /// Closes every connection that arrives during this time. Blocks.
+    pub(crate) fn reject_clients_for(&self, time: Duration) {
+        let start = Instant::now();
+        while start.elapsed() < time {
+            thread::sleep(REJECT_INTERVAL);
+            self.close_backlog();
+        }
+    }
+
+    /// Returns how many connections were waiting.
+    fn close_backlog(&self) -> usize {
+        /// `Backlog=` in the unit. The limit keeps a flood from holding this loop.
+        const MAX_WAITING: usize = 4096;
+        let sockets = self.sockets.iter().filter(|socket| socket.set_nonblocking(true).is_ok());
+        sockets.flat_map(|it| it.incoming().take(MAX_WAITING).map_while(Result::ok)).count()
+    }
+}
+
+/// Whether a socket listens. A connection cannot be told from a listener otherwise until something
+/// is accepted.
+fn is_listening(socket: &TcpListener) -> bool {
+    getsockopt(socket, AcceptConn).unwrap_or(false)
+}
+
+/// The sockets that were passed, or else a new one.
+///
+/// # Errors
+/// If the address cannot be used.
+pub(crate) fn listen(args: &Args, passed: &mut PassedSockets) -> Result<Vec<Listener>, Failure> {
+    if passed.sockets.is_empty() {
+        let socket = match args.listen {
+            Some(address) => bind(address)?,
+            None => bind_first(&args.default_addresses())?,
+        };
+        return Ok(vec![Listener { socket, is_shared: false }]);
+    }
+    if let Some(address) = args.listen {
+        tracing::warn!("--listen {address} is ignored: sockets were passed in ({})", passed.names);
+    }
+    let listeners = passed.sockets.drain(..);
+    Ok(listeners.map(|socket| Listener { socket, is_shared: true }).collect())
+}
+
+/// The addresses of the sockets.
+pub(crate) fn addresses(listeners: &[Listener]) -> Vec<SocketAddr> {
+    listeners.iter().filter_map(|listener| listener.socket.local_addr().ok()).collect()
+}
+
+fn bind_first(addresses: &[SocketAddr]) -> Result<TcpListener, Failure> {
+    let mut result = Err(Failure::unavailable("there is no address to listen on"));
+    for &address in addresses {
+        result = bind(address);
+        if result.is_ok() {
+            break;
+        }
+    }
+    result
+}
+
+fn bind(address: SocketAddr) -> Result<TcpListener, Failure> {
+    bind_dual_stack(address).map_err(|error| {
+        let is_of_unit = |unit: SocketAddr| unit.port() == address.port() && socket_unit::is_active();
+        if error.kind() == ErrorKind::AddrInUse && socket_unit::address().is_some_and(is_of_unit) {
+            return Failure::unavailable(format!(
+                "cannot listen on {address}, because systemd holds the port for ecconfigd.socket. {}",
+                socket_unit::STOP_HINT
+            ));
+        }
+        let advice = match error.kind() {
+            ErrorKind::AddrInUse => {
+                "; another program uses the port (`ss -ltnp` shows which), stop it or give --listen"
+            }
+            ErrorKind::AddrNotAvailable => {
+                "; this machine has no such address, give another --listen"
+            }
+            ErrorKind::PermissionDenied => {
+                "; a port below 1024 is for root, or for systemd to pass (ecconfigd.socket)"
+            }
+            _ => "",
+        };
+        Failure::unavailable(format!("cannot listen on {address}: {error}{advice}"))
+    })
+}
+
+/// Like [`TcpListener::bind`], but `[::]` accepts IPv4 even if `net.ipv6.bindv6only` is set.
+fn bind_dual_stack(address: SocketAddr) -> io::Result<TcpListener> {
+    let SocketAddr::V6(address) = address else { return TcpListener::bind(address) };
+    let flags = SockFlag::SOCK_CLOEXEC;
+    let listener = socket::socket(AddressFamily::Inet6, SockType::Stream, flags, None)?;
+    setsockopt(&listener, Ipv6V6Only, &false)?;
+    setsockopt(&listener, ReuseAddr, &true)?;
+    socket::bind(listener.as_raw_fd(), &SockaddrIn6::from(address))?;
+    socket::listen(&listener, Backlog::MAXALLOWABLE)?;
+    Ok(listener.into())
+}

@@ -1,0 +1,75 @@
+//! The line that `systemctl status` shows.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ecconfigd_control::App;
+use ecconfigd_repository::{Snapshot, SubclusterName};
+use tokio::time::sleep;
+
+use super::notify;
+use crate::daemon::serve::certificate::Certificate;
+
+/// Maximum number of subclusters that the line names. The others are counted.
+const MAX_NAMED: usize = 8;
+/// Time between two comparisons of the line with the one that was sent.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// The parts of the server that the line tells of.
+pub(crate) struct Status {
+    pub(crate) addresses: Vec<SocketAddr>,
+    pub(crate) app: Arc<App>,
+    pub(crate) certificate: Arc<Certificate>,
+}
+
+impl Status {
+    /// The present line.
+    pub(crate) fn line(&self) -> String {
+        let addresses: Vec<String> = self.addresses.iter().map(ToString::to_string).collect();
+        format!(
+            "listening on {}; {}; {}; certificate valid until {}",
+            addresses.join(", "),
+            self.app.log.status(),
+            self.subclusters(),
+            self.certificate.last_day(),
+        )
+    }
+
+    fn subclusters(&self) -> String {
+        let all = self.app.store.snapshots();
+        let mut parts: Vec<String> =
+            all.iter().take(MAX_NAMED).map(|(name, snapshot)| revision(name, snapshot)).collect();
+        if all.len() > MAX_NAMED {
+            parts.push(format!("{} more", all.len() - MAX_NAMED));
+        }
+        match all.iter().filter(|(_, snapshot)| snapshot.overrides.conflict.is_some()).count() {
+            0 => {}
+            in_conflict => parts.push(format!("{in_conflict} IN CONFLICT")),
+        }
+        match self.app.store.count_unreadable() {
+            0 => {}
+            broken => parts.push(format!("{broken} CANNOT BE READ")),
+        }
+        format!("{} subclusters ({})", all.len(), parts.join(", "))
+    }
+
+    /// Sends the line to systemd whenever it is another one than `sent`, for as long as the process runs.
+    ///
+    /// The line is compared once a second and not upon events: it tells of many parts of the server, and an
+    /// event that is missed would leave it wrong until the next one, which may be days away.
+    pub(crate) async fn send_changes(self: Arc<Self>, mut sent: String) {
+        loop {
+            sleep(INTERVAL).await;
+            let line = self.line();
+            if line != sent {
+                notify::status(&line);
+                sent = line;
+            }
+        }
+    }
+}
+
+fn revision(name: &SubclusterName, snapshot: &Snapshot) -> String {
+    format!("{name} at {}", snapshot.head.map_or(0, |head| head.revision))
+}

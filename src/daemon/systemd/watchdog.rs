@@ -1,0 +1,45 @@
+//! Resetting systemd's watchdog for as long as connections are accepted and the disk answers. If it
+//! is not reset, systemd restarts the server.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ecconfigd_control::App;
+use ecconfigd_http::{Drain, Ping};
+use tokio::sync::{mpsc, oneshot};
+use tokio::task;
+use tokio::time::{interval, timeout};
+
+use super::notify;
+
+/// Resets the watchdog twice within its time, if the service has one.
+pub(crate) async fn run(app: Arc<App>, mut acceptors: Vec<mpsc::Sender<Ping>>, drain: Drain) {
+    let Some(limit) = sd_notify::watchdog_enabled() else { return };
+    let mut ticks = interval(limit / 2);
+    loop {
+        ticks.tick().await;
+        if drain.is_requested() {
+            // Acceptors have stopped, and need not answer any more.
+            acceptors.clear();
+        }
+        match timeout(limit / 2, is_healthy(&app, &acceptors, limit / 4)).await {
+            Ok(true) => notify::watchdog(),
+            _ => tracing::error!(
+                "connections are not accepted or the disk does not answer: the watchdog is not reset, and systemd will restart the server",
+            ),
+        }
+    }
+}
+
+async fn is_healthy(app: &Arc<App>, acceptors: &[mpsc::Sender<Ping>], limit: Duration) -> bool {
+    for acceptor in acceptors {
+        let (ping, pong) = oneshot::channel();
+        let answered = async { acceptor.send(ping).await.is_ok() && pong.await.is_ok() };
+        if !timeout(limit, answered).await.unwrap_or(false) {
+            return false;
+        }
+    }
+    let app = app.clone();
+    let disk = task::spawn_blocking(move || app.store.dir().read_dir().is_ok());
+    disk.await.unwrap_or(false)
+}
