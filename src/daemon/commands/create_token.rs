@@ -2,8 +2,8 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use ecconfigd_accounts::{JoinTokenHash, new_join_token};
 use ecconfigd_base::{audit as records, print};
+use ecconfigd_control::join_token;
 use ecconfigd_momentum::is_node_name;
 use ecconfigd_replication::{self as replication, NodeKeyChange};
 
@@ -22,11 +22,11 @@ pub(crate) fn token(args: &Args, node: &str, valid_for: Duration) -> Result<(), 
     if !is_node_name(node) {
         return Err(Failure::usage(format!("{node:?} cannot be the name of a node")));
     }
-    let token = new_join_token()
+    let token = join_token::generate()
         .map_err(|error| Failure::system(format!("the system gives no random numbers: {error}")))?;
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let change = NodeKeyChange::AddToken {
-        hash: JoinTokenHash::of(&token).to_string(),
+        hash: join_token::hash(&token),
         node: node.to_ascii_lowercase(),
         by: records::operator_name().to_owned(),
         when: now.as_secs().cast_signed(),
