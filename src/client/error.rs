@@ -1,6 +1,6 @@
 //! What can go wrong between a node and its server, with the exit code of each error.
 
-use crate::system_error::with_advice;
+use ecconfigd_base::system_error::with_advice;
 
 /// A failed request. Each text names the server and says what to do.
 #[derive(Debug, thiserror::Error)]
@@ -41,6 +41,11 @@ pub enum Error {
 }
 
 impl Error {
+    /// What an administrator can do about it, if the message does not say so.
+    pub fn hint(&self) -> Option<String> {
+        None
+    }
+
     /// The exit code, as eccfg(8) lists them.
     pub fn exit_code(&self) -> u8 {
         match self {

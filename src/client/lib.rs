@@ -23,7 +23,6 @@ mod limits;
 mod remote;
 mod sanitize;
 pub mod state_directory;
-mod system_error;
 pub mod trust;
 
 pub use credentials::{Credentials, PasswordSource};
@@ -37,4 +36,3 @@ pub use http::dial::probe_certificate;
 pub use http::request::percent_encode;
 pub use remote::{NodeList, Remote};
 pub use sanitize::sanitize;
-pub use system_error::with_advice;

@@ -1,63 +1,75 @@
-//! Why a command fails, with the exit code of each error.
+//! Why a command fails: the kind of failure with its fields, its exit code, and at most two hints.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
+use ecconfigd_base::print::{printable, printable_beginning};
+use ecconfigd_base::system_error::with_advice;
 use ecconfigd_client as client;
-use ecconfigd_client::with_advice;
-use git2::{ErrorClass, ErrorCode};
+use ecconfigd_momentum::{Address, AddressError};
+use ecconfigd_worktree::{self as worktree, RejectedBy, TakeoverError, TreeRejection};
 
-/// A failed command. Each text tells what happened and what to do.
+use crate::agent::reload::ReloadError;
+
+/// A failed command. Its `Display` is the message without the hints.
 #[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the message describes each variant and its fields")]
 pub enum Error {
-    /// Nothing is broken, but a person has to decide or do something first.
-    #[error("{0}")]
-    Refused(String),
-    /// The server would take the node back to an older revision, or to another history.
-    #[error("{0}")]
-    Older(String),
+    /// Nothing is broken, but a person has to decide or do something first. A reason that other code has to
+    /// recognize gets a variant of its own.
+    #[error("{message}")]
+    Refused { message: String, hints: Vec<String> },
     /// The command line is wrong.
-    #[error("{0}")]
-    Usage(String),
-    /// The request to the server has failed.
+    #[error("{message}")]
+    Usage { message: String, hints: Vec<String> },
+    #[error("there is no revision {name}; the newest that this node knows is {newest}")]
+    NoSuchRevision { name: String, newest: usize },
+    /// `revision` is set if the argument could also name a revision that the person wants to undo.
+    #[error("there is no {} in the working copy, nor was there in its revision", printable(.path))]
+    NoSuchPath { path: Vec<u8>, revision: Option<String> },
+    #[error("{0:?} cannot be the name of a node")]
+    InvalidNodeName(String),
+    #[error(
+        "{server} has an older revision of {subcluster} than this node, or another history: the node keeps what it has"
+    )]
+    Older { server: Address, subcluster: String },
     #[error(transparent)]
     Remote(#[from] client::Error),
-    /// A file or directory of this machine cannot be read or written.
+    #[error(transparent)]
+    Worktree(#[from] worktree::Error),
     #[error("{path}: {}", with_advice(&.source.to_string()))]
-    File {
-        /// Its path.
-        path: PathBuf,
-        /// The system's error.
-        source: io::Error,
-    },
-    /// The files are up to date, but the mail server did not read them.
-    #[error("{0}")]
-    Reload(String),
-    /// The check has refused the new configuration, which is not live.
-    #[error("{0}")]
-    Check(String),
-    /// The mail server did not take the new configuration, or was not healthy with it. The earlier files are back.
-    #[error("{0}")]
-    Unconfirmed(String),
-    /// This node has refused it before, and it was not tried again.
-    #[error("{0}")]
-    RefusedBefore(String),
-    /// A commit could leave out files that belong to it, and nobody can be asked.
-    #[error("{0}")]
-    Undecided(String),
-    /// The mail server could not read the configuration.
-    #[error("{0}")]
-    Invalid(String),
-    /// The change is not live: it waits for the approval of other administrators.
-    #[error("{0}")]
-    Proposed(String),
-    /// A repository of the working copy cannot be read or written.
-    #[error("{}", repository_error(.0))]
-    Git(#[from] git2::Error),
+    File { path: PathBuf, source: io::Error },
+    #[error(transparent)]
+    Reload(#[from] ReloadError),
+    /// The node runs the files that it had before. `is_repeat` is set if this command did not try the new ones again.
+    #[error("{}", rejected(.revisions, .why))]
+    Rejected { revisions: String, why: TreeRejection, is_repeat: bool },
+    #[error("the check refuses what a pull would bring: {0}")]
+    WouldBeRejected(TreeRejection),
+    #[error(
+        "nothing was committed, because these files are new or missing, and there is no terminal to ask whether \
+         they belong to the change: {}", printable_beginning(.0, 10)
+    )]
+    Undecided(Vec<Vec<u8>>),
+    #[error("the configuration has errors: the mail server cannot read it as it is")]
+    InvalidFiles,
+    #[error("nothing was committed, because the mail server cannot read this")]
+    InvalidCommit,
+    /// The subcluster and name of each proposal, and the options that `eccfg approve` needs for it.
+    #[error("{}", proposed(.proposals, .options))]
+    Proposed { proposals: Vec<(String, String)>, options: String },
 }
 
 impl Error {
-    /// Makes an error of this file from the system's error, for `map_err`.
+    pub(crate) fn refused<const N: usize>(message: impl ToString, hints: [&str; N]) -> Self {
+        Self::Refused { message: message.to_string(), hints: at_most_two(hints) }
+    }
+
+    pub(crate) fn usage<const N: usize>(message: impl ToString, hints: [&str; N]) -> Self {
+        Self::Usage { message: message.to_string(), hints: at_most_two(hints) }
+    }
+
+    /// Adds the path to the system's error, for `map_err`.
     pub(crate) fn file(path: &Path) -> impl FnOnce(io::Error) -> Self + use<> {
         let path = path.to_owned();
         move |source| Self::File { path, source }
@@ -65,27 +77,74 @@ impl Error {
 
     /// Whether another server may do what this one could not: it cannot be reached, joins a cluster,
     /// only votes, does not know this node, is behind the others, has a damaged repository, or one in CONFLICT.
-    pub fn is_of_one_server(&self) -> bool {
+    pub(crate) fn is_of_one_server(&self) -> bool {
         use client::Error::{Conflict, Connection, NotFound, UnknownNode};
         matches!(
             self,
-            Self::Older(_)
+            Self::Older { .. }
                 | Self::Remote(Connection(_) | Conflict(_) | NotFound(_) | UnknownNode(_))
         )
     }
 
-    /// The exit code, as eccfg(8) lists them.
-    pub fn exit_code(&self) -> u8 {
+    /// The message, and a line for each hint.
+    pub(crate) fn with_hints(&self) -> String {
+        self.hints().iter().fold(self.to_string(), |text, hint| format!("{text}\nhint: {hint}"))
+    }
+
+    pub(crate) fn hints(&self) -> Vec<String> {
         match self {
-            Self::Refused(_) | Self::Older(_) => 1,
-            Self::Usage(_) => 2,
+            Self::Refused { hints, .. } | Self::Usage { hints, .. } => hints.clone(),
+            Self::Remote(error) => error.hint().into_iter().collect(),
+            Self::Worktree(error) => error.hint().into_iter().collect(),
+            Self::NoSuchRevision { .. } => at_most_two(["eccfg pull brings newer ones"]),
+            Self::NoSuchPath { path, revision } => {
+                let restore = format!(
+                    "eccfg restore {} brings back what was deleted earlier",
+                    printable(path)
+                );
+                let undo = revision
+                    .iter()
+                    .map(|it| format!("to undo that revision: eccfg revert-revision {it}"));
+                [restore].into_iter().chain(undo).collect()
+            }
+            Self::InvalidNodeName(_) => at_most_two(["give another one with --node-name"]),
+            Self::Older { .. } => at_most_two([
+                "if going back is meant, as after a backup was restored, use eccfg pull --allow-older",
+            ]),
+            Self::Rejected { .. } => at_most_two([
+                "eccfg rollback undoes the revision for all nodes",
+                "eccfg pull --retry tries it again here",
+            ]),
+            Self::Undecided(_) => at_most_two([
+                "to send all changes, add --add-all and --delete-all",
+                "to send some, name them: eccfg commit FILE...",
+            ]),
+            Self::InvalidCommit => at_most_two([
+                "correct the files and repeat the command",
+                "if it must go live all the same, add --force-invalid REASON",
+            ]),
+            Self::File { .. }
+            | Self::Reload(_)
+            | Self::WouldBeRejected(_)
+            | Self::InvalidFiles
+            | Self::Proposed { .. } => Vec::new(),
+        }
+    }
+
+    /// The exit code, as eccfg(8) lists them.
+    pub(crate) fn exit_code(&self) -> u8 {
+        use worktree::Error::{File, Git, NoParent, Rejected};
+        match self {
+            Self::Usage { .. } | Self::Worktree(NoParent(_)) => 2,
             Self::Remote(error) => error.exit_code(),
-            Self::File { .. } | Self::Git(_) => 6,
+            Self::File { .. } | Self::Worktree(File { .. } | Git(_)) => 6,
             Self::Reload(_) => 7,
             Self::Undecided(_) => 8,
-            Self::Check(_) | Self::Unconfirmed(_) | Self::RefusedBefore(_) => 9,
-            Self::Invalid(_) => 10,
-            Self::Proposed(_) => 11,
+            Self::Rejected { .. } | Self::WouldBeRejected(_) | Self::Worktree(Rejected(_)) => 9,
+            Self::InvalidFiles | Self::InvalidCommit => 10,
+            Self::Proposed { .. } => 11,
+            Self::Refused { .. } | Self::Older { .. } | Self::Worktree(_) => 1,
+            Self::NoSuchRevision { .. } | Self::NoSuchPath { .. } | Self::InvalidNodeName(_) => 1,
         }
     }
 
@@ -107,27 +166,47 @@ impl Error {
     }
 }
 
-impl From<ecconfigd_worktree::Error> for Error {
-    fn from(error: ecconfigd_worktree::Error) -> Self {
-        use ecconfigd_worktree::Error::{Check, File, Git, Refused, Unconfirmed, Usage};
-        match error {
-            Refused(text) => Self::Refused(text),
-            Usage(text) => Self::Usage(text),
-            Check(text) => Self::Check(text),
-            Unconfirmed(text) => Self::Unconfirmed(text),
-            File { path, source } => Self::File { path, source },
-            Git(error) => Self::Git(error),
-        }
+impl From<git2::Error> for Error {
+    fn from(error: git2::Error) -> Self {
+        Self::Worktree(error.into())
     }
 }
 
-fn repository_error(error: &git2::Error) -> String {
-    let why = with_advice(error.message());
-    match (error.code(), error.class()) {
-        (ErrorCode::NotFound, ErrorClass::Odb) => format!(
-            "the working copy's repository is damaged ({why}): move the working copy away and run eccfg \
-             bootstrap again, then copy your changes back"
-        ),
-        _ => format!("the working copy's repository failed: {why}"),
+impl From<TakeoverError> for Error {
+    fn from(error: TakeoverError) -> Self {
+        Self::Worktree(error.into())
     }
+}
+
+/// An address that is not valid comes from the command line.
+impl From<AddressError> for Error {
+    fn from(error: AddressError) -> Self {
+        Self::usage(error, [])
+    }
+}
+
+fn at_most_two<const N: usize>(hints: [&str; N]) -> Vec<String> {
+    const { assert!(N <= 2, "an error has at most two hints") };
+    hints.map(str::to_owned).into()
+}
+
+fn rejected(revisions: &str, why: &TreeRejection) -> String {
+    match why.by {
+        RejectedBy::MailServer => format!(
+            "the mail server did not confirm {revisions}: {why}; this node has gone back to the earlier files"
+        ),
+        RejectedBy::Check => format!(
+            "the check has refused {revisions}: {why}; this node keeps the files that it has"
+        ),
+    }
+}
+
+fn proposed(proposals: &[(String, String)], options: &str) -> String {
+    let line = |(subcluster, name): &(String, String)| {
+        format!(
+            "the change of {subcluster} is not live yet, and waits for another administrator to say: \
+             eccfg approve {name}{options}"
+        )
+    };
+    proposals.iter().map(line).collect::<Vec<_>>().join("\neccfg: ")
 }

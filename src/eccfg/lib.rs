@@ -123,6 +123,7 @@ fn print_failure(error: &Error) {
         true => print::error(format_args!("eccfg: {error} (exit status {code}: {words})")),
         false => print::error(format_args!("eccfg: {error}")),
     }
+    error.hints().iter().for_each(|hint| print::error(format_args!("hint: {hint}")));
 }
 
 fn run(command_line: CommandLine) -> Result<(), Error> {

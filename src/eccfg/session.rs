@@ -102,7 +102,7 @@ impl Session {
             Err(error) => return Err(Error::file(&file)(error)),
         };
         let boot = ClusterBoot::parse(&String::from_utf8_lossy(&text));
-        boot.map(Some).map_err(|error| Error::Refused(format!("{}: {error}", file.display())))
+        boot.map(Some).map_err(|error| Error::refused(format!("{}: {error}", file.display()), []))
     }
 
     /// Opens the working copy to read it. Another eccfg may change it meanwhile.
@@ -113,7 +113,10 @@ impl Session {
                 true => "eccfg takeover makes one of Subversion's",
                 false => "eccfg bootstrap HOST makes one",
             };
-            Error::Refused(format!("there is no working copy in {}: {how}", paths.tree.display()))
+            Error::refused(
+                format!("there is no working copy in {}: {how}", paths.tree.display()),
+                [],
+            )
         })
     }
 
@@ -191,7 +194,7 @@ impl Session {
         lock: &WorkingCopyLock,
         working_copy: &mut WorkingCopy,
     ) -> Result<(), Error> {
-        let recovered = working_copy.recover(lock)?;
+        let recovered = working_copy.updater(lock).recover()?;
         changes::print_set_aside(self.output, &recovered.set_aside);
         match recovered.has_gone_back {
             true => reload::after_interrupted_trial(self, &working_copy.paths),

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 pub use ecconfigd_momentum::GLOBAL;
 use git2::{Index, Oid, Repository, RepositoryInitOptions, Revwalk, Sort};
 
-use crate::generation::{Generation, damaged};
+use crate::generation::Generation;
 use crate::paths::remove_file;
 use crate::recover::remove_tree::remove_tree;
 use crate::scan::ignore::LEFT_BY_PROGRAMS;
@@ -44,10 +44,10 @@ impl Checkout {
     ) -> Result<Self, Error> {
         let (directory, prefix) = location(state, is_global);
         let repository = Repository::open_bare(&directory)
-            .map_err(|_| damaged(&directory, "is no repository any more"))?;
+            .map_err(|_| Error::damaged(&directory, "is no repository any more"))?;
         let name = repository.config().and_then(|config| config.get_string(SUBCLUSTER_KEY));
         let name = generation.subcluster(&directory).map_or(name, Ok);
-        let subcluster = name.map_err(|_| damaged(&directory, "names no subcluster"))?;
+        let subcluster = name.map_err(|_| Error::damaged(&directory, "names no subcluster"))?;
         Ok(Self { subcluster, prefix, repository, index: RefCell::default() })
     }
 
@@ -176,11 +176,7 @@ impl Checkout {
             Some(metadata) if metadata.is_dir() => {
                 scan::scan(&root, self.excluded_directory(), base, index)
             }
-            Some(_) => Err(Error::Refused(format!(
-                "{} is no directory, but the files of the subcluster {} belong there: move it away",
-                root.display(),
-                self.subcluster
-            ))),
+            Some(_) => Err(Error::RootIsNoDirectory { root, subcluster: self.subcluster.clone() }),
             None => Ok(ScannedTree::default()),
         }
     }

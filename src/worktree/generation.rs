@@ -49,9 +49,11 @@ impl Generation {
         match fs::read_to_string(&file) {
             Ok(text) if text.trim_end().ends_with("/worktrees/a") => Ok(Some(Self::A)),
             Ok(text) if text.trim_end().ends_with("/worktrees/b") => Ok(Some(Self::B)),
-            Ok(_) => Err(foreign(tree)),
+            Ok(_) => Err(Error::Foreign(tree.to_owned())),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            Err(error) if error.kind() == io::ErrorKind::IsADirectory => Err(foreign(tree)),
+            Err(error) if error.kind() == io::ErrorKind::IsADirectory => {
+                Err(Error::Foreign(tree.to_owned()))
+            }
             Err(error) => Err(Error::file(&file)(error)),
         }
     }
@@ -83,11 +85,11 @@ impl Generation {
         let file = self.directory(repository).join(BASE);
         let text = match fs::read_to_string(&file) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                Err(damaged(&file, "is missing"))
+                Err(Error::damaged(&file, "is missing"))
             }
             text => text.map_err(Error::file(&file)),
         };
-        Oid::from_str(text?.trim()).map_err(|_| damaged(&file, "does not name a commit"))
+        Oid::from_str(text?.trim()).map_err(|_| Error::damaged(&file, "does not name a commit"))
     }
 
     /// Records `head` as the commit that is checked out.
@@ -162,23 +164,6 @@ fn write_durably(file: &Path, content: &[u8]) -> io::Result<()> {
     let mut file = File::create(file)?;
     file.write_all(content)?;
     file.sync_all()
-}
-
-fn foreign(tree: &Path) -> Error {
-    Error::Refused(format!(
-        "{} is a git working copy that eccfg did not make: move it away, or name another directory \
-         with --wc",
-        tree.display()
-    ))
-}
-
-/// The error for a working copy that is of no use, with what to do about it.
-pub fn damaged(file: &Path, how: &str) -> Error {
-    Error::Refused(format!(
-        "the working copy is damaged: {} {how}; move the working copy away and run eccfg bootstrap \
-         again, then copy your changes back",
-        file.display()
-    ))
 }
 
 // The git index that belongs to a checked-out tree.

@@ -32,15 +32,18 @@ mod tree_files;
 mod working_copy;
 
 pub use self::checkout::{BOOT, Checkout, GLOBAL, first_parents, revisions};
-pub use self::edit::{FileEdits, store_file, with_edits};
+pub use self::edit::{FileEdits, TreeEditor, store_file, with_edits};
 pub use self::error::Error;
 pub use self::merge::{ConflictSide, MergeConflict, MergeStrategy};
-pub use self::paths::{WorkingCopyLock, WorkingCopyPaths, remove_file};
+pub use self::paths::{WorkingCopyLock, WorkingCopyPaths};
 pub use self::reversal::ReversedFiles;
 pub use self::scan::changes::{FileStatus, LocalChange};
 pub use self::swap::plan::UpdatePlan;
-pub use self::swap::{Judges, TreeJudge, UpdateOutcome, UpdatedFiles};
-pub use self::takeover::{SVN, SvnCheckout};
+pub use self::swap::{
+    Judges, RejectedBy, TreeJudge, TreeRejection, UpdateOutcome, UpdatedFiles, Updater,
+};
+pub use self::takeover::convert::take_over;
+pub use self::takeover::{SVN, SvnCheckout, TakeoverError};
 pub use self::tree_files::{
     FILE, FileVersion, LINK, TreeFiles, blocking_file, difference, parent_directories, read_tree,
     write_tree,

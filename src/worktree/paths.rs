@@ -29,7 +29,7 @@ pub struct WorkingCopyPaths {
     /// A file that is about to be moved into the tree: `etc/.conf.file`.
     pub(crate) staged_file: PathBuf,
     /// The directory of the repositories and of eccfg's records: `etc/.eccfg/conf`.
-    pub(crate) state: PathBuf,
+    pub state: PathBuf,
 }
 
 impl WorkingCopyPaths {
@@ -37,25 +37,18 @@ impl WorkingCopyPaths {
     /// copy.
     ///
     /// # Errors
-    /// [`Error::Refused`] if the link leads nowhere, [`Error::Usage`] if this cannot be a working
+    /// [`Error::DanglingLink`] if the link leads nowhere, [`Error::NoParent`] if this cannot be a working
     /// copy.
     pub fn of(tree: &Path) -> Result<Self, Error> {
         let absolute = match tree.canonicalize() {
             Err(_) if tree.is_symlink() => {
-                return Err(Error::Refused(format!(
-                    "{} is a symbolic link that leads to no directory: make that directory, or remove \
-                     the link",
-                    tree.display()
-                )));
+                return Err(Error::DanglingLink(tree.to_owned()));
             }
             canonical => canonical.or_else(|_| std::path::absolute(tree)),
         };
         let tree = absolute.map_err(Error::file(tree))?;
         let (Some(parent), Some(name)) = (tree.parent(), tree.file_name()) else {
-            return Err(Error::Usage(format!(
-                "{} cannot be a working copy: name a directory within another",
-                tree.display()
-            )));
+            return Err(Error::NoParent(tree));
         };
         let hidden_sibling = |ending: &str| {
             let mut sibling = OsString::from(".");
@@ -115,74 +108,9 @@ impl WorkingCopyPaths {
         self.state.join("lock")
     }
 
-    /// Exists while the mail server has not read the newest files yet.
-    pub fn pending_reload(&self) -> PathBuf {
-        self.state.join("reload")
-    }
-
-    /// Exists when a person has been told that there is no mail server to tell to reload.
-    pub fn told_of_no_reload(&self) -> PathBuf {
-        self.state.join("no-reload")
-    }
-
-    /// Holds the changed paths that `ECCFG_HOOK` has not been told yet.
-    pub fn untold_changes(&self) -> PathBuf {
-        self.state.join("changed")
-    }
-
-    /// Holds the error of the last update; does not exist if that succeeded.
-    pub fn last_failure(&self) -> PathBuf {
-        self.state.join("failure")
-    }
-
-    /// Holds the revision that the check has refused, if there is none that is newer.
-    pub fn refusal(&self) -> PathBuf {
-        self.state.join("refused")
-    }
-
-    /// Holds the commits that the node has last left because their rollout had stopped.
-    pub fn withdrawn(&self) -> PathBuf {
-        self.state.join("withdrawn")
-    }
-
-    /// Holds the commits that the mail server has confirmed.
-    pub fn confirmed(&self) -> PathBuf {
-        self.state.join("confirmed")
-    }
-
-    /// Holds the commits of which the mail server could say nothing, because it was not healthy before them.
-    pub fn unjudged(&self) -> PathBuf {
-        self.state.join("unjudged")
-    }
-
-    /// Holds the commits that a person has fetched before the turn of this node.
-    pub fn fetched_early(&self) -> PathBuf {
-        self.state.join("early")
-    }
-
     /// Whether an update is underway, or was cut short.
     pub fn is_updating(&self) -> bool {
         self.journal().exists()
-    }
-
-    /// Holds the reasons why the mail server must be started again; does not exist if there are none.
-    pub fn pending_restart(&self) -> PathBuf {
-        self.state.join("restart")
-    }
-
-    /// Holds the hash of the local changes that the server has got last.
-    pub fn saved_edits(&self) -> PathBuf {
-        self.state.join("edits-saved")
-    }
-
-    /// Holds with which other options than the committed ones the mail server ran when that was saved last.
-    pub fn running_differences(&self) -> PathBuf {
-        self.state.join("running-differs")
-    }
-
-    /// Holds what was found when the tree was last looked through for local changes.
-    pub fn last_look(&self) -> PathBuf {
-        self.state.join("edited")
     }
 
     /// Holds the directories `.svn` from a takeover until it is finished.

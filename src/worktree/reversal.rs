@@ -1,14 +1,10 @@
 //! Takes the changes of one revision back and keeps those of the later ones.
 
-use ecconfigd_base::print::printable;
 use git2::Oid;
 
 use crate::merge::{MergeStrategy, merge};
 use crate::tree_files::{TreeFiles, write_tree};
-use crate::{
-    Checkout, Error, FileStatus, Judges, LocalChange, MergeConflict, UpdatedFiles, WorkingCopy,
-    WorkingCopyLock,
-};
+use crate::{Checkout, Error, Judges, MergeConflict, TreeEditor, UpdatedFiles, Updater};
 
 /// The files of a revision without the changes of an earlier one.
 pub struct ReversedFiles {
@@ -43,52 +39,29 @@ impl Checkout {
     }
 }
 
-impl WorkingCopy {
+impl Updater<'_> {
     /// Takes the changes of an earlier revision back in the files on disk, as local changes. Where later
     /// changes overlap, both stand in the file, with markers. `number` is the index of the checkout.
     ///
     /// # Errors
-    /// [`Error::Refused`] if an unknown file is in the way, [`Error::File`] or [`Error::Git`] if the
+    /// [`Error::UntrackedFile`] if an unknown file is in the way, [`Error::File`] or [`Error::Git`] if the
     /// tree cannot be read or written.
-    pub fn reverse(
-        &mut self,
-        lock: &WorkingCopyLock,
-        number: usize,
-        commit: Oid,
-    ) -> Result<UpdatedFiles, Error> {
-        let heads: Vec<Oid> = self.heads()?.into_iter().flatten().collect();
-        let mut plan = self.plan(&heads, MergeStrategy::Manual)?;
-        let (checkout, part) = (&self.checkouts[number], &mut plan.checkouts[number]);
+    pub fn reverse(&mut self, number: usize, commit: Oid) -> Result<UpdatedFiles, Error> {
+        let heads: Vec<Oid> = self.working_copy.heads()?.into_iter().flatten().collect();
+        let mut plan = self.working_copy.plan(&heads, MergeStrategy::Manual)?;
+        let (checkout, part) = (&self.working_copy.checkouts[number], &mut plan.checkouts[number]);
         let [after, before] = checkout.trees_around(commit)?;
         let trees = [after, part.local_tree, before];
         part.merged = merge(&checkout.repository, trees, MergeStrategy::Manual)?;
         let mut unknown = part.scanned.untracked.keys();
         if let Some(path) = unknown.find(|path| part.merged.files.contains_key(*path)) {
-            return Err(Error::Refused(format!(
-                "nothing was changed, because the unknown file {} is in the way: move it away first",
-                printable(&checkout.tree_path(path))
-            )));
+            return Err(Error::UntrackedFile(checkout.tree_path(path)));
         }
         let prefix = checkout.prefix.as_bytes();
         let conflicts = part.merged.conflicts.iter().cloned();
         plan.conflicts = conflicts.map(|conflict| conflict.with_prefix(prefix)).collect();
-        let updated = self.apply(lock, plan, Judges::default())?;
-        self.schedule(lock, &updated)?;
+        let updated = self.apply(plan, Judges::default())?;
+        TreeEditor { working_copy: self.working_copy }.schedule(&updated)?;
         Ok(updated)
-    }
-
-    /// Has the next commit take the files that were added and deleted, as if a person had said so.
-    fn schedule(&self, lock: &WorkingCopyLock, updated: &UpdatedFiles) -> Result<(), Error> {
-        let with = |wanted: FileStatus| {
-            let found = updated.files.iter().filter(move |(status, _)| *status == wanted);
-            found.map(|(_, path)| path.clone()).collect::<Vec<_>>()
-        };
-        self.delete(lock, &with(FileStatus::Deleted))?;
-        let added = with(FileStatus::Added);
-        let is_added = |change: &LocalChange| {
-            change.status == FileStatus::Unknown && added.contains(&self.path_of(change))
-        };
-        let changes = self.changes()?;
-        changes.iter().filter(|change| is_added(change)).try_for_each(|it| self.resolve(lock, it))
     }
 }

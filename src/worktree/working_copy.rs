@@ -10,7 +10,10 @@ use git2::Oid;
 
 use crate::generation::Generation;
 use crate::tree_files::LINK;
-use crate::{Checkout, Error, GLOBAL, LocalChange, WorkingCopyLock, WorkingCopyPaths, disk};
+use crate::{
+    Checkout, Error, GLOBAL, LocalChange, TreeEditor, Updater, WorkingCopyLock, WorkingCopyPaths,
+    disk,
+};
 
 /// A tree of configuration files and the repositories that it was checked out of.
 pub struct WorkingCopy {
@@ -28,7 +31,7 @@ impl WorkingCopy {
     /// Opens the working copy at `paths`; `None` if nothing was checked out there.
     ///
     /// # Errors
-    /// [`Error::Refused`] if it is damaged or is not eccfg's, [`Error::File`] if it cannot be read.
+    /// [`Error::Damaged`], [`Error::Foreign`] if it is not eccfg's, [`Error::File`] if it cannot be read.
     pub fn open(paths: &WorkingCopyPaths) -> Result<Option<Self>, Error> {
         let Some(generation) = Generation::of(&paths.tree)? else { return Ok(None) };
         let subcluster = Checkout::open(&paths.state, false, generation)?;
@@ -67,6 +70,16 @@ impl WorkingCopy {
         Ok(Self { paths: paths.clone(), checkouts, generation: None, is_moving: false })
     }
 
+    /// Gives access to changes of single files and the index.
+    pub fn editor<'a>(&'a self, _lock: &'a WorkingCopyLock) -> TreeEditor<'a> {
+        TreeEditor { working_copy: self }
+    }
+
+    /// Gives access to updates and recovery.
+    pub fn updater<'a>(&'a mut self, _lock: &'a WorkingCopyLock) -> Updater<'a> {
+        Updater { working_copy: self }
+    }
+
     /// Makes the next update bring the files of another subcluster. Until then nothing is changed on
     /// disk.
     pub fn move_to(&mut self, subcluster: &str) {
@@ -88,21 +101,19 @@ impl WorkingCopy {
     /// The server that the working copy was checked out from.
     ///
     /// # Errors
-    /// [`Error::Refused`] if the recorded URL is not that of a server.
+    /// [`Error::InvalidOrigin`] if the recorded URL is not that of a server.
     pub fn origin(&self) -> Result<Address, Error> {
         let url = self.checkouts[0].origin()?;
         let address = url.strip_prefix("https://").and_then(|rest| rest.split('/').next());
-        address.and_then(|address| address.parse().ok()).ok_or_else(|| {
-            Error::Refused(format!(
-                "the working copy came from {url}, which is no server's address"
-            ))
-        })
+        address
+            .and_then(|address| address.parse().ok())
+            .ok_or_else(|| Error::InvalidOrigin(url.clone()))
     }
 
     /// The commit that is checked out in one checkout.
     ///
     /// # Errors
-    /// [`Error::Refused`] if git's record of the tree is damaged.
+    /// [`Error::Damaged`] if git's record of the tree is damaged.
     pub fn head(&self, checkout: &Checkout) -> Result<Oid, Error> {
         Ok(checkout.head(self.generation)?.expect("an opened working copy has a commit"))
     }
@@ -127,9 +138,7 @@ impl WorkingCopy {
             && !self.paths.journal().exists()
             && !self.paths.other_tree.exists())
     }
-}
 
-impl WorkingCopy {
     /// The checkout that a path of the whole tree lies in, and the path in that checkout.
     pub fn locate<'p>(&self, path: &'p [u8]) -> (&Checkout, &'p [u8]) {
         let (number, path) = self.locate_index(path);
@@ -210,9 +219,7 @@ impl WorkingCopy {
         let root = self.checkouts[change.checkout].root_in(&self.paths.tree);
         disk::join(&root, &change.path)
     }
-}
 
-impl WorkingCopy {
     /// Whether a commit, which was fetched, is the newest one that a server had before, or the one that
     /// is checked out, or comes after one of these. Before the first checkout, and for a node that moves to
     /// another subcluster, every commit does.

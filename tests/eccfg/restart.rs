@@ -94,9 +94,14 @@ fn options_of_other_nodes_are_not_told() {
 #[test]
 fn an_update_succeeds_although_it_cannot_be_remembered() {
     let (_server, clone, machine) = site();
-    fs::create_dir(machine.etc(".eccfg/conf/restart")).unwrap();
+    // Without reloads, the restart is all that an update has to record.
+    machine.write_etc(
+        "cluster.boot",
+        "cluster_name=default\nnode_name=mta1\nreload_config_on_update=false\n",
+    );
+    fs::create_dir(machine.etc(".eccfg/conf/state.json.new")).unwrap();
     clone.push_file(ROOT, with_spool(&machine, "/new"));
     let told = machine.warns("pull");
     assert!(told.contains(NEEDED) && told.contains("is not shown by eccfg nodes: "), "{told}");
-    assert_eq!(state(&machine), "ok");
+    assert_eq!(state(&machine), "no reload");
 }

@@ -4,12 +4,12 @@ use std::path::Path;
 use std::process::Output;
 use std::time::Duration;
 
-use ecconfigd_base::time::timed;
 use ecconfigd_base::tunable::Tunable;
-use ecconfigd_worktree::{TreeJudge, WorkingCopy};
+use ecconfigd_worktree::{Judges, RejectedBy, TreeJudge, TreeRejection, WorkingCopy};
 
+use super::confirm::Confirmation;
 use super::report::is_of_node;
-use super::shell::{failure_text, has_printed, has_program, run_check};
+use super::shell::{CommandFailureCause, ShellCommand, has_printed, has_program};
 use crate::Error;
 use crate::session::Session;
 
@@ -49,9 +49,10 @@ impl<'a> TreeCheck<'a> {
             Some("yes") => true,
             Some("no") => false,
             Some(other) => {
-                return Err(Error::Refused(format!(
-                    "{LIVE_VARIABLE} is {other:?}: write yes or no"
-                )));
+                return Err(Error::refused(
+                    format!("{LIVE_VARIABLE} is {other:?}"),
+                    ["write yes or no"],
+                ));
             }
         };
         // A working copy that a person has made elsewhere is never at the place that it judges.
@@ -74,15 +75,68 @@ impl<'a> TreeCheck<'a> {
 }
 
 impl TreeJudge for TreeCheck<'_> {
-    fn judge(&self, tree: &Path) -> Result<(), ecconfigd_worktree::Error> {
-        let command = &self.command;
-        let output = timed(format_args!("check: {command}"), || {
-            run_check(self.session, command, (TREE_VARIABLE, tree), TIME_LIMIT.get())
-        });
-        match output {
-            Ok(output) if self.has_accepted(&output) => Ok(()),
-            Ok(output) => Err(ecconfigd_worktree::Error::Check(failure_text(&output))),
-            Err(why) => Err(ecconfigd_worktree::Error::Check(format!("{command}: {why}"))),
+    fn judge(&self, tree: &Path) -> Result<(), TreeRejection> {
+        let command = ShellCommand {
+            variable: Some((TREE_VARIABLE, tree)),
+            time_limit: TIME_LIMIT.get(),
+            ..ShellCommand::new(self.session, "check", &self.command)
+        };
+        let Err(failure) = command.run(|output| self.has_accepted(output)) else { return Ok(()) };
+        let reason = match failure.cause {
+            CommandFailureCause::Ended(_) => failure.cause.to_string(),
+            _ => failure.to_string(),
+        };
+        Err(TreeRejection { by: RejectedBy::Check, reason })
+    }
+}
+
+/// Who has to accept the new files of an update before they count: the check, and then the mail server.
+pub struct Acceptance<'a> {
+    check: Option<TreeCheck<'a>>,
+    confirmation: Option<Confirmation<'a>>,
+}
+
+impl<'a> Acceptance<'a> {
+    /// Finds out who can judge the next update. `has_reloaded` tells whether the mail server reloads after an update,
+    /// and has done so after the last one. If not, it is not asked.
+    ///
+    /// # Errors
+    /// If the settings of the node are invalid or cannot be read.
+    pub fn prepare(
+        session: &'a Session,
+        working_copy: &WorkingCopy,
+        has_reloaded: bool,
+    ) -> Result<Self, Error> {
+        let check = TreeCheck::of(session, working_copy)?;
+        let confirmation = match has_reloaded {
+            true => Confirmation::prepare(session, working_copy)?,
+            false => None,
+        };
+        Ok(Self { check, confirmation })
+    }
+
+    /// Does an update with these judges.
+    pub fn judging<T>(&self, update: impl FnOnce(Judges<'_>) -> T) -> T {
+        let mut live: Vec<&dyn TreeJudge> = Vec::new();
+        let mut hidden: Option<&dyn TreeJudge> = None;
+        match &self.check {
+            Some(check) if check.is_live() => live.push(check),
+            Some(check) => hidden = Some(check),
+            None => {}
         }
+        if let Some(confirmation) = &self.confirmation {
+            live.push(confirmation);
+        }
+        update(Judges { hidden, live: &live })
+    }
+
+    /// Whether the mail server is asked about the new files.
+    pub fn asks_mail_server(&self) -> bool {
+        self.confirmation.is_some()
+    }
+
+    /// Whether the mail server has reloaded the new files and is healthy.
+    pub fn is_confirmed(&self) -> bool {
+        self.confirmation.as_ref().is_some_and(Confirmation::is_confirmed)
     }
 }

@@ -6,14 +6,14 @@ use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use ecconfigd_base::time::timed;
-use ecconfigd_worktree::{TreeJudge, WorkingCopy, remove_file};
+use ecconfigd_worktree::{RejectedBy, TreeJudge, TreeRejection, WorkingCopy};
 
-use super::reload::{reload_command, run_reload, set_pending};
+use super::reload::{ReloadError, reload_command, run_reload};
 use super::report::is_of_node;
+use super::revert::{MailServerSignal, Probation, ProbationVerdict};
 use super::settings::node_settings;
-use super::shell::{console_command, failure_text, has_console, has_succeeded, run_within};
-use super::state::{is_noted, note};
+use super::shell::{CommandFailure, ShellCommand, has_succeeded, mail_server_command};
+use super::state::{NodeRecord, checked_out};
 use crate::Error;
 use crate::session::Session;
 
@@ -24,8 +24,6 @@ const VARIABLE: &str = "ECCFG_HEALTH";
 const REQUEST: &str = "version";
 /// A mail server that was healthy before the update answers within this time.
 const ANSWER_TIME: Duration = Duration::from_secs(5);
-/// The pauses between two questions, the first and the longest.
-const PAUSES: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(2)];
 
 /// What the mail server has to do before a new configuration counts.
 pub struct Confirmation<'a> {
@@ -40,7 +38,7 @@ impl<'a> Confirmation<'a> {
     /// None if there is no mail server to ask.
     fn of(session: &'a Session, working_copy: &WorkingCopy) -> Result<Option<Self>, Error> {
         let Some(reload) = reload_command(session)? else { return Ok(None) };
-        let health = health_command(session)?;
+        let health = mail_server_command(session, VARIABLE, REQUEST)?;
         // The files before an update decide that: a new revision does not decide how it is judged itself.
         let time_limit = node_settings(working_copy).confirm;
         Ok(Some(Self { session, reload, health, time_limit, is_confirmed: Cell::new(false) }))
@@ -76,52 +74,48 @@ impl<'a> Confirmation<'a> {
         self.is_confirmed.get()
     }
 
-    /// Asks until the mail server is healthy.
-    fn wait_for_health(&self) -> Result<(), String> {
-        let start = Instant::now();
-        let [mut pause, longest] = PAUSES;
-        let mut before = None;
+    /// Reloads the mail server and watches it until [`Probation`] has decided. The error is the reason to revert.
+    fn reload_and_watch(&self) -> Result<(), String> {
+        let reloaded = run_reload(self.session, &self.reload);
+        let (mut probation, start) = (Probation::new(self.time_limit), Instant::now());
+        let mut is_announced = false;
         loop {
-            let left = self.time_limit.saturating_sub(start.elapsed());
-            let Err(why) = self.ask_health(left) else { return Ok(()) };
-            if start.elapsed() + pause >= self.time_limit {
-                let seconds = self.time_limit.as_secs();
-                // That the last question was cut short says less than the answer before it.
-                let why = before.filter(|_| start.elapsed() >= self.time_limit).unwrap_or(why);
-                return Err(format!("it was not healthy within {seconds} s: {why}"));
+            let signal = match &reloaded {
+                Err(failure) => MailServerSignal::ReloadFailed(failure.to_string()),
+                Ok(()) => match self.ask_health(self.time_limit.saturating_sub(start.elapsed())) {
+                    Ok(()) => MailServerSignal::Healthy,
+                    Err(failure) => MailServerSignal::Unhealthy(failure.to_string()),
+                },
+            };
+            match probation.observe(signal, start.elapsed()) {
+                ProbationVerdict::Keep => return Ok(()),
+                ProbationVerdict::Revert { reason } => return Err(reason),
+                ProbationVerdict::Wait { pause, reason } => {
+                    if !std::mem::replace(&mut is_announced, true) {
+                        self.session.output.info(format_args!(
+                            "The mail server is not healthy yet, and has {} s for that: {reason}",
+                            self.time_limit.as_secs()
+                        ));
+                    }
+                    sleep(pause);
+                }
             }
-            if before.is_none() {
-                self.session.output.info(format_args!(
-                    "The mail server is not healthy yet, and has {} s for that: {why}",
-                    self.time_limit.as_secs()
-                ));
-            }
-            before = Some(why);
-            sleep(pause);
-            pause = longest.min(pause * 2);
         }
     }
 
-    /// The error tells why the mail server is not healthy.
-    fn ask_health(&self, time_limit: Duration) -> Result<(), String> {
-        let Some(command) = &self.health else { return Ok(()) };
-        let output = timed(format_args!("health: {command}"), || {
-            run_within(self.session, command, time_limit)
-        });
-        match output {
-            Ok(output) if has_succeeded(&output) => Ok(()),
-            Ok(output) => Err(format!("{command}: {}", failure_text(&output))),
-            Err(why) => Err(format!("{command}: {why}")),
-        }
+    fn ask_health(&self, time_limit: Duration) -> Result<(), CommandFailure> {
+        let Some(line) = &self.health else { return Ok(()) };
+        let command =
+            ShellCommand { time_limit, ..ShellCommand::new(self.session, "health", line) };
+        command.run(has_succeeded).map(drop)
     }
 }
 
 impl TreeJudge for Confirmation<'_> {
-    fn judge(&self, _tree: &Path) -> Result<(), ecconfigd_worktree::Error> {
-        let reloaded = run_reload(self.session, &self.reload);
-        let confirmed = reloaded.and_then(|()| self.wait_for_health());
+    fn judge(&self, _tree: &Path) -> Result<(), TreeRejection> {
+        let confirmed = self.reload_and_watch();
         self.is_confirmed.set(confirmed.is_ok());
-        confirmed.map_err(ecconfigd_worktree::Error::Unconfirmed)
+        confirmed.map_err(|reason| TreeRejection { by: RejectedBy::MailServer, reason })
     }
 }
 
@@ -132,36 +126,24 @@ impl TreeJudge for Confirmation<'_> {
 /// [`Error::Reload`] if it does not confirm it. It is then told to reload with the next pull.
 pub fn confirm_present(session: &Session, working_copy: &WorkingCopy) -> Result<bool, Error> {
     let Some(confirmation) = Confirmation::of(session, working_copy)? else { return Ok(false) };
-    let paths = &working_copy.paths;
-    let is_noted = is_noted(working_copy, &paths.confirmed())?;
+    let (state, commits) = (&working_copy.paths.state, checked_out(working_copy)?);
+    let is_noted = NodeRecord::load(state).confirmed == commits;
     let confirmed = match is_noted {
-        true => confirmation.ask_health(ANSWER_TIME),
-        false => {
-            run_reload(session, &confirmation.reload).and_then(|()| confirmation.wait_for_health())
-        }
+        true => confirmation.ask_health(ANSWER_TIME).map_err(|failure| failure.to_string()),
+        false => confirmation.reload_and_watch(),
     };
     match confirmed {
         Ok(()) => {
-            note(working_copy, &paths.confirmed())?;
+            NodeRecord::update(state, |record| record.confirmed = commits)?;
             Ok(!is_noted)
         }
         Err(why) => {
-            remove_file(&paths.confirmed())?;
-            remove_file(&paths.unjudged())?;
-            set_pending(paths)?;
-            Err(Error::Reload(format!(
-                "the mail server does not confirm the revision that this node has: {why}"
-            )))
+            NodeRecord::update(state, |record| {
+                record.confirmed.clear();
+                record.unchecked.clear();
+                record.reload_pending = true;
+            })?;
+            Err(ReloadError::Unconfirmed(why).into())
         }
-    }
-}
-
-/// The command that somebody has set, or else the one that asks the mail server's console. `None` if that is not
-/// installed.
-fn health_command(session: &Session) -> Result<Option<String>, Error> {
-    match session.variable(VARIABLE)?.filter(|command| !command.trim().is_empty()) {
-        Some(command) => Ok(Some(command)),
-        None if has_console(session) => console_command(session, REQUEST).map(Some),
-        None => Ok(None),
     }
 }

@@ -1,22 +1,20 @@
-//! Local changes that are not committed, for the reports to the server: others see then that this node is not as its
-//! revision says.
+//! Drift: where a node is not as its revision says. Finds local edits and differing options of the running mail
+//! server for the reports, saves the patch at the server, and undoes edits if administrators want that.
 
-use std::fs;
 use std::time::Duration;
 
 use ecconfigd_base::print::{printable, printable_beginning};
-use ecconfigd_base::time::timed;
+use ecconfigd_base::time::{timed, unix_now};
 use ecconfigd_client::Remote;
 use ecconfigd_momentum::IncludeTarget;
 use ecconfigd_validation::{EDITS_FILE, drifted_options};
-use ecconfigd_worktree::{LocalChange, WorkingCopy, WorkingCopyLock, remove_file};
+use ecconfigd_worktree::{LocalChange, WorkingCopy, WorkingCopyLock};
 use git2::{ObjectType, Oid};
-use serde::{Deserialize, Serialize};
 
-use super::reload::{clear_pending, is_pending, set_pending};
+use super::reload::set_pending;
 use super::report::{is_of_node, known_name};
 use super::settings::node_settings;
-use super::state::ids;
+use super::state::{NodeRecord, checked_out};
 use crate::Error;
 use crate::output::colours::Colours;
 use crate::output::patch::{PatchForm, PatchStyle};
@@ -24,20 +22,10 @@ use crate::session::Session;
 
 /// The tree is looked through so often. A node that waits for changes reports less often than that; one that pulls by
 /// timer does every minute.
-const LOOK_INTERVAL: Duration = Duration::from_secs(300);
+const LOOK_INTERVAL_SECONDS: i64 = 300;
 
 /// How many paths or options are named.
 const LISTED: usize = 3;
-
-/// What was found when the tree was looked through last, as it is on disk, in JSON. Versions of eccfg read each
-/// other's: names must not change.
-#[derive(PartialEq, Eq, Serialize, Deserialize)]
-struct LastLook {
-    /// The commits that were checked out, one for each checkout.
-    commits: Vec<String>,
-    /// The first changed paths, and how many more there are; none if nothing was changed.
-    edits: Option<String>,
-}
 
 /// The first changed paths, and how many more there are. New files that nobody has added are none of them. A change is
 /// noticed within five minutes, and its end with the next report.
@@ -45,25 +33,18 @@ struct LastLook {
 /// # Errors
 /// If the tree or a repository cannot be read.
 pub fn local_edits(working_copy: &WorkingCopy) -> Result<Option<String>, Error> {
-    let heads = working_copy.heads()?;
-    let commits: Vec<String> = heads.into_iter().flatten().map(|id: Oid| id.to_string()).collect();
-    let file = working_copy.paths.last_look();
-    let last = fs::read(&file).ok().and_then(|text| serde_json::from_slice(&text).ok());
-    let is_recent = || {
-        let modified = fs::metadata(&file).and_then(|metadata| metadata.modified()).ok();
-        // A time in the future says nothing.
-        modified.and_then(|time| time.elapsed().ok()).is_some_and(|age| age < LOOK_INTERVAL)
-    };
-    if last == Some(LastLook { commits: commits.clone(), edits: None }) && is_recent() {
+    let (state, commits, now) = (&working_copy.paths.state, checked_out(working_copy)?, unix_now());
+    // A time in the future says nothing.
+    let is_recent = |time: i64| (0..LOOK_INTERVAL_SECONDS).contains(&now.saturating_sub(time));
+    if NodeRecord::load(state).clean_scan.is_some_and(|(of, time)| of == commits && is_recent(time))
+    {
         return Ok(None);
     }
     let edits = timed("look for local changes", || find(working_copy))?;
-    let look = LastLook { commits, edits };
-    let text = serde_json::to_vec(&look).expect("texts can be written as JSON");
-    if let Err(error) = fs::write(&file, text) {
-        tracing::debug!("{}: {error}", file.display());
-    }
-    Ok(look.edits)
+    NodeRecord::update_if_possible(state, |record| {
+        record.clean_scan = edits.is_none().then_some((commits, now))
+    });
+    Ok(edits)
 }
 
 fn find(working_copy: &WorkingCopy) -> Result<Option<String>, Error> {
@@ -95,13 +76,12 @@ pub fn save_edits(
     };
     let (subcluster, patch) =
         (&working_copy.checkouts[0].subcluster, patch(session.working_copy()?)?);
-    let note = format!("{subcluster} {node} {}\n", Oid::hash_object(ObjectType::Blob, &patch)?);
-    let file = working_copy.paths.saved_edits();
-    if fs::read_to_string(&file).is_ok_and(|noted| noted == note) {
+    let note = format!("{subcluster} {node} {}", Oid::hash_object(ObjectType::Blob, &patch)?);
+    if NodeRecord::load(&working_copy.paths.state).saved_edits.as_ref() == Some(&note) {
         return Ok(());
     }
     remote.save_file(subcluster, &format!("{node}/{EDITS_FILE}"), &patch)?;
-    fs::write(&file, note).map_err(Error::file(&file))
+    NodeRecord::update(&working_copy.paths.state, |record| record.saved_edits = Some(note))
 }
 
 /// Takes a working copy of its own, because that writes no objects to the disk afterwards.
@@ -140,18 +120,10 @@ pub fn compare_running(
         None => drifted_options(running, node, &mut |path| committed(working_copy, path)),
     };
     let names: Vec<Vec<u8>> = drifted.into_iter().map(|option| option.name.into()).collect();
-    let file = working_copy.paths.running_differences();
-    match names.is_empty() {
-        true => Ok(remove_file(&file)?),
-        false => fs::write(&file, ids(working_copy)? + &printable_beginning(&names, LISTED))
-            .map_err(Error::file(&file)),
-    }
-}
-
-/// The first options that differed, unless the node has got other revisions since.
-pub fn running_differences(working_copy: &WorkingCopy) -> Option<String> {
-    let noted = fs::read_to_string(working_copy.paths.running_differences()).ok()?;
-    noted.strip_prefix(&ids(working_copy).ok()?).map(str::to_owned)
+    let found = (checked_out(working_copy)?, printable_beginning(&names, LISTED));
+    NodeRecord::update(&working_copy.paths.state, |record| {
+        record.running_differences = (!names.is_empty()).then_some(found)
+    })
 }
 
 fn committed(working_copy: &WorkingCopy, path: &str) -> Option<IncludeTarget> {
@@ -188,14 +160,14 @@ pub fn restore_files(
     if changes.is_empty() || !changes.iter().all(is_quiet) {
         return Ok(());
     }
-    let must_note = reloads && !is_pending(&working_copy.paths);
+    let must_note = reloads && !NodeRecord::load(&working_copy.paths.state).reload_pending;
     if must_note {
-        set_pending(&working_copy.paths)?;
+        set_pending(&working_copy.paths, true)?;
     }
     let undone = changes.iter().map(|change| undo(session, &lock, &working_copy, change));
     let undone: Vec<Result<(), Error>> = undone.collect();
     if must_note && undone.iter().all(Result::is_err) {
-        clear_pending(&working_copy.paths)?;
+        set_pending(&working_copy.paths, false)?;
     }
     undone.into_iter().collect()
 }
@@ -207,8 +179,8 @@ fn undo(
     working_copy: &WorkingCopy,
     change: &LocalChange,
 ) -> Result<(), Error> {
-    let kept = working_copy.set_aside(lock, change)?;
-    working_copy.revert(lock, change)?;
+    let kept = working_copy.editor(lock).set_aside(change)?;
+    working_copy.editor(lock).revert(change)?;
     let path = working_copy.path_of(change);
     let kept = kept.map_or(String::new(), |kept| format!(", and is kept in {}", printable(&kept)));
     session.output.warn(format_args!(

@@ -11,7 +11,8 @@ use ecconfigd_worktree::{Checkout, WorkingCopy};
 use git2::Oid;
 
 use super::report::{is_of_node, known_name, status_parameters};
-use super::state::is_noted;
+use super::revert::{RolloutCourse, RolloutPosition};
+use super::state::{NodeRecord, checked_out};
 use crate::Error;
 use crate::session::Session;
 
@@ -53,10 +54,13 @@ pub fn newest_heads(
 ) -> Result<Vec<SubclusterHead>, Error> {
     match poll_heads(session, remote, working_copy, None, Duration::ZERO)? {
         HeadsAnswer::Heads { heads, .. } => Ok(heads),
-        HeadsAnswer::Unchanged { .. } => Err(Error::Refused(format!(
-            "{} says that nothing is newer than what it was not told: it is no ecconfigd",
-            remote.address()
-        ))),
+        HeadsAnswer::Unchanged { .. } => Err(Error::refused(
+            format!(
+                "{} says that nothing is newer than what it was not told: it is no ecconfigd",
+                remote.address()
+            ),
+            [],
+        )),
     }
 }
 
@@ -76,8 +80,8 @@ pub struct ServerRevisions {
     pub commits: Vec<Oid>,
     /// Whether the node has a revision that it is to leave, because others have failed with it.
     pub is_withdrawn: bool,
-    /// See [`ServerRevisions::attempts`].
-    attempts: Vec<u32>,
+    /// How often each of these revisions has begun to go out again.
+    pub attempts: Vec<u32>,
 }
 
 impl ServerRevisions {
@@ -103,26 +107,26 @@ impl ServerRevisions {
         let mut commits: Vec<Oid> = commits.collect::<Result<_, _>>()?;
         let present = working_copy.heads()?;
         let (mut is_withdrawn, mut attempts) = (false, Vec::new());
-        // What a person has fetched to correct it is not taken away meanwhile.
-        let is_kept = is_noted(working_copy, &working_copy.paths.fetched_early())?;
+        let was_fetched_early =
+            NodeRecord::load(&working_copy.paths.state).fetched_early == checked_out(working_copy)?;
         for ((checkout, commit), present) in
             working_copy.checkouts.iter().zip(&mut commits).zip(present)
         {
             let head = heads.iter().find(|head| head.name == checkout.subcluster);
             attempts.push(head.map_or(0, |head| head.attempt));
             let (Some(head), Some(present)) = (head, present) else { continue };
-            let leaves = !is_kept && head.withdrawn.contains(&present);
-            is_withdrawn |= leaves;
-            if head.in_waves && !leaves && is_ahead(checkout, head, present) {
-                *commit = present;
+            let position = RolloutPosition {
+                is_withdrawn: head.withdrawn.contains(&present),
+                was_fetched_early,
+                is_ahead_of_wave: head.in_waves && is_ahead(checkout, head, present),
+            };
+            match position.course() {
+                RolloutCourse::Follow => {}
+                RolloutCourse::Stay => *commit = present,
+                RolloutCourse::Revert => is_withdrawn = true,
             }
         }
         Ok(Self { heads, commits, is_withdrawn, attempts })
-    }
-
-    /// How often each of these revisions has begun to go out again.
-    pub fn attempts(&self) -> Vec<u32> {
-        self.attempts.clone()
     }
 
     /// Whether the revisions are those that are meant for this node, as they go out in waves.
@@ -177,16 +181,12 @@ pub fn fetch_upstream(
         fetch_commit(session, remote, checkout, commit)?;
         if !working_copy.is_progress(checkout, commit)? {
             let (server, name) = (remote.address(), &checkout.subcluster);
-            let what = format!(
-                "{server} has an older revision of {name} than this node, or another history"
-            );
             if !may_go_back {
-                return Err(Error::Older(format!(
-                    "{what}: the node keeps what it has; if going back is meant, as after a backup was \
-                     restored, use eccfg pull --allow-older"
-                )));
+                return Err(Error::Older { server: server.clone(), subcluster: name.clone() });
             }
-            warnings.push(format!("{what}: the node goes back to that"));
+            warnings.push(format!(
+                "{server} has an older revision of {name} than this node, or another history: the node goes back to that"
+            ));
         }
         // The newest commit of another subcluster says nothing about this one, if the node stays.
         if !working_copy.is_moving() {

@@ -19,7 +19,7 @@ use crate::session::Session;
 ///
 /// # Errors
 /// [`Error::Refused`] if local changes overlap with new ones, which a person would have to decide;
-/// [`Error::Check`] if the check refuses the files.
+/// [`Error::WouldBeRejected`] if the check refuses the files.
 pub fn preview_pull(session: &Session, strategy: MergeStrategy) -> Result<(), Error> {
     let (lock, mut working_copy) = session.lock_working_copy()?;
     working_copy.refuse_conflicts()?;
@@ -40,17 +40,16 @@ pub fn preview_pull(session: &Session, strategy: MergeStrategy) -> Result<(), Er
     changes::print_files(session.output, &UpdatedFiles { files, ..Default::default() });
     changes::print_conflicts(session.output, &plan.conflicts);
     if !plan.conflicts.is_empty() {
-        return Err(Error::Refused(
-            "a pull would leave these files for you to decide: eccfg diff FILE shows the local changes, \
-             and eccfg diff --server FILE the new ones"
-                .to_owned(),
+        return Err(Error::refused(
+            "a pull would leave these files for you to decide",
+            ["eccfg diff FILE shows the local changes, and eccfg diff --server FILE the new ones"],
         ));
     }
     if !is_new {
         session.output.info("Nothing is new for the files here.");
         return Ok(());
     }
-    check(session, &lock, &working_copy, &plan)?;
+    check(session, &lock, &mut working_copy, &plan)?;
     let before: Vec<Oid> = working_copy.heads()?.into_iter().flatten().collect();
     let new_directory = brings_directory.then_some(&*node);
     let (before, after, moment) = (&before[..], &targets.commits[..], Moment::now());
@@ -64,7 +63,7 @@ pub fn preview_pull(session: &Session, strategy: MergeStrategy) -> Result<(), Er
 fn check(
     session: &Session,
     lock: &WorkingCopyLock,
-    working_copy: &WorkingCopy,
+    working_copy: &mut WorkingCopy,
     plan: &UpdatePlan,
 ) -> Result<(), Error> {
     let Some(check) = TreeCheck::of(session, working_copy)? else { return Ok(()) };
@@ -75,11 +74,9 @@ fn check(
         );
         return Ok(());
     }
-    working_copy.judge_plan(lock, plan, &check).map_err(|error| match error.into() {
-        Error::Check(why) => {
-            Error::Check(format!("the check refuses what a pull would bring: {why}"))
-        }
-        error => error,
+    working_copy.updater(lock).judge_plan(plan, &check).map_err(|error| match error {
+        ecconfigd_worktree::Error::Rejected(why) => Error::WouldBeRejected(why),
+        error => error.into(),
     })?;
     session.output.info("The check accepts these files.");
     Ok(())

@@ -4,6 +4,7 @@ use ecconfigd_client::Remote;
 use ecconfigd_worktree::WorkingCopy;
 
 use super::heads::{name_in_waves, newest_heads};
+use super::state::NodeRecord;
 use super::update::{Update, UpdateMode, UpdateResult, working_copy_to_update};
 use crate::Error;
 use crate::login::LoginAs;
@@ -15,8 +16,8 @@ use crate::session::Session;
 ///
 /// # Errors
 /// [`Error::Refused`] if a person has to decide something first, such as about a conflict;
-/// [`Error::Check`] if the check refuses the new files, and [`Error::RefusedBefore`] if a person asks for
-/// them again; [`Error::Reload`] if the mail server does not reload; another [`Error`] for any other failure.
+/// [`Error::Rejected`] if the check or the mail server rejects the new files, or has rejected them and a person asks
+/// for them again; [`Error::Reload`] if the mail server does not reload; another [`Error`] for any other failure.
 pub fn pull(session: &Session, mode: UpdateMode) -> Result<(), Error> {
     let Some(update) = Update::prepare(session, mode)? else { return Ok(()) };
     let login = if mode.is_automatic { LoginAs::Service } else { LoginAs::Reader };
@@ -32,13 +33,13 @@ pub fn pull(session: &Session, mode: UpdateMode) -> Result<(), Error> {
         _ => OlderRevision::Refused,
     };
     let result = match pull_in_turn(OlderRevision::Refused) {
-        Err(error @ Error::Older(_)) if older != OlderRevision::Refused => pull_in_turn(older)
+        Err(error @ Error::Older { .. }) if older != OlderRevision::Refused => pull_in_turn(older)
             .map_err(|again| if again.is_of_one_server() { error } else { again }),
         result => result,
     };
     match result {
         // It was told when it was refused, and would be told every minute.
-        Err(Error::RefusedBefore(_)) if mode.is_automatic => Ok(()),
+        Err(Error::Rejected { is_repeat: true, .. }) if mode.is_automatic => Ok(()),
         result => result,
     }
 }
@@ -60,8 +61,8 @@ fn pull_from(
     working_copy: &mut WorkingCopy,
     older: OlderRevision,
 ) -> Result<(), Error> {
-    let failure = working_copy.paths.last_failure();
-    let had_failed = failure.exists();
+    let has_failed = |it: &WorkingCopy| NodeRecord::load(&it.paths.state).failure.is_some();
+    let had_failed = has_failed(working_copy);
     let heads = match older {
         OlderRevision::TakenIfConfirmed => {
             let node = name_in_waves(update.session, working_copy)?;
@@ -71,10 +72,11 @@ fn pull_from(
     };
     let may_go_back = older != OlderRevision::Refused;
     let result = update.run(remote, working_copy, heads, may_go_back);
-    let has_recovered = had_failed && !failure.exists();
+    let has_recovered = had_failed && !has_failed(working_copy);
     let has_done_nothing = matches!(
         result,
-        Ok(UpdateResult::UpToDate | UpdateResult::Postponed) | Err(Error::RefusedBefore(_))
+        Ok(UpdateResult::UpToDate | UpdateResult::Postponed)
+            | Err(Error::Rejected { is_repeat: true, .. })
     );
     if has_recovered || !has_done_nothing {
         // The request for the newest revision reports what this node has.

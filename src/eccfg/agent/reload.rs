@@ -1,17 +1,11 @@
-//! Makes the mail server read its configuration again.
-//!
-//! Before files change, a file records that this has to be done. So if a reload fails or eccfg is
-//! killed, the next pull does it.
+//! Makes the mail server read its configuration again, and then calls `ECCFG_HOOK`. Both stay pending in the
+//! [`NodeRecord`] until they have succeeded.
 
-use std::fs::{self, File};
-use std::io::ErrorKind;
-use std::path::Path;
-
-use ecconfigd_base::time::timed;
 use ecconfigd_momentum::ClusterBoot;
 use ecconfigd_worktree::WorkingCopyPaths;
 
-use super::shell::{console_command, failure_text, has_console, has_succeeded, run_command};
+use super::shell::{CommandFailure, ShellCommand, has_succeeded, mail_server_command};
+use super::state::NodeRecord;
 use crate::Error;
 use crate::output::logging::tell_journal;
 use crate::session::Session;
@@ -20,28 +14,28 @@ use crate::session::Session;
 const REQUEST: &str = "config reload";
 /// The variable that replaces the command, in the environment or the file `environment`.
 const VARIABLE: &str = "ECCFG_RELOAD";
+/// The variable with the hook.
+pub const HOOK: &str = "ECCFG_HOOK";
 
-/// Records that the mail server has to reload.
-pub fn set_pending(paths: &WorkingCopyPaths) -> Result<(), Error> {
-    let file = paths.pending_reload();
-    File::create(&file).map(drop).map_err(Error::file(&file))
+/// The files are those of the newest revision, but they are not known to be in use.
+#[derive(Debug, thiserror::Error)]
+pub enum ReloadError {
+    #[error(
+        "the files are up to date, but the running process was not told to reload, which the next pull tries again: {0}"
+    )]
+    Reload(CommandFailure),
+    #[error(
+        "the files are up to date, but {HOOK} has failed, which the next pull calls again: {0}"
+    )]
+    Hook(CommandFailure),
+    /// With the reason from [`super::revert::Probation`].
+    #[error("the mail server does not confirm the revision that this node has: {0}")]
+    Unconfirmed(String),
 }
 
-/// Whether the mail server has to reload.
-pub fn is_pending(paths: &WorkingCopyPaths) -> bool {
-    paths.pending_reload().exists()
-}
-
-/// Records that the mail server need not reload.
-pub fn clear_pending(paths: &WorkingCopyPaths) -> Result<(), Error> {
-    remove_file(&paths.pending_reload())
-}
-
-fn remove_file(file: &Path) -> Result<(), Error> {
-    match fs::remove_file(file) {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(Error::file(file)(error)),
-        _ => Ok(()),
-    }
+/// Records whether the mail server has to reload.
+pub fn set_pending(paths: &WorkingCopyPaths, is_pending: bool) -> Result<(), Error> {
+    NodeRecord::update(&paths.state, |record| record.reload_pending = is_pending)
 }
 
 /// The command that makes the mail server reload. `None` if nobody has set one and the console of the mail
@@ -50,11 +44,7 @@ fn remove_file(file: &Path) -> Result<(), Error> {
 /// # Errors
 /// If the settings of the node cannot be read.
 pub fn reload_command(session: &Session) -> Result<Option<String>, Error> {
-    match session.variable(VARIABLE)?.filter(|command| !command.trim().is_empty()) {
-        Some(command) => Ok(Some(command)),
-        None if has_console(session) => console_command(session, REQUEST).map(Some),
-        None => Ok(None),
-    }
+    mail_server_command(session, VARIABLE, REQUEST)
 }
 
 /// Whether an update makes the mail server reload: not if nobody is there to tell, and not if
@@ -73,29 +63,20 @@ pub fn is_done_here(session: &Session) -> Result<bool, Error> {
 /// # Errors
 /// [`Error::Reload`] if the command fails or is not there: the reload is then still pending.
 pub fn reload(session: &Session, paths: &WorkingCopyPaths) -> Result<(), Error> {
-    let failure = "the files are up to date, but the running process was not told to reload";
-    reload_or_tell(session, paths, failure)
-}
-
-/// Does the same, with this sentence for a failure.
-fn reload_or_tell(session: &Session, paths: &WorkingCopyPaths, failure: &str) -> Result<(), Error> {
-    let told = paths.told_of_no_reload();
     let Some(command) = reload_command(session)? else {
-        if !told.exists() {
+        if !NodeRecord::load(&paths.state).warned_of_no_reload {
             session.output.warn(format_args!(
                 "no mail server was told to reload, because ec_console is not installed: {VARIABLE} in {} \
                  can name another command",
                 session.layout.environment().display()
             ));
-            File::create(&told).map_err(Error::file(&told))?;
+            NodeRecord::update(&paths.state, |record| record.warned_of_no_reload = true)?;
         }
         return Ok(());
     };
-    remove_file(&told)?;
-    run_reload(session, &command).map_err(|why| {
-        Error::Reload(format!("{failure}, which the next pull tries again: {why}"))
-    })?;
-    clear_pending(paths)
+    NodeRecord::update_if_possible(&paths.state, |record| record.warned_of_no_reload = false);
+    run_reload(session, &command).map_err(ReloadError::Reload)?;
+    set_pending(paths, false)
 }
 
 /// Tells that an update was cut short before its files were accepted, and that the earlier ones are back. The mail
@@ -108,7 +89,7 @@ pub fn after_interrupted_trial(session: &Session, paths: &WorkingCopyPaths) -> R
                    ones";
     session.output.warn(message);
     tell_journal(message);
-    match is_pending(paths) && is_done_here(session)? {
+    match NodeRecord::load(&paths.state).reload_pending && is_done_here(session)? {
         true => reload_earlier_files(session, paths),
         false => Ok(()),
     }
@@ -120,22 +101,35 @@ pub fn after_interrupted_trial(session: &Session, paths: &WorkingCopyPaths) -> R
 /// # Errors
 /// If the settings of the node cannot be read.
 pub fn reload_earlier_files(session: &Session, paths: &WorkingCopyPaths) -> Result<(), Error> {
-    let failure = "the mail server does not reload the earlier files either";
-    match reload_or_tell(session, paths, failure) {
-        Err(error @ Error::Reload(_)) => {
-            session.output.warn(error);
+    match reload(session, paths) {
+        Err(Error::Reload(ReloadError::Reload(why))) => {
+            session.output.warn(format_args!(
+                "the mail server does not reload the earlier files either, which the next pull tries again: {why}"
+            ));
             Ok(())
         }
         reloaded => reloaded,
     }
 }
 
-/// Runs the command that makes the mail server reload. The error has the command, and why it has failed.
-pub fn run_reload(session: &Session, command: &str) -> Result<(), String> {
-    let output = timed(format_args!("reload: {command}"), || run_command(session, command, b""));
-    match output {
-        Ok(output) if has_succeeded(&output) => Ok(()),
-        Ok(output) => Err(format!("{command}: {}", failure_text(&output))),
-        Err(why) => Err(format!("{command}: {why}")),
+pub fn run_reload(session: &Session, command: &str) -> Result<(), CommandFailure> {
+    ShellCommand::new(session, "reload", command).run(has_succeeded).map(drop)
+}
+
+/// Calls the hook if changes are pending for it. Its standard input has the changed paths, one on each line. The
+/// working copy must be locked, so that none are added meanwhile.
+///
+/// # Errors
+/// [`Error::Reload`] if the command fails: it is then still pending.
+pub fn run_hook(session: &Session, paths: &WorkingCopyPaths) -> Result<(), Error> {
+    let changed = NodeRecord::load(&paths.state).hook_paths;
+    if !changed.is_empty()
+        && let Some(line) = session.variable(HOOK)?
+    {
+        let input = changed.join("\n") + "\n";
+        let command =
+            ShellCommand { input: input.as_bytes(), ..ShellCommand::new(session, "hook", &line) };
+        command.run(|output| output.status.success()).map_err(ReloadError::Hook)?;
     }
+    NodeRecord::update(&paths.state, |record| record.hook_paths.clear())
 }

@@ -1,19 +1,15 @@
 //! What this node reports to the server: its name, its revisions, whether the mail server reads
 //! them or must be started again for that, the error of the last update, and local changes.
 
-use std::fs;
-use std::io::{self, ErrorKind};
-
 use ecconfigd_client::{percent_encode, sanitize};
 use ecconfigd_momentum::is_node_name;
 use ecconfigd_worktree::{MergeStrategy, WorkingCopy, WorkingCopyPaths};
 use git2::Oid;
 
-use super::drift::{local_edits, running_differences};
+use super::drift::local_edits;
 use super::reload;
 use super::restart::pending_restart;
-use super::revert::RefusedRevision;
-use super::state::is_noted;
+use super::state::{NodeRecord, checked_out, ids};
 use crate::Error;
 use crate::connection::best_effort::report_status;
 use crate::login::identity::NodeIdentity;
@@ -36,26 +32,27 @@ pub fn status_parameters(session: &Session, working_copy: &WorkingCopy) -> Resul
     parameters.push(format!("instance={instance}"));
     let heads = working_copy.heads()?;
     parameters.extend(heads.iter().map(|head| format!("commit={}", commit(head))));
-    let is_reload_pending = reload::is_pending(&working_copy.paths);
+    let (record, commits) =
+        (NodeRecord::load(&working_copy.paths.state), checked_out(working_copy)?);
     let is_reloaded = reload::is_done_here(session)?;
-    let has_failed = is_reloaded && is_reload_pending;
+    let has_failed = is_reloaded && record.reload_pending;
     parameters.push(format!("reload={}", if has_failed { "failed" } else { "ok" }));
     if !is_reloaded {
         // Beside the other word, because earlier servers refuse any third one.
         parameters.push("no_reload=1".to_owned());
     }
-    let is_confirmed = is_noted(working_copy, &working_copy.paths.confirmed())?;
+    let is_confirmed = record.confirmed == commits;
     parameters.push(format!("confirmed={}", if is_confirmed { "yes" } else { "no" }));
-    if is_noted(working_copy, &working_copy.paths.unjudged())? {
+    if record.unchecked == commits {
         parameters.push("unjudged=1".to_owned());
     }
     parameters.push(format!("version={}", percent_encode(ecconfigd_base::version::full())));
-    if let Some(refusal) = RefusedRevision::last(&working_copy.paths) {
-        parameters.extend(refusal.commits().map(|commit| format!("refused={commit}")));
+    if let Some(refusal) = &record.rejected {
+        parameters.extend(refusal.commits.iter().map(|commit| format!("refused={commit}")));
         parameters.extend(refusal.attempts.iter().map(|attempt| format!("attempt={attempt}")));
     }
-    if let Ok(failure) = fs::read(working_copy.paths.last_failure()) {
-        parameters.push(format!("error={}", text_value(&failure)));
+    if let Some(failure) = &record.failure {
+        parameters.push(format!("error={}", text_value(failure.as_bytes())));
     }
     if let Some(reasons) = pending_restart(&working_copy.paths) {
         parameters.push(format!("restart={}", text_value(reasons.as_bytes())));
@@ -65,7 +62,7 @@ pub fn status_parameters(session: &Session, working_copy: &WorkingCopy) -> Resul
         None
     });
     parameters.extend(edits.map(|edits| format!("edited={}", text_value(edits.as_bytes()))));
-    if let Some(options) = running_differences(working_copy) {
+    if let Some((_, options)) = record.running_differences.filter(|(of, _)| *of == commits) {
         parameters.push(format!("differs={}", text_value(options.as_bytes())));
     }
     Ok(parameters.join("&"))
@@ -103,27 +100,11 @@ pub fn configured_name(session: &Session) -> Result<String, Error> {
     Ok(boot.map_or_else(short_host, |boot| boot.node_name(&host).to_owned()))
 }
 
-/// Records the result of an update for the next report. If it cannot be recorded, the update is
-/// still what it was.
-pub fn record_result<T>(paths: &WorkingCopyPaths, result: &Result<T, Error>) {
-    match result {
-        Ok(_) => record_success(paths),
-        Err(error) => log_failure(paths, fs::write(paths.last_failure(), error.to_string())),
-    }
-}
-
-/// Records for the next report that the last update succeeded.
-pub fn record_success(paths: &WorkingCopyPaths) {
-    match fs::remove_file(paths.last_failure()) {
-        Err(error) if error.kind() == ErrorKind::NotFound => {}
-        removed => log_failure(paths, removed),
-    }
-}
-
-fn log_failure(paths: &WorkingCopyPaths, result: io::Result<()>) {
-    if let Err(error) = result {
-        tracing::debug!("{}: {error}", paths.last_failure().display());
-    }
+/// Records for the next report why the last update failed, or that it did not.
+pub fn record_failure(paths: &WorkingCopyPaths, error: Option<&Error>) {
+    NodeRecord::update_if_possible(&paths.state, |record| {
+        record.failure = error.map(Error::to_string)
+    });
 }
 
 /// Forgets why the last update failed and tells the server so, if nothing here is in the way of the newest
@@ -131,17 +112,18 @@ fn log_failure(paths: &WorkingCopyPaths, result: io::Result<()>) {
 /// fails for another reason, it reports it.
 ///
 /// # Errors
-/// [`Error::File`] or [`Error::Git`] if the working copy cannot be read.
+/// [`Error::Worktree`] if the working copy cannot be read.
 pub fn report_end_of_conflict(session: &Session) -> Result<(), Error> {
     let working_copy = session.working_copy()?;
-    if working_copy.paths.last_failure().exists() && !is_hindered(&working_copy)? {
-        record_success(&working_copy.paths);
+    let record = NodeRecord::load(&working_copy.paths.state);
+    if record.failure.is_some() && !is_hindered(&working_copy, &record)? {
+        record_failure(&working_copy.paths, None);
         report_status(session, &working_copy)?;
     }
     Ok(())
 }
 
-fn is_hindered(working_copy: &WorkingCopy) -> Result<bool, Error> {
+fn is_hindered(working_copy: &WorkingCopy, record: &NodeRecord) -> Result<bool, Error> {
     if working_copy.refuse_conflicts().is_err() {
         return Ok(true);
     }
@@ -149,7 +131,7 @@ fn is_hindered(working_copy: &WorkingCopy) -> Result<bool, Error> {
     for checkout in &working_copy.checkouts {
         newest.push(checkout.upstream().map_or_else(|| working_copy.head(checkout), Ok)?);
     }
-    if RefusedRevision::of(&working_copy.paths, &newest, &[]).is_some() {
+    if record.rejected.as_ref().is_some_and(|rejected| rejected.blocks(&ids(&newest), &[])) {
         return Ok(true);
     }
     Ok(!working_copy.plan(&newest, MergeStrategy::Refuse)?.conflicts.is_empty())

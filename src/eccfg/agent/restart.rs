@@ -7,14 +7,16 @@ use std::time::Duration;
 
 use ecconfigd_base::print::printable;
 use ecconfigd_base::time::timed;
+use ecconfigd_git::protocol::Id;
 use ecconfigd_validation::{RestartNeeded, counted};
-use ecconfigd_worktree::{GLOBAL, WorkingCopy, WorkingCopyPaths, remove_file};
+use ecconfigd_worktree::{GLOBAL, WorkingCopy, WorkingCopyPaths};
 use git2::Oid;
 use nix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 
 use super::reload::reload_command;
 use super::report::node_name;
+use super::state::{NodeRecord, ids};
 use crate::Error;
 use crate::output::logging::tell_journal;
 use crate::session::Session;
@@ -38,12 +40,11 @@ pub struct Change<'a> {
     pub moment: Moment,
 }
 
-/// Why the mail server must be started again, as it is on disk, in JSON. Versions of eccfg read each other's: names
-/// must not change.
-#[derive(Serialize, Deserialize)]
-struct PendingRestart {
+/// Why the mail server must be started again. It is stored in the [`NodeRecord`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PendingRestart {
     /// The commits that the mail server was started with, one for each checkout.
-    commits: Vec<String>,
+    commits: Vec<Id>,
     /// The options that have changed since then, with their places.
     options: Vec<String>,
     /// The directory of this node, if it is new since then.
@@ -68,7 +69,8 @@ pub fn tell_after_update(session: &Session, working_copy: &WorkingCopy, change: 
         session.output.warn(&message);
         tell_journal(&message);
     }
-    if let Err(error) = pending.save(&working_copy.paths) {
+    let pending = Some(pending).filter(|pending| !pending.reasons().is_empty());
+    if let Err(error) = NodeRecord::update(&working_copy.paths.state, |it| it.restart = pending) {
         let message = "whether the mail server must be restarted is not shown by eccfg nodes";
         session.output.warn(format_args!("{message}: {error}"));
     }
@@ -100,14 +102,14 @@ pub fn pending_restart(paths: &WorkingCopyPaths) -> Option<String> {
 impl PendingRestart {
     /// What is remembered, unless the mail server has been started since.
     fn read(paths: &WorkingCopyPaths) -> Option<Self> {
-        let file = paths.pending_restart();
-        let pending: Self = serde_json::from_slice(&fs::read(&file).ok()?).ok()?;
+        let pending = NodeRecord::load(&paths.state).restart?;
         if !was_started_after(&pending.since) {
             return Some(pending);
         }
-        if let Err(error) = remove_file(&file) {
-            tracing::debug!("{error}");
-        }
+        // An update may have recorded a newer one meanwhile.
+        NodeRecord::update_if_possible(&paths.state, |record| {
+            _ = record.restart.take_if(|it| *it == pending)
+        });
         None
     }
 
@@ -123,7 +125,7 @@ impl PendingRestart {
             return Ok(None);
         }
         let mut pending = Self::read(&working_copy.paths).unwrap_or_else(|| Self {
-            commits: change.before.iter().map(Oid::to_string).collect(),
+            commits: ids(change.before),
             options: Vec::new(),
             directory: None,
             since: change.moment.clone(),
@@ -145,8 +147,7 @@ impl PendingRestart {
         working_copy: &WorkingCopy,
         change: &Change<'_>,
     ) -> Result<Vec<String>, Error> {
-        let commits = self.commits.iter().map(|id| Oid::from_str(id));
-        let started_with: Vec<Oid> = commits.collect::<Result<_, _>>()?;
+        let started_with: Vec<Oid> = self.commits.iter().map(|&id| id.into()).collect();
         let comparison = Comparison::of_commits(working_copy, &started_with, change.after)
             // The repositories may have been made anew since.
             .or_else(|_| Comparison::of_commits(working_copy, change.before, change.after))?;
@@ -167,15 +168,6 @@ impl PendingRestart {
         let more = (more > 0).then(|| counted(more, "more option"));
         directory.chain(options).chain(more).collect()
     }
-
-    fn save(&self, paths: &WorkingCopyPaths) -> Result<(), Error> {
-        let file = paths.pending_restart();
-        if self.reasons().is_empty() {
-            return Ok(remove_file(&file)?);
-        }
-        let text = serde_json::to_vec(self).expect("texts can be written as JSON");
-        fs::write(&file, text).map_err(Error::file(&file))
-    }
 }
 
 /// The directories in which the mail server of this node looks for files.
@@ -193,7 +185,7 @@ const NAME: &str = "ecelerity";
 const TICKS_PER_SECOND: u64 = 100;
 
 /// A moment on this machine, which does not depend on how its clock is set.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Moment {
     /// The kernel's id of the time since the machine was booted.
     boot: String,

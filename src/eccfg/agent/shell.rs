@@ -11,6 +11,7 @@ use std::time::Duration;
 use std::{env, thread};
 
 use ecconfigd_base::files::check_visible;
+use ecconfigd_base::time::timed;
 use nix::fcntl::{FcntlArg, SealFlag, fcntl};
 use nix::sys::signal::{SIGKILL, killpg};
 use nix::unistd::Pid;
@@ -45,9 +46,20 @@ pub fn console_command(session: &Session, request: &str) -> Result<String, Error
     Ok(format!("{CONSOLE_PROGRAM} {socket} {request}"))
 }
 
-/// Whether the program for the mail server's console is installed.
-pub fn has_console(session: &Session) -> bool {
-    has_program(session, CONSOLE_PROGRAM)
+/// The command in `variable`, or else the one that sends `request` to the mail server's console. `None` if the
+/// variable is empty and the console is not installed.
+pub fn mail_server_command(
+    session: &Session,
+    variable: &str,
+    request: &str,
+) -> Result<Option<String>, Error> {
+    match session.variable(variable)?.filter(|command| !command.trim().is_empty()) {
+        Some(command) => Ok(Some(command)),
+        None if has_program(session, CONSOLE_PROGRAM) => {
+            console_command(session, request).map(Some)
+        }
+        None => Ok(None),
+    }
 }
 
 /// Whether a program of the mail server is installed.
@@ -55,45 +67,57 @@ pub fn has_program(session: &Session, name: &str) -> bool {
     env::split_paths(&session.search_path()).any(|directory| directory.join(name).exists())
 }
 
-/// Runs a command with `sh` and this standard input. It is done when it ends, whoever has its
-/// output open still, such as a daemon that it has started. The error tells why it could not run to
-/// its end.
-pub fn run_command(session: &Session, command: &str, input: &[u8]) -> Result<Output, String> {
-    run_in(detached_shell(), session, command, input, TIMEOUT)
+/// A command line for `sh`.
+pub struct ShellCommand<'a> {
+    pub session: &'a Session,
+    /// Names the step in the output of `--debug`.
+    pub purpose: &'a str,
+    pub line: &'a str,
+    pub input: &'a [u8],
+    /// Added to its environment.
+    pub variable: Option<(&'a str, &'a Path)>,
+    pub time_limit: Duration,
 }
 
-/// Runs a command in the same way, without an input and within this time.
-pub fn run_within(
-    session: &Session,
-    command: &str,
-    time_limit: Duration,
-) -> Result<Output, String> {
-    run_in(detached_shell(), session, command, b"", time_limit)
+/// A command that did not do what it was called for.
+#[derive(Debug, thiserror::Error)]
+#[error("{line}: {cause}")]
+pub struct CommandFailure {
+    line: String,
+    pub cause: CommandFailureCause,
 }
 
-/// Runs a command in the same way, with this variable set to a path and within this time.
-pub fn run_check(
-    session: &Session,
-    command: &str,
-    (variable, path): (&str, &Path),
-    time_limit: Duration,
-) -> Result<Output, String> {
-    let mut shell = detached_shell();
-    shell.env(variable, path);
-    run_in(shell, session, command, b"", time_limit)
+#[derive(Debug, thiserror::Error)]
+pub enum CommandFailureCause {
+    #[error("{}", failure_text(.0))]
+    Ended(Output),
+    #[error("it did not end within {} s", .0.as_secs())]
+    TimedOut(Duration),
+    #[error(transparent)]
+    Io(#[from] io::Error),
 }
 
-fn run_in(
-    mut shell: Command,
-    session: &Session,
-    command: &str,
-    input: &[u8],
-    time_limit: Duration,
-) -> Result<Output, String> {
-    let mut run = || -> io::Result<Option<Output>> {
-        let stdin = MemoryFile::new(input)?;
+impl<'a> ShellCommand<'a> {
+    /// Without input, and with a time limit of two minutes.
+    pub fn new(session: &'a Session, purpose: &'a str, line: &'a str) -> Self {
+        Self { session, purpose, line, input: b"", variable: None, time_limit: TIMEOUT }
+    }
+
+    /// Runs it. It is done when it ends, even if a daemon that it has started still has its output open.
+    pub fn run(&self, is_success: impl Fn(&Output) -> bool) -> Result<Output, CommandFailure> {
+        let cause = match timed(format_args!("{}: {}", self.purpose, self.line), || self.output()) {
+            Ok(output) if is_success(&output) => return Ok(output),
+            Ok(output) => CommandFailureCause::Ended(with_sandbox_hint(self.line, output)),
+            Err(cause) => cause,
+        };
+        Err(CommandFailure { line: self.line.to_owned(), cause })
+    }
+
+    fn output(&self) -> Result<Output, CommandFailureCause> {
+        let stdin = MemoryFile::new(self.input)?;
         let (stdout, stderr) = (MemoryFile::new(b"")?, MemoryFile::new(b"")?);
-        shell.args(["-c", command]).env("PATH", session.search_path());
+        let mut shell = detached_shell();
+        shell.args(["-c", self.line]).env("PATH", self.session.search_path()).envs(self.variable);
         // The mail server does not need the password, and might disclose it.
         shell.env_remove(PASSWORD_VARIABLE);
         // The current directory may have been replaced by the update.
@@ -104,17 +128,13 @@ fn run_in(
         let (sender, receiver) = channel();
         let waiter = thread::Builder::new().spawn(move || sender.send(child.wait()));
         waiter.inspect_err(|_| _ = killpg(group, SIGKILL))?;
-        let Ok(status) = receiver.recv_timeout(time_limit) else {
+        let Ok(status) = receiver.recv_timeout(self.time_limit) else {
             // This fails if the command has just ended.
             let _ = killpg(group, SIGKILL);
-            return Ok(None);
+            return Err(CommandFailureCause::TimedOut(self.time_limit));
         };
-        Ok(Some(Output { status: status?, stdout: stdout.finish()?, stderr: stderr.finish()? }))
-    };
-    let output = run().map_err(|error| error.to_string())?;
-    let output =
-        output.ok_or_else(|| format!("it did not end within {} s", time_limit.as_secs()))?;
-    Ok(with_sandbox_hint(command, output))
+        Ok(Output { status: status?, stdout: stdout.finish()?, stderr: stderr.finish()? })
+    }
 }
 
 /// Explains a failure if the command names a file that the unit's sandbox hides: the shell only reports
@@ -144,16 +164,6 @@ fn detached_shell() -> Command {
     shell
 }
 
-/// Runs a command and returns its standard output. The error tells why there is none.
-pub fn command_output(session: &Session, command: &str) -> Result<Vec<u8>, String> {
-    let failed = |why: String| format!("{command}: {why}");
-    let output = run_command(session, command, b"").map_err(failed)?;
-    match has_succeeded(&output) && !output.stdout.is_empty() {
-        true => Ok(output.stdout),
-        false => Err(failed(failure_text(&output))),
-    }
-}
-
 /// Whether a command has done what it was called for, by its exit status and by what it has
 /// printed.
 pub fn has_succeeded(output: &Output) -> bool {
@@ -167,7 +177,7 @@ pub fn has_printed(output: &Output, words: &str) -> bool {
 }
 
 /// What a failed command has printed, and its exit status.
-pub fn failure_text(output: &Output) -> String {
+fn failure_text(output: &Output) -> String {
     let text = String::from_utf8_lossy(&[&output.stdout[..], &output.stderr].concat()).into_owned();
     match text.trim() {
         "" => format!("it said nothing ({})", output.status),
@@ -175,17 +185,13 @@ pub fn failure_text(output: &Output) -> String {
     }
 }
 
-// A file in memory, as a standard stream of another program.
-//
-// A pipe has to be read until everybody has closed it, which a daemon that the program has started
-// may never do. And that daemon would be killed by SIGPIPE when it writes something later.
-
-/// A file that has no name and is gone when everybody has closed it.
-pub struct MemoryFile(File);
+/// A file that has no name and is gone when everybody has closed it. A pipe would have to be read until a daemon that
+/// the command has started closes it, and that daemon would be killed by SIGPIPE when it writes later.
+struct MemoryFile(File);
 
 impl MemoryFile {
     /// A file with this content, to be read from its beginning.
-    pub fn new(content: &[u8]) -> io::Result<Self> {
+    fn new(content: &[u8]) -> io::Result<Self> {
         let flags = MemfdFlags::CLOEXEC | MemfdFlags::ALLOW_SEALING;
         let mut file = File::from(memfd_create("eccfg", flags)?);
         file.write_all(content)?;
@@ -194,12 +200,12 @@ impl MemoryFile {
     }
 
     /// The file as a stream of a program that is about to start.
-    pub fn stream(&self) -> io::Result<Stdio> {
+    fn stream(&self) -> io::Result<Stdio> {
         Ok(self.0.try_clone()?.into())
     }
 
     /// What was written so far. Whoever writes more gets an error, and no signal.
-    pub fn finish(&self) -> io::Result<Vec<u8>> {
+    fn finish(&self) -> io::Result<Vec<u8>> {
         let is_final = SealFlag::F_SEAL_GROW | SealFlag::F_SEAL_SHRINK;
         fcntl(&self.0, FcntlArg::F_ADD_SEALS(is_final))?;
         // Reading by the file's own position would move that of the writers.

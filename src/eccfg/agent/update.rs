@@ -7,19 +7,21 @@ use std::path::Path;
 use ecconfigd_client::{Remote, SubclusterHead, combine_small_packs};
 use ecconfigd_momentum::{AutoUpdate, ClusterBoot};
 use ecconfigd_worktree::{
-    GLOBAL, MergeStrategy, UpdateOutcome, UpdatedFiles, WorkingCopy, WorkingCopyLock,
+    GLOBAL, MergeStrategy, RejectedBy, UpdateOutcome, UpdatedFiles, WorkingCopy, WorkingCopyLock,
 };
 use git2::Oid;
 
+use super::check::Acceptance;
 use super::confirm::confirm_present;
 use super::drift::{restore_files, save_edits};
 use super::heads::{ServerRevisions, fetch_upstream, newest_heads};
 use super::restart::{self, Moment};
-use super::revert::{Acceptance, RefusedRevision, refuse};
-use super::state::{is_noted, note};
-use super::{hook, reload, report};
+use super::revert::RejectedRelease;
+use super::state::{NodeRecord, checked_out, ids};
+use super::{reload, report};
 use crate::Error;
 use crate::output::changes;
+use crate::output::logging::tell_journal;
 use crate::session::Session;
 
 /// How to update the working copy.
@@ -54,7 +56,7 @@ pub enum UpdateResult {
 ///
 /// # Errors
 /// [`Error::Refused`] if a person has to decide something first, such as about a conflict;
-/// [`Error::Older`] if the node would go back; [`Error::Check`] or [`Error::RefusedBefore`] if the check
+/// [`Error::Older`] if the node would go back; [`Error::Rejected`] if the check
 /// refuses the files or has refused them; [`Error::Reload`] if the mail server does not reload;
 /// another [`Error`] for any other failure.
 pub fn update_to(
@@ -135,7 +137,7 @@ impl<'a> Update<'a> {
             && !self.is_anything_pending(working_copy)
             && !self.must_confirm(working_copy, &targets)?
         {
-            report::record_success(&working_copy.paths);
+            report::record_failure(&working_copy.paths, None);
             self.print_up_to_date(&targets);
             return Ok(UpdateResult::UpToDate);
         }
@@ -152,7 +154,7 @@ impl<'a> Update<'a> {
             let directory = directory.as_deref();
             self.run_locked(&lock, remote, working_copy, &targets, directory, may_go_back)
         });
-        report::record_result(&working_copy.paths, &result);
+        report::record_failure(&working_copy.paths, result.as_ref().err());
         result
     }
 
@@ -195,12 +197,13 @@ impl<'a> Update<'a> {
             self.tell_mail_server(working_copy, self.is_reload_pending(working_copy))?;
             return Ok(UpdateResult::Updated);
         }
-        if let Some(refusal) =
-            RefusedRevision::of(&working_copy.paths, &targets.commits, &targets.attempts())
+        if let Some(rejected) = NodeRecord::load(&working_copy.paths.state).rejected
+            && rejected.blocks(&ids(&targets.commits), &targets.attempts)
             && !self.mode.retries_refused
         {
             self.tell_mail_server(working_copy, self.is_reload_pending(working_copy))?;
-            return Err(Error::RefusedBefore(refusal.message(&targets.heads)));
+            let revisions = changes::revisions(&targets.heads);
+            return Err(Error::Rejected { revisions, why: rejected.why, is_repeat: true });
         }
         if self.mode.is_automatic
             && self.autoupdate() == AutoUpdate::IfUnchanged
@@ -215,7 +218,8 @@ impl<'a> Update<'a> {
         let warnings =
             fetch_upstream(self.session, remote, working_copy, &targets.commits, may_go_back)?;
         if targets.is_withdrawn {
-            note(working_copy, &working_copy.paths.withdrawn())?;
+            let commits = checked_out(working_copy)?;
+            NodeRecord::update(&working_copy.paths.state, |record| record.withdrawn = commits)?;
             self.session.output.warn(
                 "the revision of this node was withdrawn, so it goes back: eccfg rollout tells why",
             );
@@ -251,58 +255,82 @@ impl<'a> Update<'a> {
         let node = report::node_name(self.session)?.unwrap_or_default();
         let had_directory = working_copy.exists(node.as_bytes());
         let before: Vec<Oid> = working_copy.heads()?.into_iter().flatten().collect();
-        let was_confirmed = is_noted(working_copy, &working_copy.paths.confirmed())?;
+        let was_confirmed = is_confirmed(working_copy)?;
         let has_reloaded = self.reloads() && !was_pending;
         let acceptance = Acceptance::prepare(self.session, working_copy, has_reloaded)?;
         if self.reloads() {
-            reload::set_pending(&working_copy.paths)?;
+            reload::set_pending(&working_copy.paths, true)?;
         }
         let updated = acceptance.judging(|judges| {
-            working_copy.update(lock, &targets.commits, self.mode.strategy, judges)
+            working_copy.updater(lock).update(&targets.commits, self.mode.strategy, judges)
         })?;
         let moment = Moment::now();
         let was_read = match &updated {
-            UpdateOutcome::Rejected { why, .. } => {
-                matches!(why, ecconfigd_worktree::Error::Unconfirmed(_))
-            }
+            UpdateOutcome::Rejected { why, .. } => why.by == RejectedBy::MailServer,
             UpdateOutcome::Refused(_) => false,
             UpdateOutcome::Updated(_) => true,
         };
         if !was_pending && !was_read {
-            reload::clear_pending(&working_copy.paths)?;
+            reload::set_pending(&working_copy.paths, false)?;
         }
         match updated {
             UpdateOutcome::Rejected { why, set_aside } => {
+                let (commits, attempts) = (ids(&targets.commits), targets.attempts.clone());
+                let rejected = Some(RejectedRelease { commits, attempts, why: why.clone() });
+                // The mail server gets its earlier files back even if this cannot be written.
+                let recorded =
+                    NodeRecord::update(&working_copy.paths.state, |it| it.rejected = rejected);
                 if was_read {
                     reload::reload_earlier_files(self.session, &working_copy.paths)?;
                 }
                 changes::print_set_aside(output, &set_aside);
-                Err(refuse(&working_copy.paths, targets, &why.into())?)
+                let revisions = changes::revisions(&targets.heads);
+                let error = Error::Rejected { revisions, why, is_repeat: false };
+                // The timer does not meet it again.
+                tell_journal(&error.with_hints());
+                recorded.and(Err(error))
             }
             UpdateOutcome::Refused(conflicts) => {
                 changes::print_conflicts(output, &conflicts);
                 output.info(changes::BEFORE_CONFLICT);
-                Err(Error::Refused(
-                    "the working copy is as it was, because local changes overlap with new ones"
-                        .to_owned(),
+                Err(Error::refused(
+                    "the working copy is as it was, because local changes overlap with new ones",
+                    [],
                 ))
             }
             UpdateOutcome::Updated(updated) => {
                 for (checkout, commit) in working_copy.checkouts.iter().zip(&targets.commits) {
                     checkout.set_upstream(*commit)?;
                 }
-                RefusedRevision::clear(&working_copy.paths)?;
-                let is_as_before = was_confirmed && updated.files.is_empty();
-                self.note_acceptance(working_copy, &acceptance, is_as_before)?;
-                hook::add_changes(self.session, &working_copy.paths, &updated)?;
+                let needs_reload = was_pending
+                    || self.reloads() && !updated.files.is_empty() && !acceptance.is_confirmed();
+                let is_confirmed =
+                    acceptance.is_confirmed() || was_confirmed && updated.files.is_empty();
+                let has_hook = self.session.variable(reload::HOOK)?.is_some();
+                let commits = ids(&targets.commits);
+                NodeRecord::update(&working_copy.paths.state, |record| {
+                    record.rejected = None;
+                    record.reload_pending &= needs_reload || !updated.conflicts.is_empty();
+                    let changed = updated.files.iter().filter(|_| has_hook);
+                    record.hook_paths.extend(
+                        changed.map(|(_, path)| String::from_utf8_lossy(path).into_owned()),
+                    );
+                    for (is_so, noted) in [
+                        (is_confirmed, &mut record.confirmed),
+                        (self.reloads() && !acceptance.asks_mail_server(), &mut record.unchecked),
+                        (self.session.skips_waves.get(), &mut record.fetched_early),
+                    ] {
+                        if is_so {
+                            noted.clone_from(&commits);
+                        }
+                    }
+                })?;
                 changes::print_files(output, &updated);
                 if updated.conflicts.is_empty() {
                     changes::print_revisions(output, &targets.heads);
                 }
                 let directory = directory.filter(|_| updated.is_new_tree);
                 changes::print_invalidated_directory(output, working_copy, directory);
-                let needs_reload = was_pending
-                    || self.reloads() && !updated.files.is_empty() && !acceptance.is_confirmed();
                 let finished = self.finish(working_copy, &updated, needs_reload);
                 // Only now: the mail server need not wait for this.
                 if !updated.files.is_empty() {
@@ -317,26 +345,6 @@ impl<'a> Update<'a> {
         }
     }
 
-    /// Notes what is known of the new revisions for the reports. `is_as_before` tells that the mail server has confirmed
-    /// the same files before.
-    fn note_acceptance(
-        &self,
-        working_copy: &WorkingCopy,
-        acceptance: &Acceptance<'_>,
-        is_as_before: bool,
-    ) -> Result<(), Error> {
-        let paths = &working_copy.paths;
-        let notes = [
-            (acceptance.is_confirmed() || is_as_before, paths.confirmed()),
-            (self.reloads() && !acceptance.asks_mail_server(), paths.unjudged()),
-            (self.session.skips_waves.get(), paths.fetched_early()),
-        ];
-        for (_, file) in notes.iter().filter(|(is_so, _)| *is_so) {
-            note(working_copy, file)?;
-        }
-        Ok(())
-    }
-
     /// Makes the mail server reload, unless there are conflict markers in its files.
     fn finish(
         &self,
@@ -347,8 +355,9 @@ impl<'a> Update<'a> {
         if !updated.conflicts.is_empty() {
             changes::print_conflicts(self.session.output, &updated.conflicts);
             self.session.output.info(changes::IN_CONFLICT);
-            return Err(Error::Refused(
-                "some files are in conflict, and the mail server was not told to reload".to_owned(),
+            return Err(Error::refused(
+                "some files are in conflict, and the mail server was not told to reload",
+                [],
             ));
         }
         self.tell_mail_server(working_copy, needs_reload)
@@ -362,9 +371,9 @@ impl<'a> Update<'a> {
     ) -> Result<(), Error> {
         match needs_reload {
             true => reload::reload(self.session, &working_copy.paths)?,
-            false => reload::clear_pending(&working_copy.paths)?,
+            false => reload::set_pending(&working_copy.paths, false)?,
         }
-        hook::run(self.session, &working_copy.paths)
+        reload::run_hook(self.session, &working_copy.paths)
     }
 
     /// Whether the mail server has to say something about the revisions that this node has: others wait for that.
@@ -375,15 +384,16 @@ impl<'a> Update<'a> {
     ) -> Result<bool, Error> {
         Ok(self.reloads()
             && targets.are_in_waves()
-            && (targets.are_watched() || !is_noted(working_copy, &working_copy.paths.confirmed())?))
+            && (targets.are_watched() || !is_confirmed(working_copy)?))
     }
 
     fn is_anything_pending(&self, working_copy: &WorkingCopy) -> bool {
-        self.is_reload_pending(working_copy) || hook::is_pending(&working_copy.paths)
+        let record = NodeRecord::load(&working_copy.paths.state);
+        self.reloads() && record.reload_pending || !record.hook_paths.is_empty()
     }
 
     fn is_reload_pending(&self, working_copy: &WorkingCopy) -> bool {
-        self.reloads() && reload::is_pending(&working_copy.paths)
+        self.reloads() && NodeRecord::load(&working_copy.paths.state).reload_pending
     }
 
     /// An automatic update prints nothing if nothing is new: a timer would print it every minute.
@@ -396,6 +406,10 @@ impl<'a> Update<'a> {
 
 // The subcluster that `cluster_name` in cluster.boot names. When it is changed, the next update takes
 // the node there.
+
+fn is_confirmed(working_copy: &WorkingCopy) -> Result<bool, Error> {
+    Ok(NodeRecord::load(&working_copy.paths.state).confirmed == checked_out(working_copy)?)
+}
 
 /// Opens the working copy for an update to the subcluster that cluster.boot names, which may have been
 /// changed since the last one.
@@ -425,12 +439,14 @@ pub fn follow_cluster_boot(
         return Ok(());
     }
     if [current, &boot.cluster_name].into_iter().any(|name| name == GLOBAL) {
-        return Err(Error::Refused(format!(
-            "cluster.boot names the subcluster {}, but {} is of {current}: move it away and run eccfg \
-             bootstrap to change over",
-            boot.cluster_name,
-            working_copy.paths.tree.display()
-        )));
+        return Err(Error::refused(
+            format!(
+                "cluster.boot names the subcluster {}, but {} is of {current}",
+                boot.cluster_name,
+                working_copy.paths.tree.display()
+            ),
+            ["move it away and run eccfg bootstrap to change over"],
+        ));
     }
     working_copy.move_to(&boot.cluster_name);
     Ok(())

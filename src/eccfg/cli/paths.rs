@@ -55,12 +55,13 @@ pub fn resolve_to_change(working_copy: &WorkingCopy, argument: &Path) -> Result<
         && argument.symlink_metadata().is_ok();
     let meant = paths.tree.join(OsStr::from_bytes(&path));
     match is_elsewhere && meant.canonicalize().ok() != argument.canonicalize().ok() {
-        true => Err(Error::Usage(format!(
-            "nothing was changed, because there is a {} in the current directory, too; to mean the one in the \
-             working copy, type {}",
-            argument.display(),
-            meant.display()
-        ))),
+        true => Err(Error::usage(
+            format!(
+                "nothing was changed, because there is a {} in the current directory, too",
+                argument.display()
+            ),
+            [&format!("to mean the one in the working copy, type {}", meant.display())],
+        )),
         false => Ok(path),
     }
 }
@@ -73,14 +74,17 @@ fn missing_directories(tree: &Path, path: &Path) -> usize {
 
 fn outside(working_copy: &WorkingCopy, argument: &Path) -> Error {
     let (argument, tree) = (argument.display(), working_copy.paths.tree.display());
-    Error::Usage(match other_working_copy(&working_copy.paths) {
-        Some(other) => format!(
-            "{argument} is in another working copy than {tree}, which this is about: add --wc {} if you mean \
+    Error::usage(
+        match other_working_copy(&working_copy.paths) {
+            Some(other) => format!(
+                "{argument} is in another working copy than {tree}, which this is about: add --wc {} if you mean \
              that one",
-            other.display()
-        ),
-        None => format!("{argument} leads outside of the working copy {tree}"),
-    })
+                other.display()
+            ),
+            None => format!("{argument} leads outside of the working copy {tree}"),
+        },
+        [],
+    )
 }
 
 /// The path relative to the tree, without `.` and `..`; `None` if it leads outside. It may reach

@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use ecconfigd_base::print::printable;
 use ecconfigd_worktree::{LocalChange, WorkingCopy};
 
 use super::paths::{is_within, resolve};
@@ -13,7 +12,7 @@ use crate::history::is_revision;
 /// directory that `--wc` names.
 ///
 /// # Errors
-/// [`Error::Refused`] if there is no such file, so that a mistyped name does not look like a file
+/// [`Error::NoSuchPath`] if there is no such file, so that a mistyped name does not look like a file
 /// without changes.
 pub fn selected_changes(
     working_copy: &WorkingCopy,
@@ -55,11 +54,7 @@ fn refuse_unknown_path(
     let is_changed = changes.iter().any(|change| is_within(&working_copy.path_of(change), path));
     match is_changed || working_copy.exists(path) {
         true => Ok(()),
-        false => Err(Error::Refused(format!(
-            "there is no {0} in the working copy, nor was there in its revision; eccfg restore {0} brings \
-             back what was deleted earlier",
-            printable(path)
-        ))),
+        false => Err(Error::NoSuchPath { path: path.to_vec(), revision: None }),
     }
 }
 

@@ -40,8 +40,7 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
     }
     let tree = session.options.working_copy.clone().unwrap_or(session.layout.working_copy());
     let tree = std::path::absolute(&tree).map_err(Error::file(&tree))?;
-    ecconfigd_base::files::check_available(&tree)
-        .map_err(|error| Error::Refused(error.to_string()))?;
+    ecconfigd_base::files::check_available(&tree).map_err(|error| Error::refused(error, []))?;
     if command.commits() {
         session.signer.replace(Signer::start(session.options.signing_key.as_deref())?);
     }

@@ -63,10 +63,13 @@ pub fn approve(session: &Session, options: &ApproveOptions) -> Result<(), Error>
     let (path, shown) = find(&mut remote, &subclusters, &options.name)?;
     let shown = read(&shown)?;
     if options.commit.as_ref().is_some_and(|id| id.len() < 7 || !shown.commit.starts_with(id)) {
-        return Err(Error::Refused(format!(
-            "nothing was approved, because the proposal is the commit {} now: look at it again",
-            sanitize(shown.commit.as_bytes())
-        )));
+        return Err(Error::refused(
+            format!(
+                "nothing was approved, because the proposal is the commit {} now",
+                sanitize(shown.commit.as_bytes())
+            ),
+            ["look at it again"],
+        ));
     }
     let is_asked = !options.yes && session.output.can_prompt();
     if is_asked || !session.output.is_quiet() {
@@ -124,12 +127,14 @@ fn find(
     }
     match found.len() {
         1 => Ok(found.remove(0)),
-        0 => {
-            Err(Error::Refused(format!("there is no proposal {wanted}: eccfg proposals lists all")))
-        }
-        _ => Err(Error::Refused(format!(
-            "several subclusters have such a proposal: say SUBCLUSTER/{name}"
-        ))),
+        0 => Err(Error::refused(
+            format!("there is no proposal {wanted}"),
+            ["eccfg proposals lists all"],
+        )),
+        _ => Err(Error::refused(
+            "several subclusters have such a proposal",
+            [&format!("say SUBCLUSTER/{name}")],
+        )),
     }
 }
 

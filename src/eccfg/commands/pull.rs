@@ -16,10 +16,12 @@ const LISTED: usize = 3;
 
 pub fn run(session: &Session, options: &PullOptions) -> Result<(), Error> {
     if let Some(revision) = &options.revision {
-        return Err(Error::Usage(format!(
-            "nodes always have the newest revision: eccfg rollback {revision} goes back for all of them, \
-             and eccfg restore -r {revision} FILE brings older files here"
-        )));
+        return Err(Error::usage(
+            "nodes always have the newest revision",
+            [&format!(
+                "eccfg rollback {revision} goes back for all of them, and eccfg restore -r {revision} FILE brings older files here"
+            )],
+        ));
     }
     let strategy = match options {
         PullOptions { mine: true, .. } => MergeStrategy::Mine,

@@ -92,9 +92,9 @@ fn wait(
                 if status.finished >= Some(revision) {
                     break status;
                 } else if has_stopped {
-                    return Err(Error::Refused(status.text()));
+                    return Err(Error::refused(status.text(), []));
                 } else if is_time_over {
-                    return Err(Error::Refused(format!("the time is over: {}", status.text())));
+                    return Err(Error::refused(format!("the time is over: {}", status.text()), []));
                 }
                 let over = status.wave.unwrap_or_default().saturating_sub(1);
                 display.show_steps(status.text(), over, status.waves.unwrap_or(1));

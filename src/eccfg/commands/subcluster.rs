@@ -30,9 +30,10 @@ pub fn run(session: &Session, command: &SubclusterCommand) -> Result<(), Error> 
         SubclusterCommand::Delete { cluster, .. }
             if subclusters.iter().all(|head| head.name != *cluster) =>
         {
-            return Err(Error::Refused(format!(
-                "nothing was deleted, because there is no subcluster {cluster}"
-            )));
+            return Err(Error::refused(
+                format!("nothing was deleted, because there is no subcluster {cluster}"),
+                [],
+            ));
         }
         SubclusterCommand::Delete { yes, cluster } => {
             if !yes {
@@ -51,9 +52,10 @@ pub fn run(session: &Session, command: &SubclusterCommand) -> Result<(), Error> 
         SubclusterCommand::Copy { source, .. }
             if subclusters.iter().all(|head| head.name != *source) =>
         {
-            return Err(Error::Refused(format!(
-                "nothing was copied, because there is no subcluster {source}"
-            )));
+            return Err(Error::refused(
+                format!("nothing was copied, because there is no subcluster {source}"),
+                [],
+            ));
         }
         SubclusterCommand::Copy { with_history, yes, source, destination } => {
             let existing = subclusters.iter().find(|head| head.name == *destination);
@@ -112,11 +114,10 @@ fn confirm_deletion(session: &Session, remote: &mut Remote, name: &str) -> Resul
     let question = format_args!("{used}.\nType the name of the subcluster to delete it: ");
     match session.output.prompt(question) {
         Some(answer) if answer.trim() == name => Ok(()),
-        Some(_) => Err(Error::Refused("nothing was deleted".to_owned())),
-        None => Err(Error::Refused(
-            "nothing was deleted, because there is no terminal to ask on: with --yes it is done without a \
-             question"
-                .to_owned(),
+        Some(_) => Err(Error::refused("nothing was deleted", [])),
+        None => Err(Error::refused(
+            "nothing was deleted, because there is no terminal to ask on",
+            ["with --yes it is done without a question"],
         )),
     }
 }
@@ -142,10 +143,12 @@ fn copy_subcluster(
     let before = existing.and_then(|head| head.revision);
     match (with_history, existing) {
         (true, Some(_)) => {
-            return Err(Error::Refused(format!(
-                "nothing was copied, because {destination} is there already: without --with-history the \
-                 newest files of {source} are copied over its files"
-            )));
+            return Err(Error::refused(
+                format!("nothing was copied, because {destination} is there already"),
+                [&format!(
+                    "without --with-history the newest files of {source} are copied over its files"
+                )],
+            ));
         }
         (false, None) if is_agreed || session.output.can_prompt() => {
             let question = format_args!(
@@ -154,10 +157,10 @@ fn copy_subcluster(
             require_consent(session, is_agreed, question)?;
         }
         (false, None) => {
-            return Err(Error::Refused(format!(
-                "nothing was copied, because there is no subcluster {destination}: with --with-history it \
-                 is made"
-            )));
+            return Err(Error::refused(
+                format!("nothing was copied, because there is no subcluster {destination}"),
+                ["with --with-history it is made"],
+            ));
         }
         (false, Some(_)) => {
             let question = format_args!(

@@ -39,9 +39,9 @@ pub fn message_or_prompt(
             prompt(session.output)
         }
     };
-    message.filter(|message| !message.trim().is_empty()).ok_or_else(|| {
-        Error::Usage("a commit needs a reason: give it with --message TEXT".to_owned())
-    })
+    message
+        .filter(|message| !message.trim().is_empty())
+        .ok_or_else(|| Error::usage("a commit needs a reason", ["give it with --message TEXT"]))
 }
 
 /// Asks until the answer is no command that was meant for the shell.
@@ -102,10 +102,10 @@ pub fn edit(editor: &str, text: &str) -> Result<String, Error> {
     shell.args(["-c", &format!("{editor} \"$@\""), editor]).arg(&file);
     let status = shell.env_remove(PASSWORD_VARIABLE).status().map_err(Error::file(&file))?;
     if !status.success() {
-        return Err(Error::Refused(format!(
-            "nothing was committed, because the editor failed ({status}): {editor}; --message TEXT does \
-             without it"
-        )));
+        return Err(Error::refused(
+            format!("nothing was committed, because the editor failed ({status}): {editor}"),
+            ["--message TEXT does without it"],
+        ));
     }
     fs::read_to_string(&file).map_err(Error::file(&file))
 }

@@ -96,10 +96,13 @@ pub fn commit_and_push(
             Err(error) => return Err(error),
         }
     }
-    Err(Error::Refused(format!(
-        "others committed to {} {MAX_ATTEMPTS} times while this commit was on its way: try again",
-        new.checkout.subcluster
-    )))
+    Err(Error::refused(
+        format!(
+            "others committed to {} {MAX_ATTEMPTS} times while this commit was on its way",
+            new.checkout.subcluster
+        ),
+        ["try again"],
+    ))
 }
 
 /// Pushes a commit that was made on top of `parent`.
@@ -124,10 +127,10 @@ pub fn push_commit(
     let proposal = NewCommit { branch: &format!("proposals/{name}"), ..*new };
     match push(session, remote, &proposal, None, commit) {
         // The same command twice within a second makes the same commit.
-        Ok(_) | Err(client::Error::Stale { .. }) => Err(Error::Proposed(format!(
-            "the change of {} is not live yet, and waits for another administrator to say: eccfg approve {name}",
-            new.checkout.subcluster
-        ))),
+        Ok(_) | Err(client::Error::Stale { .. }) => Err(Error::Proposed {
+            proposals: vec![(new.checkout.subcluster.clone(), name)],
+            options: String::new(),
+        }),
         Err(error) => Err(error.into()),
     }
 }
@@ -191,7 +194,7 @@ fn fetch_branch(
 /// Writes a commit with these files into the repository of the working copy.
 ///
 /// # Errors
-/// [`Error::Git`] if it cannot be written, [`Error::Refused`] if it cannot be signed.
+/// [`Error::Worktree`] if it cannot be written, [`Error::Refused`] if it cannot be signed.
 pub fn create_commit(
     session: &Session,
     new: &NewCommit<'_>,

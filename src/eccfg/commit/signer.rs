@@ -46,9 +46,10 @@ impl Signer {
     pub fn sign(&mut self, commit: &str) -> Result<String, Error> {
         self.exchange(commit).map_err(|_| {
             let key = self.key.display();
-            Error::Refused(format!(
-                "nothing was committed, because ssh-keygen could not sign with {key}"
-            ))
+            Error::refused(
+                format!("nothing was committed, because ssh-keygen could not sign with {key}"),
+                [],
+            )
         })
     }
 

@@ -143,7 +143,7 @@ impl Session {
             _ => None,
         };
         if let Some(key) = self.shown_key.get().or(own.as_ref()) {
-            key.show_in(&mut tls).map_err(|error| Error::Refused(error.to_string()))?;
+            key.show_in(&mut tls).map_err(|error| Error::refused(error, []))?;
         }
         Ok(tls)
     }

@@ -38,7 +38,7 @@ pub fn trust_server(
     };
     let verification = match (&options.fingerprint, files.authorities) {
         (Some(text), _) => {
-            let fingerprint = text.parse().map_err(|error| Error::Usage(format!("{error}")))?;
+            let fingerprint = text.parse().map_err(|error| Error::usage(error, []))?;
             ServerVerification::Fingerprint(fingerprint)
         }
         (None, Some(authorities)) => ServerVerification::Authorities(authorities),

@@ -51,7 +51,7 @@ impl<'r> History<'r> {
     /// The history of a checkout of this working copy.
     ///
     /// # Errors
-    /// [`Error::Git`] if the repository cannot be read.
+    /// [`Error::Worktree`] if the repository cannot be read.
     pub fn of(working_copy: &WorkingCopy, checkout: &'r Checkout) -> Result<Self, Error> {
         let repository = &checkout.repository;
         let head = working_copy.head(checkout)?;
@@ -74,7 +74,7 @@ impl<'r> History<'r> {
     /// behind it goes back from there.
     ///
     /// # Errors
-    /// [`Error::Refused`] if there is no such revision, [`Error::Usage`] if a time is none.
+    /// [`Error::NoSuchRevision`] if there is no such revision, [`Error::Usage`] if a time is none.
     pub fn find(&self, text: &str) -> Result<Revision<'r>, Error> {
         let (name, steps) = range::split_steps(text);
         let position = match name.to_ascii_uppercase().as_str() {
@@ -88,12 +88,9 @@ impl<'r> History<'r> {
         };
         let position = position.map(|position| position.saturating_add(steps));
         let position = position.filter(|position| *position < self.commits.len());
-        let position = position.ok_or_else(|| {
-            Error::Refused(format!(
-                "there is no revision {text}; the newest that this node knows is {}; eccfg pull \
-                 brings newer ones",
-                self.commits.len()
-            ))
+        let position = position.ok_or_else(|| Error::NoSuchRevision {
+            name: text.to_owned(),
+            newest: self.commits.len(),
         })?;
         self.at(position)
     }
@@ -101,7 +98,7 @@ impl<'r> History<'r> {
     /// The revision that is checked out.
     ///
     /// # Errors
-    /// [`Error::Git`] if its commit cannot be read.
+    /// [`Error::Worktree`] if its commit cannot be read.
     pub fn checked_out(&self) -> Result<Revision<'r>, Error> {
         self.at(self.checked_out)
     }
@@ -114,7 +111,7 @@ impl<'r> History<'r> {
     /// The revision with this number, which must be one of them.
     ///
     /// # Errors
-    /// [`Error::Git`] if its commit cannot be read.
+    /// [`Error::Worktree`] if its commit cannot be read.
     pub fn revision(&self, number: usize) -> Result<Revision<'r>, Error> {
         self.at(self.commits.len() - number)
     }
@@ -128,7 +125,7 @@ impl<'r> History<'r> {
     /// The last revision up to this number that has this file or directory.
     ///
     /// # Errors
-    /// [`Error::Git`] if a commit cannot be read.
+    /// [`Error::Worktree`] if a commit cannot be read.
     pub fn last_with(&self, path: &[u8], newest: usize) -> Result<Option<Revision<'r>>, Error> {
         for number in (1..=newest).rev() {
             let revision = self.revision(number)?;
@@ -143,7 +140,7 @@ impl<'r> History<'r> {
     /// this revision.
     ///
     /// # Errors
-    /// [`Error::Git`] if a commit cannot be read.
+    /// [`Error::Worktree`] if a commit cannot be read.
     pub fn deleted_before(
         &self,
         path: &[u8],
@@ -165,7 +162,7 @@ impl<'r> History<'r> {
     /// Whether any revision has this content in the file.
     ///
     /// # Errors
-    /// [`Error::Git`] if a commit cannot be read.
+    /// [`Error::Worktree`] if a commit cannot be read.
     pub fn has_version(&self, path: &[u8], content: Oid) -> Result<bool, Error> {
         let path = Path::new(OsStr::from_bytes(path));
         for commit in &self.commits {

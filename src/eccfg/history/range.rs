@@ -78,7 +78,7 @@ pub fn parse_moment(text: &str) -> Result<i64, Error> {
     let is_past = |moment: &i64| u64::try_from(*moment).is_ok_and(|moment| moment <= now);
     let past = parse(&words).filter(is_past).or_else(|| parse(&format!("{words} ago")));
     past.or_else(|| parse(&words)).ok_or_else(|| {
-        Error::Usage(format!("{text} is no time: write 2026-12-31, yesterday or '2 weeks ago'"))
+        Error::usage(format!("{text} is no time"), ["write 2026-12-31, yesterday or '2 weeks ago'"])
     })
 }
 

@@ -1,7 +1,6 @@
 //! What `eccfg rollback` is about to undo: worked out and shown before anything is done.
 
 use std::collections::BTreeSet;
-use std::fs;
 
 use ecconfigd_base::print::printable;
 use ecconfigd_worktree::{
@@ -11,7 +10,7 @@ use git2::{Commit, Oid};
 
 use super::{History, Revision, decode, format_time};
 use crate::Error;
-use crate::agent::revert::RefusedRevision;
+use crate::agent::state::NodeRecord;
 
 /// Which revisions are undone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,7 +39,7 @@ impl<'r> Reversal<'r> {
     /// Works out what undoes the revisions that `text` and `extent` mean. `newest` is the newest one.
     ///
     /// # Errors
-    /// [`Error::Refused`] if there is no such revision.
+    /// [`Error::NoSuchRevision`] if there is no such revision.
     pub fn new(
         working_copy: &WorkingCopy,
         checkout: &'r Checkout,
@@ -79,12 +78,12 @@ impl<'r> Reversal<'r> {
         working_copy: &WorkingCopy,
         checkout: &Checkout,
     ) -> Result<Vec<usize>, Error> {
-        let refused = RefusedRevision::last(&working_copy.paths);
-        let refused = refused.iter().flat_map(RefusedRevision::commits);
-        let withdrawn = fs::read_to_string(working_copy.paths.withdrawn()).unwrap_or_default();
-        let withdrawn = withdrawn.lines().filter_map(|line| line.parse().ok());
+        let record = NodeRecord::load(&working_copy.paths.state);
+        let rejected = record.rejected.into_iter().flat_map(|rejected| rejected.commits);
         let mut here = BTreeSet::new();
-        for newest in refused.chain(withdrawn).chain([working_copy.head(checkout)?]) {
+        for newest in
+            rejected.chain(record.withdrawn).map(Oid::from).chain([working_copy.head(checkout)?])
+        {
             if checkout.repository.find_commit(newest).is_ok() {
                 here.extend(revisions(&checkout.repository, newest)?);
             }
@@ -141,7 +140,7 @@ const SEARCHED: usize = 1000;
 /// newest commit of `other`.
 ///
 /// # Errors
-/// [`Error::Git`] if the repository cannot be read.
+/// [`Error::Worktree`] if the repository cannot be read.
 pub fn other_half(
     undone: &[Revision<'_>],
     other: &Checkout,

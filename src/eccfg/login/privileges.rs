@@ -44,7 +44,7 @@ pub fn become_service_user_to_look(layout: &Layout) -> Result<(), Error> {
 }
 
 fn user_error(errno: nix::Error) -> Error {
-    Error::Refused(format!("cannot become the user {SERVICE}: {}", errno.desc()))
+    Error::refused(format!("cannot become the user {SERVICE}: {}", errno.desc()), [])
 }
 
 /// Gives the working copy to the service's user and becomes that user. Does nothing if this process
@@ -77,12 +77,13 @@ fn become_service_user(
 /// root to any files.
 fn refuse_foreign_link(tree: &Path) -> Result<(), Error> {
     match fs::symlink_metadata(tree) {
-        Ok(metadata) if metadata.is_symlink() && metadata.uid() != 0 => {
-            Err(Error::Refused(format!(
-                "{} is a symbolic link that is not root's, and is not followed: run this as {SERVICE}",
+        Ok(metadata) if metadata.is_symlink() && metadata.uid() != 0 => Err(Error::refused(
+            format!(
+                "{} is a symbolic link that is not root's, and is not followed",
                 tree.display()
-            )))
-        }
+            ),
+            [&format!("run this as {SERVICE}")],
+        )),
         _ => Ok(()),
     }
 }

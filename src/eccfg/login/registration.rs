@@ -34,7 +34,7 @@ impl<'a> Registration<'a> {
     /// else that of cluster.boot or of the host. `replaces_any` says that another machine may have had it.
     ///
     /// # Errors
-    /// [`Error::Refused`] if the node has no valid name, [`Error::File`] if the key cannot be written.
+    /// [`Error::InvalidNodeName`] if the node has no valid name, [`Error::File`] if the key cannot be written.
     pub fn prepare(
         session: &'a Session,
         name: Option<&str>,
@@ -42,9 +42,7 @@ impl<'a> Registration<'a> {
     ) -> Result<Self, Error> {
         let name = name.map_or_else(|| configured_name(session), |name| Ok(name.to_owned()))?;
         if !is_node_name(&name) {
-            return Err(Error::Refused(format!(
-                "{name:?} cannot be the name of a node: give another one with --node-name"
-            )));
+            return Err(Error::InvalidNodeName(name));
         }
         // One that is damaged is no identity any more.
         let before = NodeIdentity::load(&session.layout).ok().flatten();

@@ -144,11 +144,10 @@ pub fn require_consent(
     }
     match session.output.confirm(question) {
         Some(true) => Ok(()),
-        Some(false) => Err(Error::Refused("nothing was changed".to_owned())),
-        None => Err(Error::Refused(
-            "nothing was changed, because there is no terminal to ask on: with --yes it is done without \
-             a question"
-                .to_owned(),
+        Some(false) => Err(Error::refused("nothing was changed", [])),
+        None => Err(Error::refused(
+            "nothing was changed, because there is no terminal to ask on",
+            ["with --yes it is done without a question"],
         )),
     }
 }

@@ -35,7 +35,7 @@ impl PatchStyle {
     /// see [`Checkout::keep_new_objects_in_memory`].
     ///
     /// # Errors
-    /// [`Error::Git`] if a file cannot be read.
+    /// [`Error::Worktree`] if a file cannot be read.
     pub fn between_files(
         self,
         checkout: &Checkout,
@@ -56,7 +56,7 @@ impl PatchStyle {
     /// empty path stands for all.
     ///
     /// # Errors
-    /// [`Error::Git`] if a file cannot be read.
+    /// [`Error::Worktree`] if a file cannot be read.
     pub fn between_trees(
         self,
         checkout: &Checkout,

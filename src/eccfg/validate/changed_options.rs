@@ -11,7 +11,7 @@ use crate::Error;
 /// other includes. Only changed files with the name of a configuration file are read.
 ///
 /// # Errors
-/// [`Error::Git`] if a commit cannot be read.
+/// [`Error::Worktree`] if a commit cannot be read.
 pub fn may_need_restart(
     working_copy: &WorkingCopy,
     before: &[Oid],

@@ -42,7 +42,7 @@ impl GitClone {
     /// Compares the commit that is checked out with the files on the disk.
     ///
     /// # Errors
-    /// [`Error::File`] or [`Error::Git`] if a file cannot be read.
+    /// [`Error::Worktree`] if a file cannot be read.
     pub fn compare(&self) -> Result<Comparison<'_>, Error> {
         let subcluster = self.subcluster().unwrap_or_default();
         let prefix = if subcluster == GLOBAL { GLOBAL_PREFIX } else { "" };

@@ -33,7 +33,7 @@ impl<'r> Comparison<'r> {
     /// Judges what the change brings, and what it breaks elsewhere.
     ///
     /// # Errors
-    /// [`Error::Git`] if a file cannot be read.
+    /// [`Error::Worktree`] if a file cannot be read.
     pub fn judge_change(&self) -> Result<Report, Error> {
         // As at the server: a change does not decide how it is judged itself.
         let policy = self.policy(&self.before);
@@ -48,7 +48,7 @@ impl<'r> Comparison<'r> {
     /// Judges all files after the change, as if they were new.
     ///
     /// # Errors
-    /// [`Error::Git`] if a file cannot be read.
+    /// [`Error::Worktree`] if a file cannot be read.
     pub fn judge_all(&self) -> Result<Report, Error> {
         let examinations = Examinations::of(&[&self.after])?;
         let policy = self.policy(&self.after);
@@ -59,7 +59,7 @@ impl<'r> Comparison<'r> {
     /// directories `searched`.
     ///
     /// # Errors
-    /// [`Error::Git`] if a file cannot be read.
+    /// [`Error::Worktree`] if a file cannot be read.
     pub fn restarts(&self, searched: &[String]) -> Result<Vec<RestartNeeded>, Error> {
         let policy = self.policy(&self.before);
         if policy.is_off() {
@@ -181,7 +181,7 @@ impl<'w> Comparison<'w> {
     /// the repositories.
     ///
     /// # Errors
-    /// [`Error::File`] or [`Error::Git`] if a file cannot be read.
+    /// [`Error::Worktree`] if a file cannot be read.
     pub fn of_changes(
         working_copy: &'w WorkingCopy,
         changes: &[LocalChange],
@@ -202,7 +202,7 @@ impl<'w> Comparison<'w> {
     /// Compares two commits of each checkout.
     ///
     /// # Errors
-    /// [`Error::Git`] if a commit cannot be read.
+    /// [`Error::Worktree`] if a commit cannot be read.
     pub fn of_commits(
         working_copy: &'w WorkingCopy,
         before: &[Oid],

@@ -5,9 +5,13 @@ pub mod intent;
 pub mod remove_tree;
 mod set_aside;
 
+use ecconfigd_base::time::timed;
+
 use self::intent::UpdateJournal;
 use self::remove_tree::discard_other_tree;
-use crate::{Checkout, Error, WorkingCopy, WorkingCopyLock};
+use crate::swap::exchange::{exchange_trees, sync_exchange};
+use crate::swap::single_file::FileSwap;
+use crate::{Checkout, Error, Updater, WorkingCopy};
 
 /// What was found and finished.
 pub struct RecoveredUpdate {
@@ -17,15 +21,16 @@ pub struct RecoveredUpdate {
     pub has_gone_back: bool,
 }
 
-impl WorkingCopy {
+impl Updater<'_> {
     /// Finishes or discards what a killed command left.
     ///
     /// # Errors
     /// [`Error::File`] or [`Error::Git`] if the working copy cannot be read or written.
-    pub fn recover(&mut self, _lock: &WorkingCopyLock) -> Result<RecoveredUpdate, Error> {
+    pub fn recover(&mut self) -> Result<RecoveredUpdate, Error> {
         let has_gone_back = self.undo_trial()?;
-        let (current, checkouts) = (self.generation, self.checkouts.len());
-        let set_aside = match UpdateJournal::read(&self.paths)? {
+        let (current, checkouts) =
+            (self.working_copy.generation, self.working_copy.checkouts.len());
+        let set_aside = match UpdateJournal::read(&self.working_copy.paths)? {
             Some(
                 UpdateJournal::Trees { generation, seen }
                 | UpdateJournal::Return { generation, seen },
@@ -35,20 +40,51 @@ impl WorkingCopy {
             Some(UpdateJournal::SingleTrial { generation, change, is_return: true, .. })
                 if current == Some(generation) && change.checkout < checkouts =>
             {
-                self.carry_over_edit(&change)?
+                FileSwap::new(self.working_copy, change).carry_over_edit()?
             }
             Some(UpdateJournal::SingleFile(generation, change))
                 if current == Some(generation) && change.checkout < checkouts =>
             {
-                self.recover_single_file(&change)?
+                FileSwap::new(self.working_copy, change).recover()?
             }
             _ => Vec::new(),
         };
         // A journal that was not written to its end is deleted too: nothing was exchanged yet.
-        UpdateJournal::clear(&self.paths)?;
-        self.checkouts.iter().try_for_each(Checkout::remove_stale_lock)?;
-        self.paths.clear_staged_file()?;
-        discard_other_tree(&self.paths)?;
+        UpdateJournal::clear(&self.working_copy.paths)?;
+        self.working_copy.checkouts.iter().try_for_each(Checkout::remove_stale_lock)?;
+        self.working_copy.paths.clear_staged_file()?;
+        discard_other_tree(&self.working_copy.paths)?;
         Ok(RecoveredUpdate { set_aside, has_gone_back })
+    }
+
+    /// Puts the old tree or file back if the new one was refused at its place, or not judged to the end. Edits
+    /// that were made in the new one are then still to be carried over. Returns whether it is back.
+    fn undo_trial(&mut self) -> Result<bool, Error> {
+        let Some(current) = self.working_copy.generation else { return Ok(false) };
+        let before = current.other();
+        // Without the old tree there is nothing to go back to.
+        if !self.working_copy.paths.other_tree.exists() {
+            return Ok(false);
+        }
+        match UpdateJournal::read(&self.working_copy.paths)? {
+            Some(UpdateJournal::Trial { generation, new, .. }) if generation == current => {
+                UpdateJournal::Return { generation: before, seen: new }
+                    .write(&self.working_copy.paths)?;
+            }
+            Some(UpdateJournal::Return { generation, .. }) if generation == before => {}
+            Some(UpdateJournal::SingleTrial { generation, change, waiting, is_return })
+                if generation == current && change.checkout < self.working_copy.checkouts.len() =>
+            {
+                return FileSwap::new(self.working_copy, change).undo_trial(waiting, is_return);
+            }
+            _ => return Ok(false),
+        }
+        timed("put the old tree back", || exchange_trees(&self.working_copy.paths))?;
+        sync_exchange(&self.working_copy.paths)?;
+        // It may be that of another subcluster.
+        if let Some(opened) = WorkingCopy::open(&self.working_copy.paths)? {
+            *self.working_copy = opened;
+        }
+        Ok(true)
     }
 }

@@ -4,38 +4,32 @@ use std::fs::{self, Metadata};
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use ecconfigd_base::print::printable;
-
 use crate::disk::{self, PathState};
 use crate::swap::builder::duplicate;
-use crate::{Error, LocalChange, WorkingCopy, WorkingCopyLock};
+use crate::{Error, LocalChange, TreeEditor};
 
 /// Maximum number of different edits of one file that are kept before a person has to look at them.
 const MAX_KEPT: u32 = 20;
 
-impl WorkingCopy {
+impl TreeEditor<'_> {
     /// Keeps what is on disk of a changed file under another name, which is returned as a path of the whole tree.
     /// An edit that was kept before is not kept twice. Returns `None` if the file is not there.
     ///
     /// # Errors
-    /// [`Error::File`] if the file cannot be read or linked, and [`Error::Refused`] if there are too many already.
-    pub fn set_aside(
-        &self,
-        _lock: &WorkingCopyLock,
-        change: &LocalChange,
-    ) -> Result<Option<Vec<u8>>, Error> {
-        let checkout = &self.checkouts[change.checkout];
-        let root = checkout.root_in(&self.paths.tree);
+    /// [`Error::File`] if the file cannot be read or linked, and [`Error::TooManyEdits`] if there are too many already.
+    pub fn set_aside(&self, change: &LocalChange) -> Result<Option<Vec<u8>>, Error> {
+        let checkout = &self.working_copy.checkouts[change.checkout];
+        let root = checkout.root_in(&self.working_copy.paths.tree);
         let Some(metadata) = disk::file_at(&root, &change.path)? else { return Ok(None) };
         if metadata.is_dir() {
             return Ok(None);
         }
         let last = name_beside(&root, &change.path, MAX_KEPT)?;
         if disk::file_at(&root, &last)?.is_some() {
-            return Err(Error::Refused(format!(
-                "there are {MAX_KEPT} other edits beside {} already: delete those that nobody needs",
-                printable(&self.path_of(change))
-            )));
+            return Err(Error::TooManyEdits {
+                path: self.working_copy.path_of(change),
+                count: MAX_KEPT,
+            });
         }
         let edited = disk::version(&disk::join(&root, &change.path), &metadata)?;
         let is_kept = |file: &Path, found: &Metadata| Ok(disk::version(file, found)? == edited);

@@ -15,8 +15,8 @@ use nix::sys::stat::{Mode, fstatat};
 use super::ignore::IgnoreRules;
 use super::{FileStat, ScannedTree};
 use crate::merge::index_conflicts;
-use crate::tree_files::{DIRECTORY, FileVersion, TreeFiles, is_git_internal};
-use crate::{Checkout, Error, WorkingCopy, disk};
+use crate::tree_files::{DIRECTORY, FileVersion, TreeFiles, is_git_internal, parent_directories};
+use crate::{Checkout, Error, WorkingCopy, disk, store_file};
 
 /// A file that is not as it was checked out.
 #[derive(Clone, Debug)]
@@ -82,6 +82,50 @@ impl WorkingCopy {
     /// The path of the changed file in the whole tree.
     pub fn path_of(&self, change: &LocalChange) -> Vec<u8> {
         self.checkouts[change.checkout].tree_path(&change.path)
+    }
+
+    /// Refuses to go on while files are in conflict: conflict markers are no configuration, and a
+    /// second conflict on top of one could not be told apart.
+    ///
+    /// # Errors
+    /// [`Error::Conflicts`] names the files.
+    pub fn refuse_conflicts(&self) -> Result<(), Error> {
+        let mut paths = Vec::new();
+        for checkout in &self.checkouts {
+            let index = checkout.index(self.generation)?;
+            let conflicts = index_conflicts(&index)?;
+            paths.extend(conflicts.iter().map(|conflict| checkout.tree_path(conflict.path())));
+        }
+        match paths.is_empty() {
+            true => Ok(()),
+            false => Err(Error::Conflicts(paths)),
+        }
+    }
+
+    /// The outermost directory above an unknown file that holds no tracked files.
+    ///
+    /// # Errors
+    /// [`Error::Git`] if the repository cannot be read.
+    pub fn new_directory_of(&self, change: &LocalChange) -> Result<Option<Vec<u8>>, Error> {
+        let checkout = &self.checkouts[change.checkout];
+        let base = checkout.files(checkout.head(self.generation)?)?;
+        let is_new = |directory: &&[u8]| {
+            let inside = [directory, &b"/"[..]].concat();
+            let first = base.range(inside.clone()..).next();
+            first.is_none_or(|(path, _)| !path.starts_with(&inside))
+        };
+        let new = parent_directories(&change.path).find(is_new);
+        Ok(new.map(|directory| checkout.tree_path(directory)))
+    }
+
+    /// Writes the content of a changed file into the repository; `None` if there is no file on
+    /// disk.
+    ///
+    /// # Errors
+    /// [`Error::File`] or [`Error::Git`] if the file cannot be read or stored.
+    pub fn store(&self, change: &LocalChange) -> Result<Option<FileVersion>, Error> {
+        let checkout = &self.checkouts[change.checkout];
+        store_file(&checkout.repository, &checkout.root_in(&self.paths.tree), &change.path)
     }
 
     fn changes_of(&self, number: usize, checkout: &Checkout) -> Result<Vec<LocalChange>, Error> {

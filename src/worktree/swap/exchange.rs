@@ -26,9 +26,12 @@ pub fn exchange_trees(paths: &WorkingCopyPaths) -> Result<(), Error> {
     match renameat_with(CWD, new, CWD, tree, RenameFlags::EXCHANGE) {
         Ok(()) => Ok(()),
         Err(Errno::NOENT) => fs::rename(new, tree).map_err(Error::file(tree)),
-        Err(Errno::BUSY) => Err(mount_point(tree)),
-        Err(Errno::XDEV) => Err(of_lower_layer(tree)),
-        Err(errno @ (Errno::INVAL | Errno::NOSYS)) => Err(cannot_exchange(tree, errno)),
+        Err(Errno::BUSY) => Err(Error::TreeIsMounted(tree.clone())),
+        Err(Errno::XDEV) => Err(Error::LowerLayer(tree.clone())),
+        Err(errno @ (Errno::INVAL | Errno::NOSYS)) => {
+            let errno = nix::errno::Errno::from_raw(errno.raw_os_error());
+            Err(Error::NoExchange { tree: tree.clone(), errno })
+        }
         Err(errno) => Err(Error::file(tree)(errno.into())),
     }
 }
@@ -40,12 +43,7 @@ pub fn refuse_mount_points(tree: &Path) -> Result<(), Error> {
     let mount_points = mount_points_below(tree).map_err(Error::file(table))?;
     match mount_points.first() {
         None => Ok(()),
-        Some(path) => Err(Error::Refused(format!(
-            "nothing was changed, for {} is a mount point, which an update would take out of the working \
-             copy: mount it outside of {}, and put a symbolic link to it in its place",
-            path.display(),
-            tree.display()
-        ))),
+        Some(path) => Err(Error::MountInTree { path: path.clone(), tree: tree.to_owned() }),
     }
 }
 
@@ -58,30 +56,4 @@ pub fn sync_exchange(paths: &WorkingCopyPaths) -> Result<(), Error> {
 fn sync_file_system(tree: &Path) -> Result<(), Error> {
     let directory = File::open(tree).map_err(Error::file(tree))?;
     syncfs(directory).map_err(|errno| Error::file(tree)(errno.into()))
-}
-
-fn mount_point(tree: &Path) -> Error {
-    Error::Refused(format!(
-        "{} is a mount point, which cannot be exchanged: mount the directory above it instead",
-        tree.display()
-    ))
-}
-
-/// An overlay file system does not rename directories of its lower layers (overlayfs, `redirect_dir`).
-fn of_lower_layer(tree: &Path) -> Error {
-    let tree = tree.display();
-    Error::Refused(format!(
-        "{tree} is part of an image (a lower layer of an overlay file system), which cannot be exchanged: \
-         put it on a volume, or make a copy of it once: cp -a {tree} {tree}.copy && rm -r {tree} && mv \
-         {tree}.copy {tree}"
-    ))
-}
-
-fn cannot_exchange(tree: &Path, errno: Errno) -> Error {
-    Error::Refused(format!(
-        "the file system of {} cannot exchange two directories ({}): put the working copy on another \
-         one, such as ext4 or xfs",
-        tree.display(),
-        nix::errno::Errno::from_raw(errno.raw_os_error()).desc()
-    ))
 }

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ecconfigd_base::print::printable;
 use ecconfigd_base::time::timed;
 use ecconfigd_momentum::checkout_obstacle;
 use git2::{Blob, Oid};
@@ -45,7 +44,7 @@ impl WorkingCopy {
     /// repositories and changes nothing else.
     ///
     /// # Errors
-    /// [`Error::Refused`] if something in the tree must be moved away first, [`Error::File`] or
+    /// If something in the tree must be moved away first, [`Error::File`] or
     /// [`Error::Git`] if the tree or a repository cannot be read.
     pub fn plan(&self, targets: &[Oid], strategy: MergeStrategy) -> Result<UpdatePlan, Error> {
         let plans: Vec<CheckoutPlan> = (self.checkouts.iter().zip(targets))
@@ -134,11 +133,7 @@ fn refuse_file_in_place_of_directory(
     paths.dedup_by_key(|path| split_name(path).0);
     for path in paths {
         if let Some(file) = parent_directories(path).find(|path| merged.files.contains_key(*path)) {
-            return Err(Error::Refused(format!(
-                "{} is a directory on one side and a file on the other: move it away, pull, and put \
-                 back what you need",
-                String::from_utf8_lossy(&checkout.tree_path(file))
-            )));
+            return Err(Error::FileOrDirectory(checkout.tree_path(file)));
         }
     }
     Ok(())
@@ -153,11 +148,11 @@ fn refuse_obstacles(checkout: &Checkout, upstream: &TreeFiles) -> Result<(), Err
         };
         let target = link.as_ref().map(Blob::content);
         if let Some(why) = checkout_obstacle(&checkout.subcluster, path, target) {
-            return Err(Error::Refused(format!(
-                "the newest revision of {} cannot be checked out, for {} {why}; delete it there with git",
-                checkout.subcluster,
-                printable(path)
-            )));
+            return Err(Error::UnsafePath {
+                subcluster: checkout.subcluster.clone(),
+                path: path.clone(),
+                why,
+            });
         }
     }
     Ok(())
@@ -187,7 +182,7 @@ pub fn local_files(
     for path in overlapping.into_keys() {
         let file = disk::join(&root, &path);
         let mode = disk::metadata(&file)?.and_then(|metadata| disk::git_mode(&metadata));
-        let mode = mode.ok_or_else(|| special_file(&checkout.tree_path(&path)))?;
+        let mode = mode.ok_or_else(|| Error::SpecialFile(checkout.tree_path(&path)))?;
         let version = disk::store_blob(&checkout.repository, &file, mode)?;
         scanned.tracked.insert(path, ScannedFile { version, stat: None });
     }
@@ -197,11 +192,4 @@ pub fn local_files(
 /// Whether `upstream` has a file at this path, or one that cannot exist beside a file at this path.
 fn overlaps(path: &[u8], upstream: &TreeFiles) -> bool {
     upstream.contains_key(path) || blocking_file(upstream, path).is_some()
-}
-
-fn special_file(path: &[u8]) -> Error {
-    Error::Refused(format!(
-        "{} is neither a file nor a link, and upstream has a file there: move it away",
-        String::from_utf8_lossy(path)
-    ))
 }

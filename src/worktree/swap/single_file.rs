@@ -28,28 +28,48 @@ use crate::scan::{FileStat, walk};
 use crate::tree_files::{
     Difference, TreeFiles, difference, is_git_internal, parent_directories, read_directory,
 };
-use crate::{Checkout, Error, FileStatus, Judges, TreeJudge, UpdatedFiles, WorkingCopy, disk};
+use crate::{
+    Checkout, Error, FileStatus, Judges, TreeJudge, UpdatedFiles, WorkingCopy, WorkingCopyPaths,
+    disk,
+};
 
-impl WorkingCopy {
+/// The exchange of one file of a locked working copy.
+pub struct FileSwap<'a> {
+    working_copy: &'a WorkingCopy,
+    paths: &'a WorkingCopyPaths,
+    checkout: &'a Checkout,
+    change: SingleFileChange,
+}
+
+impl<'a> FileSwap<'a> {
+    pub fn new(working_copy: &'a WorkingCopy, change: SingleFileChange) -> Self {
+        let (paths, checkout) = (&working_copy.paths, &working_copy.checkouts[change.checkout]);
+        Self { working_copy, paths, checkout, change }
+    }
+
     /// Checks `targets` out if that changes a single file, which is on disk as it was checked out.
     /// Returns `None`, with nothing changed, if the whole tree must be exchanged. Judges see
     /// all files, with the new one among them.
     ///
     /// # Errors
-    /// As [`WorkingCopy::apply`].
-    pub(crate) fn update_single_file(
-        &self,
+    /// As [`crate::Updater::apply`].
+    pub fn update(
+        working_copy: &'a WorkingCopy,
         targets: &[Oid],
         judges: Judges<'_>,
     ) -> Result<Option<UpdatedFiles>, Error> {
-        let Some(change) = self.single_change(targets)? else { return Ok(None) };
+        let change = single_change(working_copy, targets)?;
+        change.map_or(Ok(None), |change| Self::new(working_copy, change).apply(judges))
+    }
+
+    fn apply(&self, judges: Judges<'_>) -> Result<Option<UpdatedFiles>, Error> {
         if let Some(judge) = judges.hidden
-            && !self.judge_copy(&change, judge)?
+            && !self.judge_copy(judge)?
         {
             return Ok(None);
         }
         let is_trial = !judges.live.is_empty();
-        let exchanged = timed("exchange one file", || self.exchange_file(&change, is_trial));
+        let exchanged = timed("exchange one file", || self.exchange_file(is_trial));
         let Ok(Some(directory)) = exchanged else {
             // If the obstacle also prevents the exchange of the tree, that reports it.
             exchanged
@@ -59,90 +79,79 @@ impl WorkingCopy {
             discard_other_tree(&self.paths)?;
             return Ok(None);
         };
-        let (generation, repository) = self.git_state(&change);
+        let (generation, repository) = self.git_state();
         // Before anything on the disk says that the exchange is done.
         directory.sync_all().map_err(Error::file(&self.paths.tree))?;
         if is_trial {
             judges.judge_live(&self.paths.tree)?;
-            UpdateJournal::SingleFile(generation, change.clone()).write(&self.paths)?;
+            UpdateJournal::SingleFile(generation, self.change.clone()).write(&self.paths)?;
         }
         generation.install_index(repository)?;
         generation.install_head(repository)?;
-        let set_aside = timed("look for a concurrent edit", || self.carry_over_edit(&change))?;
+        let set_aside = timed("look for a concurrent edit", || self.carry_over_edit())?;
         UpdateJournal::clear(&self.paths)?;
         discard_other_tree(&self.paths)?;
-        let path = self.checkouts[change.checkout].tree_path(&change.path);
+        let path = self.checkout.tree_path(&self.change.path);
         let files = vec![(FileStatus::Updated, path)];
         Ok(Some(UpdatedFiles { files, set_aside, ..UpdatedFiles::default() }))
     }
 
     /// Exchanges the old file with the new one and returns their directory. Any other result means
     /// that nothing was exchanged.
-    fn exchange_file(
-        &self,
-        change: &SingleFileChange,
-        is_trial: bool,
-    ) -> Result<Option<File>, Error> {
-        let checkout = &self.checkouts[change.checkout];
-        if self.open_directory(checkout, change)?.is_none() {
+    fn exchange_file(&self, is_trial: bool) -> Result<Option<File>, Error> {
+        if self.open_directory()?.is_none() {
             return Ok(None);
         }
-        let Some(metadata) = self.unchanged_file(checkout, change)? else { return Ok(None) };
-        let new = self.write_new_file(checkout, change, metadata)?;
-        let (generation, repository) = self.git_state(change);
+        let Some(metadata) = self.unchanged_file()? else { return Ok(None) };
+        let new = self.write_new_file(metadata)?;
+        let (generation, repository) = self.git_state();
         // The index gets no times for the file: it is so new that git could not tell by them
         // whether it was changed again.
-        generation.prepare_entries(repository, &self.difference_of(change)?)?;
-        generation.prepare_head(repository, change.target)?;
+        generation.prepare_entries(repository, &self.difference_of()?)?;
+        generation.prepare_head(repository, self.change.target)?;
         match is_trial {
-            true => self.write_trial(change.clone(), false)?,
-            false => UpdateJournal::SingleFile(generation, change.clone()).write(&self.paths)?,
+            true => self.write_trial(false)?,
+            false => {
+                UpdateJournal::SingleFile(generation, self.change.clone()).write(&self.paths)?
+            }
         }
         // Somebody may have moved the directory while the disk was waited for.
-        let Some(directory) = self.open_directory(checkout, change)? else { return Ok(None) };
-        let name = disk::join("".as_ref(), &change.path);
+        let Some(directory) = self.open_directory()? else { return Ok(None) };
+        let name = disk::join("".as_ref(), &self.change.path);
         let name = name.file_name().expect("a path of a file ends with a name");
         renameat_with(CWD, &new, &directory, name, RenameFlags::EXCHANGE)
             .map_err(|errno| Error::file(&new)(errno.into()))?;
         Ok(Some(directory))
     }
 
-    fn file_on_disk(&self, checkout: &Checkout, change: &SingleFileChange) -> PathBuf {
-        disk::join(&self.paths.tree, &checkout.tree_path(&change.path))
+    fn file_on_disk(&self) -> PathBuf {
+        disk::join(&self.paths.tree, &self.checkout.tree_path(&self.change.path))
     }
 
     /// The file on disk, if it is as it was checked out and no other change of it is scheduled.
-    pub(crate) fn unchanged_file(
-        &self,
-        checkout: &Checkout,
-        change: &SingleFileChange,
-    ) -> Result<Option<Metadata>, Error> {
-        let path = checkout.tree_path(&change.path);
+    fn unchanged_file(&self) -> Result<Option<Metadata>, Error> {
+        let path = self.checkout.tree_path(&self.change.path);
         if is_git_internal(&path) {
             return Ok(None);
         }
-        let index = checkout.index(self.generation)?;
-        let entry = index.get_path(&disk::join("".as_ref(), &change.path), 0);
+        let index = self.checkout.index(self.working_copy.generation)?;
+        let entry = index.get_path(&disk::join("".as_ref(), &self.change.path), 0);
         let (Some(entry), Some(metadata)) = (entry, disk::file_at(&self.paths.tree, &path)?) else {
             return Ok(None);
         };
-        if disk::git_mode(&metadata) != Some(change.before.mode) {
+        if disk::git_mode(&metadata) != Some(self.change.before.mode) {
             return Ok(None);
         }
         let id = match FileStat::of(&metadata).matches_index_entry(&entry) {
             true => entry.id,
-            false => disk::blob_id(&self.file_on_disk(checkout, change), change.before.mode)?,
+            false => disk::blob_id(&self.file_on_disk(), self.change.before.mode)?,
         };
-        Ok((id == change.before.id).then_some(metadata))
+        Ok((id == self.change.before.id).then_some(metadata))
     }
 
     /// Opens the directory of the file, without following links: whatever somebody does to the tree
     /// meanwhile, nothing outside of it is changed.
-    pub(crate) fn open_directory(
-        &self,
-        checkout: &Checkout,
-        change: &SingleFileChange,
-    ) -> Result<Option<File>, Error> {
+    fn open_directory(&self) -> Result<Option<File>, Error> {
         let tree = &self.paths.tree;
         let flags = OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
         let mut directory = OpenOptions::new()
@@ -150,7 +159,7 @@ impl WorkingCopy {
             .custom_flags(flags.bits())
             .open(tree)
             .map_err(Error::file(tree))?;
-        let path = checkout.tree_path(&change.path);
+        let path = self.checkout.tree_path(&self.change.path);
         for parent in parent_directories(&path) {
             let parent = disk::join(tree, parent);
             let name = parent.file_name().expect("a path of a directory ends with a name");
@@ -164,52 +173,49 @@ impl WorkingCopy {
     }
 
     /// Writes the new file durably, outside of the tree.
-    pub(crate) fn write_new_file(
-        &self,
-        checkout: &Checkout,
-        change: &SingleFileChange,
-        metadata: Metadata,
-    ) -> Result<PathBuf, Error> {
+    fn write_new_file(&self, metadata: Metadata) -> Result<PathBuf, Error> {
         discard_other_tree(&self.paths)?;
-        let file = self.waiting_file(change);
+        let file = self.waiting_file();
         let directory = file.parent().expect("a file of a tree lies in a directory");
         create_waiting_directory(directory)?;
-        let content = checkout.repository.find_blob(change.after.id)?.content().to_vec();
-        let replaces = Some((self.file_on_disk(checkout, change), metadata));
-        NewFile { file: file.clone(), version: change.after, content, replaces }.write()?;
+        let content = self.checkout.repository.find_blob(self.change.after.id)?.content().to_vec();
+        let replaces = Some((self.file_on_disk(), metadata));
+        NewFile { file: file.clone(), version: self.change.after, content, replaces }.write()?;
         sync(&file)?;
         Ok(file)
     }
 
     /// The file outside of the tree: the new one, and after the exchange the old one.
-    pub(crate) fn waiting_file(&self, change: &SingleFileChange) -> PathBuf {
-        let root = self.checkouts[change.checkout].root_in(&self.paths.other_tree);
-        disk::join(&root, &change.path)
+    fn waiting_file(&self) -> PathBuf {
+        let root = self.checkout.root_in(&self.paths.other_tree);
+        disk::join(&root, &self.change.path)
     }
 
     /// Git's record of the tree, and the repository that it is in.
-    pub(crate) fn git_state(&self, change: &SingleFileChange) -> (Generation, &Path) {
-        let generation = self.generation.expect("an opened working copy has a generation");
-        (generation, self.checkouts[change.checkout].repository.path())
+    fn git_state(&self) -> (Generation, &Path) {
+        let generation =
+            self.working_copy.generation.expect("an opened working copy has a generation");
+        (generation, self.checkout.repository.path())
     }
 
-    pub(crate) fn carry_over_edit(&self, change: &SingleFileChange) -> Result<Vec<Vec<u8>>, Error> {
-        let SingleFileChange { checkout, path, before, .. } = change;
-        let checkout = &self.checkouts[*checkout];
-        let tracked = match change.is_directory() {
-            true => read_directory(&checkout.repository, before.id, &[path, &b"/"[..]].concat())?,
+    pub fn carry_over_edit(&self) -> Result<Vec<Vec<u8>>, Error> {
+        let SingleFileChange { path, before, .. } = &self.change;
+        let tracked = match self.change.is_directory() {
+            true => {
+                read_directory(&self.checkout.repository, before.id, &[path, &b"/"[..]].concat())?
+            }
             false => TreeFiles::from([(path.clone(), *before)]),
         };
-        concurrent_edits::carry_over(&self.paths, checkout, &tracked, &BTreeMap::new())
+        concurrent_edits::carry_over(&self.paths, self.checkout, &tracked, &BTreeMap::new())
     }
 
     /// The files in which the two sides of a change differ, by their paths in the checkout.
-    fn difference_of(&self, change: &SingleFileChange) -> Result<Difference, Error> {
-        let SingleFileChange { checkout, path, before, after, .. } = change;
-        if !change.is_directory() {
+    fn difference_of(&self) -> Result<Difference, Error> {
+        let SingleFileChange { path, before, after, .. } = &self.change;
+        if !self.change.is_directory() {
             return Ok(Difference::from([(path.clone(), [Some(*before), Some(*after)])]));
         }
-        let inside = difference(&self.checkouts[*checkout].repository, [before.id, after.id])?;
+        let inside = difference(&self.checkout.repository, [before.id, after.id])?;
         Ok(inside
             .into_iter()
             .map(|(below, sides)| ([path, &below[..]].join(&b'/'), sides))
@@ -217,77 +223,35 @@ impl WorkingCopy {
     }
 
     /// Finishes an update that was killed after the exchange. Does nothing if it was killed before.
-    pub(crate) fn recover_single_file(
-        &self,
-        change: &SingleFileChange,
-    ) -> Result<Vec<Vec<u8>>, Error> {
-        let replaced = self.waiting_file(change);
+    pub fn recover(&self) -> Result<Vec<Vec<u8>>, Error> {
+        let replaced = self.waiting_file();
         let is_exchanged = match disk::metadata(&replaced)? {
-            _ if change.is_directory() => true,
+            _ if self.change.is_directory() => true,
             None => false,
             // If a person has edited the old file into the new version, the next update notices
             // that.
-            Some(metadata) => disk::version(&replaced, &metadata)? != Some(change.after),
+            Some(metadata) => disk::version(&replaced, &metadata)? != Some(self.change.after),
         };
         if !is_exchanged {
             return Ok(Vec::new());
         }
-        let (generation, repository) = self.git_state(change);
-        generation.prepare_entries(repository, &self.difference_of(change)?)?;
+        let (generation, repository) = self.git_state();
+        generation.prepare_entries(repository, &self.difference_of()?)?;
         generation.install_index(repository)?;
-        generation.set_head(repository, change.target)?;
-        self.carry_over_edit(change)
+        generation.set_head(repository, self.change.target)?;
+        self.carry_over_edit()
     }
-}
 
-/// Creates a directory outside of the tree, and those above it. Nobody else may look into them.
-fn create_waiting_directory(directory: &Path) -> Result<(), Error> {
-    const OWNER_ONLY: u32 = 0o700;
-    let created = DirBuilder::new().recursive(true).mode(OWNER_ONLY).create(directory);
-    created.map_err(Error::file(directory))
-}
-
-fn sync(path: &Path) -> Result<(), Error> {
-    File::open(path).and_then(|opened| opened.sync_all()).map_err(Error::file(path))
-}
-
-impl WorkingCopy {
-    /// The only file that differs between the checked-out commits and `targets`, if it is a regular file in both.
-    pub(crate) fn single_change(&self, targets: &[Oid]) -> Result<Option<SingleFileChange>, Error> {
-        let heads = self.heads()?;
-        let mut moved = (0..self.checkouts.len()).filter(|&n| heads[n] != Some(targets[n]));
-        let (Some(number), None) = (moved.next(), moved.next()) else { return Ok(None) };
-        let (Some(head), target) = (heads[number], targets[number]) else { return Ok(None) };
-        let checkout = &self.checkouts[number];
-        let trees = [checkout.tree(head)?, checkout.tree(target)?];
-        let mut changed = difference(&checkout.repository, trees)?.into_iter();
-        let (Some((path, [Some(before), Some(after)])), None) = (changed.next(), changed.next())
-        else {
-            return Ok(None);
-        };
-        let is_regular = !before.is_link() && !after.is_link();
-        Ok(is_regular.then_some(SingleFileChange { checkout: number, path, before, after, target }))
-    }
-}
-
-// A copy of the tree with one new file in it, for a check that wants to see all files before that one is live.
-// It is made of hard links.
-
-impl WorkingCopy {
-    /// Has the tree judged as it will be after this change. Returns false if nothing was judged, because the file
-    /// is not as it was checked out.
+    /// Has the tree judged as it will be after this change, in a copy made of hard links. Returns false if
+    /// nothing was judged, because the file is not as it was checked out.
     ///
     /// # Errors
-    /// [`Error::Check`] if it is not accepted, [`Error::File`] or [`Error::Git`] if it cannot be written.
-    pub(crate) fn judge_copy(
-        &self,
-        change: &SingleFileChange,
-        judge: &dyn TreeJudge,
-    ) -> Result<bool, Error> {
-        let checkout = &self.checkouts[change.checkout];
-        let Some(metadata) = self.unchanged_file(checkout, change)? else { return Ok(false) };
-        self.write_new_file(checkout, change, metadata)?;
-        let judged = self.link_other_files().and_then(|()| judge.judge(&self.paths.other_tree));
+    /// [`Error::Rejected`] if it is not accepted, [`Error::File`] or [`Error::Git`] if it cannot be written.
+    fn judge_copy(&self, judge: &dyn TreeJudge) -> Result<bool, Error> {
+        let Some(metadata) = self.unchanged_file()? else { return Ok(false) };
+        self.write_new_file(metadata)?;
+        let judged =
+            self.link_other_files().and_then(|()| Ok(judge.judge(&self.paths.other_tree)?));
         discard_other_tree(&self.paths)?;
         judged.map(|()| true)
     }
@@ -311,48 +275,38 @@ impl WorkingCopy {
         }
         Ok(())
     }
-}
 
-impl WorkingCopy {
     /// Records that the file outside of the tree is about to be exchanged: for a trial, or to end one.
-    pub(crate) fn write_trial(
-        &self,
-        change: SingleFileChange,
-        is_return: bool,
-    ) -> Result<(), Error> {
-        let (generation, _) = self.git_state(&change);
-        let waiting = self.waiting_inode(&change)?.unwrap_or_default();
+    fn write_trial(&self, is_return: bool) -> Result<(), Error> {
+        let (generation, _) = self.git_state();
+        let waiting = self.waiting_inode()?.unwrap_or_default();
+        let change = self.change.clone();
         UpdateJournal::SingleTrial { generation, change, waiting, is_return }.write(&self.paths)
     }
 
     /// Puts the old file back, unless that was done before or the new one never got its place. `waiting` and
     /// `is_return` are those of the journal. Returns whether the new one had its place.
-    pub(crate) fn undo_single_trial(
-        &self,
-        change: SingleFileChange,
-        waiting: u64,
-        is_return: bool,
-    ) -> Result<bool, Error> {
-        let Some(inode) = self.waiting_inode(&change)? else { return Ok(is_return) };
+    pub fn undo_trial(&self, waiting: u64, is_return: bool) -> Result<bool, Error> {
+        let Some(inode) = self.waiting_inode()? else { return Ok(is_return) };
         let is_exchanged = inode != waiting;
         if is_exchanged == is_return {
             return Ok(is_return);
         }
         if is_return {
-            return self.put_file_back(&change).map(|()| true);
+            return self.put_file_back().map(|()| true);
         }
-        let target = self.head(&self.checkouts[change.checkout])?;
-        let (before, after) = (change.after, change.before);
-        let back = SingleFileChange { before, after, target, ..change };
-        self.write_trial(back.clone(), true)?;
-        self.put_file_back(&back).map(|()| true)
+        let target = self.working_copy.head(self.checkout)?;
+        let (before, after) = (self.change.after, self.change.before);
+        let back = SingleFileChange { before, after, target, ..self.change.clone() };
+        let back = Self::new(self.working_copy, back);
+        back.write_trial(true)?;
+        back.put_file_back().map(|()| true)
     }
 
-    fn put_file_back(&self, change: &SingleFileChange) -> Result<(), Error> {
-        let checkout = &self.checkouts[change.checkout];
+    fn put_file_back(&self) -> Result<(), Error> {
         // If its directory is gone, the old file is kept like an edit.
-        let Some(directory) = self.open_directory(checkout, change)? else { return Ok(()) };
-        let old = self.waiting_file(change);
+        let Some(directory) = self.open_directory()? else { return Ok(()) };
+        let old = self.waiting_file();
         let name = old.file_name().expect("a path of a file ends with a name");
         let rename = |flags| renameat_with(CWD, &old, &directory, name, flags);
         let renamed = match rename(RenameFlags::EXCHANGE) {
@@ -364,7 +318,37 @@ impl WorkingCopy {
         directory.sync_all().map_err(Error::file(&self.paths.tree))
     }
 
-    fn waiting_inode(&self, change: &SingleFileChange) -> Result<Option<u64>, Error> {
-        Ok(disk::metadata(&self.waiting_file(change))?.as_ref().map(Metadata::ino))
+    fn waiting_inode(&self) -> Result<Option<u64>, Error> {
+        Ok(disk::metadata(&self.waiting_file())?.as_ref().map(Metadata::ino))
     }
+}
+
+/// The only file that differs between the checked-out commits and `targets`, if it is a regular file in both.
+fn single_change(
+    working_copy: &WorkingCopy,
+    targets: &[Oid],
+) -> Result<Option<SingleFileChange>, Error> {
+    let heads = working_copy.heads()?;
+    let mut moved = (0..working_copy.checkouts.len()).filter(|&n| heads[n] != Some(targets[n]));
+    let (Some(number), None) = (moved.next(), moved.next()) else { return Ok(None) };
+    let (Some(head), target) = (heads[number], targets[number]) else { return Ok(None) };
+    let checkout = &working_copy.checkouts[number];
+    let trees = [checkout.tree(head)?, checkout.tree(target)?];
+    let mut changed = difference(&checkout.repository, trees)?.into_iter();
+    let (Some((path, [Some(before), Some(after)])), None) = (changed.next(), changed.next()) else {
+        return Ok(None);
+    };
+    let is_regular = !before.is_link() && !after.is_link();
+    Ok(is_regular.then_some(SingleFileChange { checkout: number, path, before, after, target }))
+}
+
+/// Creates a directory outside of the tree, and those above it. Nobody else may look into them.
+fn create_waiting_directory(directory: &Path) -> Result<(), Error> {
+    const OWNER_ONLY: u32 = 0o700;
+    let created = DirBuilder::new().recursive(true).mode(OWNER_ONLY).create(directory);
+    created.map_err(Error::file(directory))
+}
+
+fn sync(path: &Path) -> Result<(), Error> {
+    File::open(path).and_then(|opened| opened.sync_all()).map_err(Error::file(path))
 }

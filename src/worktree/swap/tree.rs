@@ -15,28 +15,23 @@ use crate::recover::intent::{SeenFiles, UpdateJournal};
 use crate::recover::remove_tree::discard_other_tree;
 use crate::scan::{RELIABLE_AFTER, ScannedFile, now};
 use crate::tree_files::{FileVersion, index_entry, read_tree};
-use crate::{Checkout, Error, Judges, TreeJudge, UpdatedFiles, WorkingCopy, WorkingCopyLock, disk};
+use crate::{Checkout, Error, Judges, TreeJudge, UpdatedFiles, Updater, disk, write_tree};
 
 /// Maximum number of new files that are left without times in the index. Each look for local changes has to read those.
 const MAX_WITHOUT_STAT: usize = 64;
 
-impl WorkingCopy {
+impl Updater<'_> {
     /// Does what was planned, completely or not at all.
     ///
     /// # Errors
-    /// [`Error::Check`] or [`Error::Unconfirmed`] if a judge does not accept the new tree.
-    /// [`WorkingCopy::recover`] then has to put the old one back, for it may have been judged at its place.
+    /// [`Error::Rejected`] if a judge does not accept the new tree.
+    /// [`Updater::recover`] then has to put the old one back, for it may have been judged at its place.
     ///
-    /// [`Error::File`] or [`Error::Git`] if the new tree cannot be written, [`Error::Refused`] if
+    /// [`Error::File`] or [`Error::Git`] if the new tree cannot be written, [`Error::NoExchange`] if
     /// the file system cannot exchange it. The old tree is then still in place.
-    pub fn apply(
-        &mut self,
-        _lock: &WorkingCopyLock,
-        plan: UpdatePlan,
-        judges: Judges<'_>,
-    ) -> Result<UpdatedFiles, Error> {
+    pub fn apply(&mut self, plan: UpdatePlan, judges: Judges<'_>) -> Result<UpdatedFiles, Error> {
         let UpdatePlan { checkouts: plans, conflicts } = plan;
-        let statuses = self.checkouts.iter().zip(&plans);
+        let statuses = self.working_copy.checkouts.iter().zip(&plans);
         let files = statuses.flat_map(|(checkout, plan)| plan.file_statuses(checkout)).collect();
         let set_aside = self.replace_tree(&plans, judges)?;
         Ok(UpdatedFiles { files, conflicts, set_aside, is_new_tree: true })
@@ -49,8 +44,8 @@ impl WorkingCopy {
         plans: &[CheckoutPlan],
         judges: Judges<'_>,
     ) -> Result<Vec<Vec<u8>>, Error> {
-        refuse_mount_points(&self.paths.tree)?;
-        let generation = self.generation.map_or(Generation::A, Generation::other);
+        refuse_mount_points(&self.working_copy.paths.tree)?;
+        let generation = self.working_copy.generation.map_or(Generation::A, Generation::other);
         let seen_in = |plan: &CheckoutPlan| SeenFiles {
             tracked: plan.local_tree,
             untracked: plan.scanned.untracked.clone(),
@@ -63,15 +58,15 @@ impl WorkingCopy {
             let (seen, new) = (seen.clone(), self.new_files(plans)?);
             let trial = UpdateJournal::Trial { generation, seen, new };
             self.build_and_exchange(plans, generation, judges.hidden, &trial)?;
-            judges.judge_live(&self.paths.tree)?;
-            journal.write(&self.paths)?;
+            judges.judge_live(&self.working_copy.paths.tree)?;
+            journal.write(&self.working_copy.paths)?;
         }
-        if std::mem::take(&mut self.is_moving) {
-            self.checkouts[0].record_subcluster()?;
+        if std::mem::take(&mut self.working_copy.is_moving) {
+            self.working_copy.checkouts[0].record_subcluster()?;
         }
         let set_aside = timed("look for concurrent edits", || self.carry_over_edits(&seen))?;
-        UpdateJournal::clear(&self.paths)?;
-        discard_other_tree(&self.paths)?;
+        UpdateJournal::clear(&self.working_copy.paths)?;
+        discard_other_tree(&self.working_copy.paths)?;
         Ok(set_aside)
     }
 
@@ -86,41 +81,41 @@ impl WorkingCopy {
     ) -> Result<(), Error> {
         let exchanged = self
             .build_tree(plans, generation)
-            .and_then(|()| judge.map_or(Ok(()), |judge| judge.judge(&self.paths.other_tree)))
-            .and_then(|()| journal.write(&self.paths))
-            .and_then(|()| timed("exchange the trees", || exchange_trees(&self.paths)));
+            .and_then(|()| {
+                judge.map_or(Ok(()), |judge| Ok(judge.judge(&self.working_copy.paths.other_tree)?))
+            })
+            .and_then(|()| journal.write(&self.working_copy.paths))
+            .and_then(|()| {
+                timed("exchange the trees", || exchange_trees(&self.working_copy.paths))
+            });
         if let Err(error) = exchanged {
             // The next command removes what cannot be removed here.
-            let _ = discard_other_tree(&self.paths);
-            let _ = UpdateJournal::clear(&self.paths);
+            let _ = discard_other_tree(&self.working_copy.paths);
+            let _ = UpdateJournal::clear(&self.working_copy.paths);
             return Err(error);
         }
-        self.generation = Some(generation);
-        sync_exchange(&self.paths)
+        self.working_copy.generation = Some(generation);
+        sync_exchange(&self.working_copy.paths)
     }
 
     /// Builds the new tree of a plan, has it judged, and removes it again.
     ///
     /// # Errors
-    /// [`Error::Check`] if it is not accepted, [`Error::File`] or [`Error::Git`] if it cannot be written.
-    pub fn judge_plan(
-        &self,
-        _lock: &WorkingCopyLock,
-        plan: &UpdatePlan,
-        judge: &dyn TreeJudge,
-    ) -> Result<(), Error> {
-        let generation = self.generation.map_or(Generation::A, Generation::other);
+    /// [`Error::Rejected`] if it is not accepted, [`Error::File`] or [`Error::Git`] if it cannot be written.
+    pub fn judge_plan(&self, plan: &UpdatePlan, judge: &dyn TreeJudge) -> Result<(), Error> {
+        let generation = self.working_copy.generation.map_or(Generation::A, Generation::other);
         let built = self.build_tree(&plan.checkouts, generation);
-        let judged = built.and_then(|()| judge.judge(&self.paths.other_tree));
-        discard_other_tree(&self.paths)?;
+        let judged = built.and_then(|()| Ok(judge.judge(&self.working_copy.paths.other_tree)?));
+        discard_other_tree(&self.working_copy.paths)?;
         judged
     }
 
     fn build_tree(&self, plans: &[CheckoutPlan], generation: Generation) -> Result<(), Error> {
-        let new_tree = &self.paths.other_tree;
-        discard_other_tree(&self.paths)?;
-        for (checkout, plan) in self.checkouts.iter().zip(plans) {
-            let (old, new) = (checkout.root_in(&self.paths.tree), checkout.root_in(new_tree));
+        let new_tree = &self.working_copy.paths.other_tree;
+        discard_other_tree(&self.working_copy.paths)?;
+        for (checkout, plan) in self.working_copy.checkouts.iter().zip(plans) {
+            let (old, new) =
+                (checkout.root_in(&self.working_copy.paths.tree), checkout.root_in(new_tree));
             let builder = TreeBuilder::new(&checkout.repository, &old, &new, &plan.scanned);
             timed(format_args!("build the new tree of {}", checkout.subcluster), || {
                 let placed = builder.build(&plan.merged.files)?;
@@ -139,9 +134,10 @@ impl WorkingCopy {
         generation: Generation,
         placed: &BTreeMap<Vec<u8>, ScannedFile>,
     ) -> Result<(), Error> {
-        let old_index = checkout.index(self.generation)?;
-        let (repository, tree) = (checkout.repository.path(), checkout.root_in(&self.paths.tree));
-        let link = checkout.root_in(&self.paths.other_tree).join(".git");
+        let old_index = checkout.index(self.working_copy.generation)?;
+        let (repository, tree) =
+            (checkout.repository.path(), checkout.root_in(&self.working_copy.paths.tree));
+        let link = checkout.root_in(&self.working_copy.paths.other_tree).join(".git");
         let mut index =
             generation.create(repository, plan.target, &tree, &link, &checkout.subcluster)?;
         let now = wait_for_reliable_stats(placed);
@@ -177,13 +173,32 @@ impl WorkingCopy {
     /// the files in which edits were set aside that could not be merged.
     pub(crate) fn carry_over_edits(&self, seen: &[SeenFiles]) -> Result<Vec<Vec<u8>>, Error> {
         let mut set_aside = Vec::new();
-        for (checkout, seen) in self.checkouts.iter().zip(seen) {
+        for (checkout, seen) in self.working_copy.checkouts.iter().zip(seen) {
             let tracked = read_tree(&checkout.repository, Some(seen.tracked))?;
-            let found =
-                concurrent_edits::carry_over(&self.paths, checkout, &tracked, &seen.untracked)?;
+            let found = concurrent_edits::carry_over(
+                &self.working_copy.paths,
+                checkout,
+                &tracked,
+                &seen.untracked,
+            )?;
             set_aside.extend(found);
         }
         Ok(set_aside)
+    }
+
+    /// What the new tree holds when it gets its place. Edits are told by that if the old tree comes back.
+    fn new_files(&self, plans: &[CheckoutPlan]) -> Result<Vec<SeenFiles>, Error> {
+        let new_files = |(checkout, plan): (&Checkout, &CheckoutPlan)| {
+            let files = &plan.merged.files;
+            let tracked = match *files == plan.upstream {
+                true => checkout.tree(plan.target)?,
+                false => write_tree(&checkout.repository, files)?,
+            };
+            let mut untracked = plan.scanned.untracked.clone();
+            untracked.retain(|path, _| !files.contains_key(path));
+            Ok(SeenFiles { tracked, untracked })
+        };
+        self.working_copy.checkouts.iter().zip(plans).map(new_files).collect()
     }
 }
 

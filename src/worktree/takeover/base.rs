@@ -8,7 +8,7 @@ use git2::{Oid, Repository, Signature};
 use md5::{Digest, Md5};
 use sha1::Sha1;
 
-use super::{BaseFile, Pristine, SvnCheckout};
+use super::{BaseFile, Pristine, SvnCheckout, TakeoverError};
 use crate::{Checkout, Error, FileVersion, TreeFiles, revisions, write_tree};
 
 impl SvnCheckout {
@@ -16,21 +16,28 @@ impl SvnCheckout {
     /// the oldest, as after a commit that met those of others.
     ///
     /// # Errors
-    /// [`Error::Refused`] if the history up to `newest` is not that of this working copy.
+    /// [`Error::Takeover`] if the history up to `newest` is not that of this working copy.
     pub fn base_commit(&self, checkout: &Checkout, newest: Oid) -> Result<Oid, Error> {
         let Checkout { repository, subcluster, .. } = checkout;
         let mut commits = revisions(repository, newest)?;
         commits.reverse();
         let commit = |number: usize| {
             commits.get(number.saturating_sub(1)).copied().ok_or_else(|| {
-            Error::Refused(format!("this node has revision {number} of {subcluster}, and the server only {}: run ecconfigd import-svn there first", commits.len()))
-        })
+                TakeoverError::NotImported {
+                    subcluster: subcluster.clone(),
+                    revision: number,
+                    newest: commits.len(),
+                }
+            })
         };
         let mut files = TreeFiles::new();
         for (path, BaseFile { revision: number, pristine }) in &self.files {
-            let version = matching(repository, commit(*number)?, path, pristine.as_ref())?.ok_or_else(|| {
-                Error::Refused(format!("revision {number} of {subcluster} at the server has not the {path:?} that Subversion has checked out here: it is another history; nothing was changed"))
-            })?;
+            let version = matching(repository, commit(*number)?, path, pristine.as_ref())?
+                .ok_or_else(|| TakeoverError::OtherHistory {
+                    subcluster: subcluster.clone(),
+                    revision: *number,
+                    path: path.clone(),
+                })?;
             files.insert(path.clone().into_bytes(), version);
         }
         for (directory, number) in &self.replaced {

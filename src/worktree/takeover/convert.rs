@@ -8,11 +8,12 @@ use git2::{Index, Oid};
 
 use super::{SVN, SvnCheckout};
 use crate::generation::Generation;
+use crate::paths::remove_file;
 use crate::recover::remove_tree::remove_tree;
 use crate::scan::walk;
 use crate::tree_files::{EXECUTABLE, FILE, FileVersion, TreeFiles, index_entry};
 use crate::{
-    Checkout, Error, GLOBAL, WorkingCopy, WorkingCopyLock, WorkingCopyPaths, disk, remove_file,
+    Checkout, Error, GLOBAL, TreeEditor, WorkingCopy, WorkingCopyLock, WorkingCopyPaths, disk,
     store_file,
 };
 
@@ -28,116 +29,118 @@ pub struct ModeDifferences {
     pub kept: Vec<Vec<u8>>,
 }
 
-impl WorkingCopy {
-    /// Records that the files on disk were checked out of these commits, one for each checkout.
-    ///
-    /// # Errors
-    /// [`Error::File`] or [`Error::Git`]. The tree is still Subversion's then.
-    pub fn take_over(
-        &mut self,
-        _lock: &WorkingCopyLock,
-        bases: &[(Oid, &SvnCheckout)],
-    ) -> Result<ModeDifferences, Error> {
-        let mut trees = Vec::new();
-        for (checkout, (base, svn)) in self.checkouts.iter().zip(bases) {
-            let files = checkout.files(Some(*base))?;
-            // What no update could work with is refused before anything is changed.
-            checkout.scan(&self.paths.tree, &files, &Index::new()?)?;
-            trees.push((checkout, files, svn));
-        }
-        let mut modes = ModeDifferences::default();
-        for (checkout, files, svn) in trees {
-            self.normalize(checkout, &files, svn, &mut modes)?;
-        }
-        let aside = self.paths.subversion();
-        remove_tree(&aside)?;
-        fs::create_dir(&aside).map_err(Error::file(&aside))?;
-        let commits: String = bases.iter().map(|(commit, _)| format!("{commit}\n")).collect();
-        fs::write(aside.join(COMMITS), commits).map_err(Error::file(&aside))?;
-        // The root comes last.
-        for (checkout, (base, svn)) in self.checkouts.iter().zip(bases).rev() {
-            self.record(checkout, *base, svn)?;
-        }
-        self.generation = Some(Generation::A);
-        Ok(modes)
+/// Records that the files on disk were checked out of these commits, one for each checkout.
+///
+/// # Errors
+/// [`Error::File`] or [`Error::Git`]. The tree is still Subversion's then.
+pub fn take_over(
+    working_copy: &mut WorkingCopy,
+    _lock: &WorkingCopyLock,
+    bases: &[(Oid, &SvnCheckout)],
+) -> Result<ModeDifferences, Error> {
+    let mut trees = Vec::new();
+    for (checkout, (base, svn)) in working_copy.checkouts.iter().zip(bases) {
+        let files = checkout.files(Some(*base))?;
+        // What no update could work with is refused before anything is changed.
+        checkout.scan(&working_copy.paths.tree, &files, &Index::new()?)?;
+        trees.push((checkout, files, svn));
     }
-
-    /// Removes the differences that Subversion ignores, which would count as local changes and cause
-    /// conflicts. Subversion sees no change, so this is safe while the tree is still its own.
-    fn normalize(
-        &self,
-        checkout: &Checkout,
-        base: &TreeFiles,
-        svn: &SvnCheckout,
-        modes: &mut ModeDifferences,
-    ) -> Result<(), Error> {
-        let (repository, root) = (&checkout.repository, checkout.root_in(&self.paths.tree));
-        for (path, properties) in &svn.properties {
-            let path = path.as_bytes();
-            let Some(current) = store_file(repository, &root, path)?.filter(|it| !it.is_link())
-            else {
-                continue;
-            };
-            let normalized =
-                |id: Oid| repository.find_blob(id).map(|it| properties.normalize(it.content()));
-            let text = normalized(current.id)?;
-            let id = match base.get(path) {
-                Some(base) if base.id == current.id || normalized(base.id)? == text => base.id,
-                _ => repository.blob(&text)?,
-            };
-            let is_program = text.starts_with(b"#!") || text.starts_with(b"\x7fELF");
-            let mode = match properties.is_executable {
-                true => EXECUTABLE,
-                false if is_program && current.mode == EXECUTABLE => {
-                    modes.kept.push(checkout.tree_path(path));
-                    EXECUTABLE
-                }
-                false => FILE,
-            };
-            if (id, mode) != (current.id, current.mode) {
-                self.restore(checkout, path, FileVersion { id, mode })?;
-            }
-            modes.changed.extend((mode != current.mode).then(|| checkout.tree_path(path)));
-        }
-        Ok(())
+    let mut modes = ModeDifferences::default();
+    for (checkout, files, svn) in trees {
+        normalize(working_copy, checkout, &files, svn, &mut modes)?;
     }
+    let aside = working_copy.paths.subversion();
+    remove_tree(&aside)?;
+    fs::create_dir(&aside).map_err(Error::file(&aside))?;
+    let commits: String = bases.iter().map(|(commit, _)| format!("{commit}\n")).collect();
+    fs::write(aside.join(COMMITS), commits).map_err(Error::file(&aside))?;
+    // The root comes last.
+    for (checkout, (base, svn)) in working_copy.checkouts.iter().zip(bases).rev() {
+        record(working_copy, checkout, *base, svn)?;
+    }
+    working_copy.generation = Some(Generation::A);
+    Ok(modes)
+}
 
-    fn record(&self, checkout: &Checkout, base: Oid, svn: &SvnCheckout) -> Result<(), Error> {
-        let (root, link) = (checkout.root_in(&self.paths.tree), &self.paths.staged_file);
-        self.paths.clear_staged_file()?;
-        let mut index = Generation::A.create(
-            checkout.repository.path(),
-            base,
-            &root,
-            link,
-            &checkout.subcluster,
-        )?;
-        let mut files = checkout.files(Some(base))?;
-        files.retain(|path, _| !svn.is_deleted(path));
-        for path in svn.added.iter().map(String::as_bytes) {
-            files.extend(
-                store_file(&checkout.repository, &root, path)?
-                    .map(|version| (path.to_vec(), version)),
-            );
-        }
-        files
-            .into_iter()
-            .try_for_each(|(path, version)| index.add(&index_entry(path, version, 0)))?;
-        index.write()?;
-        let install = || {
-            fs::create_dir_all(&root)?;
-            nix::unistd::syncfs(File::open(&root)?)?;
-            fs::rename(link, root.join(".git"))
+/// Removes the differences that Subversion ignores, which would count as local changes and cause
+/// conflicts. Subversion sees no change, so this is safe while the tree is still its own.
+fn normalize(
+    working_copy: &WorkingCopy,
+    checkout: &Checkout,
+    base: &TreeFiles,
+    svn: &SvnCheckout,
+    modes: &mut ModeDifferences,
+) -> Result<(), Error> {
+    let (repository, root) = (&checkout.repository, checkout.root_in(&working_copy.paths.tree));
+    for (path, properties) in &svn.properties {
+        let path = path.as_bytes();
+        let Some(current) = store_file(repository, &root, path)?.filter(|it| !it.is_link()) else {
+            continue;
         };
-        install().map_err(Error::file(&root))
+        let normalized =
+            |id: Oid| repository.find_blob(id).map(|it| properties.normalize(it.content()));
+        let text = normalized(current.id)?;
+        let id = match base.get(path) {
+            Some(base) if base.id == current.id || normalized(base.id)? == text => base.id,
+            _ => repository.blob(&text)?,
+        };
+        let is_program = text.starts_with(b"#!") || text.starts_with(b"\x7fELF");
+        let mode = match properties.is_executable {
+            true => EXECUTABLE,
+            false if is_program && current.mode == EXECUTABLE => {
+                modes.kept.push(checkout.tree_path(path));
+                EXECUTABLE
+            }
+            false => FILE,
+        };
+        if (id, mode) != (current.id, current.mode) {
+            TreeEditor { working_copy }.restore(checkout, path, FileVersion { id, mode })?;
+        }
+        modes.changed.extend((mode != current.mode).then(|| checkout.tree_path(path)));
     }
+    Ok(())
+}
 
+fn record(
+    working_copy: &WorkingCopy,
+    checkout: &Checkout,
+    base: Oid,
+    svn: &SvnCheckout,
+) -> Result<(), Error> {
+    let (root, link) =
+        (checkout.root_in(&working_copy.paths.tree), &working_copy.paths.staged_file);
+    working_copy.paths.clear_staged_file()?;
+    let mut index = Generation::A.create(
+        checkout.repository.path(),
+        base,
+        &root,
+        link,
+        &checkout.subcluster,
+    )?;
+    let mut files = checkout.files(Some(base))?;
+    files.retain(|path, _| !svn.is_deleted(path));
+    for path in svn.added.iter().map(String::as_bytes) {
+        files.extend(
+            store_file(&checkout.repository, &root, path)?.map(|version| (path.to_vec(), version)),
+        );
+    }
+    files.into_iter().try_for_each(|(path, version)| index.add(&index_entry(path, version, 0)))?;
+    index.write()?;
+    let install = || {
+        fs::create_dir_all(&root)?;
+        nix::unistd::syncfs(File::open(&root)?)?;
+        fs::rename(link, root.join(".git"))
+    };
+    install().map_err(Error::file(&root))
+}
+
+impl WorkingCopyPaths {
     /// The commits that were checked out at the takeover.
     ///
     /// # Errors
     /// [`Error::File`] if there was none.
     pub fn commits_of_subversion(&self) -> Result<Vec<Oid>, Error> {
-        let file = self.paths.subversion().join(COMMITS);
+        let file = self.subversion().join(COMMITS);
         let text = fs::read_to_string(&file).map_err(Error::file(&file))?;
         Ok(text.lines().map(Oid::from_str).collect::<Result<_, _>>()?)
     }
@@ -147,11 +150,9 @@ impl WorkingCopy {
     /// # Errors
     /// [`Error::File`] if the tree cannot be changed.
     pub fn set_subversion_aside(&self, _lock: &WorkingCopyLock) -> Result<(), Error> {
-        move_directories(&self.paths.tree, &self.paths.subversion())
+        move_directories(&self.tree, &self.subversion())
     }
-}
 
-impl WorkingCopyPaths {
     /// Makes the tree Subversion's again, with the files as they are. Can be repeated.
     ///
     /// # Errors

@@ -2,7 +2,7 @@
 //! `entries` the older ones, and `base` finds their files among the revisions of the server.
 
 mod base;
-mod convert;
+pub mod convert;
 mod entries;
 mod keywords;
 mod properties;
@@ -16,10 +16,52 @@ use ecconfigd_momentum::LiveDirectory;
 use percent_encoding::percent_decode_str;
 
 use self::properties::FileProperties;
-use crate::Error;
 
 /// The name of Subversion's own directories.
 pub const SVN: &str = ".svn";
+
+/// Why a Subversion working copy cannot be taken over.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the message describes each variant and its fields")]
+pub enum TakeoverError {
+    #[error("Subversion's working copy {root} cannot be read ({cause})")]
+    Unreadable { root: PathBuf, cause: String },
+    #[error("the working copy has switched paths: {}", printable_list(.paths.iter().map(String::as_bytes)))]
+    Switched { root: PathBuf, url: String, paths: Vec<String> },
+    #[error("files in {root} are in conflict: {}", printable_list(.paths.iter().map(String::as_bytes)))]
+    Conflicts { root: PathBuf, paths: Vec<String> },
+    #[error(
+        "the working copy is a checkout of {url:?}, not of the directory {live} of a subcluster"
+    )]
+    NotLive { url: String, live: String },
+    #[error("this node has revision {revision} of {subcluster}, and the server only {newest}")]
+    NotImported { subcluster: String, revision: usize, newest: usize },
+    #[error(
+        "revision {revision} of {subcluster} at the server has not the {path:?} that Subversion has checked out here: it is another history; nothing was changed"
+    )]
+    OtherHistory { subcluster: String, revision: usize, path: String },
+}
+
+impl TakeoverError {
+    pub(crate) fn hint(&self) -> Option<String> {
+        let hint = match self {
+            Self::Unreadable { .. } => "run svn cleanup there, and try again",
+            Self::Switched { root, url, paths } => {
+                let (root, path) = (root.display(), printable(paths.first()?.as_bytes()));
+                &format!(
+                    "to switch the first one back, run `svn switch '{url}/{path}' '{root}/{path}'`"
+                )
+            }
+            Self::Conflicts { .. } => "resolve that with Subversion first",
+            Self::NotLive { .. } => {
+                "if the server imported another live directory, add `--live-dir DIR`"
+            }
+            Self::NotImported { .. } => "run ecconfigd import-svn there first",
+            Self::OtherHistory { .. } => return None,
+        };
+        Some(hint.to_owned())
+    }
+}
 
 /// What Subversion has checked out of one repository.
 #[derive(Debug, Default)]
@@ -63,32 +105,29 @@ impl SvnCheckout {
     /// `None` if the directory is no working copy of Subversion.
     ///
     /// # Errors
-    /// [`Error::Refused`] if it cannot be read, or has conflicts or switched paths.
-    pub fn read(root: &Path) -> Result<Option<Self>, Error> {
+    /// If it cannot be read, or has conflicts or switched paths.
+    pub fn read(root: &Path) -> Result<Option<Self>, TakeoverError> {
         if !root.join(SVN).exists() {
             return Ok(None);
         }
         let database = root.join(SVN).join("wc.db");
         let read =
             if database.exists() { wc_db::read(&root.join(SVN)) } else { entries::read(root) };
-        let checkout = read.map_err(|why| Error::Refused(format!("Subversion's working copy {} cannot be read ({why}): run svn cleanup there, and try again", root.display())))?;
-        if let Some(path) = checkout.switched.first() {
-            return Err(Error::Refused(format!(
-                "the working copy has switched paths: {}\nhint: to switch the first one back, run `svn switch '{}/{path}' '{}/{path}'`",
-                printable_list(checkout.switched.iter().map(String::as_bytes)),
-                checkout.url,
-                root.display(),
-                path = printable(path.as_bytes()),
-            )));
+        let checkout = read.map_err(|why| TakeoverError::Unreadable {
+            root: root.to_owned(),
+            cause: why.to_string(),
+        })?;
+        if !checkout.switched.is_empty() {
+            return Err(TakeoverError::Switched {
+                root: root.to_owned(),
+                url: checkout.url,
+                paths: checkout.switched,
+            });
         }
         if checkout.conflicts.is_empty() {
             return Ok(Some(checkout));
         }
-        let paths = printable_list(checkout.conflicts.iter().map(String::as_bytes));
-        Err(Error::Refused(format!(
-            "files in {} are in conflict: {paths}; resolve that with Subversion first",
-            root.display()
-        )))
+        Err(TakeoverError::Conflicts { root: root.to_owned(), paths: checkout.conflicts })
     }
 
     /// Whether the next commit would have deleted a file of the checked-out revision.
@@ -101,18 +140,15 @@ impl SvnCheckout {
     /// The server, which a URL of a file has not, and the subcluster.
     ///
     /// # Errors
-    /// [`Error::Refused`] if this is no checkout of a live configuration.
-    pub fn origin(&self, live: &LiveDirectory) -> Result<(Option<&str>, String), Error> {
+    /// If this is no checkout of a live configuration.
+    pub fn origin(&self, live: &LiveDirectory) -> Result<(Option<&str>, String), TakeoverError> {
         let authority = self.url.split('/').nth(2).and_then(|it| it.rsplit('@').next());
         let path = url_path(&self.url);
         let mut names = path.rsplit('/');
         let is_live = live.as_str().rsplit_terminator('/').all(|name| names.next() == Some(name));
         match names.next().filter(|name| is_live && !name.is_empty()) {
             Some(name) => Ok((authority.filter(|it| !it.is_empty()), name.to_owned())),
-            None => Err(Error::Refused(format!(
-                "the working copy is a checkout of {:?}, not of the directory {live} of a subcluster\nhint: if the server imported another live directory, add `--live-dir DIR`",
-                self.url
-            ))),
+            None => Err(TakeoverError::NotLive { url: self.url.clone(), live: live.to_string() }),
         }
     }
 }

@@ -1,8 +1,5 @@
 //! `eccfg nodes` shows the local changes of a node.
 
-use std::fs::File;
-use std::time::{Duration, SystemTime};
-
 use crate::fixture::{Server, text};
 use crate::machine::Machine;
 
@@ -16,10 +13,7 @@ fn what_was_edited_on_a_node_is_shown_until_it_is_committed_or_undone() {
     assert!(!machine.ok("nodes default").contains("edited"));
     machine.write("a.conf", "b\n");
     machine.write("new.conf", "new\n");
-    // As if five minutes had passed.
-    let last_look = machine.root.join("opt/msys/ecelerity/etc/.eccfg/conf/edited");
-    let last_look = File::options().write(true).open(last_look).unwrap();
-    last_look.set_modified(SystemTime::now() - Duration::from_secs(300)).unwrap();
+    age_last_scan(&machine);
     machine.ok("pull");
     let told = machine.ok("nodes default");
     assert!(told.ends_with("  edited there: a.conf\n"), "{told}");
@@ -28,9 +22,20 @@ fn what_was_edited_on_a_node_is_shown_until_it_is_committed_or_undone() {
     assert!(!machine.ok("nodes default").contains("edited"));
 }
 
+/// As if five minutes had passed since the node looked for local changes.
+fn age_last_scan(machine: &Machine) {
+    let file = machine.etc(".eccfg/conf/state.json");
+    let Ok(text) = std::fs::read(&file) else { return };
+    let mut record: serde_json::Value = serde_json::from_slice(&text).unwrap();
+    if let Some(time) = record["clean_scan"][1].as_i64() {
+        record["clean_scan"][1] = (time - 300).into();
+    }
+    std::fs::write(file, record.to_string()).unwrap();
+}
+
 /// Has the node look for local changes now, and tells whether it had to compare all files.
 fn look(machine: &Machine) -> bool {
-    let _ = std::fs::remove_file(machine.etc(".eccfg/conf/edited"));
+    age_last_scan(machine);
     text(&machine.run("--debug pull")).contains("all files are compared")
 }
 

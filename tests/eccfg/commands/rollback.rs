@@ -49,7 +49,7 @@ fn it_is_shown_what_is_undone_and_nobody_who_is_not_asked_undoes_it() {
         "{printed}"
     );
     assert_eq!(shown[4..6], ["    A    default/common.conf", "    D    default/new.conf"]);
-    assert!(shown[6].contains("there is no terminal to ask on: with --yes"), "{printed}");
+    assert!(printed.contains("there is no terminal to ask on\nhint: with --yes"), "{printed}");
     let (code, shown) = machine.answers("rollback 1", &[(QUESTION, "n")]);
     assert!(code == Some(1) && shown.contains("nothing was changed"), "{shown}");
     assert_eq!(server.revision("default"), 3);

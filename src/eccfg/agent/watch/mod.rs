@@ -14,6 +14,7 @@ use std::{io, thread};
 use ecconfigd_base::{files, print};
 use ecconfigd_client as client;
 use ecconfigd_client::{HeadsAnswer, Remote, SubclusterHead};
+use ecconfigd_worktree as worktree;
 use ecconfigd_worktree::MergeStrategy;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::signal::unix::{SignalKind, signal};
@@ -52,7 +53,7 @@ pub fn run(session: &Session) -> Result<(), Error> {
     let mut retry_delays = RetryDelays::default();
     loop {
         let error = match watch.follow_server(&mut retry_delays) {
-            Err(Error::Older(_)) => watch.pull(),
+            Err(Error::Older { .. }) => watch.pull(),
             Err(error) => Err(error),
             Ok(never) => match never {},
         };
@@ -90,7 +91,7 @@ fn is_transient(error: &Error) -> bool {
     !matches!(
         error,
         Error::File { .. }
-            | Error::Git(_)
+            | Error::Worktree(worktree::Error::File { .. } | worktree::Error::Git(_))
             | Error::Remote(Authentication(_) | Local(_) | UnknownNode(_))
     )
 }
@@ -185,23 +186,26 @@ impl Watch<'_> {
             Ok(result) => Ok(result == UpdateResult::Postponed),
             // A person has to decide, or the mail server has to recover. Both may happen at any
             // time.
-            Err(error @ (Error::Refused(_) | Error::Reload(_))) => {
-                self.session.output.error(&error);
+            Err(error @ (Error::Refused { .. } | Error::Worktree(_) | Error::Reload(_)))
+                if is_transient(&error) =>
+            {
+                self.session.output.error(error.with_hints());
                 Ok(true)
             }
             // Nothing is due until there is a newer revision.
-            Err(error @ (Error::Check(_) | Error::Unconfirmed(_))) => {
-                self.session.output.error(&error);
+            Err(error @ Error::Rejected { is_repeat, .. }) => {
+                if !is_repeat {
+                    self.session.output.error(error.with_hints());
+                }
                 Ok(false)
             }
-            Err(Error::RefusedBefore(_)) => Ok(false),
             Err(error) => Err(error),
         }
     }
 
     /// Prints an error when it begins, and not again with every attempt.
     fn print_error_once(&mut self, error: &Error) {
-        let error = error.to_string();
+        let error = error.with_hints();
         if self.current_error.as_ref() != Some(&error) {
             self.session.output.error(&error);
             self.current_error = Some(error);
@@ -221,7 +225,7 @@ pub struct Shutdown(Arc<Mutex<()>>);
 impl Shutdown {
     /// Starts to wait for the signals.
     pub fn listen() -> Result<Self, Error> {
-        let failed = |error| Error::Refused(format!("cannot listen for signals: {error}"));
+        let failed = |error| Error::refused(format!("cannot listen for signals: {error}"), []);
         let busy = Arc::new(Mutex::new(()));
         let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build();
         let runtime = runtime.map_err(failed)?;

@@ -47,9 +47,9 @@ pub fn normalise(arguments: Vec<OsString>) -> Result<CommandWords, Error> {
     arguments.try_for_each(|argument| reader.read(argument))?;
     let last = reader.words.arguments.last();
     if reader.command.get_name() == "status" && last.is_some_and(|argument| argument == "-u") {
-        return Err(Error::Usage(
-            "-u is --username here: eccfg pull --dry-run lists what is new at the server"
-                .to_owned(),
+        return Err(Error::usage(
+            "-u is --username here",
+            ["eccfg pull --dry-run lists what is new at the server"],
         ));
     }
     Ok(reader.words)
@@ -93,7 +93,7 @@ impl ArgumentReader<'_> {
             (NextArgument::Any, [b'-', b'r' | b'c', digits @ ..])
                 if self.command.get_name() == "revert" && digits.iter().all(u8::is_ascii_digit) =>
             {
-                return Err(Error::Usage(REVERT_REVISION.to_owned()));
+                return Err(Error::usage(REVERT_REVISION, []));
             }
             (NextArgument::Any, [b'-', letters @ ..]) => self.letters(letters),
             (NextArgument::Any, word) => self.command_word(word)?,
@@ -197,7 +197,7 @@ impl ArgumentReader<'_> {
         let before_files = before_files.and_then(|word| other_words::meaning(&word, self.command));
         match before_files.or_else(|| other_words::meaning(word, self.command)) {
             None => Ok(None),
-            Some(Meaning::Advice(advice)) => Err(Error::Usage(format!("{word}: {advice}"))),
+            Some(Meaning::Advice(advice)) => Err(Error::usage(format!("{word}: {advice}"), [])),
             Some(Meaning::Command(command)) => {
                 self.words.remarks.push(format!("{word}: {command} here"));
                 self.command = command

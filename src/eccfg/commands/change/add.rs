@@ -20,7 +20,7 @@ pub fn run(session: &Session, options: &AddOptions) -> Result<(), Error> {
     changes.extend(working_copy.ignored_files()?.into_iter().filter(is_named));
     changes.retain(|it| matches!(it.status, FileStatus::Unknown | FileStatus::Ignored));
     for change in &changes {
-        working_copy.add(&lock, change)?;
+        working_copy.editor(&lock).add(change)?;
         let path = working_copy.path_of(change);
         session.output.info(format_args!("A    {}", printable(&path)));
     }

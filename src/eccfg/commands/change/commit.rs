@@ -57,22 +57,20 @@ pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
     let mut proposals = Vec::new();
     for changes in parts {
         match commit_checkout(session, options, &lock, &working_copy, &changes, &message) {
-            Err(Error::Proposed(sentence)) => {
-                proposals.push(sentence + &options.going_live.as_typed())
-            }
+            Err(Error::Proposed { proposals: new, .. }) => proposals.extend(new),
             committed => committed?,
         }
     }
     match proposals.is_empty() {
         true => tell_how_to_reload(session, &working_copy),
-        false => Err(Error::Proposed(proposals.join("\neccfg: "))),
+        false => Err(Error::Proposed { proposals, options: options.going_live.as_typed() }),
     }
 }
 
 /// Shows the mistakes in the changes.
 ///
 /// # Errors
-/// [`Error::Invalid`] if the mail server could not read them, unless the person wants that.
+/// [`Error::InvalidCommit`] if the mail server could not read them, unless the person wants that.
 fn judge_changes(
     session: &Session,
     options: &CommitOptions,
@@ -84,21 +82,16 @@ fn judge_changes(
     tell_mistakes(session, &comparison, &report);
     match report.has_errors() && options.going_live.force_invalid.is_none() {
         false => Ok(()),
-        true => Err(Error::Invalid(
-            "nothing was committed, because the mail server cannot read this: correct the files and repeat the \
-             command; if it must go live all the same, add --force-invalid REASON"
-                .to_owned(),
-        )),
+        true => Err(Error::InvalidCommit),
     }
 }
 
 fn refuse_update(heads: &[Option<Oid>], working_copy: &WorkingCopy) -> Result<(), Error> {
     match working_copy.heads()? == heads {
         true => Ok(()),
-        false => Err(Error::Refused(
-            "nothing was committed, because an update came while the reason was written: look at eccfg \
-             status, and repeat the command with --message"
-                .to_owned(),
+        false => Err(Error::refused(
+            "nothing was committed, because an update came while the reason was written",
+            ["look at eccfg status, and repeat the command with --message"],
         )),
     }
 }
@@ -141,7 +134,7 @@ fn check_all_parts(
         let paths: Vec<String> =
             edits.keys().map(|path| String::from_utf8_lossy(path).into()).collect();
         if let Some(reason) = rules.refuse_writer(session.author(), &paths) {
-            return Err(Error::Refused(format!("nothing was committed, because {reason}")));
+            return Err(Error::refused(format!("nothing was committed, because {reason}"), []));
         }
         needs_approval |= paths.iter().any(|path| rules.approvals_for(path) > 0);
     }
@@ -195,12 +188,12 @@ fn commit_checkout(
     })?;
     let Some(pushed) = pushed else {
         session.output.info("Nothing to commit: the server has these changes already");
-        return Ok(working_copy.record_commit(lock, checkout, &edits, None)?);
+        return Ok(working_copy.editor(lock).record_commit(checkout, &edits, None)?);
     };
     // If others have committed as well, the new commit holds files that this node does not have
     // until the next pull. It cannot be recorded as the one that is checked out.
     let head = (pushed.before == base && !pushed.is_rebased).then_some(pushed.commit);
-    working_copy.record_commit(lock, checkout, &edits, head)?;
+    working_copy.editor(lock).record_commit(checkout, &edits, head)?;
     if let Some(revision) = pushed.revision {
         print_revision(session.output, checkout, revision);
     }
@@ -249,11 +242,15 @@ fn apply_edits(
     };
     let overlapping: Vec<Vec<u8>> = edits.iter().filter_map(overlapping_path).collect();
     if !overlapping.is_empty() {
-        return Err(Error::Refused(format!(
-            "nothing was committed, for the server has newer changes to the same files: {}; eccfg pull \
-             brings them here, or eccfg pull --now --retry if they are not for this node yet",
-            printable_list(overlapping.iter().map(Vec::as_slice))
-        )));
+        return Err(Error::refused(
+            format!(
+                "nothing was committed, for the server has newer changes to the same files: {}",
+                printable_list(overlapping.iter().map(Vec::as_slice))
+            ),
+            [
+                "eccfg pull brings them here, or eccfg pull --now --retry if they are not for this node yet",
+            ],
+        ));
     }
     Ok(with_edits(newest, edits))
 }
@@ -304,7 +301,7 @@ pub fn changes_to_commit(
     }
     match questions.undecided.is_empty() {
         true => Ok(accepted),
-        false => Err(undecided(&questions.undecided)),
+        false => Err(Error::Undecided(questions.undecided)),
     }
 }
 
@@ -344,14 +341,4 @@ impl Questions<'_> {
             false
         })
     }
-}
-
-fn undecided(paths: &[Vec<u8>]) -> Error {
-    const LISTED: usize = 10;
-    Error::Undecided(format!(
-        "nothing was committed, because these files are new or missing, and there is no terminal to ask \
-         whether they belong to the change: {}; to send all changes, add --add-all and --delete-all; to \
-         send some, name them: eccfg commit FILE...",
-        printable_beginning(paths, LISTED)
-    ))
 }

@@ -32,19 +32,25 @@ pub fn run(
     let (checkout, from) = working_copy.locate(&source);
     let (other_checkout, to) = working_copy.locate(&destination);
     if checkout.prefix != other_checkout.prefix || from.is_empty() || to.is_empty() || from == to {
-        return Err(Error::Usage(format!(
-            "{} and {} must be two directories of the same repository",
-            printable(&source),
-            printable(&destination)
-        )));
+        return Err(Error::usage(
+            format!(
+                "{} and {} must be two directories of the same repository",
+                printable(&source),
+                printable(&destination)
+            ),
+            [],
+        ));
     }
     for (inner, outer) in [(from, to), (to, from)] {
         if is_within(inner, outer) {
-            return Err(Error::Usage(format!(
-                "{} lies in {}: neither can become like the other",
-                printable(inner),
-                printable(outer)
-            )));
+            return Err(Error::usage(
+                format!(
+                    "{} lies in {}: neither can become like the other",
+                    printable(inner),
+                    printable(outer)
+                ),
+                [],
+            ));
         }
     }
     let action = if extra == ExtraFiles::Delete { "Clone" } else { "Overlay" };
@@ -97,20 +103,19 @@ fn copy_directory(
     };
     let copies: TreeFiles = files.iter().filter_map(copy).collect();
     if copies.is_empty() {
-        return Err(Error::Refused(format!(
-            "the newest revision has no directory {}",
-            printable(from)
-        )));
+        return Err(Error::refused(
+            format!("the newest revision has no directory {}", printable(from)),
+            [],
+        ));
     }
     let mut result = files.clone();
     result.retain(|path, _| extra == ExtraFiles::Keep || !path.starts_with(&to_prefix));
     for (path, version) in copies {
         if let Some(other) = blocking_file(&result, &path) {
-            return Err(Error::Refused(format!(
-                "{} cannot be made, for {} is there",
-                printable(&path),
-                printable(other)
-            )));
+            return Err(Error::refused(
+                format!("{} cannot be made, for {} is there", printable(&path), printable(other)),
+                [],
+            ));
         }
         result.insert(path, version);
     }

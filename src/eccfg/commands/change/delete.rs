@@ -18,7 +18,7 @@ pub fn run(session: &Session, files: &[PathBuf]) -> Result<(), Error> {
         paths.extend(files_to_delete(&working_copy, &path)?);
     }
     let paths: Vec<Vec<u8>> = paths.into_iter().collect();
-    working_copy.delete(&lock, &paths)?;
+    working_copy.editor(&lock).delete(&paths)?;
     for path in paths {
         session.output.info(format_args!("D    {}", printable(&path)));
     }
@@ -28,7 +28,7 @@ pub fn run(session: &Session, files: &[PathBuf]) -> Result<(), Error> {
 /// The tracked files at or below a path. Fails if a file there holds something that no revision
 /// has.
 fn files_to_delete(working_copy: &WorkingCopy, path: &[u8]) -> Result<Vec<Vec<u8>>, Error> {
-    let refuse = |why: &str| Err(Error::Refused(format!("{} {why}", printable(path))));
+    let refuse = |why: &str| Err(Error::refused(format!("{} {why}", printable(path)), []));
     if path.is_empty() {
         return refuse("the whole working copy cannot be deleted");
     }

@@ -35,7 +35,7 @@ impl Transfer {
             to = if to.is_empty() { name.to_vec() } else { [&to[..], b"/", name].concat() };
         }
         let refuse =
-            |path: &[u8], why: &str| Err(Error::Refused(format!("{} {why}", printable(path))));
+            |path: &[u8], why: &str| Err(Error::refused(format!("{} {why}", printable(path)), []));
         if !working_copy.exists(&from) {
             return refuse(&from, "is not there: eccfg restore brings deleted files back");
         }
@@ -76,7 +76,7 @@ pub fn mv(session: &Session, source: &Path, destination: &Path) -> Result<(), Er
     let parent = target.parent().unwrap_or(&target);
     fs::create_dir_all(parent).map_err(Error::file(parent))?;
     fs::rename(on_disk(&from), &target).map_err(Error::file(&target))?;
-    working_copy.delete(&lock, &tracked)?;
+    working_copy.editor(&lock).delete(&tracked)?;
     for path in &tracked {
         session.output.info(format_args!("D    {}", printable(path)));
     }
@@ -87,7 +87,7 @@ pub fn mv(session: &Session, source: &Path, destination: &Path) -> Result<(), Er
         let path = working_copy.path_of(&change);
         let is_new = matches!(change.status, FileStatus::Unknown | FileStatus::Ignored);
         if is_new && moved.contains(&path) {
-            working_copy.add(&lock, &change)?;
+            working_copy.editor(&lock).add(&change)?;
             session.output.info(format_args!("A    {}", printable(&path)));
         }
     }
@@ -98,14 +98,14 @@ pub fn cp(session: &Session, source: &Path, destination: &Path) -> Result<(), Er
     let (lock, working_copy) = session.lock_working_copy()?;
     let Transfer { from, to, tracked } = Transfer::check(&working_copy, source, destination)?;
     if tracked.is_empty() {
-        return Err(Error::Refused(format!(
-            "{} is not under version control: copy it with cp",
-            printable(&from)
-        )));
+        return Err(Error::refused(
+            format!("{} is not under version control", printable(&from)),
+            ["copy it with cp"],
+        ));
     }
     for file in tracked {
         let copy = [&to[..], &file[from.len()..]].concat();
-        if working_copy.copy(&lock, &file, &copy)? {
+        if working_copy.editor(&lock).copy(&file, &copy)? {
             session.output.info(format_args!("A    {}", printable(&copy)));
         }
     }

@@ -1,6 +1,7 @@
 //! `eccfg put`: puts a file, or the running configuration of the mail server, into the repository.
 
 use std::path::Path;
+use std::process::Output;
 
 use ecconfigd_base::print::printable;
 use ecconfigd_client::{PasswordSource, Remote, SaveResult};
@@ -12,7 +13,7 @@ use ecconfigd_worktree::{
 use crate::Error;
 use crate::agent::drift::compare_running;
 use crate::agent::report::configured_name;
-use crate::agent::shell::{command_output, console_command};
+use crate::agent::shell::{ShellCommand, console_command, has_succeeded};
 use crate::cli::args::PutOptions;
 use crate::cli::paths::resolve;
 use crate::commit::{NewCommit, RUNNING, commit_and_push, print_result};
@@ -29,10 +30,10 @@ const VARIABLE: &str = "ECCFG_RUNNING";
 pub fn run(session: &Session, options: &PutOptions, content: &[u8]) -> Result<(), Error> {
     match &options.destination {
         None if options.source == Path::new("running") => put_running(session, options),
-        None => Err(Error::Usage(format!(
-            "where is {} to be put? eccfg put SOURCE DESTINATION, or eccfg put running",
-            options.source.display()
-        ))),
+        None => Err(Error::usage(
+            format!("where is {} to be put?", options.source.display()),
+            ["eccfg put SOURCE DESTINATION, or eccfg put running"],
+        )),
         Some(destination) => put_file(session, options, destination, content),
     }
 }
@@ -47,10 +48,10 @@ fn put_file(
     let tree_path = resolve(&working_copy, destination)?;
     let (checkout, path) = working_copy.locate(&tree_path);
     if path.is_empty() {
-        return Err(Error::Usage(format!(
-            "{} is a directory: name the file that is to be there",
-            destination.display()
-        )));
+        return Err(Error::usage(
+            format!("{} is a directory", destination.display()),
+            ["name the file that is to be there"],
+        ));
     }
     let mut remote = session.connect(&working_copy, checkout, LoginAs::Caller)?;
     let default = format!("Put {}", printable(&tree_path));
@@ -67,8 +68,11 @@ fn put_running(session: &Session, options: &PutOptions) -> Result<(), Error> {
         (None, Some(command)) => command,
         (None, None) => console_command(session, REQUEST)?,
     };
-    let content = command_output(session, &command)
-        .map_err(|why| Error::Refused(format!("the running configuration was not saved: {why}")))?;
+    let has_printed = |output: &Output| has_succeeded(output) && !output.stdout.is_empty();
+    let output = ShellCommand::new(session, "running configuration", &command).run(has_printed);
+    let not_saved =
+        |why| Error::refused(format!("the running configuration was not saved: {why}"), []);
+    let content = output.map_err(not_saved)?.stdout;
     let login = if session.is_unattended() { LoginAs::Service } else { LoginAs::Caller };
     // A node with a key may write to the directory of the name with which it is registered.
     let name = match session.credentials(login)? {
@@ -119,11 +123,10 @@ fn put(
             parent_directories(path).for_each(|node| _ = files.remove(node));
         }
         if let Some(other) = blocking_file(&files, path) {
-            return Err(Error::Refused(format!(
-                "{} cannot be made, for {} is there",
-                printable(path),
-                printable(other)
-            )));
+            return Err(Error::refused(
+                format!("{} cannot be made, for {} is there", printable(path), printable(other)),
+                [],
+            ));
         }
         let current_mode = files.get(path).map(|version| version.mode);
         let mode = current_mode.filter(|&mode| mode != LINK).unwrap_or(FILE);

@@ -27,9 +27,9 @@ pub fn run(session: &Session, options: &ResolveOptions) -> Result<(), Error> {
     }
     for change in changes {
         match side(options) {
-            _ if options.revert => working_copy.revert(&lock, &change)?,
-            Some(side) => working_copy.settle(&lock, &change, side)?,
-            None => working_copy.resolve(&lock, &change)?,
+            _ if options.revert => working_copy.editor(&lock).revert(&change)?,
+            Some(side) => working_copy.editor(&lock).settle(&change, side)?,
+            None => working_copy.editor(&lock).resolve(&change)?,
         }
         let path = working_copy.path_of(&change);
         session.output.info(format_args!("Resolved conflict of {}", printable(&path)));
@@ -44,11 +44,14 @@ fn refuse_markers(working_copy: &WorkingCopy, change: &LocalChange) -> Result<()
         return Ok(());
     }
     let path = working_copy.path_of(change);
-    Err(Error::Refused(format!(
-        "{0} still has the markers of the conflict: edit it until it is right and resolve it again, or take \
-         one side of what overlaps with eccfg resolve --mine {0} or --theirs {0}",
-        printable(&path)
-    )))
+    Err(Error::refused(
+        format!("{0} still has the markers of the conflict", printable(&path)),
+        [&format!(
+            "edit it until it is right and resolve it again, or take one side of what overlaps with eccfg \
+             resolve --mine {0} or --theirs {0}",
+            printable(&path)
+        )],
+    ))
 }
 
 /// The side that the command line names.

@@ -15,7 +15,7 @@ pub fn run(session: &Session, options: &RestoreOptions) -> Result<(), Error> {
     let mut files = options.files.clone();
     let revision = options.revision.clone().or_else(|| take_revisions(&working_copy, &mut files));
     if files.is_empty() {
-        return Err(Error::Usage("name the files: eccfg restore REVISION FILE".to_owned()));
+        return Err(Error::usage("name the files", ["eccfg restore REVISION FILE"]));
     }
     for file in &files {
         let path = resolve_to_change(&working_copy, file)?;
@@ -46,7 +46,7 @@ fn revert_changes(
         }
     });
     for change in &changes {
-        working_copy.revert(lock, change)?;
+        working_copy.editor(lock).revert(change)?;
         session.output.info(format_args!("Reverted {}", printable(&working_copy.path_of(change))));
     }
     Ok(!changes.is_empty())
@@ -64,10 +64,13 @@ fn restore_version(
     let checkout = &working_copy.checkouts[number];
     let history = History::of(working_copy, checkout)?;
     let last = history.last_with(path, history.newest())?.ok_or_else(|| {
-        Error::Refused(format!(
-            "there is no {}, and no revision that this node knows has had it",
-            printable(tree_path)
-        ))
+        Error::refused(
+            format!(
+                "there is no {}, and no revision that this node knows has had it",
+                printable(tree_path)
+            ),
+            [],
+        )
     })?;
     let last_number = last.number;
     let revision = match revision {
@@ -83,16 +86,19 @@ fn restore_version(
             Some(earlier) => ("the last one before it", earlier.number),
             None => ("the last revision", last_number),
         };
-        return Err(Error::Refused(format!(
-            "there is no {0} in revision {found}; {which} that has it is {number}: eccfg restore -r {number} {0}",
-            printable(tree_path)
-        )));
+        return Err(Error::refused(
+            format!(
+                "there is no {0} in revision {found}; {which} that has it is {number}",
+                printable(tree_path)
+            ),
+            [&format!("eccfg restore -r {number} {0}", printable(tree_path))],
+        ));
     }
     refuse_unsaved_changes(working_copy, &history, tree_path)?;
     let current = working_copy.current_files(number)?;
     files.retain(|file, version| current.get(file) != Some(version));
     for (file, version) in &files {
-        working_copy.put_version(lock, number, file, *version)?;
+        working_copy.editor(lock).put_version(number, file, *version)?;
         let status =
             if current.contains_key(file) { FileStatus::Modified } else { FileStatus::Added };
         let path = checkout.tree_path(file);
@@ -125,10 +131,10 @@ fn refuse_unsaved_changes(
                 None => false,
             };
         if is_lost {
-            return Err(Error::Refused(format!(
-                "{} has changes that no revision has: commit or revert them first",
-                printable(&changed)
-            )));
+            return Err(Error::refused(
+                format!("{} has changes that no revision has", printable(&changed)),
+                ["commit or revert them first"],
+            ));
         }
     }
     Ok(())

@@ -23,7 +23,7 @@ pub fn run(session: &Session, files: &[PathBuf]) -> Result<(), Error> {
         session.output.info("Nothing to revert");
     }
     for change in changes {
-        working_copy.revert(&lock, &change)?;
+        working_copy.editor(&lock).revert(&change)?;
         let path = working_copy.path_of(&change);
         session.output.info(format_args!("Reverted {}", printable(&path)));
     }
@@ -34,9 +34,9 @@ pub fn run(session: &Session, files: &[PathBuf]) -> Result<(), Error> {
 fn with_advice(error: Error, files: &[PathBuf]) -> Error {
     let mut names = files.iter().filter_map(|file| file.to_str());
     match (error, names.find(|name| is_revision(name))) {
-        (Error::Refused(text), Some(revision)) => Error::Refused(format!(
-            "{text}; to undo that revision: eccfg revert-revision {revision}"
-        )),
+        (Error::NoSuchPath { path, .. }, revision) => {
+            Error::NoSuchPath { path, revision: revision.map(str::to_owned) }
+        }
         (error, _) => error,
     }
 }
@@ -49,11 +49,13 @@ fn refuse_untracked(working_copy: &WorkingCopy, files: &[PathBuf]) -> Result<(),
     for file in files {
         let path = resolve(working_copy, file)?;
         if untracked.iter().any(|change| working_copy.path_of(change) == path) {
-            return Err(Error::Refused(format!(
-                "nothing was reverted, because {} was never committed, so there is no earlier version; to \
-                 delete it, use rm",
-                printable(&path)
-            )));
+            return Err(Error::refused(
+                format!(
+                    "nothing was reverted, because {} was never committed, so there is no earlier version",
+                    printable(&path)
+                ),
+                ["to delete it, use rm"],
+            ));
         }
     }
     Ok(())

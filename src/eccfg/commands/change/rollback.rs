@@ -103,10 +103,9 @@ fn refuse_local_overlaps(
         return Ok(());
     }
     changes::print_conflicts(session.output, &plan.conflicts);
-    Err(Error::Refused(
-        "nothing was committed, because local changes are in the way: commit them, or undo them with \
-         eccfg revert FILE"
-            .to_owned(),
+    Err(Error::refused(
+        "nothing was committed, because local changes are in the way",
+        ["commit them, or undo them with eccfg revert FILE"],
     ))
 }
 
@@ -148,10 +147,9 @@ fn confirm(
         }
     }
     if is_agreed && !unknown_here.is_empty() {
-        return Err(Error::Refused(
-            "nothing was committed, because this would undo revisions that this node does not have yet: \
-             eccfg pull --now brings them here, or leave out --yes to be asked"
-                .to_owned(),
+        return Err(Error::refused(
+            "nothing was committed, because this would undo revisions that this node does not have yet",
+            ["eccfg pull --now brings them here, or leave out --yes to be asked"],
         ));
     }
     require_consent(session, is_agreed, "Undo this?")
@@ -160,11 +158,13 @@ fn confirm(
 /// Somebody else may have committed while the question was open.
 fn overtaken(error: Error, checkout: &Checkout) -> Error {
     match error {
-        Error::Remote(client::Error::Stale { .. }) => Error::Refused(format!(
-            "nothing was committed, because somebody has just committed to {}: repeat the command to see \
-             what it would undo now",
-            checkout.subcluster
-        )),
+        Error::Remote(client::Error::Stale { .. }) => Error::refused(
+            format!(
+                "nothing was committed, because somebody has just committed to {}",
+                checkout.subcluster
+            ),
+            ["repeat the command to see what it would undo now"],
+        ),
         error => error,
     }
 }
@@ -172,10 +172,9 @@ fn overtaken(error: Error, checkout: &Checkout) -> Error {
 /// Lists the files in which that is so, and returns the error that says what to do.
 pub fn refuse_conflicts(session: &Session, conflicts: &[MergeConflict]) -> Error {
     print_conflicts(session, conflicts);
-    Error::Refused(
-        "nothing was changed, because later revisions have changed the same lines: with eccfg \
-         revert-revision --manual you decide in the files"
-            .to_owned(),
+    Error::refused(
+        "nothing was changed, because later revisions have changed the same lines",
+        ["with eccfg revert-revision --manual you decide in the files"],
     )
 }
 
@@ -199,18 +198,19 @@ pub fn reverse_on_disk(
     commit: Oid,
 ) -> Result<(), Error> {
     if !working_copy.is_at(newest)? {
-        return Err(Error::Refused(
-            "nothing was changed, because this node does not have the newest revision: eccfg pull \
-             brings it here"
-                .to_owned(),
+        return Err(Error::refused(
+            "nothing was changed, because this node does not have the newest revision",
+            ["eccfg pull brings it here"],
         ));
     }
-    let updated = working_copy.reverse(lock, number, commit)?;
+    let updated = working_copy.updater(lock).reverse(number, commit)?;
     changes::print_files(session.output, &updated);
     print_conflicts(session, &updated.conflicts);
-    Err(Error::Refused(
-        "nothing was committed: edit the files with C until they are right, then run eccfg resolve and \
-         eccfg commit; the mail server was not told to reload"
-            .to_owned(),
+    Err(Error::refused(
+        "nothing was committed",
+        [
+            "edit the files with C until they are right, then run eccfg resolve and eccfg commit; the mail \
+             server was not told to reload",
+        ],
     ))
 }

@@ -23,7 +23,7 @@ pub fn run(session: &Session, options: &BlameOptions) -> Result<(), Error> {
     let mut files = options.files.clone();
     let revision = options.revision.clone().or_else(|| take_revisions(&working_copy, &mut files));
     let [file] = &files[..] else {
-        return Err(Error::Usage("name one file: eccfg blame FILE".to_owned()));
+        return Err(Error::usage("name one file", ["eccfg blame FILE"]));
     };
     let tree_path = resolve(&working_copy, file)?;
     let (number, path) = working_copy.locate_index(&tree_path);
@@ -38,11 +38,13 @@ pub fn run(session: &Session, options: &BlameOptions) -> Result<(), Error> {
     let tree = checkout.repository.find_commit(newest)?.tree()?;
     let blob = tree.get_path(file).and_then(|entry| checkout.repository.find_blob(entry.id()));
     let blob = blob.map_err(|_| {
-        Error::Refused(format!(
-            "there is no file {} under version control in this revision: eccfg log {0} shows \
-             when it was there",
-            printable(&tree_path)
-        ))
+        Error::refused(
+            format!(
+                "there is no file {} under version control in this revision",
+                printable(&tree_path)
+            ),
+            [&format!("eccfg log {} shows when it was there", printable(&tree_path))],
+        )
     })?;
     let mut lines = blamed_lines(checkout, &history, file, newest)?;
     let text: Vec<&[u8]> = blob.content().split_inclusive(|&byte| byte == b'\n').collect();
@@ -121,9 +123,9 @@ fn line_range(text: Option<&str>, count: usize) -> Result<(usize, usize), Error>
     let (first, last) = text.split_once(',').unwrap_or((text, text));
     match (first.parse(), last.parse()) {
         (Ok(first @ 1..), Ok(last)) if first <= last && first > count => {
-            Err(Error::Refused(format!("there is no line {first}: the last one is {count}")))
+            Err(Error::refused(format!("there is no line {first}: the last one is {count}"), []))
         }
         (Ok(first @ 1..), Ok(last)) if first <= last => Ok((first, last)),
-        _ => Err(Error::Usage(format!("{text} are no lines: write 12 or 12,20"))),
+        _ => Err(Error::usage(format!("{text} are no lines"), ["write 12 or 12,20"])),
     }
 }

@@ -27,7 +27,7 @@ pub fn run(session: &Session, revision: Option<&str>, file: &Path) -> Result<(),
     let version = files.get(path).ok_or_else(|| {
         let revision =
             revision.map_or("the working copy's revision".to_owned(), |r| format!("revision {r}"));
-        Error::Refused(format!("there is no file {} in {revision}", printable(&tree_path)))
+        Error::refused(format!("there is no file {} in {revision}", printable(&tree_path)), [])
     })?;
     let blob = checkout.repository.find_blob(version.id)?;
     session.output.print_bytes(blob.content())

@@ -85,7 +85,7 @@ impl<'f> Selection<'f> {
                 selection.elsewhere.insert(file.display().to_string(), content);
             } else {
                 let name = file.display();
-                return Err(Error::Refused(format!("there is no {name} that can be read")));
+                return Err(Error::refused(format!("there is no {name} that can be read"), []));
             }
         }
         Ok(selection)
@@ -126,9 +126,7 @@ fn check(
     }
     match report.has_errors() {
         false => Ok(()),
-        true => Err(Error::Invalid(
-            "the configuration has errors: the mail server cannot read it as it is".to_owned(),
-        )),
+        true => Err(Error::InvalidFiles),
     }
 }
 

@@ -132,8 +132,9 @@ impl<'w> Selection<'w> {
         let number = self.working_copy.locate_index(&self.paths[0]).0;
         match self.paths.iter().all(|path| self.working_copy.locate_index(path).0 == number) {
             true => Ok(number),
-            false => Err(Error::Usage(
-                "global has revisions of its own: compare its files by themselves".to_owned(),
+            false => Err(Error::usage(
+                "global has revisions of its own",
+                ["compare its files by themselves"],
             )),
         }
     }
@@ -155,10 +156,13 @@ impl<'w> Selection<'w> {
                     is_there(checkout, before) || is_there(checkout, after)
                 });
             if !is_known {
-                return Err(Error::Refused(format!(
-                    "there is no {}, neither here nor in what is compared",
-                    printable(path)
-                )));
+                return Err(Error::refused(
+                    format!(
+                        "there is no {}, neither here nor in what is compared",
+                        printable(path)
+                    ),
+                    [],
+                ));
             }
         }
         let mut patch = Vec::new();

@@ -25,7 +25,10 @@ pub fn run(session: &Session, options: &ListOptions) -> Result<(), Error> {
         let revision = options.revision.as_ref();
         let revision =
             revision.map_or("the working copy's revision".into(), |r| format!("revision {r}"));
-        return Err(Error::Refused(format!("there is no {} in {revision}", printable(&directory))));
+        return Err(Error::refused(
+            format!("there is no {} in {revision}", printable(&directory)),
+            [],
+        ));
     }
     names.iter().for_each(|name| session.output.print(printable(name)));
     Ok(())

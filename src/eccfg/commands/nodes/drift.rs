@@ -47,7 +47,10 @@ pub fn drift(session: &Session, wanted: Option<&str>) -> Result<(), Error> {
     }
     warn_of_silent_members(session, &list.silent);
     if !rows.is_empty() {
-        return Err(Error::Refused(format!("there is drift on {} of {total} nodes", rows.len())));
+        return Err(Error::refused(
+            format!("there is drift on {} of {total} nodes", rows.len()),
+            [],
+        ));
     }
     session.output.info("No drift has been reported. Nodes look for it every five minutes.");
     Ok(())

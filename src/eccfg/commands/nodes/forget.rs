@@ -28,9 +28,9 @@ pub fn forget(session: &Session, node: &str) -> Result<(), Error> {
     }
     match missed.is_empty() {
         true => Ok(()),
-        false => Err(Error::Refused(format!(
-            "{} could not be told and may still list {node}: repeat this when they answer",
-            missed.join(", ")
-        ))),
+        false => Err(Error::refused(
+            format!("{} could not be told and may still list {node}", missed.join(", ")),
+            ["repeat this when they answer"],
+        )),
     }
 }

@@ -21,9 +21,10 @@ pub fn hold(session: &Session, node: &str, is_held: bool) -> Result<(), Error> {
     subclusters.sort_unstable();
     subclusters.dedup();
     if subclusters.is_empty() {
-        return Err(Error::Refused(format!(
-            "no node {node} has asked yet: eccfg nodes lists all nodes"
-        )));
+        return Err(Error::refused(
+            format!("no node {node} has asked yet"),
+            ["eccfg nodes lists all nodes"],
+        ));
     }
     let order = json!({ "order": if is_held { "hold" } else { "unhold" }, "node": node });
     for subcluster in subclusters {

@@ -47,11 +47,14 @@ pub fn list_keys(session: &Session) -> Result<(), Error> {
     }
     match nodes.values().filter(|key| key.is_none()).count() {
         0 => Ok(()),
-        without => Err(Error::Refused(format!(
-            "{without} of {} nodes {} no key: eccfg register gives it one",
-            nodes.len(),
-            if without == 1 { "has" } else { "have" }
-        ))),
+        without => Err(Error::refused(
+            format!(
+                "{without} of {} nodes {} no key",
+                nodes.len(),
+                if without == 1 { "has" } else { "have" }
+            ),
+            ["eccfg register gives it one"],
+        )),
     }
 }
 

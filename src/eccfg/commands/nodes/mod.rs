@@ -63,7 +63,7 @@ pub fn run(session: &Session, options: &NodesOptions) -> Result<(), Error> {
         (false, true) => format!("{is} behind"),
         (true, true) => format!("{is} behind or {has} failed"),
     };
-    Err(Error::Refused(format!("{count} of {total} nodes {what}")))
+    Err(Error::refused(format!("{count} of {total} nodes {what}"), []))
 }
 
 /// Keeps the rows of the subcluster with this name, or else those of the node with this name.
@@ -78,10 +78,10 @@ fn keep_wanted(
         .retain(|row| row[field].as_str().is_some_and(|name| name.eq_ignore_ascii_case(wanted)));
     match list.rows.is_empty() && !is_subcluster {
         false => Ok(()),
-        true => Err(Error::Refused(format!(
-            "no node {wanted} has asked yet, and there is no subcluster with this name: eccfg \
-             nodes lists all nodes"
-        ))),
+        true => Err(Error::refused(
+            format!("no node {wanted} has asked yet, and there is no subcluster with this name"),
+            ["eccfg nodes lists all nodes"],
+        )),
     }
 }
 

@@ -53,7 +53,7 @@ pub fn read_rows(answer: &[Value]) -> Result<Vec<ReportedNode>, Error> {
 }
 
 pub fn other_version(error: serde_json::Error) -> Error {
-    Error::Refused(format!("the server's answer is of another version: {error}"))
+    Error::refused(format!("the server's answer is of another version: {error}"), [])
 }
 
 impl ReportedNode {

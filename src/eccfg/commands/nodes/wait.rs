@@ -63,13 +63,14 @@ pub fn awaited_revision(
         None => newest,
         Some(head) if head.eq_ignore_ascii_case("HEAD") => newest,
         Some(number) => number.trim_start_matches('r').parse().map_err(|_| {
-            Error::Usage(format!("{number} is not the number of a revision, nor HEAD"))
+            Error::usage(format!("{number} is not the number of a revision, nor HEAD"), [])
         })?,
     };
     match revision > newest {
-        true => Err(Error::Refused(format!(
-            "there is no revision {revision} of {subcluster} yet: the newest is {newest}"
-        ))),
+        true => Err(Error::refused(
+            format!("there is no revision {revision} of {subcluster} yet: the newest is {newest}"),
+            [],
+        )),
         false => Ok(revision),
     }
 }
@@ -117,7 +118,7 @@ impl Target {
             print_table(session, &late, &nodes);
         }
         warn_of_silent_members(session, &list.silent);
-        Ok(Some(Err(Error::Refused(why))))
+        Ok(Some(Err(Error::refused(why, []))))
     }
 
     fn is_run_by(&self, node: &ReportedNode) -> bool {

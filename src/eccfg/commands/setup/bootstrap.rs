@@ -1,7 +1,7 @@
 //! `eccfg bootstrap`: checks the configuration out of a server for the first time.
 
 use ecconfigd_client::Remote;
-use ecconfigd_momentum::{Address, AddressError, ClusterBoot};
+use ecconfigd_momentum::ClusterBoot;
 use ecconfigd_worktree::{
     Judges, MergeStrategy, SVN, TreeJudge, UpdatePlan, WorkingCopy, WorkingCopyLock,
     WorkingCopyPaths,
@@ -26,7 +26,7 @@ pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) ->
     let boot = session.cluster_boot()?;
     refuse_existing(&paths)?;
     let subcluster = subcluster(options, boot.as_ref());
-    let server = server(options)?;
+    let server = options.server.as_deref().unwrap_or("localhost").parse()?;
     let mut contact = FirstContact::make(session, server, &options.contact, files)?;
     let lock = WorkingCopyLock::take(&paths)?;
     let origin = format!("https://{}", contact.remote.address());
@@ -46,7 +46,7 @@ pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) ->
         }
     }
     contact.store_password()?;
-    let created = working_copy.apply(&lock, plan, Judges::default())?;
+    let created = working_copy.updater(&lock).apply(plan, Judges::default())?;
     changes::print_checkout(session.output, &paths.tree, &created);
     warn_of_invalid_files(session, &working_copy)?;
     contact.register();
@@ -61,29 +61,25 @@ pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) ->
 /// and a person needs the files to correct them.
 fn warn_of_invalid_files(session: &Session, working_copy: &WorkingCopy) -> Result<(), Error> {
     let Some(check) = TreeCheck::of(session, working_copy)? else { return Ok(()) };
-    match check.judge(&working_copy.paths.tree).map_err(Error::from) {
-        Err(Error::Check(why)) => {
-            session.output.warn(format_args!(
-                "the check refuses this configuration, so the mail server may not start with it: {why}"
-            ));
-            Ok(())
-        }
-        judged => judged,
+    if let Err(why) = check.judge(&working_copy.paths.tree) {
+        session.output.warn(format_args!(
+            "the check refuses this configuration, so the mail server may not start with it: {why}"
+        ));
     }
+    Ok(())
 }
 
 fn refuse_existing(paths: &WorkingCopyPaths) -> Result<(), Error> {
     match WorkingCopy::open(paths)? {
-        None if paths.tree.join(SVN).exists() => Err(Error::Refused(format!(
-            "{} is a working copy of Subversion: eccfg takeover makes it one of this server, with its local changes",
-            paths.tree.display()
-        ))),
+        None if paths.tree.join(SVN).exists() => Err(Error::refused(
+            format!("{} is a working copy of Subversion", paths.tree.display()),
+            ["eccfg takeover makes it one of this server, with its local changes"],
+        )),
         None => Ok(()),
-        Some(_) => Err(Error::Refused(format!(
-            "there is a working copy in {} already: eccfg pull brings it up to date, and eccfg restore \
-             FILE brings files back",
-            paths.tree.display()
-        ))),
+        Some(_) => Err(Error::refused(
+            format!("there is a working copy in {} already", paths.tree.display()),
+            ["eccfg pull brings it up to date, and eccfg restore FILE brings files back"],
+        )),
     }
 }
 
@@ -91,11 +87,6 @@ fn refuse_existing(paths: &WorkingCopyPaths) -> Result<(), Error> {
 fn subcluster(options: &BootstrapOptions, boot: Option<&ClusterBoot>) -> String {
     let configured = boot.filter(|_| !options.singlenode).map(|boot| boot.cluster_name.clone());
     options.clustername.clone().or(configured).unwrap_or_else(|| DEFAULT_SUBCLUSTER.to_owned())
-}
-
-fn server(options: &BootstrapOptions) -> Result<Address, Error> {
-    let server = options.server.as_deref().unwrap_or("localhost");
-    server.parse().map_err(|error: AddressError| Error::Usage(error.to_string()))
 }
 
 /// Fetches the revision that this node is to run for a new working copy and plans its first checkout. Files that are
@@ -122,9 +113,11 @@ pub fn plan_first_checkout(
         return Ok(plan);
     }
     changes::print_conflicts(session.output, &plan.conflicts);
-    Err(Error::Refused(format!(
-        "{} holds other files than the server under these names: move it away, bootstrap, and copy \
-         back what you need",
-        working_copy.paths.tree.display()
-    )))
+    Err(Error::refused(
+        format!(
+            "{} holds other files than the server under these names",
+            working_copy.paths.tree.display()
+        ),
+        ["move it away, bootstrap, and copy back what you need"],
+    ))
 }

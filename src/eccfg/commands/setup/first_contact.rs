@@ -77,7 +77,7 @@ fn registration<'a>(
     if paths.tree != WorkingCopyPaths::of(&session.layout.working_copy())?.tree {
         return match is_wanted {
             true => {
-                Err(Error::Usage("only the node's own working copy has a node and its key".into()))
+                Err(Error::usage("only the node's own working copy has a node and its key", []))
             }
             false => Ok(None),
         };
@@ -90,7 +90,7 @@ fn registration<'a>(
             Ok(Some(registration))
         }
         // A host whose name is none of a node can be bootstrapped all the same.
-        Err(Error::Refused(_)) if !is_wanted => Ok(None),
+        Err(Error::InvalidNodeName(_)) if !is_wanted => Ok(None),
         Err(error) => Err(error),
     }
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use ecconfigd_base::files;
 use ecconfigd_client::Remote;
-use ecconfigd_momentum::{Address, AddressError, is_same_node, peers};
+use ecconfigd_momentum::{Address, is_same_node, peers};
 use ecconfigd_tls::{self as tls, KeyId};
 use ecconfigd_worktree::GLOBAL;
 use hyper::Method;
@@ -25,19 +25,18 @@ const RESTART_HINT: &str = "This machine's ecconfigd is admitted to the cluster.
 
 pub fn run(session: &Session, options: &JoinOptions, files: CallerFiles) -> Result<(), Error> {
     let Some(key) = own_key(session)? else {
-        return Err(Error::Refused(format!(
-            "there is no certificate in {}: start ecconfigd here once, which makes one: systemctl start ecconfigd",
-            session.layout.certificates().display(),
-        )));
+        return Err(Error::refused(
+            format!("there is no certificate in {}", session.layout.certificates().display()),
+            ["start ecconfigd here once, which makes one: systemctl start ecconfigd"],
+        ));
     };
-    let server: Address =
-        options.server.parse().map_err(|error: AddressError| Error::Usage(error.to_string()))?;
+    let server: Address = options.server.parse()?;
     trust_server(session, &server, &options.verification, files)?;
     // It may be that of another cluster.
     session.caller().forget_password();
     let mut remote = session.connect_to(&[server], LoginAs::Caller)?;
     if !is_other_server(&remote, key)? {
-        return Err(Error::Refused("this is the ecconfigd of this very machine".into()));
+        return Err(Error::refused("this is the ecconfigd of this very machine", []));
     }
     refuse_active_member(&mut remote, &own_name(session)?, key)?;
     session.remember_login();
@@ -55,9 +54,13 @@ fn refuse_active_member(remote: &mut Remote, name: &str, key: KeyId) -> Result<(
         member["name"] == name && member["key"] == key && !member["standing"].is_null()
     };
     match members.into_iter().any(is_active) {
-        true => Err(Error::Refused(format!(
-            "{name} is a member of that cluster and answers: there is nothing to do (ecconfigd members, on a server, lists all)"
-        ))),
+        true => Err(Error::refused(
+            format!(
+                "{name} is a member of that cluster and answers: there is nothing to do (ecconfigd members, on a \
+             server, lists all)"
+            ),
+            [],
+        )),
         false => Ok(()),
     }
 }
@@ -78,7 +81,7 @@ pub fn after_bootstrap(session: &Session, remote: &mut Remote) -> Result<(), Err
         return Ok(());
     }
     match join(session, remote, key) {
-        Err(Error::Refused(why)) => {
+        Err(why @ Error::Refused { .. }) => {
             session.output.info(format_args!(
                 "This machine's ecconfigd stays alone ({why}). To make it a member, as an administrator: eccfg join {}",
                 remote.address(),
@@ -94,13 +97,13 @@ fn own_key(session: &Session) -> Result<Option<KeyId>, Error> {
     let directory = session.layout.certificates();
     match directory.join("server.crt").exists() {
         false => Ok(None),
-        true => tls::key_of(&directory).map(Some).map_err(|e| Error::Refused(e.to_string())),
+        true => tls::key_of(&directory).map(Some).map_err(|e| Error::refused(e, [])),
     }
 }
 
 /// Whether the connected server is not the one with this key.
 fn is_other_server(remote: &Remote, key: KeyId) -> Result<bool, Error> {
-    let server = KeyId::of(remote.certificate()).map_err(|e| Error::Refused(e.to_string()))?;
+    let server = KeyId::of(remote.certificate()).map_err(|e| Error::refused(e, []))?;
     Ok(server != key)
 }
 

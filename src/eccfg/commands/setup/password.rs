@@ -45,7 +45,7 @@ pub fn change(session: &Session) -> Result<(), Error> {
     let password =
         read_new_password(session.author()).map_err(Error::file("the standard input".as_ref()))?;
     let password = password
-        .ok_or_else(|| Error::Usage("the two passwords differ: nothing was changed".into()))?;
+        .ok_or_else(|| Error::usage("the two passwords differ: nothing was changed", []))?;
     remote.call(Method::PUT, "/password", Some(&json!({ "password": password })))?;
     let login = Credentials::new(session.author(), password).from(PasswordSource::Typed);
     session.caller().remember(&login);

@@ -32,10 +32,13 @@ pub fn run(session: &Session, options: &RegisterOptions) -> Result<(), Error> {
     if let Some(why) = taken {
         let question = format_args!("{why}. Does this machine take its place?");
         if session.output.confirm(question) != Some(true) {
-            return Err(Error::Refused(format!(
-                "{why}: if this machine takes its place, say eccfg register --replace; else give it another name \
-                 with --node-name"
-            )));
+            return Err(Error::refused(
+                format!("{why}"),
+                [
+                    "if this machine takes its place, say eccfg register --replace",
+                    "else give it another name with --node-name",
+                ],
+            ));
         }
         registration.submit_in_place(&mut remote)?;
     }

@@ -2,11 +2,11 @@
 
 use ecconfigd_base::package_switch::{self, SwitchStep};
 use ecconfigd_base::print::printable_beginning;
-use ecconfigd_momentum::{Address, AddressError, GLOBAL, RepoSource, subversion_repositories};
+use ecconfigd_momentum::{Address, GLOBAL, RepoSource, subversion_repositories};
 use ecconfigd_validation::SETTINGS_FILE;
 use ecconfigd_worktree::{
     Checkout, Judges, MergeStrategy, SVN, SvnCheckout, UpdateOutcome, WorkingCopy, WorkingCopyLock,
-    WorkingCopyPaths,
+    WorkingCopyPaths, take_over,
 };
 use git2::Oid;
 
@@ -36,11 +36,17 @@ pub fn prepare_switch(
         NodeTakeoverOptions { undo: true, .. } => "node-out",
         NodeTakeoverOptions { finish: true, .. } => "node-finish",
         NodeTakeoverOptions { retire_server: false, .. } if has_server => {
-            return Err(Error::Refused("the original server has repositories on this host: on the manager run ecconfigd takeover first; if they are copies that no node needs any more, say --retire-server".into()));
+            return Err(Error::refused(
+                "the original server has repositories on this host",
+                [
+                    "on the manager run ecconfigd takeover first",
+                    "if they are copies that no node needs any more, say --retire-server",
+                ],
+            ));
         }
         _ => "node-in",
     };
-    SwitchStep::prepare(layout, step).map(Some).map_err(|error| Error::Refused(error.to_string()))
+    SwitchStep::prepare(layout, step).map(Some).map_err(|error| Error::refused(error, []))
 }
 
 pub fn run(
@@ -63,9 +69,9 @@ pub fn run(
             print_result(session, &complete(session)?.1)?;
         }
     }
-    switch.map_or(Ok(()), SwitchStep::take).map_err(|error| {
-        Error::Refused(format!("{error}: correct that, and run this command again"))
-    })
+    switch
+        .map_or(Ok(()), SwitchStep::take)
+        .map_err(|error| Error::refused(error, ["correct that, and run this command again"]))
 }
 
 fn convert(
@@ -76,10 +82,10 @@ fn convert(
 ) -> Result<(), Error> {
     let read = || -> Result<[SvnCheckout; 2], Error> {
         let missing = || {
-            Error::Refused(format!(
-                "{} is no working copy of Subversion: eccfg bootstrap HOST makes a new one",
-                paths.tree.display()
-            ))
+            Error::refused(
+                format!("{} is no working copy of Subversion", paths.tree.display()),
+                ["eccfg bootstrap HOST makes a new one"],
+            )
         };
         let root = SvnCheckout::read(&paths.tree)?.ok_or_else(missing)?;
         // Before Subversion 1.7, an empty directory of the subcluster has a `.svn` too.
@@ -90,8 +96,7 @@ fn convert(
     let [root, _] = read()?;
     let (old_server, subcluster) = root.origin(&options.live_dir)?;
     let server = options.server.as_deref().or(old_server).unwrap_or("localhost");
-    let server: Address =
-        server.parse().map_err(|error: AddressError| Error::Usage(error.to_string()))?;
+    let server: Address = server.parse()?;
     let mut contact = FirstContact::make(session, server.clone(), &options.contact, files)?;
     let lock = WorkingCopyLock::take(paths)?;
     if WorkingCopy::exists_at(paths)? {
@@ -122,7 +127,7 @@ fn convert(
     if !paths.is_named {
         update_cluster_boot(session, options, server)?;
     }
-    let modes = working_copy.take_over(&lock, &bases)?;
+    let modes = take_over(&mut working_copy, &lock, &bases)?;
     if !modes.changed.is_empty() {
         session.output.warn(format_args!(
             "changed the executable bit of these files to match the repository: {}\nhint: to keep the previous mode of a file, restore it with chmod and run `eccfg commit FILE`",
@@ -180,7 +185,7 @@ fn update_cluster_boot(
 fn complete(session: &Session) -> Result<(WorkingCopyLock, WorkingCopy), Error> {
     let (lock, working_copy) = session.lock_working_copy()?;
     if working_copy.paths.tree.join(SVN).exists() {
-        working_copy.set_subversion_aside(&lock)?;
+        working_copy.paths.set_subversion_aside(&lock)?;
     }
     Ok((lock, working_copy))
 }
@@ -211,10 +216,10 @@ fn undo(session: &Session, paths: &WorkingCopyPaths) -> Result<(), Error> {
         };
         paths.give_back_to_subversion(&lock)?;
     } else if !paths.tree.join(SVN).exists() {
-        return Err(Error::Refused(format!(
-            "{} was not taken over, or that is finished",
-            paths.tree.display()
-        )));
+        return Err(Error::refused(
+            format!("{} was not taken over, or that is finished", paths.tree.display()),
+            [],
+        ));
     }
     session
         .output
@@ -226,16 +231,19 @@ fn undo(session: &Session, paths: &WorkingCopyPaths) -> Result<(), Error> {
 /// update would write conflict markers into the live configuration.
 fn go_back(session: &Session) -> Result<WorkingCopyLock, Error> {
     let (lock, mut working_copy) = session.lock_working_copy()?;
-    let commits = working_copy.commits_of_subversion()?;
+    let commits = working_copy.paths.commits_of_subversion()?;
     if working_copy.is_at(&commits)? {
         return Ok(lock);
     }
     working_copy.refuse_conflicts()?;
     if let UpdateOutcome::Refused(conflicts) =
-        working_copy.update(&lock, &commits, MergeStrategy::Refuse, Judges::default())?
+        working_copy.updater(&lock).update(&commits, MergeStrategy::Refuse, Judges::default())?
     {
         changes::print_conflicts(session.output, &conflicts);
-        return Err(Error::Refused("these local changes build on revisions since the takeover: save and revert them, and try again".into()));
+        return Err(Error::refused(
+            "these local changes build on revisions since the takeover",
+            ["save and revert them, and try again"],
+        ));
     }
     session.output.info("The files are back at the revision of the takeover. The mail server was not told to reload.");
     Ok(lock)

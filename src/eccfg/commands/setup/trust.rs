@@ -1,6 +1,6 @@
 //! `eccfg trust`: accepts the key of a server.
 
-use ecconfigd_momentum::{Address, AddressError};
+use ecconfigd_momentum::Address;
 
 use crate::Error;
 use crate::cli::args::TrustOptions;
@@ -10,9 +10,7 @@ use crate::session::Session;
 
 pub fn run(session: &Session, options: &TrustOptions, files: CallerFiles) -> Result<(), Error> {
     let server: Address = match &options.server {
-        Some(server) => {
-            server.parse().map_err(|error: AddressError| Error::Usage(error.to_string()))?
-        }
+        Some(server) => server.parse()?,
         None => session.working_copy()?.origin()?,
     };
     trust_server(session, &server, &options.verification, files)?;

@@ -66,7 +66,7 @@ impl CallingUser {
         let name = self.account.clone().map_or_else(ask_account, Ok)?;
         // HTTP Basic separates name and password by the first colon (RFC 7617).
         if name.is_empty() || name.contains(':') {
-            return Err(Error::Usage(format!("{name:?} cannot be the name of an account")));
+            return Err(Error::usage(format!("{name:?} cannot be the name of an account"), []));
         }
         let given = options.password.clone().or_else(|| env::var(PASSWORD_VARIABLE).ok());
         let given = match (given, &options.password_file) {
@@ -113,9 +113,10 @@ pub(crate) fn is_account_given(options: &GlobalOptions) -> bool {
 
 fn ask_account() -> Result<String, Error> {
     let nobody = || {
-        Error::Usage(format!(
-            "it is not known with which account to log in: give --username NAME, or set {ACCOUNT_VARIABLE}"
-        ))
+        Error::usage(
+            "it is not known with which account to log in",
+            [&format!("give --username NAME, or set {ACCOUNT_VARIABLE}")],
+        )
     };
     if !io::stdin().is_terminal() {
         return Err(nobody());
@@ -139,7 +140,7 @@ fn read_password_file(path: &Path) -> Result<String, Error> {
     let mut text = String::new();
     file.take(MAX_PASSWORD_FILE).read_to_string(&mut text).map_err(failed)?;
     match first_line(&text) {
-        "" => Err(Error::Usage(format!("{}: the first line is empty", path.display()))),
+        "" => Err(Error::usage(format!("{}: the first line is empty", path.display()), [])),
         password => Ok(password.to_owned()),
     }
 }

@@ -29,10 +29,10 @@ pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
         && let Some((revision, path)) = split_revision(file)
         && !resolve(&working_copy, file).is_ok_and(|path| working_copy.exists(&path))
     {
-        return Err(Error::Usage(format!(
-            "eccfg cat -r {revision} {} prints the file as it was",
-            path.display()
-        )));
+        return Err(Error::usage(
+            format!("eccfg cat -r {revision} {} prints the file as it was", path.display()),
+            [],
+        ));
     }
     let files = options.files.iter().map(|file| resolve(&working_copy, file));
     let mut paths: Vec<Vec<u8>> = files.collect::<Result<_, _>>()?;
@@ -41,8 +41,9 @@ pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
     }
     let (number, _) = working_copy.locate_index(&paths[0]);
     if paths.iter().any(|path| working_copy.locate_index(path).0 != number) {
-        return Err(Error::Usage(
-            "global has revisions of its own: look at its files by themselves".to_owned(),
+        return Err(Error::usage(
+            "global has revisions of its own",
+            ["look at its files by themselves"],
         ));
     }
     let checkout = &working_copy.checkouts[number];
@@ -51,10 +52,13 @@ pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
     let selected = select(&history, checkout, &options, &in_checkout)?;
     if selected.is_empty() && options.number != Some(0) {
         let paths = printable_list(paths.iter().map(Vec::as_slice));
-        return Err(Error::Refused(match options.is_limited() || paths.is_empty() {
-            true => "no revision that this node knows is like that".to_owned(),
-            false => format!("no revision knows {paths}"),
-        }));
+        return Err(Error::refused(
+            match options.is_limited() || paths.is_empty() {
+                true => "no revision that this node knows is like that".to_owned(),
+                false => format!("no revision knows {paths}"),
+            },
+            [],
+        ));
     }
     let commits =
         selected.iter().map(|revision| Ok(history.revision(revision.number)?.commit.id()));

@@ -67,7 +67,11 @@ impl Span {
         };
         let from = match history.find(range.from) {
             // A range may begin at a time before the first revision.
-            Err(Error::Refused(_)) if range.to.is_some() && range.from.starts_with('{') => 1,
+            Err(Error::NoSuchRevision { .. })
+                if range.to.is_some() && range.from.starts_with('{') =>
+            {
+                1
+            }
             found => found?.number,
         };
         let to = range.to.map_or(Ok(from), |to| Ok::<_, Error>(history.find(to)?.number))?;
