@@ -25,6 +25,10 @@ use super::membership::{Admitted, Introduction};
 use super::proposal::entry::{Outcome, StateChange};
 use super::start::Setting;
 use super::status::{LogStatus, MemberStatus, warning};
+use crate::membership::admit;
+use crate::membership::bootstrap;
+use crate::repair::compare;
+use crate::transport::server;
 
 /// Whoever has the repositories read again waits for so long.
 const REPAIR_TIME: Duration = Duration::from_secs(10);
@@ -144,12 +148,12 @@ impl Log {
             let _one_at_a_time = self.opening.lock();
             if self.member.is_standalone() {
                 self.setting.store_old_names(&self.member.machine.state)?;
-                self.setting.runtime.block_on(self.member.open_to_others())?;
+                self.setting.runtime.block_on(bootstrap::open_to_others(&self.member))?;
                 self.member.spawn_loops();
                 self.opened.notify_waiters();
             }
         }
-        let admitted = self.member.admit(name.to_ascii_lowercase(), key.to_string());
+        let admitted = admit::add(&self.member, name.to_ascii_lowercase(), key.to_string());
         self.setting.runtime.block_on(self.member.until_stopped(admitted))
     }
 
@@ -160,7 +164,7 @@ impl Log {
     pub fn revoke_admission(&self, name: &str) -> Result<(), Error> {
         match self.cluster() {
             Some(cluster) => {
-                let revoked = cluster.revoke_admission(name);
+                let revoked = admit::revoke(&cluster, name);
                 self.setting.runtime.block_on(cluster.until_stopped(revoked))
             }
             None => Err(Error::NotFound("this server stands alone".into())),
@@ -169,7 +173,7 @@ impl Log {
 
     /// Those who have been admitted and are no members.
     pub fn admitted(&self) -> Vec<Admitted> {
-        self.cluster().map(|cluster| cluster.admitted()).unwrap_or_default()
+        self.cluster().map(|cluster| admit::waiting(&cluster)).unwrap_or_default()
     }
 
     /// Takes up what somebody may have changed in the repositories by hand: a server that stands alone
@@ -263,7 +267,7 @@ impl Log {
         key: KeyId,
         from: IpAddr,
     ) {
-        self.member.clone().serve(stream, key, from).await;
+        server::serve(self.member.clone(), stream, key, from).await;
     }
 
     /// The status of this server among the others, in a few words.
@@ -372,7 +376,7 @@ impl Log {
     pub fn compare(&self, subcluster: &str) -> Result<(), Error> {
         match self.cluster() {
             Some(cluster) => {
-                let compared = cluster.compare(subcluster);
+                let compared = compare::on_all_members(&cluster, subcluster);
                 self.setting.runtime.block_on(cluster.until_stopped(compared))
             }
             None => self.setting.store.get(subcluster)?.check(),

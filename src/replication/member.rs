@@ -20,6 +20,9 @@ use super::shutdown::ShutdownDeadline;
 use super::stale_log::StaleLog;
 use super::state_machine::machine::StateMachine;
 use super::transport::{NetworkFactory, READ, ReadIndex};
+use crate::membership::announce;
+use crate::membership::reconcile;
+use crate::stale_log;
 
 /// Time limit for the leader to answer how far a reader must wait.
 const ASK_TIME: Duration = Duration::from_secs(5);
@@ -110,13 +113,13 @@ impl Member {
     /// Starts what a member does by itself, for as long as it runs.
     pub(super) fn spawn_loops(self: &Arc<Self>) {
         self.machine.store.suspected_damage().enable_repair();
-        self.runtime.spawn(self.clone().reconcile_loop());
-        self.runtime.spawn(self.clone().verify_log_loop());
-        self.runtime.spawn(self.clone().write_introduction_loop());
+        self.runtime.spawn(reconcile::reconcile_loop(self.clone()));
+        self.runtime.spawn(stale_log::verify_log_loop(self.clone()));
+        self.runtime.spawn(announce::write_introduction_loop(self.clone()));
         self.runtime.spawn(self.clone().log_role_loop());
-        self.runtime.spawn(self.clone().announce_loop());
-        self.runtime.spawn(self.clone().resolve_unknown_peers_loop());
-        self.runtime.spawn(self.clone().detect_removal_loop());
+        self.runtime.spawn(announce::announce_loop(self.clone()));
+        self.runtime.spawn(announce::resolve_unknown_peers_loop(self.clone()));
+        self.runtime.spawn(announce::detect_removal_loop(self.clone()));
         self.runtime.spawn(self.clone().sync_loop());
         self.runtime.spawn(self.membership.access.clone().notify_loop());
         let this = self.clone();

@@ -35,7 +35,7 @@ impl Log {
     /// Asks all other members at once what nodes have reported to them. `question` is for the source that
     /// each of them has given to [`Log::share_node_reports`].
     pub async fn node_reports(&self, question: &Value) -> NodeReportAnswers {
-        self.member.other_node_reports(question).await
+        other_node_reports(&self.member, question).await
     }
 
     /// Answers other members from now on that ask what nodes have reported here. Only the first source counts.
@@ -44,45 +44,44 @@ impl Log {
     }
 }
 
-impl Member {
-    /// Asks all other members at once.
-    pub(super) async fn other_node_reports(&self, question: &Value) -> NodeReportAnswers {
-        let others = self.members().into_iter().filter(|(id, _)| *id != self.id);
-        let requests: Vec<_> = others
-            .map(|(_, (member, votes))| {
-                let limit =
-                    if votes && !self.leadership.only_follows() { ASK_TIME } else { FAR_ASK_TIME };
-                let link = self.machine.peers.link(&member, LinkPurpose::Control);
-                let question = question.to_string().into_bytes();
-                let asked = async move {
-                    let answer = link.ask(NODE_REPORTS, question, limit).await;
-                    answer.map(|answer| (SystemTime::now(), answer))
-                };
-                (member.name, tokio::spawn(asked))
-            })
-            .collect();
-        let mut all = NodeReportAnswers::default();
-        for (name, request) in requests {
-            match request.await {
-                Ok(Ok(answer)) => all.answers.push(answer),
-                _ => all.silent.push(name),
-            }
+/// Asks all other members at once.
+pub(super) async fn other_node_reports(local: &Member, question: &Value) -> NodeReportAnswers {
+    let others = local.members().into_iter().filter(|(id, _)| *id != local.id);
+    let requests: Vec<_> = others
+        .map(|(_, (member, votes))| {
+            let limit =
+                if votes && !local.leadership.only_follows() { ASK_TIME } else { FAR_ASK_TIME };
+            let link = local.machine.peers.link(&member, LinkPurpose::Control);
+            let question = question.to_string().into_bytes();
+            let asked = async move {
+                let answer = link.ask(NODE_REPORTS, question, limit).await;
+                answer.map(|answer| (SystemTime::now(), answer))
+            };
+            (member.name, tokio::spawn(asked))
+        })
+        .collect();
+    let mut all = NodeReportAnswers::default();
+    for (name, request) in requests {
+        match request.await {
+            Ok(Ok(answer)) => all.answers.push(answer),
+            _ => all.silent.push(name),
         }
-        all.silent.sort();
-        all
     }
+    all.silent.sort();
+    all
+}
 
-    /// The answer to another member.
-    pub(super) async fn own_node_reports(&self, question: Value) -> Result<Vec<u8>, ErrorResponse> {
-        // The source is set before this server serves, and never taken away.
-        let this = self.node_reports.clone();
-        let answer = task::spawn_blocking(move || this.get().map(|source| source(question)));
-        match answer.await.map_err(unavailable)? {
-            Some(Some(answer)) => Ok(answer),
-            Some(None) => {
-                Err((StatusCode::BAD_REQUEST, "the question is of another version".into()))
-            }
-            None => Err(unavailable("this server does not serve yet")),
-        }
+/// The answer to another member.
+pub(super) async fn own_node_reports(
+    local: &Member,
+    question: Value,
+) -> Result<Vec<u8>, ErrorResponse> {
+    // The source is set before this server serves, and never taken away.
+    let this = local.node_reports.clone();
+    let answer = task::spawn_blocking(move || this.get().map(|source| source(question)));
+    match answer.await.map_err(unavailable)? {
+        Some(Some(answer)) => Ok(answer),
+        Some(None) => Err((StatusCode::BAD_REQUEST, "the question is of another version".into())),
+        None => Err(unavailable("this server does not serve yet")),
     }
 }

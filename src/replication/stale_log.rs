@@ -87,118 +87,116 @@ impl StaleLog {
     }
 }
 
-impl Member {
-    /// Returns when this server's log is complete: a leader that others have elected has filled it, or no
-    /// voter has more entries.
-    pub(super) async fn verify_log_loop(self: Arc<Self>) {
-        if !self.stale_log.is_suspect() {
-            return;
-        }
-        if self.stale_log.is_copy {
-            tracing::warn!(
-                "the cluster's log in {} is a copy of the one that was written, and may be an old one: this server does not vote before it has heard from the others that it lacks nothing",
-                self.stale_log.database.path().display(),
-            );
-        }
-        while !self.is_complete().await {
-            sleep(CHECK_INTERVAL).await;
-        }
-        let this = self.clone();
-        match task::spawn_blocking(move || this.stale_log.clear()).await {
-            Ok(Ok(())) => tracing::info!("the cluster's log lacks nothing: this server votes"),
-            Ok(Err(error)) => tracing::error!("the cluster's log cannot be looked at: {error}"),
-            Err(_) => {}
-        }
-        self.leadership.log_is_complete();
+/// Returns when this server's log is complete: a leader that others have elected has filled it, or no
+/// voter has more entries.
+pub(super) async fn verify_log_loop(local: Arc<Member>) {
+    if !local.stale_log.is_suspect() {
+        return;
     }
+    if local.stale_log.is_copy {
+        tracing::warn!(
+            "the cluster's log in {} is a copy of the one that was written, and may be an old one: this server does not vote before it has heard from the others that it lacks nothing",
+            local.stale_log.database.path().display(),
+        );
+    }
+    while !is_complete(&local).await {
+        sleep(CHECK_INTERVAL).await;
+    }
+    let this = local.clone();
+    match task::spawn_blocking(move || this.stale_log.clear()).await {
+        Ok(Ok(())) => tracing::info!("the cluster's log lacks nothing: this server votes"),
+        Ok(Err(error)) => tracing::error!("the cluster's log cannot be looked at: {error}"),
+        Err(_) => {}
+    }
+    local.leadership.log_is_complete();
+}
 
-    /// Whether this server may vote for a candidate: not if that may lack entries which are missing here.
-    pub(super) async fn may_vote(&self, request: &VoteRequest<u64>) -> bool {
-        if !self.stale_log.is_suspect() || self.stale_log.is_covered_by(request.last_log_id) {
-            return true;
-        }
-        let newest = self.newest_voter_log().await;
-        newest.is_some_and(|newest| newest <= request.last_log_id)
+/// Whether this server may vote for a candidate: not if that may lack entries which are missing here.
+pub(super) async fn may_vote(local: &Member, request: &VoteRequest<u64>) -> bool {
+    if !local.stale_log.is_suspect() || local.stale_log.is_covered_by(request.last_log_id) {
+        return true;
     }
+    let newest = newest_voter_log(local).await;
+    newest.is_some_and(|newest| newest <= request.last_log_id)
+}
 
-    /// Whether this server may follow a leader: not if it may have elected a later one with a vote that is
-    /// missing here. Any majority with this server in it has one of the voters that are asked.
-    pub(super) async fn may_follow(&self, vote: &Vote<u64>) -> bool {
-        let followed = || self.stale_log.followed.lock();
-        // A server whose log was damaged still knows its vote.
-        if !self.stale_log.is_suspect() || !self.stale_log.is_copy {
-            return true;
-        }
-        if followed().as_ref() == Some(vote) {
-            return true;
-        }
-        let positions = self.voter_positions().await;
-        let needed = (positions.len().div_ceil(2) + 1).min(positions.len());
-        let knows_no_later = |position: &&Option<LogPosition>| {
-            position.as_ref().is_some_and(|position| position.vote <= *vote)
-        };
-        if positions.iter().filter(knows_no_later).count() < needed {
-            return false;
-        }
-        *followed() = Some(*vote);
-        true
+/// Whether this server may follow a leader: not if it may have elected a later one with a vote that is
+/// missing here. Any majority with this server in it has one of the voters that are asked.
+pub(super) async fn may_follow(local: &Member, vote: &Vote<u64>) -> bool {
+    let followed = || local.stale_log.followed.lock();
+    // A server whose log was damaged still knows its vote.
+    if !local.stale_log.is_suspect() || !local.stale_log.is_copy {
+        return true;
     }
+    if followed().as_ref() == Some(vote) {
+        return true;
+    }
+    let positions = voter_positions(local).await;
+    let needed = (positions.len().div_ceil(2) + 1).min(positions.len());
+    let knows_no_later = |position: &&Option<LogPosition>| {
+        position.as_ref().is_some_and(|position| position.vote <= *vote)
+    };
+    if positions.iter().filter(knows_no_later).count() < needed {
+        return false;
+    }
+    *followed() = Some(*vote);
+    true
+}
 
-    async fn is_complete(&self) -> bool {
-        if self.stale_log.lost.is_some() && !self.stale_log.is_copy {
-            let own = self.own_position().await;
-            return own.is_ok_and(|own| self.stale_log.is_covered_by(own.last));
-        }
-        self.has_caught_up_with_leader().await || self.has_newest_of_voters().await
+async fn is_complete(local: &Member) -> bool {
+    if local.stale_log.lost.is_some() && !local.stale_log.is_copy {
+        let own = own_position(local).await;
+        return own.is_ok_and(|own| local.stale_log.is_covered_by(own.last));
     }
+    has_caught_up_with_leader(local).await || has_newest_of_voters(local).await
+}
 
-    async fn has_caught_up_with_leader(&self) -> bool {
-        match self.read_index().await {
-            Some(index) if !self.is_leader() => self.applied(index, CATCH_UP_TIME).await,
-            _ => false,
-        }
+async fn has_caught_up_with_leader(local: &Member) -> bool {
+    match local.read_index().await {
+        Some(index) if !local.is_leader() => local.applied(index, CATCH_UP_TIME).await,
+        _ => false,
     }
+}
 
-    async fn has_newest_of_voters(&self) -> bool {
-        let newest = self.newest_voter_log().await;
-        let own = self.own_position().await.map(|own| own.last);
-        newest.zip(own.ok()).is_some_and(|(newest, own)| newest <= own)
-    }
+async fn has_newest_of_voters(local: &Member) -> bool {
+    let newest = newest_voter_log(local).await;
+    let own = own_position(local).await.map(|own| own.last);
+    newest.zip(own.ok()).is_some_and(|(newest, own)| newest <= own)
+}
 
-    /// The last entry of the longest log of all voters, if all of them answer.
-    async fn newest_voter_log(&self) -> Option<Option<LogId>> {
-        let own = self.own_position().await.ok()?.last;
-        let others: Option<Vec<LogPosition>> = self.voter_positions().await.into_iter().collect();
-        others?.into_iter().map(|position| position.last).chain([own]).max()
-    }
+/// The last entry of the longest log of all voters, if all of them answer.
+async fn newest_voter_log(local: &Member) -> Option<Option<LogId>> {
+    let own = own_position(local).await.ok()?.last;
+    let others: Option<Vec<LogPosition>> = voter_positions(local).await.into_iter().collect();
+    others?.into_iter().map(|position| position.last).chain([own]).max()
+}
 
-    /// The positions of the other voters; none for each that does not answer.
-    async fn voter_positions(&self) -> Vec<Option<LogPosition>> {
-        let mut positions = Vec::new();
-        for member in self.possible_voters() {
-            let link = self.machine.peers.link(&member, LinkPurpose::Control);
-            let answer = link.ask(LOG_POSITION, Vec::new(), ASK_TIME).await.ok();
-            positions.push(answer.and_then(|answer| serde_json::from_slice(&answer).ok()));
-        }
-        positions
+/// The positions of the other voters; none for each that does not answer.
+async fn voter_positions(local: &Member) -> Vec<Option<LogPosition>> {
+    let mut positions = Vec::new();
+    for member in possible_voters(local) {
+        let link = local.machine.peers.link(&member, LinkPurpose::Control);
+        let answer = link.ask(LOG_POSITION, Vec::new(), ASK_TIME).await.ok();
+        positions.push(answer.and_then(|answer| serde_json::from_slice(&answer).ok()));
     }
+    positions
+}
 
-    /// The other voters, as far as this server knows: if its log is lost, all members that it was
-    /// introduced to.
-    fn possible_voters(&self) -> Vec<MemberInfo> {
-        let members = self.members();
-        if members.is_empty() {
-            let known = self.machine.state.members();
-            return self.machine.peers.others(&known).cloned().collect();
-        }
-        let voters = members.into_iter().filter(|(id, (_, votes))| *votes && *id != self.id);
-        voters.map(|(_, (member, _))| member).collect()
+/// The other voters, as far as this server knows: if its log is lost, all members that it was
+/// introduced to.
+fn possible_voters(local: &Member) -> Vec<MemberInfo> {
+    let members = local.members();
+    if members.is_empty() {
+        let known = local.machine.state.members();
+        return local.machine.peers.others(&known).cloned().collect();
     }
+    let voters = members.into_iter().filter(|(id, (_, votes))| *votes && *id != local.id);
+    voters.map(|(_, (member, _))| member).collect()
+}
 
-    /// The position of this server's own log.
-    pub(super) async fn own_position(&self) -> io::Result<LogPosition> {
-        let database = self.stale_log.database.clone();
-        let last = task::spawn_blocking(move || last_log_id(&database)).await??;
-        Ok(LogPosition { last, vote: self.raft.metrics().borrow().vote })
-    }
+/// The position of this server's own log.
+pub(super) async fn own_position(local: &Member) -> io::Result<LogPosition> {
+    let database = local.stale_log.database.clone();
+    let last = task::spawn_blocking(move || last_log_id(&database)).await??;
+    Ok(LogPosition { last, vote: local.raft.metrics().borrow().vote })
 }

@@ -17,6 +17,7 @@ use tokio::time::{sleep, timeout};
 use super::member::Member;
 use super::proposal::entry::{Proposal, StateChange};
 use super::state_machine::state::{AppliedState, Refs};
+use crate::membership::bootstrap;
 
 /// Readers wait for so long at the start for changes that have to be applied again.
 const START_TIME: Duration = Duration::from_secs(5);
@@ -33,7 +34,7 @@ impl Member {
     /// up what has been changed by hand while the server was down.
     pub(super) async fn start_standalone(&self) -> io::Result<()> {
         if !self.raft.is_initialized().await.map_err(io::Error::other)? {
-            return self.initialize().await;
+            return bootstrap::initialize(self).await;
         }
         let caught_up = async {
             self.wait_applied_to(self.machine.state.last_index_at_start()).await;

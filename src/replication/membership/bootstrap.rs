@@ -22,73 +22,69 @@ use crate::state_machine::state::AppliedState;
 /// Time limit for the first member to elect itself.
 const ELECTION_TIME: Duration = Duration::from_secs(30);
 
-impl Member {
-    /// Begins the log with everything that is here.
-    pub async fn initialize(&self) -> io::Result<()> {
-        let here = subcluster_states_of(&self.machine.store);
-        // An unreadable file of accounts is copied when it has been fixed.
-        let accounts = self.machine.accounts.read().unwrap_or_default();
-        let accounts = accounts.into();
-        let pushers = logged_pushers(&self.machine.store);
-        let node_keys = node_keys::read_copy(&self.node_keys_file);
-        let state =
-            AppliedState { accounts, pushers, node_keys, ..AppliedState::of_subclusters(here) };
-        self.machine.state.put(state)?;
-        let members = BTreeMap::from([(self.id, self.own_info().await)]);
-        self.raft.initialize(members).await.map_err(io::Error::other)?;
-        let wait = self.raft.wait(Some(ELECTION_TIME));
-        wait.current_leader(self.id, "the first start").await.map(drop).map_err(io::Error::other)
-    }
+/// Begins the log with everything that is here.
+pub async fn initialize(local: &Member) -> io::Result<()> {
+    let here = subcluster_states_of(&local.machine.store);
+    // An unreadable file of accounts is copied when it has been fixed.
+    let accounts = local.machine.accounts.read().unwrap_or_default();
+    let accounts = accounts.into();
+    let pushers = logged_pushers(&local.machine.store);
+    let node_keys = node_keys::read_copy(&local.node_keys_file);
+    let state = AppliedState { accounts, pushers, node_keys, ..AppliedState::of_subclusters(here) };
+    local.machine.state.put(state)?;
+    let members = BTreeMap::from([(local.id, own_info(local).await)]);
+    local.raft.initialize(members).await.map_err(io::Error::other)?;
+    let wait = local.raft.wait(Some(ELECTION_TIME));
+    wait.current_leader(local.id, "the first start").await.map(drop).map_err(io::Error::other)
+}
 
-    async fn own_info(&self) -> MemberInfo {
-        let address = self.own_address().await;
-        MemberInfo { name: self.name.clone(), address, key: self.key.clone() }
-    }
+async fn own_info(local: &Member) -> MemberInfo {
+    let address = own_address(local).await;
+    MemberInfo { name: local.name.clone(), address, key: local.key.clone() }
+}
 
-    /// Opens the log to other servers.
-    pub async fn open_to_others(&self) -> Result<(), Error> {
-        // From now on `ecconfigd passwd` notes what it changes for the others.
-        let introduction =
-            Introduction { name: self.name.clone(), members: vec![self.own_info().await] };
-        task::block_in_place(|| self.membership.introduction.write(&introduction))?;
-        self.adopt_manual_changes().await;
-        self.copy_accounts().await?;
-        let own = BTreeMap::from([(self.id, self.own_info().await)]);
-        let renamed = self.raft.change_membership(ChangeMembers::SetNodes(own), true).await;
-        renamed.map_err(io::Error::other)?;
-        let (name, key, id) = (self.name.clone(), self.key.clone(), self.id);
-        for change in
-            [StateChange::Admit { name, key: key.clone() }, StateChange::Announce { key, id }]
-        {
-            self.submit(change).await?;
-        }
-        self.purge_bootstrap_entries().await?;
-        self.membership.set_open();
-        Ok(())
+/// Opens the log to other servers.
+pub async fn open_to_others(local: &Member) -> Result<(), Error> {
+    // From now on `ecconfigd passwd` notes what it changes for the others.
+    let introduction =
+        Introduction { name: local.name.clone(), members: vec![own_info(local).await] };
+    task::block_in_place(|| local.membership.introduction.write(&introduction))?;
+    local.adopt_manual_changes().await;
+    local.copy_accounts().await?;
+    let own = BTreeMap::from([(local.id, own_info(local).await)]);
+    let renamed = local.raft.change_membership(ChangeMembers::SetNodes(own), true).await;
+    renamed.map_err(io::Error::other)?;
+    let (name, key, id) = (local.name.clone(), local.key.clone(), local.id);
+    for change in [StateChange::Admit { name, key: key.clone() }, StateChange::Announce { key, id }]
+    {
+        local.submit(change).await?;
     }
+    purge_bootstrap_entries(local).await?;
+    local.membership.set_open();
+    Ok(())
+}
 
-    /// Replaces the first entries by a snapshot: no entry holds what this server had before the log
-    /// began, and a member that joins must get it.
-    async fn purge_bootstrap_entries(&self) -> io::Result<()> {
-        let applied = self.raft.metrics().borrow().last_applied.map_or(0, |id| id.index);
-        // What is purged cannot be applied again.
-        self.machine.checkpoint().await?;
-        self.raft.trigger().snapshot().await.map_err(io::Error::other)?;
-        let mut metrics = self.raft.metrics();
-        let taken = metrics.wait_for(|now| now.snapshot.is_some_and(|id| id.index >= applied));
-        taken.await.map_err(io::Error::other)?;
-        self.raft.trigger().purge_log(applied).await.map_err(io::Error::other)?;
-        let purged = metrics.wait_for(|now| now.purged.is_some_and(|id| id.index >= applied));
-        purged.await.map_err(io::Error::other)?;
-        Ok(())
-    }
+/// Replaces the first entries by a snapshot: no entry holds what this server had before the log
+/// began, and a member that joins must get it.
+async fn purge_bootstrap_entries(local: &Member) -> io::Result<()> {
+    let applied = local.raft.metrics().borrow().last_applied.map_or(0, |id| id.index);
+    // What is purged cannot be applied again.
+    local.machine.checkpoint().await?;
+    local.raft.trigger().snapshot().await.map_err(io::Error::other)?;
+    let mut metrics = local.raft.metrics();
+    let taken = metrics.wait_for(|now| now.snapshot.is_some_and(|id| id.index >= applied));
+    taken.await.map_err(io::Error::other)?;
+    local.raft.trigger().purge_log(applied).await.map_err(io::Error::other)?;
+    let purged = metrics.wait_for(|now| now.purged.is_some_and(|id| id.index >= applied));
+    purged.await.map_err(io::Error::other)?;
+    Ok(())
+}
 
-    async fn own_address(&self) -> String {
-        let (store, name) = (self.machine.store.clone(), self.name.clone());
-        let own = move || address_of(&listed_peers(&store).unwrap_or_default(), &name);
-        let found = task::spawn_blocking(own).await.ok().flatten();
-        found.unwrap_or_else(|| format!("{}:{DEFAULT_PORT}", self.name))
-    }
+async fn own_address(local: &Member) -> String {
+    let (store, name) = (local.machine.store.clone(), local.name.clone());
+    let own = move || address_of(&listed_peers(&store).unwrap_or_default(), &name);
+    let found = task::spawn_blocking(own).await.ok().flatten();
+    found.unwrap_or_else(|| format!("{}:{DEFAULT_PORT}", local.name))
 }
 
 /// Who has pushed revisions of other authors, as far as the repositories tell: they may come from a backup,

@@ -10,16 +10,16 @@
 mod access;
 mod addresses;
 mod admissions;
-mod admit;
-mod announce;
-mod bootstrap;
+pub(crate) mod admit;
+pub(crate) mod announce;
+pub(crate) mod bootstrap;
 mod confirm_address;
 mod follow_only;
 mod introduction;
 mod listed;
 mod local;
 mod plan;
-mod reconcile;
+pub(crate) mod reconcile;
 
 pub(super) use access::{KeyRight, KeyRights};
 pub(super) use addresses::Addresses;

@@ -9,30 +9,28 @@ use crate::member::Member;
 use crate::raft::MemberInfo;
 use crate::transport::{COMPARE, LinkPurpose};
 
-impl Member {
-    /// Has every member compare its repository of a subcluster with the log, and repair it.
-    ///
-    /// # Errors
-    /// [`Error::Corrupt`] with what could not be repaired, and where.
-    pub async fn compare(&self, name: &str) -> Result<(), Error> {
-        let request = serde_json::to_vec(name).map_err(io::Error::other)?;
-        let mut faults = Vec::new();
-        for (member, _) in self.members().into_values() {
-            let compared = match member.key == self.key {
-                true => self.repairer.compare(name).await.map_err(|error| error.to_string()),
-                false => self.compare_at(&member, request.clone()).await,
-            };
-            faults.extend(compared.err().map(|error| format!("{}: {error}", member.name)));
-        }
-        match faults.is_empty() {
-            true => Ok(()),
-            false => Err(Error::Corrupt(faults.join("; "))),
-        }
+/// Has every member compare its repository of a subcluster with the log, and repair it.
+///
+/// # Errors
+/// [`Error::Corrupt`] with what could not be repaired, and where.
+pub async fn on_all_members(local: &Member, name: &str) -> Result<(), Error> {
+    let request = serde_json::to_vec(name).map_err(io::Error::other)?;
+    let mut faults = Vec::new();
+    for (member, _) in local.members().into_values() {
+        let compared = match member.key == local.key {
+            true => local.repairer.compare(name).await.map_err(|error| error.to_string()),
+            false => compare_at(local, &member, request.clone()).await,
+        };
+        faults.extend(compared.err().map(|error| format!("{}: {error}", member.name)));
     }
+    match faults.is_empty() {
+        true => Ok(()),
+        false => Err(Error::Corrupt(faults.join("; "))),
+    }
+}
 
-    async fn compare_at(&self, member: &MemberInfo, request: Vec<u8>) -> Result<(), String> {
-        let link = self.machine.peers.link(member, LinkPurpose::Control);
-        let answer = link.ask(COMPARE, request, COMPARE_TIME).await.map_err(|e| e.to_string())?;
-        serde_json::from_slice(&answer).map_err(|e| e.to_string())?
-    }
+async fn compare_at(local: &Member, member: &MemberInfo, request: Vec<u8>) -> Result<(), String> {
+    let link = local.machine.peers.link(member, LinkPurpose::Control);
+    let answer = link.ask(COMPARE, request, COMPARE_TIME).await.map_err(|e| e.to_string())?;
+    serde_json::from_slice(&answer).map_err(|e| e.to_string())?
 }

@@ -6,7 +6,7 @@
 //! apply an entry.
 
 mod check;
-mod compare;
+pub(crate) mod compare;
 mod restore;
 mod scrub;
 

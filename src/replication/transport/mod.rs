@@ -9,8 +9,8 @@ mod body;
 mod link;
 mod peers;
 mod rpc;
-mod server;
-mod snapshot;
+pub(crate) mod server;
+pub(crate) mod snapshot;
 #[cfg(test)]
 mod tests;
 mod transfer;

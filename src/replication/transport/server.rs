@@ -26,168 +26,175 @@ use super::wire::{
 use super::{body, transfer};
 use crate::member::Member;
 use crate::membership::KeyRight;
+use crate::membership::admit;
+use crate::membership::announce;
+use crate::node_reports;
 use crate::proposal::pending::NO_TICKET;
 use crate::raft::{MemberInfo, Types};
+use crate::stale_log;
 use crate::state_machine::machine::StateMachine;
 use crate::state_machine::node_keys::NodeKeyChange;
+use crate::transport::snapshot;
 
 const STALE_LOG: &str = "this server's log may be an old copy";
 
 /// A status and a text for the member that made the request.
 pub type ErrorResponse = (StatusCode, String);
 
-impl Member {
-    /// Answers a member on its connection until that ends, or until the key loses its right.
-    pub async fn serve(
-        self: Arc<Self>,
-        stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-        key: KeyId,
-        from: IpAddr,
-    ) {
-        let (this, access) = (self.clone(), self.membership.access.clone());
-        let right = access.right(&key);
-        let is_address_noted = AtomicBool::new(right < KeyRight::Member);
-        let service = service_fn(move |request: Request<Incoming>| {
-            if !is_address_noted.swap(true, Ordering::Relaxed)
-                && let Some(port) = port_of(&request)
-            {
-                this.machine.peers.addresses.announced(&key.to_string(), from, port);
-            }
-            let this = this.clone();
-            async move { Ok::<_, Infallible>(this.respond(request, key).await.unwrap_or_else(plain)) }
-        });
-        let connection = http2::Builder::new(TokioExecutor::new())
-            .timer(TokioTimer::new())
-            .serve_connection(TokioIo::new(stream), service);
-        tokio::select! {
-            ended = connection => if let Err(error) = ended {
-                tracing::debug!("a member's connection has ended: {error}");
-            },
-            () = access.wait_until_less_than(&key, right) => tracing::debug!(
-                "a connection is closed, as {key} is the key of no member any more",
-            ),
+/// Answers a member on its connection until that ends, or until the key loses its right.
+pub async fn serve(
+    local: Arc<Member>,
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    key: KeyId,
+    from: IpAddr,
+) {
+    let (this, access) = (local.clone(), local.membership.access.clone());
+    let right = access.right(&key);
+    let is_address_noted = AtomicBool::new(right < KeyRight::Member);
+    let service = service_fn(move |request: Request<Incoming>| {
+        if !is_address_noted.swap(true, Ordering::Relaxed)
+            && let Some(port) = port_of(&request)
+        {
+            this.machine.peers.addresses.announced(&key.to_string(), from, port);
         }
+        let this = this.clone();
+        async move { Ok::<_, Infallible>(respond(&this, request, key).await.unwrap_or_else(plain)) }
+    });
+    let connection = http2::Builder::new(TokioExecutor::new())
+        .timer(TokioTimer::new())
+        .serve_connection(TokioIo::new(stream), service);
+    tokio::select! {
+        ended = connection => if let Err(error) = ended {
+            tracing::debug!("a member's connection has ended: {error}");
+        },
+        () = access.wait_until_less_than(&key, right) => tracing::debug!(
+            "a connection is closed, as {key} is the key of no member any more",
+        ),
     }
+}
 
-    async fn respond(
-        self: &Arc<Self>,
-        request: Request<Incoming>,
-        key: KeyId,
-    ) -> Result<Response<MemberBody>, ErrorResponse> {
-        let access = &self.membership.access;
-        let authorized = AuthorizedRequest::new(access, self.id, key, &request)?;
-        let path = authorized.path.as_str();
-        tracing::trace!("{} {path} of the member with the key {key}", request.method());
-        let StateMachine { inbox, store, peers, .. } = &self.machine;
-        match (request.method().clone(), path) {
-            (Method::POST, APPEND) => {
-                let append: AppendEntriesRequest<Types> = authorized.json(request).await?;
-                require_complete_log(self.may_follow(&append.vote).await)?;
-                let committed = append.leader_commit.map_or(0, |id| id.index);
-                let answer = self.raft.append_entries(append).await;
-                let applied = self.machine.state.now().applied.map_or(0, |id| id.index);
-                self.observation.heard_of_commit(committed, applied);
-                json(&answer)
-            }
-            (Method::POST, VOTE) => {
-                let vote: VoteRequest<u64> = authorized.json(request).await?;
-                require_complete_log(self.may_vote(&vote).await)?;
-                json(&self.raft.vote(vote).await)
-            }
-            (Method::POST, LOG_POSITION) => json(&self.own_position().await.map_err(unavailable)?),
-            (Method::POST, SNAPSHOT) => {
-                let sent: SnapshotSent = authorized.json(request).await?;
-                require_complete_log(self.may_follow(&sent.vote).await)?;
-                json(&self.receive_snapshot(sent).await)
-            }
-            (Method::POST, PROPOSE) => {
-                let Propose { proposal } = authorized.json(request).await?;
-                json(&self.append(proposal).await.map_err(unavailable)?)
-            }
-            (Method::POST, READ) if self.is_leader() => json(&ReadIndex(self.read_index().await)),
-            (Method::POST, READ) => json(&ReadIndex(None)),
-            (Method::POST, MEMBERS) => json(&self.members_now().await),
-            (Method::POST, AUDIT) => json(&self.audit_records()),
-            (Method::POST, ADMITTED) => json(&self.admitted()),
-            (Method::POST, TRY_ADDRESS) => {
-                let (name, address): (String, String) = authorized.json(request).await?;
-                json(&self.try_address(&name, &address).await)
-            }
-            (Method::POST, REVOKE) => {
-                let name: String = authorized.json(request).await?;
-                let done = self.revoke_admission(&name).await;
-                if done.is_ok() {
-                    tracing::info!(
-                        "an administrator on this host put the server {name} out of the cluster",
-                    );
-                }
-                json(&done.map_err(|error| error.to_string()))
-            }
-            (Method::POST, NODE_KEY) => {
-                let change: NodeKeyChange = authorized.json(request).await?;
-                let done = self.change_node_keys(change).await;
-                json(&done.map_err(|error| error.to_string()))
-            }
-            (Method::POST, IMPORT) => {
-                let (history, member) = (authorized.json(request).await?, self.clone());
-                let done = tokio::task::spawn_blocking(move || member.import(history)).await;
-                json(&done.map_err(unavailable)?.map_err(|error| error.to_string()))
-            }
-            (Method::POST, STATUS) => json(&self.own_status()),
-            (Method::POST, FORGET_NODE) => {
-                let node: String = authorized.json(request).await?;
-                self.node_forgotten(&node);
-                json(&())
-            }
-            (Method::POST, NODE_REPORTS) => {
-                let question = authorized.json(request).await?;
-                self.own_node_reports(question).await.map(|it| Response::new(body::bytes(it)))
-            }
-            (Method::POST, COMPARE) => {
-                let name: String = authorized.json(request).await?;
-                json(&self.repairer.compare(&name).await.map_err(|error| error.to_string()))
-            }
-            (Method::POST, FORWARD) => {
-                let change: Forward = authorized.json(request).await?;
-                // The leader takes what this member forwards for its own: so this member must know the
-                // newest members before it accepts a change from one.
-                self.catch_up().await.map_err(unavailable)?;
-                authorized.check()?;
-                json(
-                    &self
-                        .submit(change.into_change(&self.name, NO_TICKET))
-                        .await
-                        .map_err(unavailable)?,
-                )
-            }
-            (Method::POST, HAND_OVER) => {
-                let name: String = authorized.json(request).await?;
-                let is_named = |_, member: &MemberInfo| is_same_node(&member.name, &name);
-                self.leadership.transfer_to_any(is_named).await;
-                json(&())
-            }
-            (Method::POST, LEAD) if self.stale_log.is_suspect() => Err(unavailable(STALE_LOG)),
-            // A leader would have to be elected again.
-            (Method::POST, LEAD) if self.is_leader() => json(&()),
-            (Method::POST, LEAD) => json(&self.leadership.candidacy().stand_now().await),
-            (Method::POST, ANNOUNCE) => {
-                let id: u64 = authorized.json(request).await?;
-                self.accept_announcement(key.to_string(), id).await.map_err(unavailable)?;
-                let members = self.members().into_values().map(|(member, _)| member);
-                json(&members.collect::<Vec<_>>())
-            }
-            (Method::POST, OBJECTS) => {
-                let wanted = authorized.json(request).await?;
-                transfer::send_objects(store, &peers.spool_dir, wanted).await
-            }
-            (Method::PUT, _) if path.starts_with(PACKS) => {
-                transfer::receive_pack(inbox, &peers.spool_dir, &path[PACKS.len()..], request).await
-            }
-            (Method::GET, _) if path.starts_with(PACKS) => {
-                transfer::send_pack(inbox, &path[PACKS.len()..])
-            }
-            _ => Err((StatusCode::NOT_FOUND, "members do not answer this".into())),
+async fn respond(
+    local: &Arc<Member>,
+    request: Request<Incoming>,
+    key: KeyId,
+) -> Result<Response<MemberBody>, ErrorResponse> {
+    let access = &local.membership.access;
+    let authorized = AuthorizedRequest::new(access, local.id, key, &request)?;
+    let path = authorized.path.as_str();
+    tracing::trace!("{} {path} of the member with the key {key}", request.method());
+    let StateMachine { inbox, store, peers, .. } = &local.machine;
+    match (request.method().clone(), path) {
+        (Method::POST, APPEND) => {
+            let append: AppendEntriesRequest<Types> = authorized.json(request).await?;
+            require_complete_log(stale_log::may_follow(local, &append.vote).await)?;
+            let committed = append.leader_commit.map_or(0, |id| id.index);
+            let answer = local.raft.append_entries(append).await;
+            let applied = local.machine.state.now().applied.map_or(0, |id| id.index);
+            local.observation.heard_of_commit(committed, applied);
+            json(&answer)
         }
+        (Method::POST, VOTE) => {
+            let vote: VoteRequest<u64> = authorized.json(request).await?;
+            require_complete_log(stale_log::may_vote(local, &vote).await)?;
+            json(&local.raft.vote(vote).await)
+        }
+        (Method::POST, LOG_POSITION) => {
+            json(&stale_log::own_position(local).await.map_err(unavailable)?)
+        }
+        (Method::POST, SNAPSHOT) => {
+            let sent: SnapshotSent = authorized.json(request).await?;
+            require_complete_log(stale_log::may_follow(local, &sent.vote).await)?;
+            json(&snapshot::receive_snapshot(local, sent).await)
+        }
+        (Method::POST, PROPOSE) => {
+            let Propose { proposal } = authorized.json(request).await?;
+            json(&local.append(proposal).await.map_err(unavailable)?)
+        }
+        (Method::POST, READ) if local.is_leader() => json(&ReadIndex(local.read_index().await)),
+        (Method::POST, READ) => json(&ReadIndex(None)),
+        (Method::POST, MEMBERS) => json(&local.members_now().await),
+        (Method::POST, AUDIT) => json(&local.audit_records()),
+        (Method::POST, ADMITTED) => json(&admit::waiting(local)),
+        (Method::POST, TRY_ADDRESS) => {
+            let (name, address): (String, String) = authorized.json(request).await?;
+            json(&admit::try_address(local, &name, &address).await)
+        }
+        (Method::POST, REVOKE) => {
+            let name: String = authorized.json(request).await?;
+            let done = admit::revoke(local, &name).await;
+            if done.is_ok() {
+                tracing::info!(
+                    "an administrator on this host put the server {name} out of the cluster",
+                );
+            }
+            json(&done.map_err(|error| error.to_string()))
+        }
+        (Method::POST, NODE_KEY) => {
+            let change: NodeKeyChange = authorized.json(request).await?;
+            let done = local.change_node_keys(change).await;
+            json(&done.map_err(|error| error.to_string()))
+        }
+        (Method::POST, IMPORT) => {
+            let (history, member) = (authorized.json(request).await?, local.clone());
+            let done = tokio::task::spawn_blocking(move || member.import(history)).await;
+            json(&done.map_err(unavailable)?.map_err(|error| error.to_string()))
+        }
+        (Method::POST, STATUS) => json(&local.own_status()),
+        (Method::POST, FORGET_NODE) => {
+            let node: String = authorized.json(request).await?;
+            local.node_forgotten(&node);
+            json(&())
+        }
+        (Method::POST, NODE_REPORTS) => {
+            let question = authorized.json(request).await?;
+            node_reports::own_node_reports(local, question)
+                .await
+                .map(|it| Response::new(body::bytes(it)))
+        }
+        (Method::POST, COMPARE) => {
+            let name: String = authorized.json(request).await?;
+            json(&local.repairer.compare(&name).await.map_err(|error| error.to_string()))
+        }
+        (Method::POST, FORWARD) => {
+            let change: Forward = authorized.json(request).await?;
+            // The leader takes what this member forwards for its own: so this member must know the
+            // newest members before it accepts a change from one.
+            local.catch_up().await.map_err(unavailable)?;
+            authorized.check()?;
+            json(
+                &local
+                    .submit(change.into_change(&local.name, NO_TICKET))
+                    .await
+                    .map_err(unavailable)?,
+            )
+        }
+        (Method::POST, HAND_OVER) => {
+            let name: String = authorized.json(request).await?;
+            let is_named = |_, member: &MemberInfo| is_same_node(&member.name, &name);
+            local.leadership.transfer_to_any(is_named).await;
+            json(&())
+        }
+        (Method::POST, LEAD) if local.stale_log.is_suspect() => Err(unavailable(STALE_LOG)),
+        // A leader would have to be elected again.
+        (Method::POST, LEAD) if local.is_leader() => json(&()),
+        (Method::POST, LEAD) => json(&local.leadership.candidacy().stand_now().await),
+        (Method::POST, ANNOUNCE) => {
+            let id: u64 = authorized.json(request).await?;
+            announce::accept_announcement(local, key.to_string(), id).await.map_err(unavailable)?;
+            let members = local.members().into_values().map(|(member, _)| member);
+            json(&members.collect::<Vec<_>>())
+        }
+        (Method::POST, OBJECTS) => {
+            let wanted = authorized.json(request).await?;
+            transfer::send_objects(store, &peers.spool_dir, wanted).await
+        }
+        (Method::PUT, _) if path.starts_with(PACKS) => {
+            transfer::receive_pack(inbox, &peers.spool_dir, &path[PACKS.len()..], request).await
+        }
+        (Method::GET, _) if path.starts_with(PACKS) => {
+            transfer::send_pack(inbox, &path[PACKS.len()..])
+        }
+        _ => Err((StatusCode::NOT_FOUND, "members do not answer this".into())),
     }
 }
 

@@ -8,55 +8,56 @@ use crate::member::Member;
 use crate::raft::MemberInfo;
 use crate::state_machine::snapshot::{SubclusterState, VERSION};
 
-impl Member {
-    /// Fetches the objects that a snapshot names from the leader that sends it, and hands the snapshot
-    /// to openraft. Returns this member's vote, as openraft answers.
-    ///
-    /// No reference moves here: only openraft knows whether the snapshot is newer than this member's
-    /// state, and its leader may have been deposed while the objects were fetched.
-    pub(super) async fn receive_snapshot(&self, sent: SnapshotSent) -> Result<Vote<u64>, String> {
-        let SnapshotSent { vote, meta, manifest } = sent;
-        if manifest.version > VERSION {
-            let text = "the leader runs a newer ecconfigd, whose snapshots this one cannot read: upgrade this server";
-            tracing::error!("{text}");
-            return Err(text.into());
-        }
-        let own_vote = self.raft.with_raft_state(|state| *state.vote_ref()).await;
-        let own_vote = own_vote.map_err(|error| error.to_string())?;
-        if vote < own_vote {
-            return Ok(own_vote);
-        }
-        let leader = meta.last_membership.membership().get_node(&vote.leader_id().node_id);
-        let leader = leader.cloned().ok_or("the leader is no member")?;
-        for subcluster in &manifest.subclusters {
-            self.fetch_snapshot_objects(&leader, subcluster).await.map_err(|error| {
-                let text = format!(
-                    "the objects of subcluster {} could not be fetched from {}: {error}; it is tried again",
-                    subcluster.name, leader.name,
-                );
-                tracing::warn!(subcluster = subcluster.name, "{text}");
-                text
-            })?;
-        }
-        let snapshot = Snapshot { meta, snapshot: Box::new(manifest) };
-        let installed = self.raft.install_full_snapshot(vote, snapshot).await;
-        // The repositories may have been damaged before.
-        self.repairer.request_check();
-        installed.map(|response| response.vote).map_err(|error| error.to_string())
+/// Fetches the objects that a snapshot names from the leader that sends it, and hands the snapshot
+/// to openraft. Returns this member's vote, as openraft answers.
+///
+/// No reference moves here: only openraft knows whether the snapshot is newer than this member's
+/// state, and its leader may have been deposed while the objects were fetched.
+pub(super) async fn receive_snapshot(
+    local: &Member,
+    sent: SnapshotSent,
+) -> Result<Vote<u64>, String> {
+    let SnapshotSent { vote, meta, manifest } = sent;
+    if manifest.version > VERSION {
+        let text = "the leader runs a newer ecconfigd, whose snapshots this one cannot read: upgrade this server";
+        tracing::error!("{text}");
+        return Err(text.into());
     }
+    let own_vote = local.raft.with_raft_state(|state| *state.vote_ref()).await;
+    let own_vote = own_vote.map_err(|error| error.to_string())?;
+    if vote < own_vote {
+        return Ok(own_vote);
+    }
+    let leader = meta.last_membership.membership().get_node(&vote.leader_id().node_id);
+    let leader = leader.cloned().ok_or("the leader is no member")?;
+    for subcluster in &manifest.subclusters {
+        fetch_snapshot_objects(local, &leader, subcluster).await.map_err(|error| {
+            let text = format!(
+                "the objects of subcluster {} could not be fetched from {}: {error}; it is tried again",
+                subcluster.name, leader.name,
+            );
+            tracing::warn!(subcluster = subcluster.name, "{text}");
+            text
+        })?;
+    }
+    let snapshot = Snapshot { meta, snapshot: Box::new(manifest) };
+    let installed = local.raft.install_full_snapshot(vote, snapshot).await;
+    // The repositories may have been damaged before.
+    local.repairer.request_check();
+    installed.map(|response| response.vote).map_err(|error| error.to_string())
+}
 
-    async fn fetch_snapshot_objects(
-        &self,
-        leader: &MemberInfo,
-        subcluster: &SubclusterState,
-    ) -> Result<(), Error> {
-        let machine = &self.machine;
-        if machine.peers.fetch_objects(leader, &machine.store, subcluster).await.is_ok() {
-            return Ok(());
-        }
-        // The repository may be damaged.
-        let _lock = machine.apply_lock.lock().await;
-        let SubclusterState { name, refs, overrides } = subcluster;
-        machine.restore_objects_for(name, refs, overrides).await
+async fn fetch_snapshot_objects(
+    local: &Member,
+    leader: &MemberInfo,
+    subcluster: &SubclusterState,
+) -> Result<(), Error> {
+    let machine = &local.machine;
+    if machine.peers.fetch_objects(leader, &machine.store, subcluster).await.is_ok() {
+        return Ok(());
     }
+    // The repository may be damaged.
+    let _lock = machine.apply_lock.lock().await;
+    let SubclusterState { name, refs, overrides } = subcluster;
+    machine.restore_objects_for(name, refs, overrides).await
 }

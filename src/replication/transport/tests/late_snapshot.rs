@@ -15,8 +15,10 @@ use openraft::{RaftSnapshotBuilder, Snapshot, Vote};
 use tokio::runtime::Runtime;
 
 use crate::Setting;
+use crate::membership::bootstrap;
 use crate::tests::decided_twice::commits;
 use crate::tests::openraft_suite::Builder;
+use crate::transport::snapshot;
 use crate::transport::wire::SnapshotSent;
 
 /// Makes the subcluster `default`, without any reference.
@@ -63,7 +65,7 @@ fn a_snapshot_of_a_deposed_leader_is_refused_before_anything_is_fetched() {
     };
     let member = setting.start("m0").unwrap();
     runtime.block_on(async {
-        member.initialize().await.unwrap();
+        bootstrap::initialize(&member).await.unwrap();
         let mut builder = member.machine.clone().get_snapshot_builder().await;
         let Snapshot { meta, snapshot } = builder.build_snapshot().await.unwrap();
         // The log has led further since, and the repository has been damaged.
@@ -71,7 +73,8 @@ fn a_snapshot_of_a_deposed_leader_is_refused_before_anything_is_fetched() {
         store.take_offline("default").unwrap();
         let vote = Vote::new_committed(0, member.id);
         let answer =
-            member.receive_snapshot(SnapshotSent { vote, meta, manifest: *snapshot }).await;
+            snapshot::receive_snapshot(&member, SnapshotSent { vote, meta, manifest: *snapshot })
+                .await;
         assert!(answer.unwrap() > vote);
         assert_eq!(boot(&store), second);
         member.stop().await;
