@@ -217,6 +217,7 @@ fn repository_status(error: &repository::Error) -> StatusCode {
         Error::Unreadable { .. }
         | Error::Subversion
         | Error::InProgress(_)
+        | Error::RejectedCommand(ecconfigd_state::Rejection::Pinned { .. })
         | Error::Unreplicated(_) => StatusCode::SERVICE_UNAVAILABLE,
         Error::Protocol(protocol::Error::TooMany { .. }) => StatusCode::PAYLOAD_TOO_LARGE,
         // An error without a number of the system's comes from damaged gzip, which the client sent.
@@ -225,7 +226,9 @@ fn repository_status(error: &repository::Error) -> StatusCode {
         }
         Error::Protocol(_) | Error::BadPack(_) | Error::Cancelled => StatusCode::BAD_REQUEST,
         Error::Exists(_) | Error::InConflict(_) | Error::Corrupt(_) => StatusCode::CONFLICT,
-        Error::Stale { .. } | Error::BadRef(_) | Error::Locked(_) => StatusCode::CONFLICT,
+        Error::Stale { .. } | Error::BadRef(_) | Error::Locked(_) | Error::RejectedCommand(_) => {
+            StatusCode::CONFLICT
+        }
         Error::DiskFull | Error::DiskReadOnly => StatusCode::INSUFFICIENT_STORAGE,
         Error::Git(_) | Error::Io(_) => StatusCode::INTERNAL_SERVER_ERROR,
     }

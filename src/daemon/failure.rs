@@ -11,6 +11,7 @@ use ecconfigd_accounts::{self as accounts, SERVICE};
 use ecconfigd_backup as backup;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
+use ecconfigd_replication::LogFormatError;
 use ecconfigd_repository as repository;
 use ecconfigd_subversion::{import, takeover};
 use ecconfigd_tls as tls;
@@ -97,7 +98,11 @@ impl Failure {
 
     /// The log below this directory cannot be used.
     pub(super) fn log_unusable(dir: &Path, error: &io::Error) -> Self {
+        let is_format = error.get_ref().is_some_and(|cause| cause.is::<LogFormatError>());
         match error.kind() {
+            _ if is_format => {
+                Self::config(format!("cannot start with the log in {}: {error}", dir.display()))
+            }
             ErrorKind::StorageFull
             | ErrorKind::ReadOnlyFilesystem
             | ErrorKind::PermissionDenied => Self::cannot_write(dir, error),

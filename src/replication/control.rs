@@ -8,13 +8,13 @@ use std::time::Duration;
 use ecconfigd_base::audit::AuditRecord;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_repository::ImportedHistory;
+use ecconfigd_state::NodeKeyChange;
 use ecconfigd_tls::{Pair, ServerTls};
 use serde::de::DeserializeOwned;
 use tokio::runtime::Runtime;
 
 use super::membership::Admitted;
 use super::raft::MemberInfo;
-use super::state_machine::node_keys::NodeKeyChange;
 use super::status::MemberStatus;
 use super::transport::{
     ADMITTED, AUDIT, IMPORT, MEMBERS, NODE_KEY, PeerError, PeerLink, REVOKE, TRY_ADDRESS,

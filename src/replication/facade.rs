@@ -10,7 +10,8 @@ use ecconfigd_accounts::ClusterAccounts;
 use ecconfigd_base::audit::{AuditNotes, AuditRecord};
 use ecconfigd_git::protocol::{Id, member_list};
 use ecconfigd_momentum::is_same_node;
-use ecconfigd_repository::{Applied, Error, InlinePack, Quarantine, SubclusterChange};
+use ecconfigd_repository::{Applied, Error, ImportedHistory, InlinePack, Quarantine};
+use ecconfigd_state::{Command, NodeKey, NodeKeyChange, Outbox, OutboxChange, SubclusterChange};
 use ecconfigd_tls::KeyId;
 use parking_lot::Mutex;
 use rustls::ServerConfig;
@@ -18,13 +19,14 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{Notify, broadcast, watch};
 use tokio::time::timeout;
 
-use super::host_names;
 use super::impairment::Impairment;
 use super::member::Member;
 use super::membership::{Admitted, Introduction};
-use super::proposal::entry::{Outcome, StateChange};
+use super::node_reports;
+use super::proposal::submit::{self, submit};
 use super::start::Setting;
 use super::status::{LogStatus, MemberStatus, warning};
+use super::sync::{accounts, audit, node_keys, standalone};
 use crate::membership::admit;
 use crate::membership::bootstrap;
 use crate::repair::compare;
@@ -65,16 +67,16 @@ impl Log {
             scrubbed.repairer.scrub_loop(|| scrubbed.is_standalone()).await;
         });
         let notes = Arc::new(AuditNotes::of(&setting.layout));
-        runtime.spawn(member.clone().audit_loop(notes));
+        runtime.spawn(audit::audit_loop(member.clone(), notes));
         if member.is_standalone() {
-            runtime.block_on(member.start_standalone())?;
-            runtime.spawn(member.clone().copy_accounts_loop());
+            runtime.block_on(standalone::start(&member))?;
+            runtime.spawn(standalone::copy_accounts_loop(member.clone()));
         } else {
             runtime.block_on(member.repairer.repair_before_serving());
             member.spawn_loops();
         }
         // A log that has just begun has read the copy.
-        runtime.spawn(member.clone().copy_node_keys_loop());
+        runtime.spawn(node_keys::copy_loop(member.clone()));
         Ok(Self {
             setting,
             member,
@@ -109,6 +111,18 @@ impl Log {
         change: &SubclusterChange,
         quarantine: Option<&Quarantine>,
     ) -> Result<Applied, Error> {
+        Ok(self.propose_all(&[(change, quarantine)])?.pop().unwrap_or_default())
+    }
+
+    /// Like [`Log::propose`] for changes of several subclusters, at most one of each: all are made, or none, also
+    /// if a server is killed. Readers see one after the other, and all when this returns. Blocks.
+    ///
+    /// # Errors
+    /// Why one of them was refused, or that nobody knows what came of them.
+    pub fn propose_all(
+        &self,
+        changes: &[(&SubclusterChange, Option<&Quarantine>)],
+    ) -> Result<Vec<Applied>, Error> {
         if self.setting.has_lost_log && self.started.elapsed() < LOST_LOG_TIME {
             return Err(Error::Unreplicated(
                 "this server has just lost its copy of the cluster's log and takes no changes yet: nothing was changed; try again in a few seconds, or through another server".into(),
@@ -117,10 +131,68 @@ impl Log {
         if self.setting.only_follows && self.impairment() == Some(Impairment::NoLeader) {
             return Err(Error::Unreplicated("this server only follows, and does not hear the cluster's leader: nothing was changed; try again when its line is back, or through another server".into()));
         }
-        if self.member.is_standalone() {
-            self.member.check_for_manual_changes(change)?;
-        }
-        self.member.propose(change, quarantine)
+        submit::propose(&self.member, changes)
+    }
+
+    /// Imports a history from Subversion, all of it or nothing. Blocks.
+    ///
+    /// # Errors
+    /// Why it was refused, or that nobody knows what came of it.
+    pub fn import(&self, history: ImportedHistory) -> Result<(), Error> {
+        submit::import(&self.member, history)
+    }
+
+    /// Whose key this is, even if it was revoked.
+    pub fn node_key(&self, key: &str) -> Option<NodeKey> {
+        self.member.machine.state.now().node_keys.get(key).cloned()
+    }
+
+    /// Whether a token with this hash may be used now to register a node with this key.
+    pub fn allows_token(&self, hash: &str, key: &str, now: i64) -> bool {
+        self.member.machine.state.now().node_keys.allows(hash, key, now)
+    }
+
+    /// Whether the node of this name has a key that is not revoked.
+    pub fn has_node_key(&self, node: &str) -> bool {
+        self.member.machine.state.now().node_keys.is_registered(node)
+    }
+
+    /// The keys of all nodes that are not revoked, with their ids.
+    pub fn node_keys(&self) -> Vec<(String, NodeKey)> {
+        let state = self.member.machine.state.now();
+        state.node_keys.valid().map(|(id, key)| (id.clone(), key.clone())).collect()
+    }
+
+    /// Changes the nodes' keys, at all members. Blocks.
+    ///
+    /// # Errors
+    /// [`Error::RejectedCommand`] with the reason if that is refused, and [`Error::Unreplicated`] if the others do not
+    /// answer.
+    pub fn change_node_keys(&self, change: NodeKeyChange) -> Result<(), Error> {
+        self.submit_blocking(Command::ChangeNodeKeys(change))
+    }
+
+    /// Notified when keys of nodes have changed.
+    pub fn watch_node_keys(&self) -> watch::Receiver<()> {
+        self.member.machine.state.watch_node_keys()
+    }
+
+    /// The outbox as this member has applied it.
+    pub fn outbox(&self) -> Outbox {
+        self.member.machine.state.now().outbox.clone()
+    }
+
+    /// Changes the outbox, and returns when this member has applied that.
+    ///
+    /// # Errors
+    /// If no majority answers.
+    pub async fn change_outbox(&self, change: OutboxChange) -> Result<(), Error> {
+        self.member.until_stopped(submit(&self.member, Command::ChangeNotifications(change))).await
+    }
+
+    /// The host name of this server in the cluster.
+    pub fn own_name(&self) -> &str {
+        &self.member.name
     }
 
     /// Has every member take a subcluster out of service and keep its repository for a while. Blocks.
@@ -128,14 +200,12 @@ impl Log {
     /// # Errors
     /// [`Error::Unreplicated`] if the others do not answer, and if this server alone cannot do it.
     pub fn remove_subcluster(&self, name: &str) -> Result<(), Error> {
+        self.submit_blocking(Command::DeleteSubcluster { subcluster: name.to_owned() })
+    }
+
+    fn submit_blocking(&self, command: Command) -> Result<(), Error> {
         self.member.machine.state.reserve_space()?;
-        let removed = async {
-            match self.member.submit(StateChange::remove(name)).await? {
-                (Outcome::Refused(refusal), _) => Err(refusal.into()),
-                _ => Ok(()),
-            }
-        };
-        self.setting.runtime.block_on(self.member.until_stopped(removed))
+        self.setting.runtime.block_on(self.member.until_stopped(submit(&self.member, command)))
     }
 
     /// Lets the server of this name and key become a member. The first time, this log is opened to
@@ -184,7 +254,7 @@ impl Log {
         let worker = member.clone();
         let read = self.setting.runtime.spawn(async move {
             match worker.is_standalone() {
-                true => worker.adopt_manual_changes().await,
+                true => standalone::adopt_manual_changes(&worker).await,
                 false => worker.repairer.check_all().await,
             }
         });
@@ -208,13 +278,13 @@ impl Log {
 
     /// Why administrators have had these revisions of a subcluster go live although they were invalid.
     pub fn forced(&self, subcluster: &str, commits: &[Id]) -> BTreeMap<Id, String> {
-        self.member.machine.state.now().forced(subcluster, commits)
+        self.member.machine.state.now().audit.forced(subcluster, commits)
     }
 
     /// The accounts that the cluster has, and what has been changed here since; none while this server
     /// stands alone, or has nothing of the cluster yet. Blocks.
     pub fn accounts(&self) -> Option<ClusterAccounts> {
-        self.cluster()?.accounts()
+        accounts::of_cluster(&*self.cluster()?)
     }
 
     /// Tells when the cluster has other accounts, once there is a cluster.
@@ -235,7 +305,7 @@ impl Log {
 
     /// Has every other member forget what this node has said. Returns the members that could not be told.
     pub async fn forget_node(&self, node: &str) -> Vec<String> {
-        self.member.forget_node(node).await
+        node_reports::forget_node(&self.member, node).await
     }
 
     /// The names of nodes that administrators have had forgotten at another member.
@@ -247,12 +317,12 @@ impl Log {
     pub fn audit(&self, record: AuditRecord) {
         tracing::info!(account = record.who, client = record.from, "{record}");
         let member = self.member.clone();
-        self.setting.runtime.spawn(async move { member.record(record).await });
+        self.setting.runtime.spawn(async move { audit::record(&member, record).await });
     }
 
     /// The replicated records, the oldest first.
     pub fn audit_records(&self) -> Vec<AuditRecord> {
-        self.member.audit_records()
+        self.member.machine.state.now().audit.records()
     }
 
     /// TLS for members, and for commands on this host.
@@ -326,7 +396,7 @@ impl Log {
     /// The host names of the servers that make up the cluster.
     pub fn members(&self) -> Vec<String> {
         match &self.cluster() {
-            None => host_names::all(),
+            None => vec![this_host()],
             Some(cluster) => cluster.members().into_values().map(|(m, _)| m.name).collect(),
         }
     }
@@ -345,14 +415,15 @@ impl Log {
 
     /// The member that a host name means, in its short form or in full.
     pub fn member(&self, name: &str) -> Option<String> {
-        host_names::find(self.members(), name)
+        let name = name.trim_end_matches('.').to_ascii_lowercase();
+        self.members().into_iter().find(|member| is_same_node(member, &name))
     }
 
     /// The member that has been elected MASTER; this one, while there is none.
     pub fn master(&self) -> String {
         let cluster = self.cluster();
         let leader = cluster.as_ref().and_then(|cluster| cluster.leader());
-        leader.map_or_else(host_names::this_host, |(_, member)| member.name)
+        leader.map_or_else(this_host, |(_, member)| member.name)
     }
 
     /// The members other than `master` that can be reached, and how many entries of the log each
@@ -411,5 +482,14 @@ impl Log {
     /// Closes the log.
     pub async fn stop(&self) {
         self.member.stop().await;
+    }
+}
+
+/// This server's host name, as the system has it now.
+fn this_host() -> String {
+    let name = nix::unistd::gethostname().unwrap_or_default();
+    match name.to_string_lossy().trim_end_matches('.') {
+        "" => "localhost".into(),
+        name => name.to_ascii_lowercase(),
     }
 }

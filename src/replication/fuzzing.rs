@@ -6,9 +6,8 @@ use serde::de::DeserializeOwned;
 
 use super::raft::{MemberInfo, Types};
 use super::transport::wire::{
-    ANNOUNCE, APPEND, FORWARD, Forward, LOG_POSITION, LogPosition, MissingObjects, OBJECTS,
-    OwnStatus, PROPOSE, Propose, Proposed, READ, ReadIndex, SNAPSHOT, STATUS, SnapshotSent,
-    TRY_ADDRESS, VOTE,
+    ANNOUNCE, APPEND, FORWARD, LOG_POSITION, LogPosition, MissingObjects, OBJECTS, OwnStatus,
+    PROPOSE, Propose, Proposed, READ, ReadIndex, SNAPSHOT, STATUS, SnapshotSent, TRY_ADDRESS, VOTE,
 };
 
 /// What members send each other: the address of a question in the first line, and below it the JSON of
@@ -30,7 +29,7 @@ pub fn member_message(data: &[u8]) {
             read::<Propose>(json);
             read::<Proposed>(json);
         }
-        FORWARD => read::<Forward>(json),
+        FORWARD => read::<Propose>(json),
         OBJECTS => read::<MissingObjects>(json),
         LOG_POSITION => read::<LogPosition>(json),
         STATUS => read::<OwnStatus>(json),

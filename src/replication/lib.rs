@@ -33,23 +33,16 @@
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
-mod account_sync;
-mod audit_log;
 mod control;
 mod facade;
-mod forget_node;
 #[doc(hidden)]
 pub mod fuzzing;
-mod host_names;
 mod impairment;
-mod import;
 mod leadership;
 mod log;
 mod member;
 mod membership;
-mod node_keys;
 mod node_reports;
-mod notifications;
 mod proposal;
 mod raft;
 mod raft_runtime;
@@ -57,10 +50,10 @@ mod recover;
 mod repair;
 mod shutdown;
 mod stale_log;
-mod standalone;
 mod start;
 mod state_machine;
 mod status;
+mod sync;
 #[cfg(test)]
 mod tests;
 mod transport;
@@ -68,14 +61,15 @@ mod transport;
 pub use control::{
     ask_admitted, ask_audit, ask_members, change_node_key, import, put_out, try_address,
 };
+pub use ecconfigd_state::{
+    ANY_KEY, MAX_PUSHERS, NodeKey, NodeKeyChange, Notification, Observation, Outbox, OutboxChange,
+    PUSHER_BYTES,
+};
 pub use facade::Log;
 pub use impairment::Impairment;
 pub use membership::{Admitted, Introduction};
 pub use node_reports::{NodeReportAnswers, NodeReportSource};
 pub use recover::recover;
-pub use start::{Setting, known_members, put_aside, restore_membership};
-pub use state_machine::node_keys::{ANY_KEY, NodeKey, NodeKeyChange};
-pub use state_machine::outbox::{Notification, Observation, Outbox, OutboxChange};
-pub use state_machine::pushers::{MAX_PUSHERS, PUSHER_BYTES};
+pub use start::{LogFormatError, Setting, known_members, put_aside, restore_membership};
 pub use status::{LogStatus, MemberStatus};
 pub use transport::MAX_ANSWER;

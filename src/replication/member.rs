@@ -22,7 +22,9 @@ use super::state_machine::machine::StateMachine;
 use super::transport::{NetworkFactory, READ, ReadIndex};
 use crate::membership::announce;
 use crate::membership::reconcile;
+use crate::proposal::submit::{ask_leader, wait_applied_to};
 use crate::stale_log;
+use crate::sync::accounts;
 
 /// Time limit for the leader to answer how far a reader must wait.
 const ASK_TIME: Duration = Duration::from_secs(5);
@@ -120,12 +122,12 @@ impl Member {
         self.runtime.spawn(announce::announce_loop(self.clone()));
         self.runtime.spawn(announce::resolve_unknown_peers_loop(self.clone()));
         self.runtime.spawn(announce::detect_removal_loop(self.clone()));
-        self.runtime.spawn(self.clone().sync_loop());
+        self.runtime.spawn(accounts::sync_loop(self.clone()));
         self.runtime.spawn(self.membership.access.clone().notify_loop());
         let this = self.clone();
         self.runtime.spawn(async move {
             let last_index = this.machine.state.last_index_at_start();
-            this.repairer.repair_loop(this.wait_applied_to(last_index)).await;
+            this.repairer.repair_loop(wait_applied_to(&this, last_index)).await;
         });
         let this = self.clone();
         self.runtime.spawn(async move { this.repairer.check_suspects_loop().await });
@@ -135,6 +137,11 @@ impl Member {
         });
         let this = self.clone();
         self.runtime.spawn(async move { this.leadership.yield_to_serving_members_loop().await });
+    }
+
+    /// Whether no other server has ever been admitted.
+    pub(super) fn is_standalone(&self) -> bool {
+        !self.membership.is_open() && self.machine.state.now().admissions.is_empty()
     }
 
     /// The leader and its number, as far as this member knows.
@@ -169,7 +176,7 @@ impl Member {
             let log_id = self.raft.ensure_linearizable().await.ok()?;
             return Some(log_id.map_or(0, |id| id.index));
         }
-        let answer = self.ask_leader(&leader, READ, Vec::new(), ASK_TIME).await?;
+        let answer = ask_leader(self, &leader, READ, Vec::new(), ASK_TIME).await?;
         let ReadIndex(index) = serde_json::from_slice(&answer).ok()?;
         index
     }

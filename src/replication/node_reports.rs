@@ -10,12 +10,14 @@ use tokio::task;
 
 use super::facade::Log;
 use super::member::Member;
-use super::transport::{ErrorResponse, LinkPurpose, NODE_REPORTS, unavailable};
+use super::transport::{ErrorResponse, FORGET_NODE, LinkPurpose, NODE_REPORTS, unavailable};
 
 /// Time limit for the answers of all members.
 const ASK_TIME: Duration = Duration::from_secs(1);
 /// The same to and from a member without a vote, which may be far away.
 const FAR_ASK_TIME: Duration = Duration::from_secs(5);
+/// Time limit for a member to forget a node.
+const FORGET_TIME: Duration = Duration::from_secs(2);
 
 /// Answers a member's question for what nodes have reported here. Returns none if it is of another version.
 /// May block.
@@ -84,4 +86,18 @@ pub(super) async fn own_node_reports(
         Some(None) => Err((StatusCode::BAD_REQUEST, "the question is of another version".into())),
         None => Err(unavailable("this server does not serve yet")),
     }
+}
+
+/// Has all other members forget what a node has reported. Returns the names of those that could not be told.
+pub(crate) async fn forget_node(local: &Member, node: &str) -> Vec<String> {
+    let mut missed = Vec::new();
+    let others = local.members().into_iter().filter(|(id, _)| *id != local.id);
+    for (_, (member, _)) in others {
+        let link = local.machine.peers.link(&member, LinkPurpose::Control);
+        let request = serde_json::json!(node).to_string().into_bytes();
+        if link.ask(FORGET_NODE, request, FORGET_TIME).await.is_err() {
+            missed.push(member.name);
+        }
+    }
+    missed
 }

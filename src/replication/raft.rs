@@ -6,15 +6,15 @@ use ecconfigd_base::tunable::Tunable;
 use openraft::SnapshotPolicy;
 use serde::{Deserialize, Serialize};
 
-use super::proposal::entry::{Outcome, Proposal};
+use super::proposal::entry::{CommandResult, Proposal};
 use super::raft_runtime::RaftRuntime;
-use super::state_machine::snapshot::SnapshotManifest;
+use super::state_machine::state::SnapshotManifest;
 
 openraft::declare_raft_types!(
     /// Entries, their outcomes, members and snapshots.
     pub(super) Types:
         D = Proposal,
-        R = Outcome,
+        R = CommandResult,
         NodeId = u64,
         Node = MemberInfo,
         SnapshotData = SnapshotManifest,

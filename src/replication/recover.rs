@@ -6,18 +6,20 @@ use std::time::Duration;
 use std::{fs, io};
 
 use ecconfigd_accounts as accounts;
+use ecconfigd_base::files::sync_dir;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_repository::{Inbox, Store};
+use ecconfigd_state::State;
 use ecconfigd_tls::{Pair, ServerTls};
 use openraft::storage::RaftStateMachine;
 use tokio::runtime;
 use tokio::time::timeout;
 
-use super::account_sync::with_local_changes;
-use super::log::{Database, LOST, LeaderAppend, journal};
-use super::node_keys;
+use super::log::{Database, LOST, LogStore, journal};
 use super::raft::LogId;
 use super::state_machine::{AppliedState, StateMachine, StateStore};
+use super::sync::accounts::with_local_changes;
+use super::sync::node_keys;
 use super::transport::Peers;
 
 /// An entry that cannot be applied within this time is given up, with those after it.
@@ -44,6 +46,7 @@ pub fn recover(layout: &Layout) -> io::Result<Option<Recovered>> {
     if !has_log && !known.iter().any(|path| path.exists()) {
         return Ok(None);
     }
+    let mut new_log = None;
     let not_applied = match has_log.then(|| Database::open(&log)) {
         None => None,
         Some(Ok(database)) => {
@@ -53,6 +56,7 @@ pub fn recover(layout: &Layout) -> io::Result<Option<Recovered>> {
             let not_applied = apply_rest(layout, database, state.clone())?;
             leave_accounts(layout, &state.now()).map_err(io::Error::other)?;
             node_keys::write_copy(&layout.node_keys(), &state.now().node_keys)?;
+            new_log = Some(prepare_new_log(layout, state.now().for_new_log())?);
             is_complete.then_some(not_applied)
         }
         Some(Err(error)) if error.kind() == io::ErrorKind::InvalidData => None,
@@ -60,7 +64,24 @@ pub fn recover(layout: &Layout) -> io::Result<Option<Recovered>> {
     };
     // With it the next start would take this server for a member that has lost its log.
     remove(&layout.cluster_members())?;
-    Ok(Some(Recovered { not_applied, kept: put_log_aside(layout)? }))
+    let kept = put_log_aside(layout)?;
+    if let Some(new_log) = new_log {
+        fs::rename(new_log, layout.cluster())?;
+    }
+    sync_dir(&layout.state())?;
+    Ok(Some(Recovered { not_applied, kept }))
+}
+
+/// Creates a directory with a log that has no entries and this state, from which the next start goes on.
+fn prepare_new_log(layout: &Layout, state: State) -> io::Result<PathBuf> {
+    let directory = layout.cluster().with_added_extension("new");
+    if directory.exists() {
+        fs::remove_dir_all(&directory)?;
+    }
+    fs::create_dir(&directory)?;
+    let log = directory.join(layout.cluster_log().file_name().unwrap_or_default());
+    StateStore::open(Arc::new(Database::open(&log)?), 0, Vec::new())?.put(state.into())?;
+    Ok(directory)
 }
 
 fn remove(path: &Path) -> io::Result<()> {
@@ -115,19 +136,9 @@ fn machine(
     let tls = Arc::new(ServerTls::new(pair).map_err(io::Error::other)?);
     let key = tls.key().map_err(io::Error::other)?.to_string();
     let store = Store::open_for_member(layout.repositories()).map_err(io::Error::other)?;
-    Ok(StateMachine {
-        inbox: Arc::new(Inbox::open(store.dir())?),
-        store: Arc::new(store),
-        accounts: accounts::AccountsFile::of(layout),
-        peers: Arc::new(Peers::new(tls, key, layout.spool(), Arc::default())),
-        leader_append: LeaderAppend::start(database)?,
-        state,
-        pending: Arc::default(),
-        turns: Arc::default(),
-        committed: Default::default(),
-        apply_lock: Arc::default(),
-        has_snapshot: false,
-    })
+    let log = LogStore::new(0, database, Arc::new(Inbox::open(store.dir())?))?;
+    let peers = Arc::new(Peers::new(tls, key, layout.spool(), Arc::default()));
+    Ok(StateMachine::new(layout, &log, Arc::new(store), state, peers))
 }
 
 /// The file of accounts is a copy of what the cluster had, and may be damaged.

@@ -153,7 +153,9 @@ async fn is_complete(local: &Member) -> bool {
 
 async fn has_caught_up_with_leader(local: &Member) -> bool {
     match local.read_index().await {
-        Some(index) if !local.is_leader() => local.applied(index, CATCH_UP_TIME).await,
+        Some(index) if !local.is_leader() => {
+            crate::proposal::submit::applied(local, index, CATCH_UP_TIME).await
+        }
         _ => false,
     }
 }

@@ -23,12 +23,31 @@ use crate::state_machine::{StateMachine, StateStore};
 use crate::transport::Peers;
 
 /// What a member is, beside its log.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct Identity {
     /// The number of the log: another one for each log that begins empty, so that a member whose
     /// disk was lost cannot vote twice.
     id: u64,
     name: String,
+    /// See [`LOG_FORMAT`]; versions up to 4.2 wrote none. The package scripts look for this field in the write-ahead
+    /// log (`packaging/lib/old-cluster`).
+    log_format: Option<u32>,
+}
+
+/// The format of the entries, rows and member requests that this version writes.
+const LOG_FORMAT: u32 = 2;
+
+/// The log is in a format with which this version does not run. Starting it again does not help.
+#[derive(Debug, thiserror::Error)]
+pub enum LogFormatError {
+    /// The members of a cluster cannot be upgraded one by one.
+    #[error(
+        "this server is a member of a cluster of ecconfigd 4.2 or older, whose log this version cannot continue; nothing has been changed. Stop all members and upgrade them. On the one with the newest data run `ecconfigd recover --force-new-cluster`, which keeps repositories, accounts, node keys, audit records and holds, and start it. On each of the others run `eccfg join HOST` and start it."
+    )]
+    OldCluster,
+    /// The program has been downgraded.
+    #[error("it was written by a newer ecconfigd (log format {0}); install that version again")]
+    Newer(u32),
 }
 
 /// Where a member lives.
@@ -70,12 +89,22 @@ impl Setting {
             "" => name,
             name => name,
         };
-        let identity = self.identity(&database, name, is_open)?;
+        let (identity, known) = identity(&database, name, is_open)?;
         let state = Arc::new(StateStore::open(
             database.clone(),
             identity.id,
             introduction.members().to_vec(),
         )?);
+        match known.as_ref().map(|known| known.log_format) {
+            Some(None) if is_open || !state.now().admissions.is_empty() => {
+                return Err(io::Error::other(LogFormatError::OldCluster));
+            }
+            Some(Some(format)) if format > LOG_FORMAT => {
+                return Err(io::Error::other(LogFormatError::Newer(format)));
+            }
+            _ if known.as_ref() != Some(&identity) => database.put(&[fact(IDENTITY, &identity)?]),
+            _ => {}
+        }
         let stale_log = StaleLog::check(database.clone())?;
         let inbox = Arc::new(Inbox::open(self.store.dir())?);
         // What a lost log has named may be asked for again.
@@ -95,24 +124,12 @@ impl Setting {
         let tls = self.tls.for_members(access.clone()).map_err(io::Error::other)?;
         let introductions = [self.layout.introduction(), self.layout.cluster_members()];
         let membership = LocalMembership::new(access, tls.into(), introductions, is_open);
-        let log = LogStore::new(identity.id, database, inbox.clone())?;
+        let log = LogStore::new(identity.id, database, inbox)?;
         let parts = MemberParts {
             id: identity.id,
             name: identity.name,
             key,
-            machine: StateMachine {
-                leader_append: log.leader_append(),
-                store: self.store.clone(),
-                accounts: accounts::AccountsFile::of(&self.layout),
-                inbox,
-                state,
-                peers,
-                pending: Arc::default(),
-                turns: Arc::default(),
-                committed: log.committed(),
-                apply_lock: Arc::default(),
-                has_snapshot: false,
-            },
+            machine: StateMachine::new(&self.layout, &log, self.store.clone(), state, peers),
             log,
             membership,
             stale_log,
@@ -157,19 +174,6 @@ impl Setting {
         })
     }
 
-    /// What this member is. Others know it by its name once they have been admitted (`is_open`).
-    fn identity(&self, database: &Database, name: &str, is_open: bool) -> io::Result<Identity> {
-        let known: Option<Identity> = database.get(IDENTITY)?;
-        let id = match known {
-            Some(identity) if is_open || identity.name == name => return Ok(identity),
-            Some(identity) => identity.id,
-            None => getrandom::u64().map_err(io::Error::other)?,
-        };
-        let identity = Identity { id, name: name.to_owned() };
-        database.put(&[fact(IDENTITY, &identity)?]);
-        Ok(identity)
-    }
-
     fn introduction(&self) -> io::Result<Introduction> {
         match fs::read(self.layout.introduction()) {
             Ok(content) => Ok(serde_json::from_slice(&content).unwrap_or_else(|error| {
@@ -183,6 +187,21 @@ impl Setting {
             Err(error) => Err(error),
         }
     }
+}
+
+/// What this member is, and what its log says that it was. Others know it by its name once they have been admitted
+/// (`is_open`).
+fn identity(
+    database: &Database,
+    name: &str,
+    is_open: bool,
+) -> io::Result<(Identity, Option<Identity>)> {
+    let known: Option<Identity> = database.get(IDENTITY)?;
+    let (id, name) = match &known {
+        Some(known) => (known.id, if is_open { &known.name } else { name }),
+        None => (getrandom::u64().map_err(io::Error::other)?, name),
+    };
+    Ok((Identity { id, name: name.to_owned(), log_format: Some(LOG_FORMAT) }, known))
 }
 
 /// Removes packs that no entry names.

@@ -283,7 +283,9 @@ impl Member {
         let caught_up = async {
             loop {
                 match self.read_index().await {
-                    Some(index) => return self.applied(index, CATCH_UP_TIME).await,
+                    Some(index) => {
+                        return crate::proposal::submit::applied(self, index, CATCH_UP_TIME).await;
+                    }
                     None => sleep(RETRY_INTERVAL).await,
                 }
             }

@@ -3,6 +3,7 @@
 use std::io;
 
 use ecconfigd_git::protocol;
+use ecconfigd_state::Rejection;
 
 use crate::{AnswerInProgress, SubclusterName};
 
@@ -59,6 +60,9 @@ pub enum Error {
         /// The full name of the reference.
         name: String,
     },
+    /// The replicated state rejects the change, for a reason that no other variant stands for.
+    #[error(transparent)]
+    RejectedCommand(Rejection),
     /// The cluster has not accepted the change. The reason is for clients.
     #[error("{0}")]
     Unreplicated(String),
@@ -86,6 +90,22 @@ impl Error {
         use Error::{DiskFull, DiskReadOnly, Git, Io, Locked, Subversion, Unreadable};
         let is_files = matches!(self, DiskFull | DiskReadOnly | Git(_) | Io(_) | Locked(_));
         is_files || matches!(self, Unreadable { .. } | Subversion)
+    }
+}
+
+impl From<Rejection> for Error {
+    fn from(rejection: Rejection) -> Self {
+        let named = |name: String, error: fn(SubclusterName) -> Self| {
+            SubclusterName::new(&name).map_or(Self::NoSubcluster(name), error)
+        };
+        match rejection {
+            Rejection::NoSubcluster(name) => Self::NoSubcluster(name),
+            Rejection::SubclusterExists(name) => named(name, Self::Exists),
+            Rejection::InConflict(name) => named(name, Self::InConflict),
+            Rejection::StaleRef { reference, .. } => Self::Stale { name: reference },
+            Rejection::StaleRollouts(_) => Self::Stale { name: "the rollouts".into() },
+            other => Self::RejectedCommand(other),
+        }
     }
 }
 

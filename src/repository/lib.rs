@@ -35,11 +35,13 @@ mod subclusters;
 
 pub use browse::{BrowsedPath, MAX_TEXT, RevisionFacts, SearchHit};
 pub use changes::{
-    Applied, Author, ImportedHistory, NewFiles, Operation, Origin, Overrides, PreparedChange,
-    RefTransaction, RefUpdate, SavedFile, SubclusterChange, is_from_templates,
+    Applied, ImportedHistory, NewFiles, PreparedChange, SavedFile, is_from_templates, server_author,
 };
 pub use checks::{
     Findings, MAX_EXAMINED_BYTES, MAX_FINDINGS, MAX_SITE_BYTES, WholeReport, settings_on_disk,
+};
+pub use ecconfigd_state::{
+    Author, BOOT, Operation, Origin, Overrides, RefTransaction, RefUpdate, SubclusterChange,
 };
 pub use error::Error;
 pub use fetch::FetchAnswer;
@@ -50,7 +52,7 @@ pub use push_rules::{
     ChangeSource, Judgement, OthersRevisions, PushRights, Pusher, Verdict, is_ordinary_ref, judge,
     refuse_entry,
 };
-pub use refs::{BOOT, Head, RUNNING, RefValue, Snapshot};
+pub use refs::{Head, RUNNING, RefValue, Snapshot};
 pub use repair::{
     FileKind, Ref, RepairedRefs, RepositoryFiles, RepositoryState, SuspectedDamage, file_kind,
     pack_ids,

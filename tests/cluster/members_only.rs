@@ -25,7 +25,9 @@ fn whoever_shows_no_key_of_a_member_does_not_come_in() {
 #[test]
 fn a_password_does_not_open_what_members_ask_each_other() {
     let machines = Machines::cluster(2);
-    for path in ["/append", "/vote", "/propose", "/packs/0", "/objects", "/came", "/lead"] {
+    for path in
+        ["/v2/append", "/v2/vote", "/v2/propose", "/packs/0", "/objects", "/v2/announce", "/lead"]
+    {
         assert_eq!(machines.curl(0, path).json("POST", "{}").status, 404, "{path}");
     }
 }

@@ -13,16 +13,16 @@ const ASKED: [(&str, &str); 12] = [
     ("/admitted", "null"),
     ("/promise", "null"),
     ("/read", "null"),
-    ("/propose", INTRUDER),
-    ("/vote/0", "null"),
-    ("/append/0", "null"),
-    ("/snapshot/0", "null"),
+    ("/v2/propose", INTRUDER),
+    ("/v2/vote/0", "null"),
+    ("/v2/append/0", "null"),
+    ("/v2/snapshot/0", "null"),
     ("/hand-over", "\"m2\""),
     ("/objects", r#"{"subcluster":"default","wants":[],"haves":[]}"#),
     ("/put-out", "\"m0\""),
 ];
 
-const INTRUDER: &str = r#"{"proposal":{"V1":{"Account":{"name":"intruder","from":null,"account":{"role":"administrator","hash":"$argon2id$v=19$m=19456,t=2,p=1$c2FsdA$aGFzaA"}}}}}"#;
+const INTRUDER: &str = r#"{"proposal":{"V2":{"packs":{},"ticket":0,"command":{"ChangeAccount":{"name":"intruder","from":null,"account":{"role":"administrator","hash":"$argon2id$v=19$m=19456,t=2,p=1$c2FsdA$aGFzaA"}}}}}}"#;
 
 fn root(machines: &Machines, number: usize) -> PathBuf {
     machines.all[number].root().to_owned()
@@ -69,7 +69,7 @@ fn a_member_taken_out_of_the_list_is_nobody_at_once_and_after_restarts() {
     (0..2).for_each(|to| assert_is_out(&machines, 2, to));
 
     // Somebody let it in, so it may tell that it is there.
-    let (status, members) = connect(&machines, 2, 0).unwrap().ask("/came", "7").unwrap();
+    let (status, members) = connect(&machines, 2, 0).unwrap().ask("/v2/announce", "7").unwrap();
     assert_eq!(status, 200, "{members}");
     let said = text(&machines.ecconfigd(0, &["members"]));
     assert!(said.contains("m2 ") && said.contains("ADMITTED, NO MEMBER"), "{said}");
@@ -148,7 +148,7 @@ fn an_administrator_ends_an_admission() {
     assert_eq!(machines.curl(0, "/members/m7").method("DELETE").status, 404);
     assert_eq!(machines.curl(0, "/members/m0").method("DELETE").status, 409);
     assert_eq!(machines.curl(0, "/members/m1").method("DELETE").status, 200);
-    let refused = connect(&machines, 1, 0).and_then(|mut it| it.ask("/came", "7"));
+    let refused = connect(&machines, 1, 0).and_then(|mut it| it.ask("/v2/announce", "7"));
     assert!(refused.is_err(), "{refused:?}");
     assert_eq!(machines.curl(0, "/members").send().json()["admitted"].as_array().unwrap().len(), 0);
     machines.list(&[0, 1]);
@@ -165,7 +165,7 @@ fn a_member_is_put_out_by_a_command_though_it_is_listed() {
     assert!(said.contains("m2 is put out of the cluster"), "{said}");
     machines.wait_for_members([0, 1]);
     (0..2).for_each(|to| assert_is_out(&machines, 2, to));
-    let refused = connect(&machines, 2, 1).and_then(|mut it| it.ask("/came", "7"));
+    let refused = connect(&machines, 2, 1).and_then(|mut it| it.ask("/v2/announce", "7"));
     assert!(refused.is_err(), "{refused:?}");
     machines.join(2);
     machines.wait_for_members(0..3);

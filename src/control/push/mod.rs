@@ -372,7 +372,6 @@ impl Push<'_> {
             pack: pushed.quarantine.and_then(Quarantine::pack).map(str::to_owned),
             origin: of_others.map(|revisions| Origin::Pushed(revisions.commits.clone())),
             forced: pushed.forced.filter(|_| moves_boot).map(str::to_owned),
-            rollouts: None,
         };
         SubclusterChange {
             subcluster: self.subcluster.name().to_string(),

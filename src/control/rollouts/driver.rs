@@ -7,7 +7,7 @@ use std::time::Duration;
 use ecconfigd_fleet::rollout::{
     NodeState, Order, Rollout, RolloutState, Rollouts, Step, decide, over,
 };
-use ecconfigd_repository::{Author, Error, Subcluster};
+use ecconfigd_repository::{Error, Subcluster};
 use tokio::task;
 use tokio::time::sleep;
 
@@ -76,7 +76,7 @@ async fn drive_one(
     let Some(next) = next else { return is_running(&rollouts) };
     let (worker, changed) = (app.clone(), subcluster.clone());
     let proposed = next.clone();
-    let author = Author::of_server();
+    let author = ecconfigd_repository::server_author();
     let done = task::spawn_blocking(move || propose(&worker, &changed, proposed, author)).await;
     match done {
         Ok(Ok(true)) => tell(subcluster, &rollouts, &next),

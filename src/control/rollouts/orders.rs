@@ -4,9 +4,7 @@ use std::sync::Arc;
 
 use ecconfigd_fleet::rollout::{Order, PlanRequest, RequestedPlan, Rollouts, Target};
 use ecconfigd_git::protocol::{Id, RefCommand};
-use ecconfigd_repository::{
-    Author, Error, Operation, RefTransaction, Snapshot, Subcluster, SubclusterChange,
-};
+use ecconfigd_repository::{Author, Error, Operation, Snapshot, Subcluster, SubclusterChange};
 use ecconfigd_validation::requested_plan;
 
 use crate::Caller;
@@ -96,10 +94,9 @@ pub(crate) fn propose(
     next: Rollouts,
     author: Author,
 ) -> Result<bool, Error> {
-    let change = RefTransaction { rollouts: Some(next), ..RefTransaction::default() };
     let entry = SubclusterChange {
         subcluster: subcluster.name().to_string(),
-        change: Operation::Move(change),
+        change: Operation::UpdateRollouts(next),
         author,
     };
     match app.log.propose(&entry, None) {

@@ -9,7 +9,7 @@ use ecconfigd_base::layout::Layout;
 use ecconfigd_base::{files, print};
 use ecconfigd_git::libgit2;
 use ecconfigd_replication as replication;
-use ecconfigd_repository::{Author, ImportedHistory, SubclusterName};
+use ecconfigd_repository::{ImportedHistory, SubclusterName};
 use ecconfigd_subversion::import::{self, AuthorMap, Conversion, DumpSource, ImportSettings};
 use ecconfigd_subversion::takeover::is_original_in_place;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
@@ -163,7 +163,7 @@ pub(crate) fn history_of(name: &str, conversion: &Conversion) -> Option<Imported
         subcluster: name.to_owned(),
         pack: conversion.pack.path().to_owned(),
         updates: conversion.updates.clone(),
-        author: Author::of_server(),
+        author: ecconfigd_repository::server_author(),
     })
 }
 

@@ -61,7 +61,7 @@ struct LogWriter {
 /// # Errors
 /// If the value has no form in JSON.
 pub(crate) fn fact(name: &str, value: &impl Serialize) -> io::Result<Row> {
-    Ok(Row::new(FACTS, name, Some(value))?)
+    Row::new(FACTS, name, Some(value))
 }
 
 /// What a write does to the entries.
@@ -153,13 +153,9 @@ impl Database {
         value.map(|value| Ok(serde_json::from_slice(&value)?)).transpose()
     }
 
-    /// All rows of a table.
-    ///
-    /// # Errors
-    /// If a value has another form than `T`.
-    pub(crate) fn rows<T: DeserializeOwned>(&self, table: &str) -> io::Result<Vec<(String, T)>> {
-        let rows = self.retry(|database| tables::rows(database, table));
-        rows.into_iter().map(|(key, value)| Ok((key, serde_json::from_slice(&value)?))).collect()
+    /// The keys and JSON values of all rows of a table.
+    pub(crate) fn rows(&self, table: &str) -> Vec<(String, Vec<u8>)> {
+        self.retry(|database| tables::rows(database, table))
     }
 
     /// Writes rows in one transaction.
@@ -371,15 +367,15 @@ mod tests {
         let path = dir.path().join("log");
         let row = |key, value: Option<u8>| Row::new("some", key, value.as_ref()).unwrap();
         let database = Database::open(&path).unwrap();
-        assert!(database.rows::<u8>("some").unwrap().is_empty());
+        assert!(database.rows("some").is_empty());
         database.put(&[row("a", Some(1)), row("b", Some(1)), row("c", Some(1))]);
         database.put(&[row("a", None), row("b", Some(2))]);
         assert_eq!(database.row::<u8>(("some", "a")).unwrap(), None);
         assert_eq!(database.row(("some", "b")).unwrap(), Some(2_u8));
-        assert_eq!(database.rows("some").unwrap(), [("b".to_owned(), 2_u8), ("c".to_owned(), 1)]);
+        assert_eq!(database.rows("some"), [("b".into(), b"2".into()), ("c".into(), b"1".into())]);
         drop(database);
         let database = Database::open(&path).unwrap();
-        assert_eq!(database.rows("some").unwrap(), [("b".to_owned(), 2_u8), ("c".to_owned(), 1)]);
+        assert_eq!(database.rows("some"), [("b".into(), b"2".into()), ("c".into(), b"1".into())]);
     }
 
     #[tokio::test]

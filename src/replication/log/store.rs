@@ -51,6 +51,11 @@ impl LogStore {
         self.leader_append.clone()
     }
 
+    /// The large packs of the entries.
+    pub(crate) fn inbox(&self) -> Arc<Inbox> {
+        self.inbox.clone()
+    }
+
     /// The entries that wait to be applied.
     pub(crate) fn committed(&self) -> CommittedEntries {
         CommittedEntries::new(self.cache.clone())
@@ -232,10 +237,10 @@ pub(crate) fn last_log_id(database: &Database) -> io::Result<Option<LogId>> {
     }
 }
 
-/// Bytes of the pack in an entry.
+/// Bytes of the packs in an entry.
 fn carried(entry: &Entry<Types>) -> usize {
     match &entry.payload {
-        EntryPayload::Normal(proposal) => proposal.small().map_or(0, InlinePack::bytes),
+        EntryPayload::Normal(proposal) => proposal.packs.values().map(InlinePack::bytes).sum(),
         _ => 0,
     }
 }
@@ -249,17 +254,17 @@ fn encode(entries: &[Entry<Types>]) -> io::Result<Vec<EncodedEntry>> {
 /// The packs that entries name and do not bring with them.
 pub(crate) fn packs(entries: &[Entry<Types>]) -> HashSet<&str> {
     let packs = entries.iter().filter_map(|entry| match &entry.payload {
-        EntryPayload::Normal(proposal) if proposal.small().is_none() => proposal.pack(),
+        EntryPayload::Normal(proposal) => Some(proposal.large_packs()),
         _ => None,
     });
-    packs.collect()
+    packs.flatten().collect()
 }
 
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
 
-    use ecconfigd_repository::{self as repository, Author, RefTransaction};
+    use ecconfigd_state::{Operation, RefTransaction};
     use openraft::CommittedLeaderId;
     use openraft::network::{RPCOption, RaftNetwork, RaftNetworkFactory};
     use openraft::raft::AppendEntriesRequest;
@@ -269,8 +274,9 @@ mod tests {
     use tokio::time::timeout;
 
     use super::*;
-    use crate::proposal::entry::{Proposal, StateChange};
+    use crate::proposal::entry::Proposal;
     use crate::raft::MemberInfo;
+    use crate::tests::decided_twice::command;
     use crate::tests::openraft_suite::Builder;
     use crate::transport::NetworkFactory;
 
@@ -284,17 +290,7 @@ mod tests {
 
     fn push_of_the_pack(index: u64) -> Entry<Types> {
         let change = RefTransaction { pack: Some(PACK.into()), ..RefTransaction::default() };
-        let entry = repository::SubclusterChange {
-            subcluster: "default".into(),
-            change: repository::Operation::Move(change),
-            author: Author { who: "admin".into(), from: "localhost".into(), when: 0 },
-        };
-        let proposal = Proposal::new(StateChange::Subcluster {
-            entry,
-            through: "m0".into(),
-            small: None,
-            ticket: 0,
-        });
+        let proposal = Proposal::new(command("default", Operation::Move(change)));
         Entry { log_id: log_id(index), payload: EntryPayload::Normal(proposal) }
     }
 
@@ -392,10 +388,8 @@ mod tests {
         let (_dir, mut log, _machine) = Builder.build().await.unwrap();
         let fat = |index| {
             let mut entry = push_of_the_pack(index);
-            if let EntryPayload::Normal(Proposal::V1(StateChange::Subcluster { small, .. })) =
-                &mut entry.payload
-            {
-                *small = Some(InlinePack::of_bytes(MAX_SENT_PACK_BYTES / 2));
+            if let EntryPayload::Normal(proposal) = &mut entry.payload {
+                proposal.packs.insert(PACK.into(), InlinePack::of_bytes(MAX_SENT_PACK_BYTES / 2));
             }
             entry
         };

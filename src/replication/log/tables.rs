@@ -5,11 +5,11 @@ use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+pub(crate) use ecconfigd_state::StateRow as Row;
 use redb::{
     Builder, Database, DatabaseError, Error, ReadableDatabase, ReadableTable, TableDefinition,
     TableError,
 };
-use serde::Serialize;
 
 use super::checksum;
 use super::database::LogChange;
@@ -26,30 +26,6 @@ const HANDOVER_TIME: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// Memory for pages of the file. With redb's own 1 GiB all of the log would stay in memory.
 const CACHE_BYTES: usize = 2 << 20;
-
-/// A row as it is written.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Row {
-    pub(crate) table: String,
-    pub(crate) key: String,
-    /// JSON; none removes the row.
-    pub(crate) value: Option<Vec<u8>>,
-}
-
-impl Row {
-    /// A row with a value, or without one to have it removed.
-    ///
-    /// # Errors
-    /// If the value has no form in JSON.
-    pub(crate) fn new(
-        table: &str,
-        key: &str,
-        value: Option<&impl Serialize>,
-    ) -> serde_json::Result<Self> {
-        let value = value.map(serde_json::to_vec).transpose()?;
-        Ok(Self { table: table.to_owned(), key: key.to_owned(), value })
-    }
-}
 
 /// Opens the file or makes it. All of it is read and compared with its checksums.
 ///

@@ -229,10 +229,10 @@ mod tests {
     fn whoever_was_let_in_may_announce_itself_until_it_is_put_out() {
         let (_dir, state, known) = at_m1(&[]);
         let mut now = state_at(5, &[1]);
-        now.admissions.admit("m2".into(), key(2).to_string());
+        now.state.admissions.admit("m2".into(), key(2).to_string());
         state.put(now.clone()).unwrap();
         assert_eq!(known.right(&key(2)), KeyRight::Announce);
-        now.admissions.admit("m2".into(), String::new());
+        now.state.admissions.admit("m2".into(), String::new());
         state.put(now.clone()).unwrap();
         assert_eq!(known.right(&key(2)), KeyRight::Nothing);
         assert_eq!(now.admissions.admitted().count(), 0);
@@ -242,8 +242,8 @@ mod tests {
     fn a_member_that_was_put_out_or_has_a_new_key_is_none_before_the_members_change() {
         let (_dir, state, known) = at_m1(&[]);
         let mut now = state_at(5, &[1, 2, 3]);
-        now.admissions.admit("m2".into(), String::new());
-        now.admissions.admit("m3".into(), key(9).to_string());
+        now.state.admissions.admit("m2".into(), String::new());
+        now.state.admissions.admit("m3".into(), key(9).to_string());
         state.put(now).unwrap();
         assert_eq!(known.right(&key(2)), KeyRight::Nothing);
         assert_eq!(known.right(&key(3)), KeyRight::Nothing);

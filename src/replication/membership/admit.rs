@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use ecconfigd_momentum::{Address, AddressError, is_same_node};
 use ecconfigd_repository::Error;
+use ecconfigd_state::Command;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::introduction::Introduction;
 use crate::member::Member;
-use crate::proposal::entry::StateChange;
+use crate::proposal::submit::submit;
 use crate::raft::MemberInfo;
 
 /// Time limit for the leader to take away a vote and then the member.
@@ -53,7 +54,7 @@ impl fmt::Display for Admitted {
 /// [`Error::BadRef`] if another machine has its name, [`Error::Unreplicated`] without a majority.
 pub async fn add(local: &Member, name: String, key: String) -> Result<Introduction, Error> {
     refuse_duplicate_name(local, &name, &key).await?;
-    local.submit(StateChange::Admit { name: name.clone(), key }).await?;
+    submit(local, Command::AdmitMember { name: name.clone(), key }).await?;
     let members = local.members().into_values().map(|(member, _)| member).collect();
     Ok(Introduction { name, members })
 }
@@ -142,7 +143,7 @@ pub async fn revoke(local: &Member, name: &str) -> Result<(), Error> {
     }
     let mut changed = local.machine.state.members_changed();
     let name = name.clone();
-    local.submit(StateChange::Admit { name: name.clone(), key: String::new() }).await?;
+    submit(local, Command::RemoveMember { name: name.clone() }).await?;
     let removed = async {
         while local.membership.access.is_in_membership(&admission.key) {
             // The sender is kept with the state.

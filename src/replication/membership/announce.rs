@@ -5,13 +5,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ecconfigd_repository::Error;
+use ecconfigd_state::Command;
 use hyper::StatusCode;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::introduction::Introduction;
 use crate::member::Member;
-use crate::proposal::entry::StateChange;
+use crate::proposal::submit::submit;
 use crate::raft::MemberInfo;
 use crate::transport::{ANNOUNCE, LinkPurpose, PeerError};
 
@@ -156,7 +157,7 @@ pub async fn accept_announcement(local: &Member, key: String, id: u64) -> Result
     match state.admissions.by_key(&key) {
         Some((_, known)) if known.id != Some(id) && !state.admissions.has_id(id) => {
             local.membership.announcements.count()?;
-            local.submit(StateChange::Announce { key, id }).await.map(drop)
+            submit(local, Command::AnnounceMember { key, id }).await
         }
         // The log is known, or the server has not been admitted.
         _ => Ok(()),

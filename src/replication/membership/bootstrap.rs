@@ -6,32 +6,32 @@ use std::time::Duration;
 
 use ecconfigd_momentum::DEFAULT_PORT;
 use ecconfigd_repository::{Error, Store};
+use ecconfigd_state::{Command, MAX_PUSHERS, Pushers};
 use openraft::ChangeMembers;
 use tokio::task;
 
 use super::introduction::Introduction;
 use super::listed::{address_of, listed_peers};
 use crate::member::Member;
-use crate::node_keys;
-use crate::proposal::entry::StateChange;
+use crate::proposal::submit::submit;
 use crate::raft::MemberInfo;
-use crate::state_machine::pushers::{MAX_PUSHERS, Pushers};
-use crate::state_machine::snapshot::subcluster_states_of;
-use crate::state_machine::state::AppliedState;
+use crate::sync::{node_keys, standalone};
 
 /// Time limit for the first member to elect itself.
 const ELECTION_TIME: Duration = Duration::from_secs(30);
 
 /// Begins the log with everything that is here.
 pub async fn initialize(local: &Member) -> io::Result<()> {
-    let here = subcluster_states_of(&local.machine.store);
+    // `recover` leaves the audit records and notifications of the previous log here.
+    let mut state = local.machine.state.now().for_new_log();
+    for command in standalone::differences(&local.machine.store, &state) {
+        state = ecconfigd_state::apply(&state, 0, &command).0;
+    }
     // An unreadable file of accounts is copied when it has been fixed.
-    let accounts = local.machine.accounts.read().unwrap_or_default();
-    let accounts = accounts.into();
-    let pushers = logged_pushers(&local.machine.store);
-    let node_keys = node_keys::read_copy(&local.node_keys_file);
-    let state = AppliedState { accounts, pushers, node_keys, ..AppliedState::of_subclusters(here) };
-    local.machine.state.put(state)?;
+    state.accounts = local.machine.accounts.read().unwrap_or_default().into();
+    state.pushers = logged_pushers(&local.machine.store);
+    state.node_keys = node_keys::read_copy(&local.node_keys_file);
+    local.machine.state.put(state.into())?;
     let members = BTreeMap::from([(local.id, own_info(local).await)]);
     local.raft.initialize(members).await.map_err(io::Error::other)?;
     let wait = local.raft.wait(Some(ELECTION_TIME));
@@ -49,15 +49,16 @@ pub async fn open_to_others(local: &Member) -> Result<(), Error> {
     let introduction =
         Introduction { name: local.name.clone(), members: vec![own_info(local).await] };
     task::block_in_place(|| local.membership.introduction.write(&introduction))?;
-    local.adopt_manual_changes().await;
-    local.copy_accounts().await?;
+    standalone::adopt_manual_changes(local).await;
+    standalone::copy_accounts(local).await?;
     let own = BTreeMap::from([(local.id, own_info(local).await)]);
     let renamed = local.raft.change_membership(ChangeMembers::SetNodes(own), true).await;
     renamed.map_err(io::Error::other)?;
     let (name, key, id) = (local.name.clone(), local.key.clone(), local.id);
-    for change in [StateChange::Admit { name, key: key.clone() }, StateChange::Announce { key, id }]
+    for change in
+        [Command::AdmitMember { name, key: key.clone() }, Command::AnnounceMember { key, id }]
     {
-        local.submit(change).await?;
+        submit(local, change).await?;
     }
     purge_bootstrap_entries(local).await?;
     local.membership.set_open();

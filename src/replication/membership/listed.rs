@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use ecconfigd_momentum::peers::{FILES, Peer, from_files};
 use ecconfigd_momentum::{GLOBAL, is_same_node};
 use ecconfigd_repository::{PathContent, Store};
+use ecconfigd_state::{Admission, Admissions};
 
-use super::admissions::{Admission, Admissions};
 use crate::raft::MemberInfo;
 
 /// Maximum size in bytes of a file that lists members: each is a line of it.

@@ -1,6 +1,6 @@
 //! Who may be a member of the cluster, who is one, and where members are reached.
 //!
-//! Administrators admit servers ([`Admissions`], part of the replicated state), and
+//! Administrators admit servers ([`ecconfigd_state::Admissions`], part of the replicated state), and
 //! `global/msgc_server.conf` lists them. From both the leader derives the membership that it wants and
 //! takes one step after the other towards it (`reconcile`, `plan`), once an address has been confirmed.
 //! [`LocalMembership`] is what one server keeps beside the log: which keys have which rights, the
@@ -9,7 +9,6 @@
 
 mod access;
 mod addresses;
-mod admissions;
 pub(crate) mod admit;
 pub(crate) mod announce;
 pub(crate) mod bootstrap;
@@ -23,7 +22,6 @@ pub(crate) mod reconcile;
 
 pub(super) use access::{KeyRight, KeyRights};
 pub(super) use addresses::Addresses;
-pub(super) use admissions::Admissions;
 pub use admit::Admitted;
 pub use introduction::Introduction;
 pub(super) use local::LocalMembership;

@@ -4,3 +4,4 @@ pub(super) mod entry;
 pub(super) mod pending;
 pub(super) mod submit;
 pub(super) mod turns;
+mod v1;

@@ -9,21 +9,23 @@ use ecconfigd_repository::Error;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 
-use super::entry::Outcome;
+use super::entry::CommandResult;
 
 /// The ticket of a change for which no request on this member waits.
 pub(crate) const NO_TICKET: u64 = 0;
 
 /// All pending requests, by the tickets in their log entries.
 #[derive(Default)]
-pub(crate) struct PendingProposals(Mutex<HashMap<u64, oneshot::Sender<Result<Outcome, Error>>>>);
+pub(crate) struct PendingProposals(
+    Mutex<HashMap<u64, oneshot::Sender<Result<CommandResult, Error>>>>,
+);
 
 /// One pending request. Dropping it ends the wait.
 pub(super) struct PendingProposal {
     all: Arc<PendingProposals>,
     /// Stands in the log entry of the change.
     pub(super) ticket: u64,
-    outcome: oneshot::Receiver<Result<Outcome, Error>>,
+    outcome: oneshot::Receiver<Result<CommandResult, Error>>,
 }
 
 impl PendingProposals {
@@ -36,21 +38,23 @@ impl PendingProposals {
     }
 
     /// Answers the request with this ticket, if it waits on this member.
-    pub(crate) fn resolve(&self, ticket: u64, outcome: Result<Outcome, Error>) {
+    pub(crate) fn resolve(&self, ticket: u64, outcome: Result<CommandResult, Error>) {
         if let Some(sender) = self.senders().remove(&ticket) {
             // The client may have gone a moment ago.
             let _ = sender.send(outcome);
         }
     }
 
-    fn senders(&self) -> MutexGuard<'_, HashMap<u64, oneshot::Sender<Result<Outcome, Error>>>> {
+    fn senders(
+        &self,
+    ) -> MutexGuard<'_, HashMap<u64, oneshot::Sender<Result<CommandResult, Error>>>> {
         self.0.lock()
     }
 }
 
 impl PendingProposal {
     /// The outcome of the change. Never returns if nobody resolves it.
-    pub(super) async fn outcome(&mut self) -> Result<Outcome, Error> {
+    pub(super) async fn outcome(&mut self) -> Result<CommandResult, Error> {
         match (&mut self.outcome).await {
             Ok(outcome) => outcome,
             Err(_) => std::future::pending().await,
@@ -72,9 +76,9 @@ mod tests {
     async fn a_request_gets_the_outcome_of_its_own_change_only() {
         let all = Arc::new(PendingProposals::default());
         let (mut one, other) = (all.register().unwrap(), all.register().unwrap());
-        all.resolve(0, Ok(Outcome::Done));
-        all.resolve(one.ticket, Ok(Outcome::Done));
-        assert_eq!(one.outcome().await.unwrap(), Outcome::Done);
+        all.resolve(0, Ok(CommandResult::Failed));
+        all.resolve(one.ticket, Ok(CommandResult::Failed));
+        assert_eq!(one.outcome().await.unwrap(), CommandResult::Failed);
         assert!(all.senders().contains_key(&other.ticket));
     }
 
@@ -85,6 +89,6 @@ mod tests {
         let ticket = pending.ticket;
         drop(pending);
         assert!(all.senders().is_empty());
-        all.resolve(ticket, Ok(Outcome::Done));
+        all.resolve(ticket, Ok(CommandResult::Failed));
     }
 }

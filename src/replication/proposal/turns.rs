@@ -6,10 +6,10 @@
 
 use std::time::{Duration, Instant};
 
-use ecconfigd_repository::{BOOT, Operation};
+use ecconfigd_state::{Command, Operation, Rejection};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
-use super::entry::{Outcome, Proposal, Refusal, StateChange};
+use super::entry::CommandResult;
 
 /// How long a member keeps its place, and how long another one waits at the most. Plain git does not try again.
 const TURN_TIME: Duration = Duration::from_millis(500);
@@ -28,15 +28,17 @@ struct WaitingMember {
 }
 
 impl MemberTurns {
-    /// Notes the outcome of an entry.
-    pub(crate) fn note(&self, Proposal::V1(change): &Proposal, outcome: &Outcome) {
-        if let StateChange::Subcluster { entry, through, .. } = change
-            && let Operation::Move(moved) = &entry.change
-            && moved.updates.iter().any(|update| update.name == BOOT)
-        {
-            match outcome {
-                Outcome::Refused(Refusal::Stale(_)) => self.enqueue(&entry.subcluster, through),
-                _ => self.dequeue(&entry.subcluster, through),
+    /// Notes the result of a command.
+    pub(crate) fn note(&self, command: &Command, result: &CommandResult) {
+        let Command::ChangeSubclusters { changes, member } = command else { return };
+        for change in changes {
+            if matches!(&change.change, Operation::Move(moved) if moved.boot().is_some()) {
+                match result {
+                    CommandResult::Rejected(Rejection::StaleRef { .. }) => {
+                        self.enqueue(&change.subcluster, member);
+                    }
+                    _ => self.dequeue(&change.subcluster, member),
+                }
             }
         }
     }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use ecconfigd_base::backoff::Backoff;
 use ecconfigd_repository::{Error, SubclusterName};
+use ecconfigd_state::State;
 use openraft::EntryPayload;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -16,7 +17,6 @@ use tokio::time::{Instant, timeout};
 
 use crate::state_machine::apply::chain;
 use crate::state_machine::machine::StateMachine;
-use crate::state_machine::state::AppliedState;
 
 /// Time limit for the comparison of one repository.
 pub const COMPARE_TIME: Duration = Duration::from_secs(60);
@@ -133,7 +133,7 @@ impl Repairer {
     }
 
     pub(super) fn names(&self) -> Vec<String> {
-        self.machine.state.now().subclusters.iter().map(|(name, ())| name.clone()).collect()
+        self.machine.state.now().subcluster_names().cloned().collect()
     }
 
     /// Checks and repairs a repository. Returns whether it is as it should be.
@@ -202,15 +202,15 @@ impl StateMachine {
             return true;
         };
         let snapshot = subcluster.snapshot();
-        let mut state = (*self.state.now()).clone();
-        let is_here = |state: &AppliedState| {
+        let mut state = self.state.now().state.clone();
+        let is_here = |state: &State| {
             let here = snapshot.refs().iter().map(|r| (r.name.clone(), r.target));
             state.refs_of(name) == Some(here.collect())
                 && state.overrides_of(name) == snapshot.overrides
         };
         for entry in later {
             if let EntryPayload::Normal(proposal) = entry.payload {
-                state.record_applied(&proposal);
+                state = ecconfigd_state::apply(&state, entry.log_id.index, &proposal.command).0;
             }
             if is_here(&state) {
                 return false;

@@ -25,7 +25,7 @@ impl StateMachine {
     /// What is missing, and what an administrator can do.
     pub async fn repair(&self, name: &str) -> Result<(), Error> {
         let state = self.state.now();
-        if !state.subclusters.contains_key(name) {
+        if !state.has_subcluster(name) {
             return Ok(());
         }
         let (refs, overrides) = (self.refs_of(name), state.overrides_of(name));

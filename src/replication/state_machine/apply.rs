@@ -1,67 +1,184 @@
-//! What one entry of the log does here. Whatever it comes to is the same at every member: the log
-//! alone decides, and what fails for a reason of this host's is tried until it succeeds.
+//! Carries out the effects of a command in the repositories. [`ecconfigd_state::apply`] alone decides what comes of
+//! it; what fails for a reason of this host is retried until it succeeds. Only a server without other members gives up.
 
 use std::time::Duration;
 
 use ecconfigd_base::backoff::Backoff;
-use ecconfigd_momentum::is_same_node;
-use ecconfigd_repository::{
-    self as repository, Applied, BOOT, Error, Head, InlinePack, Overrides, Quarantine,
-    RefTransaction, Store,
+use ecconfigd_repository::{Applied, Error, Head, InlinePack, Quarantine, Store};
+use ecconfigd_state::{
+    Effect, Operation, Outcome, Overrides, RefTransaction, Rejection, State, SubclusterChange,
 };
 use tokio::task;
 use tokio::time::{Instant, sleep};
 
 use super::machine::StateMachine;
-use super::state::RefsCheck;
-use crate::proposal::entry::{Outcome, Proposal, Refusal, StateChange};
+use crate::proposal::entry::{CommandResult, Proposal};
 
 /// Time between two attempts to apply an entry.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Delays between checks of a repository to which an entry cannot be applied.
 const CHECK_BACKOFF: Backoff = Backoff::new(RETRY_INTERVAL, Duration::from_secs(32));
 
+/// The circumstances in which an effect is carried out.
+#[derive(Clone, Copy)]
+struct Attempt {
+    /// See [`Proposal::ticket`].
+    ticket: u64,
+    /// This entry, and later ones, may have been carried out before this server was started.
+    is_replay: bool,
+    /// A failure ends the command and goes to its client: no other member has it, and nothing of it has been written.
+    may_abort: bool,
+    /// The command has no other effect, so its client need not wait for more.
+    is_only_effect: bool,
+}
+
 impl StateMachine {
-    /// Applies an entry. The outcome is the same on every member: what fails for a reason of this host is
-    /// retried until it succeeds. `is_old` says that this entry, and later ones, may have been applied before
-    /// this server was started.
-    pub(super) async fn apply_entry(&self, proposal: Proposal, is_old: bool) -> Outcome {
-        let Proposal::V1(change) = &proposal;
+    /// Applies the entry with this index to `state`, a copy of the present state. That one stays in force meanwhile:
+    /// a repair sets a repository back to it.
+    pub(super) async fn apply_entry(
+        &self,
+        state: &mut State,
+        index: u64,
+        proposal: &Proposal,
+        is_replay: bool,
+    ) -> CommandResult {
+        let (next, outcome, effects) = ecconfigd_state::apply(state, index, &proposal.command);
+        let mut attempt = Attempt {
+            ticket: proposal.ticket,
+            is_replay,
+            may_abort: !is_replay && self.is_alone(),
+            is_only_effect: effects.len() == 1,
+        };
+        if outcome != Outcome::Applied {
+            let result = self.result_of_unapplied(proposal, outcome, attempt).await;
+            return result.unwrap_or_else(|given_up| given_up);
+        }
+        // Readers must not see one repository changed while the pack for another is on its way.
+        for change in proposal.command.subcluster_changes().iter().skip(1) {
+            self.fetch_pack(proposal, change).await;
+        }
+        let (mut applied, mut given_up) = (Vec::new(), None);
+        for effect in effects {
+            match self.carry_out(effect, proposal, attempt).await {
+                Ok(done) => applied.extend(done),
+                Err(result) if attempt.may_abort => return result,
+                // This repository is gone or beyond repair. The others may have the change already.
+                Err(result) => given_up = Some(result),
+            }
+            attempt.may_abort = false;
+        }
+        let result = match given_up {
+            None => CommandResult::Applied(applied),
+            Some(result) if applied.is_empty() => return result,
+            Some(_) => CommandResult::Failed,
+        };
+        *state = next;
+        result
+    }
+
+    /// What to answer for a command that has changed nothing. One that was submitted again because its response was
+    /// lost has succeeded, even if others have followed it, which only the history in the repositories can tell.
+    async fn result_of_unapplied(
+        &self,
+        proposal: &Proposal,
+        outcome: Outcome,
+        attempt: Attempt,
+    ) -> Result<CommandResult, CommandResult> {
+        let changes = proposal.command.subcluster_changes();
+        match outcome {
+            Outcome::Applied | Outcome::AlreadyApplied(Rejection::StaleRollouts(_)) => {}
+            // A single server loses no response, so somebody else has made the same change.
+            Outcome::AlreadyApplied(rejection) if self.is_alone() => {
+                return Ok(CommandResult::Rejected(rejection));
+            }
+            Outcome::AlreadyApplied(_) => {}
+            Outcome::Rejected(rejection @ Rejection::StaleRef { .. }) => {
+                for change in changes.iter().filter(|it| matches!(it.change, Operation::Move(_))) {
+                    let (name, change) = (&change.subcluster, change.clone());
+                    if !self.state.now().has_subcluster(name) {
+                        return Ok(CommandResult::Rejected(rejection));
+                    }
+                    let check = move |this: &Self| this.is_in_history(&change);
+                    if !self.retry(Some(name), None, attempt, check).await? {
+                        return Ok(CommandResult::Rejected(rejection));
+                    }
+                }
+            }
+            Outcome::Rejected(rejection) => return Ok(CommandResult::Rejected(rejection)),
+        }
+        let (store, changes) = (self.store.clone(), changes.to_vec());
+        let heads = move || changes.iter().map(|it| already_applied(&store, it)).collect();
+        Ok(CommandResult::Applied(task::spawn_blocking(heads).await.unwrap_or_default()))
+    }
+
+    /// Returns what has come of a change of a repository. The error is the result of a command that is given up.
+    async fn carry_out(
+        &self,
+        effect: Effect,
+        proposal: &Proposal,
+        attempt: Attempt,
+    ) -> Result<Option<Applied>, CommandResult> {
+        match effect {
+            Effect::ChangeRepository(change) => {
+                let (own, inline) = (change.clone(), proposal.inline_pack(&change).cloned());
+                let work =
+                    move |this: &Self| this.change_repository(&own, inline.as_ref(), attempt);
+                let name = Some(change.subcluster.as_str());
+                self.retry(name, Some((proposal, &change)), attempt, work).await.map(Some)
+            }
+            Effect::RemoveRepository(name) => {
+                let work = move |this: &Self| this.store.remove(&name);
+                self.retry(None, None, attempt, work).await.map(|()| None)
+            }
+            Effect::ReportDropped(notification) => {
+                tracing::error!(
+                    "{} is not told of the event {}: too many notifications wait",
+                    notification.receiver,
+                    notification.event.id
+                );
+                Ok(None)
+            }
+        }
+    }
+
+    /// Runs blocking work until it succeeds. In between, the repository of `subcluster` is repaired and the pack of
+    /// `needs_pack` is fetched. The error is the result of a command that is given up.
+    async fn retry<T: Send + 'static>(
+        &self,
+        subcluster: Option<&str>,
+        needs_pack: Option<(&Proposal, &SubclusterChange)>,
+        attempt: Attempt,
+        work: impl FnOnce(&Self) -> Result<T, Error> + Clone + Send + 'static,
+    ) -> Result<T, CommandResult> {
         let mut is_logged = false;
         let mut retries = RetrySchedule::default();
-        loop {
-            self.fetch_pack(&proposal).await;
-            let (this, work) = (self.clone(), change.clone());
-            let done = task::spawn_blocking(move || this.apply_change(work, is_old)).await;
+        let result = loop {
+            if let Some((proposal, change)) = needs_pack {
+                self.fetch_pack(proposal, change).await;
+            }
+            let (this, work) = (self.clone(), work.clone());
+            let done = task::spawn_blocking(move || work(&this)).await;
             // A repair cannot help then. It would also take back what readers have seen: after a restart, the
             // references may be ahead of the state.
             let is_disk_full = matches!(done, Ok(Err(Error::DiskFull | Error::DiskReadOnly)));
             let mut error = match done {
-                Ok(Ok(outcome)) => {
-                    self.state.set_stuck(false);
-                    return outcome;
-                }
+                Ok(Ok(done)) => break Ok(done),
                 // Somebody has removed the repository, and no other member has a copy: the other subclusters do
                 // not wait for it.
                 Ok(Err(Error::NoSubcluster(name))) if self.is_alone() => {
-                    self.state.set_stuck(false);
-                    return Outcome::Refused(Refusal::NoSubcluster(name));
+                    break Err(CommandResult::Rejected(Rejection::NoSubcluster(name)));
                 }
-                // No other member could apply it either, so the client gets the error.
-                Ok(Err(error)) if self.is_alone() && !is_old => {
-                    let text = chain(&error);
-                    self.pending.resolve(ticket_of(change), Err(error));
-                    return Outcome::Refused(Refusal::Other(text));
+                Ok(Err(error)) if attempt.may_abort => {
+                    self.pending.resolve(attempt.ticket, Err(error));
+                    break Err(CommandResult::Failed);
                 }
                 Ok(Err(error)) => chain(&error),
                 Err(panicked) => panicked.to_string(),
             };
             self.state.set_stuck(true);
-            if let Some(name) =
-                (!is_disk_full && retries.is_due()).then(|| subcluster_name(change)).flatten()
-            {
-                if !self.is_alone() {
-                    self.discard_damaged_pack(&proposal).await;
+            if let Some(name) = subcluster.filter(|_| !is_disk_full && retries.is_due()) {
+                if let Some((_, change)) = needs_pack.filter(|_| !self.is_alone()) {
+                    self.discard_damaged_pack(change).await;
                 }
                 match self.repair(name).await {
                     Ok(()) if retries.is_first() => continue,
@@ -74,8 +191,7 @@ impl StateMachine {
                             chain(&other),
                         );
                         self.store.reopen(name);
-                        self.state.set_stuck(false);
-                        return Outcome::Refused(Refusal::Other(error));
+                        break Err(CommandResult::Failed);
                     }
                     Err(other) => error = format!("{error}; {}", chain(&other)),
                 }
@@ -90,7 +206,9 @@ impl StateMachine {
                 // An administrator has reloaded the server, usually after a repair.
                 () = self.state.retry_now.notified() => retries = RetrySchedule::default(),
             }
-        }
+        };
+        self.state.set_stuck(false);
+        result
     }
 
     /// Whether this server is the only member: no other one can send it what it lacks.
@@ -98,175 +216,90 @@ impl StateMachine {
         self.peers.others(&self.state.members()).next().is_none()
     }
 
-    /// Applies a change. Fails only for reasons of this host. Blocks.
-    fn apply_change(&self, change: StateChange, is_old: bool) -> Result<Outcome, Error> {
-        match change {
-            StateChange::Subcluster { entry, through, small, ticket } => {
-                let resolve = |applied| self.pending.resolve(ticket, Ok(Outcome::Applied(applied)));
-                self.apply_to_subcluster(&entry, &through, small.as_ref(), is_old, resolve)
-            }
-            StateChange::Adopt { subcluster, refs: None, .. } => {
-                self.store.remove(&subcluster)?;
-                Ok(Outcome::Done)
-            }
-            StateChange::NodeKey(change) => {
-                Ok(match self.state.now().node_keys.clone().apply(&change) {
-                    Ok(()) => Outcome::Done,
-                    Err(why) => Outcome::Refused(Refusal::NodeKey(why)),
-                })
-            }
-            // These change the replicated state only (`AppliedState::change`).
-            StateChange::Adopt { .. }
-            | StateChange::Account { .. }
-            | StateChange::Admit { .. }
-            | StateChange::Announce { .. } => Ok(Outcome::Done),
-        }
-    }
-
-    fn apply_to_subcluster(
+    /// Fails only for reasons of this host. Blocks.
+    fn change_repository(
         &self,
-        entry: &repository::SubclusterChange,
-        through: &str,
-        small: Option<&InlinePack>,
-        is_old: bool,
-        resolve: impl Fn(Applied),
-    ) -> Result<Outcome, Error> {
-        if let Some(outcome) = self.foregone(entry, through)? {
-            return Ok(outcome);
-        }
-        if is_old && let repository::Operation::Move(change) = &entry.change {
+        change: &SubclusterChange,
+        inline: Option<&InlinePack>,
+        Attempt { ticket, is_replay, may_abort, is_only_effect }: Attempt,
+    ) -> Result<Applied, Error> {
+        let name = &change.subcluster;
+        if is_replay && let Operation::Move(transaction) = &change.change {
             // Later entries may have been applied here already.
-            let name = &entry.subcluster;
             self.store.set_overrides(name, &self.state.now().overrides_of(name))?;
             // Members of a cluster check all their packs at each start. Here the error leads to the repair.
-            if self.store.get(name)?.prepare_replay(&change.updates)? && self.is_alone() {
+            if self.store.get(name)?.prepare_replay(&transaction.updates)? && self.is_alone() {
                 return Err(Error::Corrupt("a pack was not written to its end".into()));
             }
         }
-        let quarantine = match (named_pack(entry), small) {
-            (Some(pack), Some(small)) => {
-                if !is_old {
-                    self.publish_batch(&entry.subcluster, pack);
+        let quarantine = match (change.pack(), inline) {
+            (Some(pack), Some(inline)) => {
+                if !is_replay {
+                    self.publish_batch(name, pack);
                 }
-                Some(Quarantine::from_inline(small, pack)?)
+                Some(Quarantine::from_inline(inline, pack)?)
             }
             (Some(pack), None) => self.inbox.find(pack),
             (None, _) => None,
         };
+        let quarantine = quarantine.as_ref();
+        let respond = |applied| {
+            if is_only_effect {
+                self.pending.resolve(ticket, Ok(CommandResult::Applied(vec![applied])));
+            }
+        };
         // An error that prevents this is met again below. A server that stands alone answers only when its
         // repository has the change, because people look for it there.
-        let is_alone = self.is_alone();
-        if !is_alone && let Ok(Some(applied)) = self.store.publish_early(entry, quarantine.as_ref())
+        if !self.is_alone()
+            && let Ok(Some(applied)) = self.store.publish_early(change, quarantine)
         {
-            resolve(applied);
+            respond(applied);
         }
-        let applied = match self.store.apply(entry, quarantine.as_ref()) {
+        let applied = match self.store.apply(change, quarantine) {
             // This server was stopped between applying the change and recording that.
-            Err(Error::Stale { .. }) if self.is_in_history(entry)? => {
-                Ok(already_applied(&self.store, entry))
+            Err(Error::Stale { .. }) if self.is_in_history(change)? => {
+                already_applied(&self.store, change)
             }
-            // Somebody has just moved the reference by hand: the client must fetch that first.
-            Err(error @ Error::Stale { .. }) if is_alone && !is_old => return Err(error),
-            // In a cluster, the log is right and the disk follows it.
+            // For example, somebody has just moved the reference by hand, and the client must fetch that first.
+            Err(error) if may_abort => return Err(error),
+            // The log is right and the disk follows it.
             Err(Error::Stale { .. }) => {
-                if !is_old {
-                    log_manual_change(&entry.subcluster);
+                if !is_replay {
+                    log_manual_change(name);
                 }
-                self.reset_refs(&entry.subcluster)?;
-                self.store.apply(entry, quarantine.as_ref())
+                self.reset_refs(name)?;
+                self.store.apply(change, quarantine)?
             }
-            // A file or directory of this name that is no repository.
-            Err(error @ Error::Exists(_)) if is_alone && !is_old => return Err(error),
             // The log has no such subcluster: the directory is of a later moment, or somebody put it there.
-            Err(Error::Exists(_)) => self.recreate(entry, quarantine.as_ref()),
-            applied => applied,
+            Err(Error::Exists(_)) => self.recreate(change, quarantine)?,
+            applied => applied?,
         };
-        match applied {
-            Ok(applied) => {
-                resolve(applied);
-                Ok(Outcome::Applied(applied))
-            }
-            // The client gets the error itself.
-            Err(error) if is_alone && !is_old => Err(error),
-            // By the log, the change is allowed.
-            Err(error @ (Error::Stale { .. } | Error::Exists(_) | Error::NoSubcluster(_))) => {
-                Err(error)
-            }
-            Err(error) if error.is_broken() || self.differs_from_log(&entry.subcluster) => {
-                Err(error)
-            }
-            Err(error) => Ok(Outcome::Refused(error.into())),
-        }
-    }
-
-    /// The outcome of an entry, if the replicated state alone decides it.
-    fn foregone(
-        &self,
-        entry: &repository::SubclusterChange,
-        through: &str,
-    ) -> Result<Option<Outcome>, Error> {
-        let state = self.state.now();
-        let name = &entry.subcluster;
-        let is_there = state.subclusters.contains_key(name);
-        let refused = |refusal| Ok(Some(Outcome::Refused(refusal)));
-        let made = || Ok(Some(Outcome::Applied(already_applied(&self.store, entry))));
-        match &entry.change {
-            repository::Operation::Create(_) if !is_there => Ok(None),
-            _ if !is_there => refused(Refusal::NoSubcluster(name.clone())),
-            repository::Operation::Create(change) => match state.check_refs(name, change) {
-                RefsCheck::WasSo(_) if !self.is_alone() => made(),
-                _ => refused(Refusal::Exists(name.clone())),
-            },
-            // Overrides are about commits of people.
-            repository::Operation::Move(RefTransaction { rollouts: Some(next), .. }) => {
-                let present = state.overrides_of(name).rollouts.unwrap_or_default();
-                match next.serial > present.serial {
-                    true => Ok(None),
-                    false if *next == present => made(),
-                    false => refused(Refusal::Stale("the rollouts".into())),
-                }
-            }
-            repository::Operation::Move(change) => match state.check_refs(name, change) {
-                RefsCheck::Yes => refusal_by_overrides(&state.overrides_of(name), name, through)
-                    .map_or(Ok(None), refused),
-                // On a single server no answer is lost, so nothing is proposed twice.
-                RefsCheck::WasSo(reference) if self.is_alone() => {
-                    refused(Refusal::Stale(reference))
-                }
-                RefsCheck::WasSo(_) => made(),
-                // It was proposed again because its answer was lost, and others have followed.
-                RefsCheck::Stale(_) if self.is_in_history(entry)? => made(),
-                RefsCheck::Stale(reference) => refused(Refusal::Stale(reference)),
-            },
-            _ => Ok(None),
-        }
+        respond(applied);
+        Ok(applied)
     }
 
     /// Creates a subcluster again that was created and changed since. If it was damaged before this server had
     /// recorded that there is one, a new repository takes its place, and later entries bring the rest.
     fn recreate(
         &self,
-        entry: &repository::SubclusterChange,
+        change: &SubclusterChange,
         quarantine: Option<&Quarantine>,
     ) -> Result<Applied, Error> {
-        let repository::Operation::Create(change) = &entry.change else {
-            return Err(Error::NoSubcluster(entry.subcluster.clone()));
-        };
-        let refs = change.updates.iter().map(|update| (update.name.clone(), update.new));
-        let refs: Vec<_> = refs.collect();
-        match self.store.restore(&entry.subcluster, &refs, &Overrides::default()) {
+        let updates = change.transaction().into_iter().flat_map(|it| &it.updates);
+        let refs: Vec<_> = updates.map(|update| (update.name.clone(), update.new)).collect();
+        match self.store.restore(&change.subcluster, &refs, &Overrides::default()) {
             Err(Error::Unreadable { .. }) => {
-                self.store.remove(&entry.subcluster)?;
-                self.store.apply(entry, quarantine)
+                self.store.remove(&change.subcluster)?;
+                self.store.apply(change, quarantine)
             }
-            restored => restored.map(|()| already_applied(&self.store, entry)),
+            restored => restored.map(|()| already_applied(&self.store, change)),
         }
     }
 
     /// Whether the new values of a change are in the history already.
-    fn is_in_history(&self, entry: &repository::SubclusterChange) -> Result<bool, Error> {
-        let repository::Operation::Move(change) = &entry.change else { return Ok(false) };
-        self.store.get(&entry.subcluster)?.has_applied(&change.updates)
+    fn is_in_history(&self, change: &SubclusterChange) -> Result<bool, Error> {
+        let Operation::Move(transaction) = &change.change else { return Ok(false) };
+        self.store.get(&change.subcluster)?.has_applied(&transaction.updates)
     }
 
     /// Whether readers of a subcluster see something else than the replicated state, apart from the change
@@ -308,37 +341,10 @@ impl RetrySchedule {
     }
 }
 
-fn ticket_of(change: &StateChange) -> u64 {
-    match change {
-        StateChange::Subcluster { ticket, .. } => *ticket,
-        _ => 0,
-    }
-}
-
-fn subcluster_name(change: &StateChange) -> Option<&str> {
-    match change {
-        StateChange::Subcluster { entry, .. } => Some(&entry.subcluster),
-        _ => None,
-    }
-}
-
 /// An error with its causes.
 pub(crate) fn chain(error: &Error) -> String {
     let cause = std::error::Error::source(error).map(|cause| format!(": {cause}"));
     format!("{error}{}", cause.unwrap_or_default())
-}
-
-/// Why the overrides of a subcluster refuse a commit through this member, if they do.
-pub(super) fn refusal_by_overrides(
-    overrides: &Overrides,
-    subcluster: &str,
-    through: &str,
-) -> Option<Refusal> {
-    if overrides.conflict.is_some() {
-        return Some(Refusal::InConflict(subcluster.to_owned()));
-    }
-    let to = overrides.master.clone().filter(|to| !is_same_node(to, through))?;
-    Some(Refusal::Pinned { subcluster: subcluster.to_owned(), to })
 }
 
 pub(crate) fn log_manual_change(name: &str) {
@@ -348,26 +354,11 @@ pub(crate) fn log_manual_change(name: &str) {
     );
 }
 
-/// The outcome of a change that had been applied before.
-fn already_applied(store: &Store, entry: &repository::SubclusterChange) -> Applied {
-    let boot = match &entry.change {
-        repository::Operation::Move(change) | repository::Operation::Create(change) => {
-            change.updates.iter().find(|update| update.name == BOOT)
-        }
-        _ => None,
-    };
-    let head = boot.and_then(|update| {
-        let revision = store.get(&entry.subcluster).ok()?.revision_of(update.new)?;
+/// The result of a change that had been applied before. Blocks.
+fn already_applied(store: &Store, change: &SubclusterChange) -> Applied {
+    let head = change.transaction().and_then(RefTransaction::boot).and_then(|update| {
+        let revision = store.get(&change.subcluster).ok()?.revision_of(update.new)?;
         Some(Head { commit: update.new, revision })
     });
     Applied { unchanged: true, head, ..Applied::default() }
-}
-
-pub(super) fn named_pack(entry: &repository::SubclusterChange) -> Option<&str> {
-    match &entry.change {
-        repository::Operation::Move(change) | repository::Operation::Create(change) => {
-            change.pack.as_deref()
-        }
-        _ => None,
-    }
 }

@@ -1,11 +1,19 @@
-//! What the log's entries do here: repositories, accounts, and who is a member.
+//! The state machine as openraft calls it.
+//!
+//! Entries are applied to the repositories without waiting for the disk, since the log has them. A
+//! checkpoint syncs the repositories and then writes down how far they have come. After a restart the
+//! entries since the last checkpoint are applied again, which changes nothing where they were not lost.
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use ecconfigd_accounts as accounts;
+use ecconfigd_base::layout::Layout;
 use ecconfigd_base::metrics::METRICS;
+use ecconfigd_base::tunable::Tunable;
 use ecconfigd_repository::{Inbox, Store};
+use ecconfigd_state::{Command, State, SubclusterState};
 use openraft::storage::RaftStateMachine;
 use openraft::{
     Entry, EntryPayload, ErrorSubject, ErrorVerb, OptionalSend, RaftSnapshotBuilder, Snapshot,
@@ -13,17 +21,22 @@ use openraft::{
 };
 use tokio::sync::Mutex;
 use tokio::task;
+use tokio::time::sleep;
 
-use super::checkpoint::MAX_UNSAVED;
-use super::snapshot::{self, SnapshotManifest, SubclusterState};
-use super::state::AppliedState;
+use super::state::{AppliedState, SNAPSHOT_VERSION, SnapshotManifest};
 use super::state_store::StateStore;
-use crate::log::{CommittedEntries, LeaderAppend};
-use crate::proposal::entry::{Outcome, Refusal};
+use crate::log::{CommittedEntries, LeaderAppend, LogStore};
+use crate::proposal::entry::CommandResult;
 use crate::proposal::pending::PendingProposals;
 use crate::proposal::turns::MemberTurns;
 use crate::raft::{LogId, MemberInfo, Membership, StorageError, Types};
 use crate::transport::Peers;
+
+/// How long after a change the next checkpoint is made. Changes that come meanwhile are in it, too.
+static DELAY: Tunable = Tunable::new("CHECKPOINT_DELAY", Duration::from_secs(1));
+/// Entries that may be applied after a checkpoint before the next one holds up others. Fewer than the
+/// log keeps behind a snapshot.
+const MAX_UNSAVED: u64 = 500;
 
 /// The parts of this server that entries change.
 #[derive(Clone)]
@@ -45,34 +58,66 @@ pub(crate) struct StateMachine {
 }
 
 impl StateMachine {
-    fn manifest(&self) -> io::Result<SnapshotParts> {
-        let state = self.state.now();
-        let manifest = SnapshotManifest {
-            version: snapshot::VERSION,
-            subclusters: state.subcluster_states(),
-            accounts: state.accounts.clone().into(),
-            admissions: state.admissions.clone(),
-            audit: state.audit.clone(),
-            pushers: state.pushers.clone(),
-            node_keys: state.node_keys.clone(),
-            outbox: state.outbox.clone(),
-        };
+    pub(crate) fn new(
+        layout: &Layout,
+        log: &LogStore,
+        store: Arc<Store>,
+        state: Arc<StateStore>,
+        peers: Arc<Peers>,
+    ) -> Self {
+        Self {
+            store,
+            accounts: accounts::AccountsFile::of(layout),
+            inbox: log.inbox(),
+            state,
+            peers,
+            pending: Arc::default(),
+            turns: Arc::default(),
+            leader_append: log.leader_append(),
+            committed: log.committed(),
+            apply_lock: Arc::default(),
+            has_snapshot: false,
+        }
+    }
+
+    /// Makes checkpoints for as long as the server runs.
+    pub(crate) async fn checkpoint_loop(self) {
+        loop {
+            self.state.advanced().await;
+            sleep(DELAY.get()).await;
+            if let Err(error) = self.checkpoint().await {
+                tracing::error!(
+                    "the disk does not take what has been changed: {error}; this server ends with the next change, and applies everything again from its log when it is started",
+                );
+                return;
+            }
+        }
+    }
+
+    /// Syncs the repositories, and writes down that all entries so far have been applied to them.
+    ///
+    /// # Errors
+    /// If the disk fails, at this or an earlier checkpoint. The server must be restarted then: what was
+    /// written may be lost, though it can still be read.
+    pub(crate) async fn checkpoint(&self) -> io::Result<()> {
+        let (state, store) = (self.state.clone(), self.store.clone());
+        let saved = move || state.save(|| store.sync().map_err(io::Error::other));
+        task::spawn_blocking(saved).await.map_err(io::Error::other)?
+    }
+
+    fn snapshot(&self) -> Snapshot<Types> {
+        let AppliedState { applied, membership, state } = (*self.state.now()).clone();
         let meta = SnapshotMeta {
-            last_log_id: state.applied,
-            last_membership: state.membership.clone(),
-            snapshot_id: state.applied.map_or_else(String::new, |id| id.to_string()),
+            last_log_id: applied,
+            last_membership: membership,
+            snapshot_id: applied.map_or_else(String::new, |id| id.to_string()),
         };
-        Ok((manifest, meta))
+        Snapshot { meta, snapshot: Box::new(SnapshotManifest { version: SNAPSHOT_VERSION, state }) }
     }
 
     /// Brings this server to where a snapshot is. Its objects are here already. Blocks.
-    fn install(
-        &self,
-        meta: &SnapshotMeta<u64, MemberInfo>,
-        manifest: SnapshotManifest,
-    ) -> io::Result<()> {
-        for standing in &manifest.subclusters {
-            let SubclusterState { name, refs, overrides } = standing;
+    fn install(&self, meta: SnapshotMeta<u64, MemberInfo>, state: State) -> io::Result<()> {
+        for SubclusterState { name, refs, overrides } in &state.subcluster_states() {
             let restored = self.store.restore(name, refs, overrides).or_else(|_| {
                 self.store.isolate_damaged_files(name)?;
                 self.store.bring_online(name, refs, overrides).map(drop)
@@ -80,23 +125,12 @@ impl StateMachine {
             restored.map_err(io::Error::other)?;
         }
         // Those that were deleted since this server last followed the log.
-        for (name, ()) in self.state.now().subclusters.iter() {
-            if manifest.subclusters.iter().all(|standing| standing.name != *name) {
-                self.store.remove(name).map_err(io::Error::other)?;
-            }
+        for name in self.state.now().subcluster_names().filter(|it| !state.has_subcluster(it)) {
+            self.store.remove(name).map_err(io::Error::other)?;
         }
         self.store.sync().map_err(io::Error::other)?;
-        self.state.put(AppliedState {
-            applied: meta.last_log_id,
-            membership: meta.last_membership.clone(),
-            admissions: manifest.admissions,
-            audit: manifest.audit,
-            pushers: manifest.pushers,
-            node_keys: manifest.node_keys,
-            outbox: manifest.outbox,
-            accounts: manifest.accounts.into(),
-            ..AppliedState::of_subclusters(manifest.subclusters)
-        })
+        let (applied, membership) = (meta.last_log_id, meta.last_membership);
+        self.state.put(AppliedState { applied, membership, state })
     }
 }
 
@@ -108,12 +142,12 @@ impl RaftStateMachine<Types> for StateMachine {
         Ok((state.applied, state.membership.clone()))
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<Outcome>, StorageError>
+    async fn apply<I>(&mut self, entries: I) -> Result<Vec<CommandResult>, StorageError>
     where
         I: IntoIterator<Item = Entry<Types>> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let mut outcomes = Vec::new();
+        let mut results = Vec::new();
         for Entry { log_id, payload } in entries {
             self.leader_append.written(log_id.index).await;
             let _lock = self.apply_lock.lock().await;
@@ -122,50 +156,42 @@ impl RaftStateMachine<Types> for StateMachine {
             // Earlier entries cannot be applied again without the repository, and this one must not find
             // a later subcluster of the same name. So no others are applied again together with it.
             let mut removes = false;
-            let outcome = match payload {
-                EntryPayload::Blank => Outcome::Done,
+            let mut result = CommandResult::Applied(Vec::new());
+            match payload {
+                EntryPayload::Blank => {}
                 EntryPayload::Membership(membership) => {
                     state.membership = StoredMembership::new(Some(log_id), membership);
-                    Outcome::Done
                 }
                 EntryPayload::Normal(proposal) => {
-                    removes |= proposal.removed().is_some();
+                    removes = matches!(proposal.command, Command::DeleteSubcluster { .. });
                     if removes {
                         self.checkpoint().await.map_err(write_error)?;
                     }
-                    state.change(&proposal);
-                    let is_old = self.state.may_be_applied(&log_id);
-                    let outcome = self.apply_entry(proposal.clone(), is_old).await;
-                    if !is_old {
-                        self.turns.note(&proposal, &outcome);
+                    let (is_replay, next) = (self.state.may_be_applied(&log_id), &mut state.state);
+                    result = self.apply_entry(next, log_id.index, &proposal, is_replay).await;
+                    if !is_replay {
+                        self.turns.note(&proposal.command, &result);
                     }
-                    if let Outcome::Applied(_) = outcome {
-                        state.record_applied(&proposal);
-                    }
-                    outcome
                 }
-            };
+            }
             // What this host could not do, and nobody else will, must not be done after a restart.
-            let is_refused = matches!(outcome, Outcome::Refused(Refusal::Other(_)));
+            let has_failed = result == CommandResult::Failed;
             let changes_accounts = self.state.advance(state).map_err(write_error)?;
             self.committed.note_applied(log_id.index);
-            let is_due = changes_accounts || is_refused || removes;
+            let is_due = changes_accounts || has_failed || removes;
             if is_due || self.state.unsaved_entries() >= MAX_UNSAVED {
                 self.checkpoint().await.map_err(write_error)?;
             }
             self.state.must_be_synced().map_err(write_error)?;
-            outcomes.push(outcome);
+            results.push(result);
         }
-        Ok(outcomes)
+        Ok(results)
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
         // Now, and not when it is built: then more entries may have been applied.
         self.has_snapshot = true;
-        let this = self.clone();
-        SnapshotBuilder(
-            task::spawn_blocking(move || this.manifest()).await.map_err(io::Error::other).flatten(),
-        )
+        SnapshotBuilder(self.snapshot())
     }
 
     async fn begin_receiving_snapshot(&mut self) -> Result<Box<SnapshotManifest>, StorageError> {
@@ -179,48 +205,25 @@ impl RaftStateMachine<Types> for StateMachine {
     ) -> Result<(), StorageError> {
         let (this, meta) = (self.clone(), meta.clone());
         let begun = std::time::Instant::now();
-        blocking(ErrorVerb::Write, move || this.install(&meta, *snapshot)).await?;
+        let installed = task::spawn_blocking(move || this.install(meta, snapshot.state)).await;
+        installed.map_err(io::Error::other).flatten().map_err(write_error)?;
         METRICS.snapshot_install.observe(begun.elapsed().as_secs_f64());
         self.has_snapshot = true;
         Ok(())
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<Types>>, StorageError> {
-        if !self.has_snapshot {
-            return Ok(None);
-        }
-        let this = self.clone();
-        let (manifest, meta) = blocking(ErrorVerb::Read, move || this.manifest()).await?;
-        Ok(Some(Snapshot { meta, snapshot: Box::new(manifest) }))
+        Ok(self.has_snapshot.then(|| self.snapshot()))
     }
 }
 
 /// A snapshot that has been taken.
-pub(crate) struct SnapshotBuilder(io::Result<SnapshotParts>);
-
-type SnapshotParts = (SnapshotManifest, SnapshotMeta<u64, MemberInfo>);
+pub(crate) struct SnapshotBuilder(Snapshot<Types>);
 
 impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
     async fn build_snapshot(&mut self) -> Result<Snapshot<Types>, StorageError> {
-        match &self.0 {
-            Ok((manifest, meta)) => {
-                Ok(Snapshot { meta: meta.clone(), snapshot: Box::new(manifest.clone()) })
-            }
-            Err(error) => {
-                let (subject, error) =
-                    (ErrorSubject::Snapshot(None), io::Error::other(error.to_string()));
-                Err(StorageError::from_io_error(subject, ErrorVerb::Read, error))
-            }
-        }
+        Ok(Snapshot { meta: self.0.meta.clone(), snapshot: self.0.snapshot.clone() })
     }
-}
-
-async fn blocking<T: Send + 'static>(
-    verb: ErrorVerb,
-    work: impl FnOnce() -> io::Result<T> + Send + 'static,
-) -> Result<T, StorageError> {
-    let done = task::spawn_blocking(work).await.map_err(io::Error::other).flatten();
-    done.map_err(|error| StorageError::from_io_error(ErrorSubject::StateMachine, verb, error))
 }
 
 fn write_error(error: io::Error) -> StorageError {

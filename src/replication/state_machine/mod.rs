@@ -1,26 +1,17 @@
-//! What the entries of the log do on this member: they change repositories and the replicated state.
+//! What the entries of the log do on this member.
 //!
-//! [`StateMachine`] is what openraft calls (`machine`). It applies entries (`apply`, `pack_fetch`) in the
-//! order of the log, and makes and installs snapshots (`snapshot`).
-//! [`AppliedState`] is the state that is the same at every member:
-//! tables in memory (`table`), each with a table in the log's database to which [`StateStore`] writes the
-//! rows that an entry changes.
+//! [`StateMachine`] is what openraft calls (`machine`): it applies entries in the order of the log, makes checkpoints,
+//! and builds and installs snapshots. `ecconfigd_state` decides what comes of a command; `apply` and `packs` carry
+//! out its effects in the repositories. [`StateStore`] keeps the state in memory, and writes the rows that entries
+//! change to the log's database.
 
 pub(super) mod apply;
-mod checkpoint;
 pub(super) mod machine;
 mod member_directory;
-pub(super) mod node_keys;
-pub(super) mod outbox;
-mod pack_batch;
-pub(super) mod pack_fetch;
-pub(super) mod pushers;
-pub(crate) mod snapshot;
+mod packs;
 pub(super) mod state;
-pub(super) mod state_store;
-mod table;
+mod state_store;
 
 pub(super) use machine::StateMachine;
 pub(super) use state::AppliedState;
 pub(super) use state_store::StateStore;
-pub(super) use table::StateTable;

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use arc_swap::ArcSwap;
+use ecconfigd_state::State;
 use openraft::Entry;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use super::member_directory::AnnouncedMembers;
-use super::state::{ACCOUNTS, AppliedState, changes_members, changes_node_keys};
+use super::state::AppliedState;
 use crate::log::{Database, Row, fact};
 use crate::raft::{LogId, MemberInfo, Types};
 
@@ -110,10 +111,12 @@ impl StateStore {
     /// # Errors
     /// If a row has no form in JSON.
     pub(super) fn advance(&self, mut state: AppliedState) -> io::Result<bool> {
-        let rows = state.take_changed(&self.now.load())?;
-        let changes_accounts = changes_accounts(&rows);
-        let changes_members = changes_members(&rows);
-        let changes_node_keys = changes_node_keys(&rows);
+        let before = self.now();
+        let rows = state.take_changed(&before)?;
+        let changes = |table| rows.iter().any(|row| row.table == table);
+        let (changes_accounts, changes_node_keys) =
+            (changes(State::ACCOUNTS), changes(State::NODE_KEYS));
+        let changes_members = changes(State::ADMISSIONS) || state.membership != before.membership;
         let mut unsaved = self.unsaved.lock();
         unsaved.extend(rows.into_iter().map(|row| ((row.table.clone(), row.key.clone()), row)));
         self.show(state, changes_accounts, changes_members);
@@ -188,7 +191,7 @@ impl StateStore {
     pub(crate) fn put(&self, mut state: AppliedState) -> io::Result<()> {
         let _one_at_a_time = self.saving.lock();
         let before = self.now();
-        state.replace((*before).clone());
+        state.state.supersede(before.state.clone());
         // What entries have changed before is replaced, too.
         self.unsaved.lock().clear();
         self.database.put(&state.take_changed(&before)?);
@@ -289,10 +292,6 @@ impl StateStore {
     }
 }
 
-fn changes_accounts(rows: &[Row]) -> bool {
-    rows.iter().any(|row| row.table == ACCOUNTS)
-}
-
 impl std::fmt::Debug for StateStore {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_tuple("StateStore").field(&self.now.load()).finish()
@@ -303,19 +302,15 @@ impl std::fmt::Debug for StateStore {
 mod tests {
     use ecconfigd_accounts::{AccountChange, Role, StoredAccount};
     use ecconfigd_git::protocol::Id;
-    use ecconfigd_repository::{
-        Author, Operation, Origin, Overrides, RefTransaction, RefUpdate, SubclusterChange,
+    use ecconfigd_state::{
+        Command, NodeKey, NodeKeyChange, Operation, Origin, RefTransaction, RefUpdate, apply,
     };
 
     use super::*;
-    use crate::proposal::entry::{Proposal, StateChange};
-    use crate::state_machine::node_keys::{NodeKey, NodeKeyChange};
+    use crate::tests::decided_twice::command;
 
-    fn of_subcluster(change: Operation) -> Proposal {
-        let author = Author { who: "admin".into(), from: "localhost".into(), when: 0 };
-        let entry = SubclusterChange { subcluster: "default".into(), change, author };
-        let through = "m0".into();
-        Proposal::new(StateChange::Subcluster { entry, through, small: None, ticket: 0 })
+    fn of_subcluster(change: Operation) -> Command {
+        command("default", change)
     }
 
     fn moves(name: &str, old: u8, new: u8) -> RefTransaction {
@@ -324,15 +319,15 @@ mod tests {
         RefTransaction { updates: vec![update], ..Default::default() }
     }
 
-    fn account(name: &str, is_there: bool) -> Proposal {
+    fn account(name: &str, is_there: bool) -> Command {
         let record = || StoredAccount { role: Role::Reader, hash: String::new() };
         let (from, account) = ((!is_there).then(record), is_there.then(record));
-        Proposal::new(StateChange::account(AccountChange { name: name.into(), from, account }))
+        Command::ChangeAccount(AccountChange { name: name.into(), from, account })
     }
 
     /// Entries that change each table, some of them back.
-    fn proposals() -> Vec<Proposal> {
-        let admitted = |key: &str| StateChange::Admit { name: "m2".into(), key: key.into() };
+    fn commands() -> Vec<Command> {
+        let admitted = |key: &str| Command::AdmitMember { name: "m2".into(), key: key.into() };
         vec![
             of_subcluster(Operation::Create(moves("refs/heads/boot", 0, 1))),
             of_subcluster(Operation::Move(moves("refs/heads/boot", 1, 2))),
@@ -341,21 +336,21 @@ mod tests {
                 ..moves("refs/heads/boot", 2, 4)
             })),
             of_subcluster(Operation::Move(moves("refs/heads/other", 0, 3))),
-            of_subcluster(Operation::BeginConflict),
-            account("jane", true),
             of_subcluster(Operation::Move(moves("refs/heads/other", 3, 0))),
-            Proposal::new(admitted("key")),
-            Proposal::new(StateChange::Announce { key: "key".into(), id: 7 }),
+            account("jane", true),
+            of_subcluster(Operation::BeginConflict),
+            admitted("key"),
+            Command::AnnounceMember { key: "key".into(), id: 7 },
             of_subcluster(Operation::Pin { node: "m1".into() }),
             account("john", true),
-            Proposal::new(StateChange::NodeKey(NodeKeyChange::AddToken {
+            Command::ChangeNodeKeys(NodeKeyChange::AddToken {
                 hash: "abcd".into(),
                 node: "mta7".into(),
                 by: "root".into(),
                 when: 1,
                 until: 2,
-            })),
-            Proposal::new(StateChange::NodeKey(NodeKeyChange::Register {
+            }),
+            Command::ChangeNodeKeys(NodeKeyChange::Register {
                 key: "key".into(),
                 of: NodeKey {
                     node: "mta7".into(),
@@ -366,21 +361,17 @@ mod tests {
                 },
                 replaces: None,
                 token: Some("abcd".into()),
-            })),
-            Proposal::new(StateChange::NodeKey(NodeKeyChange::Revoke {
-                node: "mta7".into(),
-                when: 1,
-            })),
+            }),
+            Command::ChangeNodeKeys(NodeKeyChange::Revoke { node: "mta7".into(), when: 1 }),
             of_subcluster(Operation::EndConflict),
             account("jane", false),
             of_subcluster(Operation::Resume { node: "m1".into() }),
         ]
     }
 
-    fn advance(store: &StateStore, proposal: &Proposal) {
+    fn advance(store: &StateStore, command: &Command) {
         let mut state = (*store.now()).clone();
-        state.change(proposal);
-        state.record_applied(proposal);
+        state.state = apply(&state, 0, command).0;
         store.advance(state).unwrap();
     }
 
@@ -389,13 +380,13 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let database = Arc::new(Database::open(&dir.path().join("log")).unwrap());
         let store = StateStore::open(database.clone(), 1, Vec::new()).unwrap();
-        for proposal in proposals() {
+        for command in commands() {
             let before = store.now();
-            advance(&store, &proposal);
-            assert_ne!(before, store.now(), "{proposal:?}");
-            assert_eq!(AppliedState::load(&database).unwrap(), *before, "{proposal:?}");
+            advance(&store, &command);
+            assert_ne!(before, store.now(), "{command:?}");
+            assert_eq!(AppliedState::load(&database).unwrap(), *before, "{command:?}");
             store.save(|| Ok(())).unwrap();
-            assert_eq!(AppliedState::load(&database).unwrap(), *store.now(), "{proposal:?}");
+            assert_eq!(AppliedState::load(&database).unwrap(), *store.now(), "{command:?}");
         }
     }
 
@@ -404,7 +395,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let database = Arc::new(Database::open(&dir.path().join("log")).unwrap());
         let store = Arc::new(StateStore::open(database.clone(), 1, Vec::new()).unwrap());
-        proposals().iter().for_each(|proposal| advance(&store, proposal));
+        commands().iter().for_each(|command| advance(&store, command));
         let (other, (tell, installed)) = (store.clone(), std::sync::mpsc::channel());
         let install = move || {
             other.put(AppliedState::default()).unwrap();
@@ -428,8 +419,8 @@ mod tests {
         let database = Arc::new(Database::open(&dir.path().join("log")).unwrap());
         let store = StateStore::open(database.clone(), 1, Vec::new()).unwrap();
         let mut states = vec![AppliedState::default()];
-        for proposal in proposals() {
-            advance(&store, &proposal);
+        for command in commands() {
+            advance(&store, &command);
             states.push((*store.now()).clone());
         }
         for state in states.iter().rev().chain(&states) {
@@ -444,25 +435,13 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let database = Arc::new(Database::open(&dir.path().join("log")).unwrap());
         let store = StateStore::open(database, 1, Vec::new()).unwrap();
-        proposals().iter().for_each(|proposal| advance(&store, proposal));
+        commands().iter().for_each(|command| advance(&store, command));
         let before = store.now();
         let mut state = (*before).clone();
-        state.record_applied(&of_subcluster(Operation::Move(moves("refs/heads/boot", 4, 5))));
+        state.state =
+            apply(&state, 0, &of_subcluster(Operation::Move(moves("refs/heads/boot", 4, 5)))).0;
         let rows = state.take_changed(&before).unwrap();
         let written: Vec<_> = rows.iter().map(|row| (&*row.table, &*row.key)).collect();
         assert_eq!(written, [("state", "applied"), ("refs", "default/refs/heads/boot")]);
-    }
-
-    #[test]
-    fn nothing_is_left_of_a_subcluster_that_is_gone() {
-        let mut state = AppliedState::default();
-        for proposal in proposals() {
-            state.change(&proposal);
-            state.record_applied(&proposal);
-        }
-        assert!(!state.refs.is_empty());
-        let (subcluster, overrides) = ("default".to_owned(), Overrides::default());
-        state.change(&Proposal::new(StateChange::Adopt { subcluster, refs: None, overrides }));
-        assert!(state.subclusters.is_empty() && state.refs.is_empty());
     }
 }

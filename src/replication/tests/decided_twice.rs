@@ -7,13 +7,14 @@ use ecconfigd_git::protocol::Id;
 use ecconfigd_repository::{
     self as repository, Applied, Author, Head, Overrides, RefTransaction, RefUpdate, Store,
 };
+use ecconfigd_state::{Command, Rejection};
 use git2::{Repository, Signature, Time};
 use openraft::storage::RaftStateMachine;
 use openraft::testing::StoreBuilder;
 use openraft::{CommittedLeaderId, Entry, EntryPayload};
 
 use super::openraft_suite::Builder;
-use crate::proposal::entry::{Outcome, Proposal, Refusal, StateChange};
+use crate::proposal::entry::{CommandResult, Proposal};
 use crate::raft::LogId;
 use crate::state_machine::machine::StateMachine;
 
@@ -23,27 +24,30 @@ const BOOT: &str = "refs/heads/boot";
 pub(crate) async fn outcomes(
     machine: &mut StateMachine,
     changes: &[repository::Operation],
-) -> Vec<Outcome> {
+) -> Vec<CommandResult> {
+    decide(machine, changes.iter().map(|change| command("default", change.clone()))).await
+}
+
+/// A change of a subcluster through the member `m0`.
+pub(crate) fn command(subcluster: &str, change: repository::Operation) -> Command {
     let author = Author { who: "admin".into(), from: "localhost".into(), when: 0 };
-    let changes = changes.iter().map(|change| StateChange::Subcluster {
-        entry: repository::SubclusterChange {
-            subcluster: "default".into(),
-            change: change.clone(),
-            author: author.clone(),
-        },
-        through: "m0".into(),
-        small: None,
-        ticket: 0,
-    });
-    decide(machine, changes).await
+    let change = repository::SubclusterChange { subcluster: subcluster.into(), change, author };
+    Command::ChangeSubclusters { changes: vec![change], member: "m0".into() }
+}
+
+fn stale() -> CommandResult {
+    CommandResult::Rejected(Rejection::StaleRef {
+        subcluster: "default".into(),
+        reference: BOOT.into(),
+    })
 }
 
 /// What comes of these changes, one after the other.
 pub(super) async fn decide(
     machine: &mut StateMachine,
-    changes: impl Iterator<Item = StateChange>,
-) -> Vec<Outcome> {
-    let entry = |(index, change): (usize, StateChange)| {
+    changes: impl Iterator<Item = Command>,
+) -> Vec<CommandResult> {
+    let entry = |(index, change): (usize, Command)| {
         let log_id = LogId::new(CommittedLeaderId::new(1, 1), index as u64 + 1);
         Entry { log_id, payload: EntryPayload::Normal(Proposal::new(change)) }
     };
@@ -81,7 +85,8 @@ async fn a_change_that_is_decided_again_after_others_is_not_refused() {
     let log = [moves(Id::ZERO, first), mine.clone(), moves(second, third), mine];
     let outcomes = outcomes(&mut machine, &log).await;
     let head = Some(Head { commit: second, revision: 2 });
-    let unchanged = Outcome::Applied(Applied { unchanged: true, head, ..Applied::default() });
+    let unchanged =
+        CommandResult::Applied(vec![Applied { unchanged: true, head, ..Applied::default() }]);
     assert_eq!(outcomes[3], unchanged);
 }
 
@@ -95,7 +100,7 @@ async fn a_change_that_is_decided_again_after_others_takes_nothing_back() {
     let fork = moves(second, fourth);
     let log = [moves(Id::ZERO, first), mine.clone(), moves(second, third), mine, fork];
     let outcomes = outcomes(&mut machine, &log).await;
-    assert_eq!(outcomes[4], Outcome::Refused(Refusal::Stale(BOOT.into())));
+    assert_eq!(outcomes[4], stale());
     let here = machine.store.get("default").unwrap().snapshot();
     assert_eq!(here.get(BOOT).map(|reference| reference.target), Some(third));
 }
@@ -106,13 +111,12 @@ async fn of_two_servers_that_decide_about_a_rollout_at_once_the_second_is_told()
     let none = RefTransaction::default();
     let decides = |attempt| {
         let target = Target { commit: Id::ZERO, revision: attempt };
-        let rollouts = Some(Rollouts::default().all_at(Some(target)));
-        repository::Operation::Move(RefTransaction { rollouts, ..none.clone() })
+        repository::Operation::UpdateRollouts(Rollouts::default().all_at(Some(target)))
     };
     let log = [repository::Operation::Create(none.clone()), decides(1), decides(2), decides(1)];
     let outcomes = outcomes(&mut machine, &log).await;
-    assert_eq!(outcomes[2], Outcome::Refused(Refusal::Stale("the rollouts".into())));
-    assert!(matches!(outcomes[3], Outcome::Applied(_)), "its answer was lost");
+    assert_eq!(outcomes[2], CommandResult::Rejected(Rejection::StaleRollouts("default".into())));
+    assert!(matches!(outcomes[3], CommandResult::Applied(_)), "its answer was lost");
     let here = machine.store.get("default").unwrap().snapshot();
     assert_eq!(here.overrides.rollouts.as_ref().unwrap().stable.unwrap().revision, 1);
 }
@@ -125,7 +129,7 @@ async fn a_change_upon_an_old_revision_is_refused() {
     let [first, second, third, _] = commits(&machine.store);
     let log = [moves(Id::ZERO, first), moves(first, third), moves(second, first)];
     let outcomes = outcomes(&mut machine, &log).await;
-    assert_eq!(outcomes[2], Outcome::Refused(Refusal::Stale(BOOT.into())));
+    assert_eq!(outcomes[2], stale());
 }
 
 #[tokio::test]
@@ -140,7 +144,7 @@ async fn a_password_that_is_decided_again_after_another_one_does_not_come_back()
         ["b2xkb2xkb2xkb2xkb2xkbw", "bWluZW1pbmVtaW5lbWluZQ", "bmV3ZXJuZXdlcm5ld2VybmU"]
             .map(account);
     let change = |from: &Option<accounts::StoredAccount>, to: &Option<accounts::StoredAccount>| {
-        StateChange::account(AccountChange {
+        Command::ChangeAccount(AccountChange {
             name: "jane".into(),
             from: from.clone(),
             account: to.clone(),
@@ -158,7 +162,7 @@ async fn made_again(
     machine: &mut StateMachine,
     changes: &[repository::Operation],
     again: usize,
-) -> [(Vec<Outcome>, Option<Id>, Overrides); 2] {
+) -> [(Vec<CommandResult>, Option<Id>, Overrides); 2] {
     let known = changes.len() - again;
     outcomes(machine, &changes[..known]).await;
     let state = machine.state.now();
@@ -173,9 +177,11 @@ async fn made_again(
     results.try_into().unwrap()
 }
 
-fn without_was_so(outcomes: &[Outcome]) -> Vec<Outcome> {
-    let forget = |outcome: &Outcome| match outcome {
-        Outcome::Applied(applied) => Outcome::Applied(Applied { unchanged: false, ..*applied }),
+fn without_was_so(outcomes: &[CommandResult]) -> Vec<CommandResult> {
+    let forget = |outcome: &CommandResult| match outcome {
+        CommandResult::Applied(applied) => CommandResult::Applied(
+            applied.iter().map(|it| Applied { unchanged: false, ..*it }).collect(),
+        ),
         other => other.clone(),
     };
     outcomes.iter().map(forget).collect()
@@ -193,13 +199,13 @@ async fn what_was_made_before_an_order_is_made_again_after_it() {
         let (made, refused) = (moves(first, second), moves(second, third));
         let log = [moves(Id::ZERO, first), made, order.clone(), refused.clone()];
         let [before, after] = made_again(&mut machine, &log, 3).await;
-        assert!(matches!(before.0[..], [Outcome::Applied(_), _, Outcome::Refused(_)]));
+        assert!(matches!(before.0[..], [CommandResult::Applied(_), _, CommandResult::Rejected(_)]));
         assert_eq!(without_was_so(&before.0), without_was_so(&after.0), "{order:?}");
         assert_eq!((before.1, before.2), (after.1, after.2), "{order:?}");
 
         // What was refused then is refused again, although nothing hinders it any more.
         let [before, after] = made_again(&mut machine, &[refused, end], 2).await;
-        assert!(matches!(before.0[..], [Outcome::Refused(_), _]));
+        assert!(matches!(before.0[..], [CommandResult::Rejected(_), _]));
         assert_eq!(without_was_so(&before.0), without_was_so(&after.0), "{order:?}");
         assert_eq!((before.1, before.2), (after.1, after.2), "{order:?}");
     }
@@ -216,5 +222,5 @@ async fn what_is_made_again_where_somebody_has_removed_the_repository_holds_nobo
     machine.store.rescan().unwrap();
     machine.state = machine.state.restarted(machine.state.now(), u64::MAX).into();
     let outcomes = outcomes(&mut machine, &[moves(first, second)]).await;
-    assert_eq!(outcomes, [Outcome::Refused(Refusal::NoSubcluster("default".into()))]);
+    assert_eq!(outcomes, [CommandResult::Rejected(Rejection::NoSubcluster("default".into()))]);
 }

@@ -1,19 +1,16 @@
 //! Subclusters that were deleted while a member did not follow the log.
 
-use ecconfigd_repository::{Author, Operation, RefTransaction, SubclusterChange, SubclusterName};
+use ecconfigd_repository::SubclusterName;
+use ecconfigd_state::{Command, Operation, RefTransaction};
 use openraft::storage::RaftStateMachine;
 use openraft::testing::StoreBuilder;
 use openraft::{RaftSnapshotBuilder, Snapshot};
 
-use super::decided_twice::decide;
+use super::decided_twice::{command, decide};
 use super::openraft_suite::Builder;
-use crate::proposal::entry::StateChange;
 
-fn create(name: &str) -> StateChange {
-    let change = Operation::Create(RefTransaction::default());
-    let author = Author { who: "admin".into(), from: "localhost".into(), when: 0 };
-    let entry = SubclusterChange { subcluster: name.into(), change, author };
-    StateChange::Subcluster { entry, through: "m0".into(), small: None, ticket: 0 }
+fn create(name: &str) -> Command {
+    command(name, Operation::Create(RefTransaction::default()))
 }
 
 #[tokio::test]

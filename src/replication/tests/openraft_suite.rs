@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use ecconfigd_accounts as accounts;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_repository::{Inbox, Store};
 use ecconfigd_tls::{Names, ServerTls, ensure};
@@ -28,20 +27,11 @@ impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for Builder {
         let (pair, _) = ensure(dir.path(), &names, std::time::SystemTime::now()).unwrap();
         let tls = Arc::new(ServerTls::new(pair).unwrap());
         let inbox = Arc::new(Inbox::open(&repositories).unwrap());
-        let log = LogStore::new(1, database.clone(), inbox.clone()).unwrap();
-        let machine = StateMachine {
-            leader_append: log.leader_append(),
-            store: Arc::new(Store::open(repositories).unwrap()),
-            accounts: accounts::AccountsFile::of(&Layout::new(dir.path())),
-            inbox,
-            state: Arc::new(StateStore::open(database, 1, Vec::new()).unwrap()),
-            peers: Arc::new(Peers::new(tls, String::new(), dir.path().to_owned(), Arc::default())),
-            pending: Arc::default(),
-            turns: Arc::default(),
-            committed: Default::default(),
-            apply_lock: Arc::default(),
-            has_snapshot: false,
-        };
+        let log = LogStore::new(1, database.clone(), inbox).unwrap();
+        let store = Arc::new(Store::open(repositories).unwrap());
+        let state = Arc::new(StateStore::open(database, 1, Vec::new()).unwrap());
+        let peers = Arc::new(Peers::new(tls, String::new(), dir.path().to_owned(), Arc::default()));
+        let machine = StateMachine::new(&Layout::new(dir.path()), &log, store, state, peers);
         Ok((dir, log, machine))
     }
 }

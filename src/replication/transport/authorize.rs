@@ -1,5 +1,7 @@
 //! What the key of a connection may request.
 
+use std::sync::Once;
+
 use ecconfigd_tls::KeyId;
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
@@ -8,8 +10,8 @@ use serde::de::DeserializeOwned;
 
 use super::server::ErrorResponse;
 use super::wire::{
-    ADMITTED, ANNOUNCE, APPEND, AUDIT, IMPORT, MAX_QUESTION, MEMBERS, NODE_KEY, REVOKE, SNAPSHOT,
-    TRY_ADDRESS, VOTE,
+    ADMITTED, ANNOUNCE, APPEND, AUDIT, IMPORT, MAX_QUESTION, MEMBERS, NODE_KEY, OF_FORMAT_1,
+    REVOKE, SNAPSHOT, TRY_ADDRESS, VOTE,
 };
 use crate::membership::{KeyRight, KeyRights};
 
@@ -40,6 +42,10 @@ impl<'a> AuthorizedRequest<'a> {
         request: &Request<Incoming>,
     ) -> Result<Self, ErrorResponse> {
         let path = request.uri().path();
+        let is_outdated = path.split('/').nth(1).is_some_and(|it| OF_FORMAT_1.contains(&it));
+        if is_outdated && access.right(&key) != KeyRight::Nothing {
+            return Err(reject_outdated(key));
+        }
         let to_log = path.rsplit_once('/').filter(|(path, _)| TO_LOG.contains(path));
         let path = to_log.map_or(path, |(path, _)| path).to_owned();
         let authorized = Self { access, key, path };
@@ -75,6 +81,16 @@ impl<'a> AuthorizedRequest<'a> {
         access.refused();
         Err((StatusCode::FORBIDDEN, "you are no member of this cluster, or not any more".into()))
     }
+}
+
+fn reject_outdated(key: KeyId) -> ErrorResponse {
+    // Such a server asks again every second.
+    static WARNING: Once = Once::new();
+    let text = format!(
+        "the server with the key {key} runs ecconfigd 4.2 or older and cannot be a member of this cluster until it is upgraded"
+    );
+    WARNING.call_once(|| tracing::warn!("{text}"));
+    (StatusCode::UPGRADE_REQUIRED, text)
 }
 
 fn may_request(right: KeyRight, is_own: bool, path: &str) -> bool {

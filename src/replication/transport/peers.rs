@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use ecconfigd_git::protocol::Id;
 use ecconfigd_repository::{Error, Inbox, PushedPack, Ref, Store};
+use ecconfigd_state::SubclusterState;
 use ecconfigd_tls::ServerTls;
 use hyper::Method;
 use parking_lot::Mutex;
@@ -20,7 +21,6 @@ use super::link::{PeerError, PeerLink};
 use super::wire::{MissingObjects, OBJECTS, PACKS, STATUS};
 use crate::membership::Addresses;
 use crate::raft::MemberInfo;
-use crate::state_machine::snapshot::SubclusterState;
 
 /// Time limit for the transfer of a pack, or of a repository's objects.
 const TRANSFER_TIME: Duration = Duration::from_secs(15 * 60);

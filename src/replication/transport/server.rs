@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use ecconfigd_momentum::is_same_node;
+use ecconfigd_state::Command;
 use ecconfigd_tls::KeyId;
 use hyper::body::Incoming;
 use hyper::server::conn::http2;
@@ -19,8 +20,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::authorize::AuthorizedRequest;
 use super::wire::{
-    ADMITTED, ANNOUNCE, APPEND, AUDIT, COMPARE, FORGET_NODE, FORWARD, Forward, HAND_OVER, IMPORT,
-    LEAD, LOG_POSITION, MEMBERS, MemberBody, NODE_KEY, NODE_REPORTS, OBJECTS, PACKS, PORT, PROPOSE,
+    ADMITTED, ANNOUNCE, APPEND, AUDIT, COMPARE, FORGET_NODE, FORWARD, HAND_OVER, IMPORT, LEAD,
+    LOG_POSITION, MEMBERS, MemberBody, NODE_KEY, NODE_REPORTS, OBJECTS, PACKS, PORT, PROPOSE,
     Propose, READ, REVOKE, ReadIndex, SNAPSHOT, STATUS, SnapshotSent, TRY_ADDRESS, VOTE,
 };
 use super::{body, transfer};
@@ -29,11 +30,10 @@ use crate::membership::KeyRight;
 use crate::membership::admit;
 use crate::membership::announce;
 use crate::node_reports;
-use crate::proposal::pending::NO_TICKET;
+use crate::proposal::submit;
 use crate::raft::{MemberInfo, Types};
 use crate::stale_log;
 use crate::state_machine::machine::StateMachine;
-use crate::state_machine::node_keys::NodeKeyChange;
 use crate::transport::snapshot;
 
 const STALE_LOG: &str = "this server's log may be an old copy";
@@ -108,12 +108,12 @@ async fn respond(
         }
         (Method::POST, PROPOSE) => {
             let Propose { proposal } = authorized.json(request).await?;
-            json(&local.append(proposal).await.map_err(unavailable)?)
+            json(&submit::append(local, proposal).await.map_err(unavailable)?)
         }
         (Method::POST, READ) if local.is_leader() => json(&ReadIndex(local.read_index().await)),
         (Method::POST, READ) => json(&ReadIndex(None)),
         (Method::POST, MEMBERS) => json(&local.members_now().await),
-        (Method::POST, AUDIT) => json(&local.audit_records()),
+        (Method::POST, AUDIT) => json(&local.machine.state.now().audit.records()),
         (Method::POST, ADMITTED) => json(&admit::waiting(local)),
         (Method::POST, TRY_ADDRESS) => {
             let (name, address): (String, String) = authorized.json(request).await?;
@@ -130,19 +130,20 @@ async fn respond(
             json(&done.map_err(|error| error.to_string()))
         }
         (Method::POST, NODE_KEY) => {
-            let change: NodeKeyChange = authorized.json(request).await?;
-            let done = local.change_node_keys(change).await;
+            let command = Command::ChangeNodeKeys(authorized.json(request).await?);
+            let done = submit::submit(local, command).await;
             json(&done.map_err(|error| error.to_string()))
         }
         (Method::POST, IMPORT) => {
             let (history, member) = (authorized.json(request).await?, local.clone());
-            let done = tokio::task::spawn_blocking(move || member.import(history)).await;
+            let done = tokio::task::spawn_blocking(move || submit::import(&member, history)).await;
             json(&done.map_err(unavailable)?.map_err(|error| error.to_string()))
         }
         (Method::POST, STATUS) => json(&local.own_status()),
         (Method::POST, FORGET_NODE) => {
             let node: String = authorized.json(request).await?;
-            local.node_forgotten(&node);
+            // Before the server serves, nobody listens.
+            let _ = local.forgotten_nodes.send(node);
             json(&())
         }
         (Method::POST, NODE_REPORTS) => {
@@ -156,17 +157,12 @@ async fn respond(
             json(&local.repairer.compare(&name).await.map_err(|error| error.to_string()))
         }
         (Method::POST, FORWARD) => {
-            let change: Forward = authorized.json(request).await?;
+            let Propose { proposal } = authorized.json(request).await?;
             // The leader takes what this member forwards for its own: so this member must know the
             // newest members before it accepts a change from one.
             local.catch_up().await.map_err(unavailable)?;
             authorized.check()?;
-            json(
-                &local
-                    .submit(change.into_change(&local.name, NO_TICKET))
-                    .await
-                    .map_err(unavailable)?,
-            )
+            json(&submit::submit_forwarded(local, proposal).await.map_err(unavailable)?)
         }
         (Method::POST, HAND_OVER) => {
             let name: String = authorized.json(request).await?;

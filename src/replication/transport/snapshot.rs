@@ -1,12 +1,13 @@
 //! Snapshots from the leader, for a member that lacks entries which the leader has purged.
 
 use ecconfigd_repository::Error;
+use ecconfigd_state::SubclusterState;
 use openraft::{Snapshot, Vote};
 
 use super::wire::SnapshotSent;
 use crate::member::Member;
 use crate::raft::MemberInfo;
-use crate::state_machine::snapshot::{SubclusterState, VERSION};
+use crate::state_machine::state::SNAPSHOT_VERSION;
 
 /// Fetches the objects that a snapshot names from the leader that sends it, and hands the snapshot
 /// to openraft. Returns this member's vote, as openraft answers.
@@ -18,7 +19,7 @@ pub(super) async fn receive_snapshot(
     sent: SnapshotSent,
 ) -> Result<Vote<u64>, String> {
     let SnapshotSent { vote, meta, manifest } = sent;
-    if manifest.version > VERSION {
+    if manifest.version > SNAPSHOT_VERSION {
         let text = "the leader runs a newer ecconfigd, whose snapshots this one cannot read: upgrade this server";
         tracing::error!("{text}");
         return Err(text.into());
@@ -30,7 +31,7 @@ pub(super) async fn receive_snapshot(
     }
     let leader = meta.last_membership.membership().get_node(&vote.leader_id().node_id);
     let leader = leader.cloned().ok_or("the leader is no member")?;
-    for subcluster in &manifest.subclusters {
+    for subcluster in &manifest.state.subcluster_states() {
         fetch_snapshot_objects(local, &leader, subcluster).await.map_err(|error| {
             let text = format!(
                 "the objects of subcluster {} could not be fetched from {}: {error}; it is tried again",

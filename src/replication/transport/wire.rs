@@ -1,29 +1,31 @@
 //! The requests of members: paths, bodies, and their limits. Names and forms are those of the wire:
-//! other versions read them.
+//! other versions read them, and `tests/formats` pins them.
+//!
+//! The paths of requests that make a member or change its log begin with the format of the log. A server that has
+//! another format does not know them, and so takes no part.
 
 use std::io;
 
 use bytes::Bytes;
 use ecconfigd_git::protocol::Id;
-use ecconfigd_repository::{InlinePack, SubclusterChange};
 use http_body_util::combinators::UnsyncBoxBody;
 use openraft::{SnapshotMeta, Vote};
 use serde::{Deserialize, Serialize};
 
 use crate::impairment::Impairment;
-use crate::proposal::entry::{Outcome, Proposal, StateChange};
+use crate::proposal::entry::{CommandResult, Proposal};
 use crate::raft::{LogId, MemberInfo};
-use crate::state_machine::snapshot::SnapshotManifest;
+use crate::state_machine::state::SnapshotManifest;
 
 /// Entries for the log, and heartbeats. The number of the log that is meant follows this path and the
 /// next two.
-pub const APPEND: &str = "/append";
+pub const APPEND: &str = "/v2/append";
 /// A request for a vote in an election.
-pub const VOTE: &str = "/vote";
+pub const VOTE: &str = "/v2/vote";
 /// A snapshot for a member that is too far behind.
-pub const SNAPSHOT: &str = "/snapshot";
+pub const SNAPSHOT: &str = "/v2/snapshot";
 /// A change for the leader, as [`Propose`].
-pub const PROPOSE: &str = "/propose";
+pub const PROPOSE: &str = "/v2/propose";
 /// The index up to which a reader must have applied the log to see all that has been acknowledged.
 pub const READ: &str = "/read";
 /// The members and their status.
@@ -34,15 +36,15 @@ pub const STATUS: &str = "/standing";
 pub const LOG_POSITION: &str = "/promise";
 /// Has the member compare the repository of a subcluster with the log, and repair it.
 pub const COMPARE: &str = "/compare";
-/// A change that must go through the member that answers, as [`Forward`].
-pub const FORWARD: &str = "/bring";
+/// A change that must go through the member that answers, as [`Propose`].
+pub const FORWARD: &str = "/v2/forward";
 /// Has the leader hand over to the member of this name.
 pub const HAND_OVER: &str = "/hand-over";
 /// Has the member stand for election: the leader hands over to it.
 pub const LEAD: &str = "/lead";
 /// An admitted server announces itself with the number of its log, in digits. The answer names the
 /// members.
-pub const ANNOUNCE: &str = "/came";
+pub const ANNOUNCE: &str = "/v2/announce";
 /// The servers that have been admitted and are no members.
 pub const ADMITTED: &str = "/admitted";
 /// Who changed what, the oldest first.
@@ -63,6 +65,9 @@ pub const NODE_REPORTS: &str = "/node-reports";
 pub const PACKS: &str = "/packs/";
 /// Objects of a repository, as [`MissingObjects`] asks for them.
 pub const OBJECTS: &str = "/objects";
+
+/// The first segments of the paths with which versions up to 4.2 make those requests.
+pub const OF_FORMAT_1: [&str; 6] = ["append", "vote", "snapshot", "propose", "bring", "came"];
 
 /// The header of each request with the port on which the requesting member listens.
 pub const PORT: &str = "ecconfigd-port";
@@ -87,7 +92,7 @@ pub struct SnapshotSent {
 #[derive(Serialize, Deserialize)]
 pub enum Proposed {
     /// The entry of this index was committed and applied.
-    Decided { outcome: Outcome, index: u64 },
+    Decided { outcome: CommandResult, index: u64 },
     /// The member does not lead; the number of the leader, if it knows one.
     NotLeader(Option<u64>),
 }
@@ -118,25 +123,10 @@ pub struct LogPosition {
     pub vote: Vote<u64>,
 }
 
-/// A change for the leader.
+/// A change for the leader, or for the member through which it must go.
 #[derive(Serialize, Deserialize)]
 pub struct Propose {
     pub proposal: Proposal,
-}
-
-/// A change of a subcluster that must go through the member that is asked.
-#[derive(Serialize, Deserialize)]
-pub struct Forward {
-    pub entry: SubclusterChange,
-    pub small: Option<InlinePack>,
-}
-
-impl Forward {
-    /// The change as the member of this name submits it. `ticket` says which request there waits for it.
-    pub fn into_change(self, through: &str, ticket: u64) -> StateChange {
-        let Self { entry, small } = self;
-        StateChange::Subcluster { entry, through: through.to_owned(), small, ticket }
-    }
 }
 
 /// Which objects of a repository the requesting member needs, and from which commits it has all.

@@ -14,7 +14,6 @@ use crate::{Author, Error, Head, Quarantine, RefTransaction, RefUpdate, Subclust
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Applied {
     /// The subcluster had the requested state already, and nothing was changed.
-    #[serde(rename = "was_so")]
     pub unchanged: bool,
     /// The number of revisions whose number now stands for another commit. It is above zero only
     /// after a merge that has the old head as its second parent.

@@ -8,6 +8,7 @@ use git2::build::TreeUpdateBuilder;
 use git2::{FileMode, Repository};
 
 use super::new_objects::{MEMORY_PRIORITY, pack_of};
+use crate::changes::author::signature;
 use crate::{Author, BOOT, Error, Quarantine, Subcluster};
 
 /// The files of a new revision.
@@ -55,7 +56,7 @@ impl Subcluster {
         if tree == before.id() {
             return Err(Error::BadRef("this would change no file".into()));
         }
-        let who = author.signature()?;
+        let who = signature(author)?;
         let commit = repository.commit(
             None,
             &who,

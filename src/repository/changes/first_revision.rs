@@ -4,6 +4,7 @@ use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use git2::{Buf, Commit, Oid, Repository};
 
+use crate::changes::author::signature;
 use crate::{Author, BOOT, Error, PreparedChange, Quarantine, RefUpdate, Store, SubclusterName};
 
 macro_rules! template {
@@ -95,7 +96,7 @@ fn first_revision(
         tree.insert("default", root, 0o040000)?;
         root = tree.write()?;
     }
-    let who = author.signature()?;
+    let who = signature(author)?;
     let end = if files.is_empty() { WITHOUT_FILES } else { FROM_TEMPLATES };
     let message = format!("The first configuration of subcluster {name}{end}");
     let tree = repository.find_tree(root)?;

@@ -1,4 +1,4 @@
-//! Changes of subclusters: their one form, the changes that this server prepares itself, and how a
+//! Changes of subclusters: the changes that this server prepares itself, and how a
 //! change is applied.
 //!
 //! References move only in `write_refs`, which compares their old values under the lock that writes the
@@ -6,6 +6,7 @@
 //! content, are applied in `overrides`.
 
 mod apply;
+pub(super) mod author;
 mod copy;
 mod disk_reserve;
 pub(super) mod early_visibility;
@@ -23,17 +24,13 @@ mod prepared_change;
 mod rebase;
 mod replay;
 mod saved_files;
-mod subcluster_change;
 pub(super) mod unsynced;
 pub(super) mod write_refs;
 
 pub use apply::Applied;
+pub use author::server_author;
 pub use edit::NewFiles;
 pub use first_revision::is_from_templates;
 pub use imported_history::ImportedHistory;
-pub use overrides::Overrides;
 pub use prepared_change::PreparedChange;
 pub use saved_files::SavedFile;
-pub use subcluster_change::{
-    Author, Operation, Origin, RefTransaction, RefUpdate, SubclusterChange,
-};

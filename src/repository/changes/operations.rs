@@ -1,8 +1,6 @@
 //! Hands each kind of change to the code that applies it.
 
-use crate::{
-    Applied, Error, Operation, Overrides, Quarantine, RefTransaction, Store, SubclusterChange,
-};
+use crate::{Applied, Error, Operation, Overrides, Quarantine, Store, SubclusterChange};
 
 impl Store {
     /// Applies a change. When this returns, readers see it. It is on the disk after [`Store::sync`].
@@ -17,23 +15,9 @@ impl Store {
     ) -> Result<Applied, Error> {
         let (name, author) = (entry.subcluster.as_str(), &entry.author);
         match &entry.change {
-            Operation::Move(RefTransaction { rollouts: Some(next), .. }) => {
-                self.get(name)?.change_overrides(|overrides| overrides.take_rollouts(next))
-            }
             Operation::Move(change) => self.get(name)?.apply(change, author, quarantine),
             Operation::Create(change) => self.create(name, change, author, quarantine),
-            Operation::BeginConflict => self.get(name)?.change_overrides(|overrides| {
-                overrides.conflict.get_or_insert_with(|| author.clone());
-            }),
-            Operation::EndConflict => {
-                self.get(name)?.change_overrides(|overrides| overrides.conflict = None)
-            }
-            Operation::Pin { node } => {
-                self.get(name)?.change_overrides(|overrides| overrides.master = Some(node.clone()))
-            }
-            Operation::Resume { .. } => {
-                self.get(name)?.change_overrides(|overrides| overrides.master = None)
-            }
+            _ => self.get(name)?.change_overrides(|overrides| overrides.apply(entry)),
         }
     }
 
@@ -48,7 +32,7 @@ impl Store {
         quarantine: Option<&Quarantine>,
     ) -> Result<Option<Applied>, Error> {
         match &entry.change {
-            Operation::Move(change) if change.rollouts.is_none() => {
+            Operation::Move(change) => {
                 self.get(&entry.subcluster)?.publish_early(change, quarantine).map(Some)
             }
             _ => Ok(None),

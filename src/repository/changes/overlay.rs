@@ -8,6 +8,7 @@ use ecconfigd_git::protocol::Id;
 use git2::{ObjectType, Oid, Repository};
 
 use super::new_objects::{MEMORY_PRIORITY, pack_of};
+use crate::changes::author::signature;
 use crate::incoming::quarantine::add_objects;
 use crate::push_rules::MAX_DEPTH;
 use crate::{Author, BOOT, Error, Head, PreparedChange, Quarantine, RefUpdate, Subcluster};
@@ -77,7 +78,7 @@ fn commit(
     if lower == Some(tree) {
         return Ok(None);
     }
-    let (who, tree) = (author.signature()?, repository.find_tree(tree)?);
+    let (who, tree) = (signature(author)?, repository.find_tree(tree)?);
     let parents = Vec::from_iter(&parent);
     Ok(Some(repository.commit(None, &who, &who, message, &tree, &parents)?))
 }

@@ -9,6 +9,7 @@ use git2::build::TreeUpdateBuilder;
 use git2::{FileMode, ObjectType, Oid, Repository, Tree};
 
 use super::new_objects::{MEMORY_PRIORITY, pack_of};
+use crate::changes::author::signature;
 use crate::{Author, Error, PreparedChange, Quarantine, RUNNING, RefUpdate, Subcluster};
 
 /// A file as a node has it.
@@ -70,7 +71,7 @@ fn commit(
     if tree == before.id() {
         return Ok(None);
     }
-    let (who, tree) = (author.signature()?, repository.find_tree(tree)?);
+    let (who, tree) = (signature(author)?, repository.find_tree(tree)?);
     let parents = Vec::from_iter(&parent);
     Ok(Some(repository.commit(None, &who, &who, &message(files), &tree, &parents)?))
 }

@@ -1,11 +1,12 @@
 //! Writes references through libgit2.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 
 use ecconfigd_base::files::sync_dir;
+use ecconfigd_state::check_ref_names;
 use git2::{ErrorCode, Repository, Transaction};
 
+use crate::changes::author::signature;
 use crate::refs::snapshot::ref_on_disk;
 use crate::refs::{lock_retry, ref_log};
 use crate::{Author, BOOT, Error, RefUpdate, Snapshot};
@@ -16,22 +17,12 @@ pub(super) fn check_name_conflicts(
     updates: &[RefUpdate],
     snapshot: &Snapshot,
 ) -> Result<(), Error> {
-    let set = updates.iter().filter(|update| !update.new.is_zero());
-    let set: BTreeSet<&str> = set.map(|update| update.name.as_str()).collect();
     let refs = snapshot.refs();
-    for &name in &set {
-        let directory = format!("{name}/");
-        let next = refs.partition_point(|reference| reference.name < directory);
-        let next = refs.get(next).map(|reference| reference.name.as_str());
-        let next = next.into_iter().chain(set.range(directory.as_str()..).next().copied());
-        let mut below = next.filter(|other| other.starts_with(&directory));
-        let directories = name.match_indices('/').map(|(end, _)| &name[..end]);
-        let mut above = directories.filter(|it| set.contains(it) || snapshot.get(it).is_some());
-        if let Some(other) = below.next().or_else(|| above.next()) {
-            return Err(Error::BadRef(format!("{name} and {other} cannot both exist")));
-        }
-    }
-    Ok(())
+    let first_from = |name: &str| {
+        let next = refs.get(refs.partition_point(|reference| reference.name.as_str() < name));
+        next.map(|reference| reference.name.as_str())
+    };
+    Ok(check_ref_names(updates, first_from)?)
 }
 
 /// Locks the references and compares their values on the disk with the old values of the updates.
@@ -70,7 +61,7 @@ pub(crate) fn commit_refs(
     updates: &[RefUpdate],
     author: &Author,
 ) -> Result<(), Error> {
-    let who = author.signature()?;
+    let who = signature(author)?;
     // libgit2 locks `packed-refs` to remove a reference from it, and does not wait for the lock.
     if updates.iter().any(|update| update.new.is_zero()) {
         lock_retry::wait_for_packed_refs(repository);

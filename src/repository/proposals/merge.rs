@@ -7,6 +7,7 @@ use ecconfigd_git::protocol::RefCommand;
 use git2::{MergeOptions, Oid, Repository};
 
 use super::{ChangeProposal, base_of};
+use crate::changes::author::signature;
 use crate::changes::new_objects::{MEMORY_PRIORITY, pack_of};
 use crate::push_rules::changed_between;
 use crate::{Author, BOOT, Error, Quarantine, Snapshot, Subcluster};
@@ -43,7 +44,7 @@ impl Subcluster {
         let merge = repository.commit(
             None,
             &proposed.author(),
-            &approver.signature()?,
+            &signature(approver)?,
             &message,
             &tree,
             &parents,

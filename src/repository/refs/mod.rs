@@ -12,5 +12,5 @@ pub(super) mod revisions;
 pub(super) mod snapshot;
 
 pub use head::Head;
-pub use ref_names::{BOOT, RUNNING};
+pub use ref_names::RUNNING;
 pub use snapshot::{RefValue, Snapshot};

@@ -1,7 +1,7 @@
 //! The names that references may have, and the branches with a special meaning.
 
-/// The live configuration. The branch only moves forward and cannot be deleted.
-pub const BOOT: &str = "refs/heads/boot";
+use crate::BOOT;
+
 /// The saved running configurations of the nodes. The branch only moves forward and cannot be
 /// deleted.
 pub const RUNNING: &str = "refs/heads/running";

@@ -13,7 +13,7 @@ use sha1::{Digest, Sha1};
 
 use crate::BOOT;
 use crate::changes::journal;
-use crate::changes::overrides::{self, Overrides};
+use crate::changes::overrides;
 
 /// The directory in the repository to which damaged files are moved. Of several files with the same
 /// name, the last one is kept.
@@ -40,7 +40,7 @@ pub(crate) fn files(repository: &Path) -> io::Result<Vec<PathBuf>> {
         ("config", is_config),
         ("packed-refs", is_packed_refs),
         (journal::FILE, |path| journal::read(parent_of(path)).is_ok()),
-        (overrides::FILE, |path| Overrides::read(parent_of(path)).is_ok()),
+        (overrides::FILE, |path| overrides::read(parent_of(path)).is_ok()),
     ];
     let whole = whole.map(|(name, is_intact)| (repository.join(name), is_intact));
     let damaged = whole.into_iter().filter(|(path, is_intact)| path.exists() && !is_intact(path));

@@ -7,12 +7,12 @@
 use ecconfigd_base::events;
 use git2::{ErrorCode, Oid, Repository};
 
-use super::restore::server_author;
 use crate::changes::write_refs;
 use crate::objects::pack_list;
 use crate::objects::reachable::{self, BlobCheck};
 use crate::refs::revisions::Revisions;
 use crate::refs::{ref_log, ref_names};
+use crate::server_author;
 use crate::{BOOT, Error, RefUpdate, Subcluster, segments};
 
 /// Maximum number of missing values that are logged for a reference.

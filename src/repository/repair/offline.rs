@@ -13,7 +13,7 @@ use ecconfigd_git::libgit2;
 use git2::Repository;
 
 use super::{check, damage, restore};
-use crate::changes::write_refs;
+use crate::changes::{overrides, write_refs};
 use crate::refs::ref_names;
 use crate::refs::snapshot::ref_on_disk;
 use crate::subclusters::create::create_files;
@@ -45,7 +45,7 @@ impl Store {
         Ok(missing_files(&path).is_empty()
             && damage::files(&path)?.is_empty()
             && refs_on_disk(&Repository::open_bare(&path)?, &[])? == refs
-            && Overrides::read(&path)? == *overrides
+            && overrides::read(&path)? == *overrides
             && damage::objects(&path)?.is_empty()
             && self.find_missing_history(name, refs)?.is_none())
     }
@@ -122,7 +122,7 @@ impl Store {
         let mut moved = {
             let _one_at_a_time = known.as_ref().map(|known| known.writer());
             known.iter().for_each(|known| _ = known.discard_early_change());
-            overrides.write(&path)?;
+            overrides::write(&path, overrides)?;
             set_refs(&libgit2::open(&path)?, refs)?
         };
         if let Some(known) = &known {
@@ -192,7 +192,7 @@ fn set_refs(repository: &Repository, refs: &[Ref]) -> Result<RepairedRefs, Error
     let (lost, by_hand): (Vec<_>, Vec<_>) = updates.iter().partition(|update| is_lost(update));
     let names = |updates: &[&RefUpdate]| updates.iter().map(|u| u.name.clone()).collect();
     let moved = RepairedRefs { lost: names(&lost), by_hand: names(&by_hand) };
-    write_refs::commit_refs(repository, transaction, &updates, &restore::server_author())?;
+    write_refs::commit_refs(repository, transaction, &updates, &crate::server_author())?;
     write_refs::sync_deletions(repository, &updates)?;
     Ok(moved)
 }

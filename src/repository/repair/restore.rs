@@ -3,15 +3,14 @@
 use std::collections::BTreeSet;
 use std::io::BufRead;
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use ecconfigd_git::protocol::Id;
 
 use crate::changes::write_refs;
 use crate::refs::snapshot::ref_on_disk;
 use crate::{
-    Author, Error, Operation, Overrides, Quarantine, ReceiveOptions, RefTransaction, RefUpdate,
-    Store, Subcluster, SubclusterChange,
+    Error, Operation, Overrides, Quarantine, ReceiveOptions, RefTransaction, RefUpdate, Store,
+    Subcluster, SubclusterChange, server_author,
 };
 
 /// The full name of a reference, and its value.
@@ -121,10 +120,4 @@ pub(super) fn differences(now: &[Ref], then: &[Ref]) -> Vec<RefUpdate> {
         new: value(then, name),
     };
     names.into_iter().map(update).filter(|update| update.old != update.new).collect()
-}
-
-/// The author of changes that this server makes itself.
-pub(super) fn server_author() -> Author {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    Author { who: Author::SERVER.into(), from: "localhost".into(), when: now.as_secs() as i64 }
 }

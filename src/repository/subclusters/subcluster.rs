@@ -18,15 +18,14 @@ use super::upkeep::Upkeep;
 use crate::changes::early_visibility::{EarlyChange, apply_updates};
 use crate::changes::pack_batch::BatchedPacks;
 use crate::changes::unsynced::UnsyncedFiles;
-use crate::changes::write_refs;
+use crate::changes::{overrides, write_refs};
 use crate::refs::revisions::Revisions;
 use crate::refs::snapshot::ref_on_disk;
 use crate::repair::newest_intact::RestoredRef;
 use crate::repair::startup_cleanup;
 use crate::segments::{self, Segments};
 use crate::{
-    Applied, Author, BOOT, Error, Head, Overrides, RefUpdate, Snapshot, SubclusterName,
-    SuspectedDamage,
+    Applied, Author, BOOT, Error, Head, RefUpdate, Snapshot, SubclusterName, SuspectedDamage,
 };
 
 /// A repository with the snapshot that its readers see.
@@ -126,7 +125,7 @@ impl Subcluster {
             revisions.move_to(repository, boot.target.into())?;
         }
         let head = revisions.head();
-        let overrides = Overrides::read(&self.path)?;
+        let overrides = overrides::read(&self.path)?;
         *self.revisions_mut() = revisions;
         if let (Some(author), None) = (&overrides.conflict, &self.snapshot().overrides.conflict) {
             self.warn_conflict(author);

@@ -12,7 +12,7 @@ use ecconfigd_base::files::Owner;
 use ecconfigd_base::print;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::{
-    self as repository, Author, Operation, Store, SubclusterChange, SubclusterName,
+    self as repository, Operation, Store, SubclusterChange, SubclusterName,
 };
 use ecconfigd_subversion::import::{AuthorMap, DumpSource, ImportSettings};
 use ecconfigd_subversion::takeover::{OriginalRepository, OriginalSite, Staging, TakeoverRecord};
@@ -276,8 +276,10 @@ impl<'a> Prepared<'a> {
     }
 
     fn make_global(&self) -> Result<(), repository::Error> {
-        let (name, author) =
-            (SubclusterName::new(GLOBAL).expect("it is a lower-case word"), Author::of_server());
+        let (name, author) = (
+            SubclusterName::new(GLOBAL).expect("it is a lower-case word"),
+            ecconfigd_repository::server_author(),
+        );
         if !self.store.is_taken(&name) {
             let first = self.store.without_files(&name, &author)?;
             let change = SubclusterChange {

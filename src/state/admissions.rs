@@ -3,7 +3,7 @@
 use ecconfigd_momentum::is_same_node;
 use serde::{Deserialize, Serialize};
 
-use crate::state_machine::StateTable;
+use crate::StateTable;
 
 /// The admitted servers, by host name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,7 +56,7 @@ impl Admissions {
     }
 
     /// Whether nobody has ever been admitted.
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 

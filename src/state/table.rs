@@ -8,7 +8,27 @@ use rpds::RedBlackTreeMapSync;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::log::{Database, Row};
+/// A row as it is written to disk.
+#[derive(Clone, Debug, PartialEq)]
+pub struct StateRow {
+    /// The name of its table.
+    pub table: String,
+    /// Unique in the table.
+    pub key: String,
+    /// JSON; `None` removes the row.
+    pub value: Option<Vec<u8>>,
+}
+
+impl StateRow {
+    /// A row with a value, or without one to have it removed.
+    ///
+    /// # Errors
+    /// If the value cannot be serialized.
+    pub fn new(table: &str, key: &str, value: Option<&impl Serialize>) -> io::Result<Self> {
+        let value = value.map(serde_json::to_vec).transpose()?;
+        Ok(Self { table: table.to_owned(), key: key.to_owned(), value })
+    }
+}
 
 /// Rows by key. Copies share their rows, so that a copy and a change cost the same however many rows there
 /// are. The table knows which of its rows have changed since they were written to the disk.
@@ -18,21 +38,24 @@ use crate::log::{Database, Row};
     into = "BTreeMap<String, V>",
     bound(serialize = "V: Clone + Serialize", deserialize = "V: PartialEq + Deserialize<'de>")
 )]
-pub(crate) struct StateTable<V> {
+pub struct StateTable<V> {
     rows: RedBlackTreeMapSync<String, V>,
     changed: BTreeSet<String>,
 }
 
 impl<V> StateTable<V> {
-    pub(crate) fn get(&self, key: &str) -> Option<&V> {
+    /// The value of the row with this key.
+    pub fn get(&self, key: &str) -> Option<&V> {
         self.rows.get(key)
     }
 
-    pub(crate) fn contains_key(&self, key: &str) -> bool {
+    /// Whether a row has this key.
+    pub fn contains_key(&self, key: &str) -> bool {
         self.rows.contains_key(key)
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    /// Whether there are no rows.
+    pub fn is_empty(&self) -> bool {
         self.rows.is_empty()
     }
 
@@ -41,14 +64,20 @@ impl<V> StateTable<V> {
     }
 
     /// All rows in the order of their keys.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (&String, &V)> {
+    pub fn iter(&self) -> impl Iterator<Item = (&String, &V)> {
         self.rows.iter()
     }
 
     /// The rows whose keys begin so: what follows in the keys, and the values.
-    pub(super) fn below<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a V)> {
+    pub(crate) fn below<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a V)> {
         let rows = self.rows.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
         rows.map_while(move |(key, value)| Some((key.strip_prefix(prefix)?, value)))
+    }
+
+    /// The first key that is not less than this one.
+    pub(crate) fn first_key_from(&self, key: &str) -> Option<&str> {
+        let mut rows = self.rows.range::<str, _>((Bound::Included(key), Bound::Unbounded));
+        rows.next().map(|(key, _)| key.as_str())
     }
 
     pub(crate) fn remove(&mut self, key: &str) {
@@ -64,6 +93,14 @@ impl<V: PartialEq> StateTable<V> {
             self.changed.insert(key.clone());
             self.rows.insert_mut(key, value);
         }
+    }
+}
+
+impl<V: Clone + PartialEq> StateTable<V> {
+    /// For a table whose keys begin with an index of the log: the rows in the same order, all at index 0.
+    pub(crate) fn renumbered(&self) -> Self {
+        let rows = self.iter().enumerate();
+        rows.map(|(number, (_, value))| (format!("{:020}/{number:05}", 0), value.clone())).collect()
     }
 }
 
@@ -102,9 +139,9 @@ impl<V: Clone> From<StateTable<V>> for BTreeMap<String, V> {
 }
 
 /// A [`StateTable`] of any type, between memory and disk.
-pub(super) trait StoredTable {
-    /// Replaces the rows with those on the disk. Blocks.
-    fn load(&mut self, database: &Database, name: &str) -> io::Result<()>;
+pub(crate) trait StoredTable {
+    /// Replaces the rows with these keys and JSON values.
+    fn load(&mut self, rows: Vec<(String, Vec<u8>)>) -> io::Result<()>;
 
     /// Has all rows count as changed, and those of another table too, whose place this one takes.
     fn replace(&mut self, before: &dyn StoredTable);
@@ -112,13 +149,15 @@ pub(super) trait StoredTable {
     fn keys(&self) -> BTreeSet<String>;
 
     /// The rows that have changed since this was called last, as they are to be written.
-    fn take_changed(&mut self, name: &str) -> io::Result<Vec<Row>>;
+    fn take_changed(&mut self, name: &str) -> io::Result<Vec<StateRow>>;
 }
 
 impl<V: PartialEq + Serialize + DeserializeOwned> StoredTable for StateTable<V> {
-    fn load(&mut self, database: &Database, name: &str) -> io::Result<()> {
-        *self = database.rows(name)?.into_iter().collect();
-        self.changed.clear();
+    fn load(&mut self, rows: Vec<(String, Vec<u8>)>) -> io::Result<()> {
+        *self = Self::default();
+        for (key, value) in rows {
+            self.rows.insert_mut(key, serde_json::from_slice(&value)?);
+        }
         Ok(())
     }
 
@@ -131,8 +170,8 @@ impl<V: PartialEq + Serialize + DeserializeOwned> StoredTable for StateTable<V> 
         self.rows.keys().cloned().collect()
     }
 
-    fn take_changed(&mut self, name: &str) -> io::Result<Vec<Row>> {
+    fn take_changed(&mut self, name: &str) -> io::Result<Vec<StateRow>> {
         let changed = std::mem::take(&mut self.changed);
-        changed.iter().map(|key| Ok(Row::new(name, key, self.rows.get(key))?)).collect()
+        changed.iter().map(|key| StateRow::new(name, key, self.rows.get(key))).collect()
     }
 }

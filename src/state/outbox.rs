@@ -3,7 +3,7 @@
 use ecconfigd_api::Event;
 use serde::{Deserialize, Serialize};
 
-use super::table::StateTable;
+use crate::StateTable;
 
 /// Maximum number of notifications that are kept. The oldest go first, and those that wait go last.
 const MAX_NOTIFICATIONS: usize = 2_000;
@@ -12,9 +12,9 @@ const MAX_NOTIFICATIONS: usize = 2_000;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outbox {
     /// By what is observed, how it was last. A new leader goes on from there.
-    pub(super) noticed: StateTable<String>,
+    pub(crate) noticed: StateTable<String>,
     /// In the order in which they came.
-    pub(super) notifications: StateTable<Notification>,
+    pub(crate) notifications: StateTable<Notification>,
 }
 
 /// An event for one receiver.
@@ -71,12 +71,9 @@ impl Outbox {
         self.notifications.iter()
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.noticed.is_empty() && self.notifications.is_empty()
-    }
-
-    /// Applies the entry with this index.
-    pub(super) fn apply(&mut self, index: u64, change: OutboxChange) {
+    /// Applies the command with this index. Returns the undelivered notifications that it has pushed out.
+    pub(crate) fn apply(&mut self, index: u64, change: OutboxChange) -> Vec<Notification> {
+        let mut dropped = Vec::new();
         match change {
             OutboxChange::Notice(observations, events, receivers)
                 if self.take_up(&observations) =>
@@ -85,7 +82,7 @@ impl Outbox {
                     .iter()
                     .flat_map(|event| receivers.iter().map(|it| (it.clone(), event.clone())));
                 for (number, (receiver, event)) in pairs.enumerate() {
-                    self.make_room();
+                    dropped.extend(self.make_room());
                     let notification =
                         Notification { receiver, event, failure: None, is_over: false };
                     self.notifications.insert(format!("{index:020}-{number:04}"), notification);
@@ -99,10 +96,10 @@ impl Outbox {
                 }
             }
         }
+        dropped
     }
 
-    /// Returns whether one of them is new. What was before is not compared: a member has missed the entries that came
-    /// while it ran a version without an outbox, and must agree with the others again.
+    /// Returns whether one of them is new. What was before is not compared.
     fn take_up(&mut self, observations: &[Observation]) -> bool {
         let are_new = observations.iter().any(|it| self.noticed.get(&it.key) != it.to.as_ref());
         for Observation { key, to, .. } in observations {
@@ -114,19 +111,16 @@ impl Outbox {
         are_new
     }
 
-    fn make_room(&mut self) {
-        if self.notifications.len() >= MAX_NOTIFICATIONS {
-            let oldest =
-                self.notifications().find(|(_, it)| it.is_over).or(self.notifications().next());
-            if let Some((_, Notification { receiver, event, is_over: false, .. })) = oldest {
-                tracing::error!(
-                    "{receiver} is not told of the event {}: too many notifications wait",
-                    event.id
-                );
-            }
-            let key = oldest.map(|(key, _)| key.clone()).unwrap_or_default();
-            self.notifications.remove(&key);
+    /// Removes a notification if the outbox is full, and returns it if it was not delivered.
+    fn make_room(&mut self) -> Option<Notification> {
+        if self.notifications.len() < MAX_NOTIFICATIONS {
+            return None;
         }
+        let over = self.notifications().find(|(_, it)| it.is_over);
+        let (key, oldest) = over.or(self.notifications().next())?;
+        let (key, oldest) = (key.clone(), oldest.clone());
+        self.notifications.remove(&key);
+        (!oldest.is_over).then_some(oldest)
     }
 }
 
@@ -143,7 +137,7 @@ mod tests {
     #[test]
     fn what_two_leaders_have_noticed_is_sent_once() {
         let mut outbox = Outbox::default();
-        (1..3).for_each(|index| outbox.apply(index, notice(0)));
+        (1..3).for_each(|index| _ = outbox.apply(index, notice(0)));
         assert_eq!(outbox.notifications().count(), 1);
     }
 
@@ -159,11 +153,12 @@ mod tests {
     #[test]
     fn those_that_were_sent_make_room_first() {
         let mut outbox = Outbox::default();
-        (0..MAX_NOTIFICATIONS).for_each(|index| outbox.apply(index as u64, notice(index)));
+        (0..MAX_NOTIFICATIONS).for_each(|index| _ = outbox.apply(index as u64, notice(index)));
         let key = outbox.notifications().nth(7).unwrap().0.clone();
         outbox.apply(9_000, OutboxChange::Attempt { key, failure: None, is_over: true });
         outbox.apply(9_001, notice(9_001));
         assert_eq!(outbox.notifications().count(), MAX_NOTIFICATIONS);
         assert!(outbox.notifications().all(|(_, it)| !it.is_over));
+        assert_eq!(outbox.apply(9_002, notice(9_002)).len(), 1, "an undelivered one is reported");
     }
 }

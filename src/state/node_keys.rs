@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::table::StateTable;
+use crate::StateTable;
 
 /// How long a revoked key is remembered, in seconds: 90 days. It cannot be registered again meanwhile.
 const REVOKED_KEPT: i64 = 90 * 24 * 60 * 60;
@@ -90,35 +90,76 @@ pub enum NodeKeyChange {
     },
 }
 
+/// Why a [`NodeKeyChange`] was rejected.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum NodeKeyRejection {
+    /// The limit of join tokens has been reached.
+    #[error("there are too many tokens that nobody has used")]
+    TooManyTokens,
+    /// The join token is unknown, used or expired.
+    #[error("this token was used already, or its time is over")]
+    InvalidToken,
+    /// The join token was created for another node.
+    #[error("this token is for the node {owner}, not for {node}")]
+    TokenOfOtherNode {
+        /// The node that the token names.
+        owner: String,
+        /// The node that has presented it.
+        node: String,
+    },
+    /// A revoked key cannot be registered again.
+    #[error("this key of {node} was revoked: the node must make another one")]
+    Revoked {
+        /// The node that had the key.
+        node: String,
+    },
+    /// The key is registered under another name.
+    #[error("this is the key of another node, {owner}")]
+    KeyOfOtherNode {
+        /// That name.
+        owner: String,
+    },
+    /// The node has another key, which the change does not replace.
+    #[error("there is a node {node} already, which {by} has registered")]
+    NodeExists {
+        /// The name of the node.
+        node: String,
+        /// The account that registered its key.
+        by: String,
+    },
+}
+
 /// All keys by their ids, and all tokens by their hashes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct NodeKeys {
-    pub(super) keys: StateTable<NodeKey>,
+pub struct NodeKeys {
+    pub(crate) keys: StateTable<NodeKey>,
     #[serde(default)]
-    pub(super) tokens: StateTable<JoinToken>,
+    pub(crate) tokens: StateTable<JoinToken>,
 }
 
 impl NodeKeys {
-    pub(crate) fn is_empty(&self) -> bool {
-        self.keys.is_empty() && self.tokens.is_empty()
+    /// Whether the node of this name has a key that is not revoked.
+    pub fn is_registered(&self, node: &str) -> bool {
+        self.valid().any(|(_, key)| key.node == node)
     }
 
-    pub(crate) fn without_tokens(self) -> Self {
+    /// The keys alone.
+    pub fn without_tokens(self) -> Self {
         Self { tokens: StateTable::default(), ..self }
     }
 
     /// Whose key this is, even if it was revoked.
-    pub(crate) fn get(&self, key: &str) -> Option<&NodeKey> {
+    pub fn get(&self, key: &str) -> Option<&NodeKey> {
         self.keys.get(key)
     }
 
     /// The keys that are not revoked, with their ids.
-    pub(crate) fn valid(&self) -> impl Iterator<Item = (&String, &NodeKey)> {
+    pub fn valid(&self) -> impl Iterator<Item = (&String, &NodeKey)> {
         self.keys.iter().filter(|(_, key)| key.revoked.is_none())
     }
 
     /// Whether a token with this hash can be used at this time, or has been used for this key.
-    pub(crate) fn allows(&self, hash: &str, key: &str, when: i64) -> bool {
+    pub fn allows(&self, hash: &str, key: &str, when: i64) -> bool {
         self.tokens.get(hash).is_some_and(|token| match &token.used_by {
             Some(used_by) => used_by == key,
             None => when <= token.until,
@@ -126,10 +167,7 @@ impl NodeKeys {
     }
 
     /// Makes a change. One that is made again changes nothing.
-    ///
-    /// # Errors
-    /// Why it is refused, as a sentence for whoever wants it. Nothing has changed then.
-    pub(crate) fn apply(&mut self, change: &NodeKeyChange) -> Result<(), String> {
+    pub(crate) fn apply(&mut self, change: &NodeKeyChange) -> Result<(), NodeKeyRejection> {
         match change {
             NodeKeyChange::Register { key, of, replaces, token } => {
                 match token {
@@ -146,7 +184,7 @@ impl NodeKeys {
             NodeKeyChange::AddToken { hash, node, by, when, until } => {
                 self.forget_old(*when);
                 if self.tokens.len() >= MAX_TOKENS {
-                    return Err("there are too many tokens that nobody has used".into());
+                    return Err(NodeKeyRejection::TooManyTokens);
                 }
                 if !self.tokens.contains_key(hash) {
                     let (node, by) = (node.clone(), by.clone());
@@ -158,11 +196,17 @@ impl NodeKeys {
         Ok(())
     }
 
-    fn register_with_token(&mut self, key: &str, of: &NodeKey, hash: &str) -> Result<(), String> {
+    fn register_with_token(
+        &mut self,
+        key: &str,
+        of: &NodeKey,
+        hash: &str,
+    ) -> Result<(), NodeKeyRejection> {
         let token = self.tokens.get(hash).filter(|_| self.allows(hash, key, of.when));
-        let mut token = token.ok_or("this token was used already, or its time is over")?.clone();
+        let mut token = token.ok_or(NodeKeyRejection::InvalidToken)?.clone();
         if token.node != of.node {
-            return Err(format!("this token is for the node {}, not for {}", token.node, of.node));
+            let (owner, node) = (token.node, of.node.clone());
+            return Err(NodeKeyRejection::TokenOfOtherNode { owner, node });
         }
         // Whoever made the token has named the node, so an earlier key has had its time.
         self.register(key, &NodeKey { by: token.by.clone(), ..of.clone() }, Some(ANY_KEY))?;
@@ -171,16 +215,19 @@ impl NodeKeys {
         Ok(())
     }
 
-    fn register(&mut self, key: &str, of: &NodeKey, replaces: Option<&str>) -> Result<(), String> {
+    fn register(
+        &mut self,
+        key: &str,
+        of: &NodeKey,
+        replaces: Option<&str>,
+    ) -> Result<(), NodeKeyRejection> {
         let name = &of.node;
         match self.keys.get(key) {
             Some(NodeKey { revoked: Some(_), node, .. }) => {
-                return Err(format!(
-                    "this key of {node} was revoked: the node must make another one"
-                ));
+                return Err(NodeKeyRejection::Revoked { node: node.clone() });
             }
             Some(other) if other.node != *name => {
-                return Err(format!("this is the key of another node, {}", other.node));
+                return Err(NodeKeyRejection::KeyOfOtherNode { owner: other.node.clone() });
             }
             Some(_) => return Ok(()),
             None => {}
@@ -189,7 +236,7 @@ impl NodeKeys {
             && replaces != Some(present)
             && replaces != Some(ANY_KEY)
         {
-            return Err(format!("there is a node {name} already, which {by} has registered"));
+            return Err(NodeKeyRejection::NodeExists { node: name.clone(), by: by.clone() });
         }
         self.revoke(of.when, |id, present| present.node == *name || Some(id) == replaces);
         self.end_tokens(name);
@@ -285,7 +332,7 @@ mod tests {
         keys.apply(&register("a", "mta1", NOW, None)).unwrap_err();
         assert_eq!(valid(&keys), []);
         keys.apply(&revoke("mta2", NOW + REVOKED_KEPT + 1)).unwrap();
-        assert!(keys.is_empty(), "it is forgotten in the end");
+        assert!(keys.keys.is_empty(), "it is forgotten in the end");
     }
 
     #[test]

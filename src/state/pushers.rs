@@ -1,10 +1,9 @@
 //! Which accounts have pushed revisions that name others as their authors: a part of the replicated state.
 
 use ecconfigd_git::protocol::Id;
-use ecconfigd_repository::{Author, Origin};
 use serde::{Deserialize, Serialize};
 
-use super::table::StateTable;
+use crate::{Author, Origin, StateTable};
 
 /// Maximum number of revisions whose account is kept. The oldest go first.
 pub const MAX_PUSHERS: usize = 5_000;
@@ -15,7 +14,7 @@ const FORGOTTEN_AT_ONCE: usize = MAX_PUSHERS / 10;
 
 /// The accounts, by `SUBCLUSTER/COMMIT`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Pushers(pub(super) StateTable<Pushed>);
+pub struct Pushers(pub(crate) StateTable<Pushed>);
 
 /// Who has pushed a revision.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,17 +26,13 @@ pub(crate) struct Pushed {
 }
 
 impl Pushers {
-    pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
     /// The account that pushed a revision, if it is not the author.
-    pub(crate) fn get(&self, subcluster: &str, commit: Id) -> Option<&str> {
+    pub fn get(&self, subcluster: &str, commit: Id) -> Option<&str> {
         self.0.get(&format!("{subcluster}/{commit}")).map(|pushed| pushed.who.as_str())
     }
 
     /// Keeps who pushed the revisions that the entry with this index has brought.
-    pub(super) fn record(&mut self, entry: u64, subcluster: &str, author: &Author, from: &Origin) {
+    pub(crate) fn record(&mut self, entry: u64, subcluster: &str, author: &Author, from: &Origin) {
         match from {
             Origin::Pushed(commits) => {
                 for commit in commits {

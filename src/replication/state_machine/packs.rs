@@ -1,0 +1,93 @@
+//! The packs of an entry. A large one must be here before the entry is applied. If several commits to a subcluster
+//! wait to be applied, its repository gets one file for all their small packs; their references still move one by one.
+
+use std::time::Duration;
+
+use ecconfigd_repository::InlinePack;
+use ecconfigd_state::{Operation, Outcome, State, SubclusterChange};
+use openraft::EntryPayload;
+use tokio::task;
+use tokio::time::sleep;
+
+use super::machine::StateMachine;
+use crate::proposal::entry::Proposal;
+
+/// How soon the others are asked again.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// Maximum number of entries that are looked at for a batch.
+const MAX_ENTRIES: u64 = 64;
+
+impl StateMachine {
+    /// Waits until the pack of one of an entry's changes is here.
+    pub(super) async fn fetch_pack(&self, proposal: &Proposal, change: &SubclusterChange) {
+        let (Some(pack), None) = (change.pack(), proposal.inline_pack(change)) else { return };
+        let mut is_logged = false;
+        while !self.has_pack(change).await {
+            if self.peers.fetch_pack(&self.state.members(), pack, &self.inbox).await {
+                return;
+            }
+            if !std::mem::replace(&mut is_logged, true) {
+                tracing::warn!(
+                    subcluster = change.subcluster,
+                    "no member that can be reached has the objects of the newest change of {}: it is made here as soon as one is back",
+                    change.subcluster,
+                );
+            }
+            sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    /// Has the pack of a change fetched again if it is damaged: it would be published again after each repair.
+    pub(super) async fn discard_damaged_pack(&self, change: &SubclusterChange) {
+        let Some(pack) = change.pack().map(str::to_owned) else { return };
+        let inbox = self.inbox.clone();
+        // If this fails, so does the entry, which is logged and leads here again.
+        let _ = task::spawn_blocking(move || inbox.remove_if_damaged(&pack)).await;
+    }
+
+    async fn has_pack(&self, change: &SubclusterChange) -> bool {
+        let (this, change) = (self.clone(), change.clone());
+        let has = move || {
+            let (Some(pack), Some(it)) = (change.pack(), change.transaction()) else { return true };
+            this.inbox.find(pack).is_some()
+                || this.store.has_objects_for(&change.subcluster, &it.updates).unwrap_or(false)
+        };
+        task::spawn_blocking(has).await.unwrap_or(false)
+    }
+
+    /// Publishes this pack, of the entry that is being applied, together with those that follow. Blocks.
+    pub(super) fn publish_batch(&self, name: &str, pack: &str) {
+        let Some(Ok(subcluster)) = self.store.get_if_open(name) else { return };
+        if !subcluster.is_batched(pack)
+            && let packs @ [_, _, ..] = &self.next_packs(name)[..]
+        {
+            // Each entry meets an error again when it publishes its own pack.
+            let _ = subcluster.publish_batch(packs);
+        }
+    }
+
+    /// The packs of the next commits to a subcluster, without those that the log rejects. They end before any other
+    /// kind of entry: a later pack may need the objects of a large one, or be for a new repository of the same name.
+    fn next_packs(&self, name: &str) -> Vec<InlinePack> {
+        let now = self.state.now();
+        let (mut state, mut packs) = (State::clone(&now), Vec::new());
+        let next =
+            self.committed.starting_at(now.applied.map_or(0, |id| id.index + 1), MAX_ENTRIES);
+        for entry in next.iter().take_while(|it| self.leader_append.is_written(it.log_id.index)) {
+            let EntryPayload::Normal(proposal) = &entry.payload else { break };
+            let changes @ [_, ..] = proposal.command.subcluster_changes() else { break };
+            let outcome;
+            (state, outcome, _) =
+                ecconfigd_state::apply(&state, entry.log_id.index, &proposal.command);
+            let Some(change) = changes.iter().find(|it| it.subcluster == name) else { continue };
+            let (Operation::Move(_), Some(pack)) = (&change.change, proposal.inline_pack(change))
+            else {
+                break;
+            };
+            if outcome == Outcome::Applied {
+                packs.push(pack.clone());
+            }
+        }
+        packs
+    }
+}

@@ -1,0 +1,180 @@
+//! A server that stands alone is the only member of its log. It commits like a member of a cluster, but
+//! its administrator may also change repositories and accounts by hand: what is found on the disk is
+//! taken into the log. When the first other server is admitted, the log is opened to others, and from then
+//! on the log is right and the disk follows it.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ecconfigd_accounts::AccountChange;
+use ecconfigd_git::protocol::Id;
+use ecconfigd_repository::{Error, Findings, Store};
+use ecconfigd_state::{BOOT, Command, Operation, Refs, State, SubclusterChange};
+use tokio::task;
+use tokio::time::{sleep, timeout};
+
+use super::accounts::submit_change;
+use crate::member::Member;
+use crate::membership::bootstrap;
+use crate::proposal::entry::Proposal;
+use crate::proposal::submit::wait_applied_to;
+
+/// Readers wait for so long at the start for changes that have to be applied again.
+const START_TIME: Duration = Duration::from_secs(5);
+/// How soon accounts that could not be copied into the log are copied again.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// Begins a log, or applies what a kill or a loss of power has taken from the repositories, and takes
+/// up what has been changed by hand while the server was down.
+pub(crate) async fn start(local: &Member) -> io::Result<()> {
+    if !local.raft.is_initialized().await.map_err(io::Error::other)? {
+        return bootstrap::initialize(local).await;
+    }
+    let caught_up = async {
+        wait_applied_to(local, local.machine.state.last_index_at_start()).await;
+        adopt_differences(local).await;
+    };
+    // What takes longer goes on while readers are served.
+    let _ = timeout(START_TIME, caught_up).await;
+    Ok(())
+}
+
+/// Before a change: whether somebody has moved its references by hand since they were read, or has
+/// repaired the repository. Then that goes into the log first, and whoever proposes a change upon an
+/// older revision is told to fetch. Blocks.
+pub(crate) fn check_for_manual_changes(
+    local: &Member,
+    change: &SubclusterChange,
+) -> Result<(), Error> {
+    let updates = match &change.change {
+        Operation::Move(transaction) => &transaction.updates[..],
+        Operation::UpdateRollouts(_) => &[],
+        _ => return Ok(()),
+    };
+    let subcluster = local.machine.store.get(&change.subcluster)?;
+    if local.machine.state.now().has_subcluster(&change.subcluster)
+        && !subcluster.is_changed_by_hand(updates)?
+    {
+        return Ok(());
+    }
+    local.runtime.block_on(async {
+        let _ = timeout(START_TIME, adopt_manual_changes(local)).await;
+    });
+    Ok(())
+}
+
+/// Reads the repositories again, and takes what has been changed in them by hand into the log.
+pub(crate) async fn adopt_manual_changes(local: &Member) {
+    let store = local.machine.store.clone();
+    let read = task::spawn_blocking(move || store.rescan()).await;
+    if let Ok(Err(error)) = read {
+        tracing::error!("the repositories could not be read again: {error}");
+    }
+    adopt_differences(local).await;
+}
+
+/// Takes what the repositories have and the log has not into the log.
+async fn adopt_differences(local: &Member) {
+    // Nothing is proposed meanwhile, and everything that was is applied.
+    let _closed = local.leadership.append_gate.write().await;
+    let Some(metrics) = local.leadership.newest_metrics().await else { return };
+    let last = metrics.borrow().last_log_index.unwrap_or_default();
+    wait_applied_to(local, last).await;
+    let (store, state) = (local.machine.store.clone(), local.machine.state.now());
+    let found = task::spawn_blocking(move || differences(&store, &state));
+    for change in found.await.unwrap_or_default() {
+        log_adopted(&change);
+        check_adopted(local, &change).await;
+        if let Err(error) = local.raft.client_write(Proposal::new(change)).await {
+            return tracing::error!("what was changed by hand is not in the log: {error}");
+        }
+    }
+}
+
+/// Tells the journal of mistakes in files that somebody has had go live by hand.
+async fn check_adopted(local: &Member, change: &Command) {
+    let Command::AdoptRepository { subcluster, refs, .. } = change else { return };
+    let before = local.machine.state.now().refs_of(subcluster).unwrap_or_default();
+    let [old, new] = [&before, refs].map(|refs| refs.get(BOOT).copied().unwrap_or(Id::ZERO));
+    if old == new || new.is_zero() {
+        return;
+    }
+    let (store, name) = (local.machine.store.clone(), subcluster.clone());
+    let checked = task::spawn_blocking(move || store.check_made(&name, old, new)).await;
+    if let Ok(Ok(Findings { summary: found, .. })) = checked
+        && !found.is_empty()
+    {
+        tracing::warn!(
+            subcluster,
+            found,
+            "the files that were put into the repository of {subcluster} by hand have what may be a mistake: {found}",
+        );
+    }
+}
+
+/// Copies accounts that have been changed in their file into the log.
+pub(crate) async fn copy_accounts(local: &Member) -> Result<(), Error> {
+    let file = local.machine.accounts.clone();
+    let read = task::spawn_blocking(move || file.read()).await.map_err(io::Error::other)?;
+    let here = read.map_err(io::Error::other)?;
+    let state = local.machine.state.now();
+    let known = state.accounts.iter().map(|(name, _)| name);
+    let names: BTreeSet<&String> = here.keys().chain(known).collect();
+    for name in names {
+        let (from, account) = (state.accounts.get(name), here.get(name));
+        if from != account {
+            let (name, from, account) = (name.clone(), from.cloned(), account.cloned());
+            let change = AccountChange { name, from, account };
+            submit_change(local, change).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Does so whenever the file changes, for as long as this server stands alone.
+pub(crate) async fn copy_accounts_loop(local: Arc<Member>) {
+    let mut changed_here = local.accounts_changed.subscribe();
+    while local.is_standalone() {
+        match copy_accounts(&local).await {
+            Ok(()) => _ = changed_here.changed().await,
+            Err(error) => {
+                tracing::debug!("the accounts cannot be copied into the log: {error}");
+                sleep(RETRY_PAUSE).await;
+            }
+        }
+    }
+}
+
+/// The commands that bring the state to what the repositories have. Blocks.
+pub(crate) fn differences(store: &Store, state: &State) -> Vec<Command> {
+    let mut commands = Vec::new();
+    for (name, snapshot) in store.snapshots() {
+        let (subcluster, overrides) = (name.to_string(), snapshot.overrides.clone());
+        let refs: Refs = snapshot.refs().iter().map(|it| (it.name.clone(), it.target)).collect();
+        let is_same = state.refs_of(&subcluster).as_ref() == Some(&refs);
+        if !is_same || state.overrides_of(&subcluster) != overrides {
+            commands.push(Command::AdoptRepository { subcluster, refs, overrides });
+        }
+    }
+    let there = store.names();
+    let is_gone = |name: &&String| there.iter().all(|other| other.as_str() != name.as_str());
+    let gone = state.subcluster_names().filter(is_gone).cloned();
+    commands.extend(gone.map(|subcluster| Command::DeleteSubcluster { subcluster }));
+    commands
+}
+
+fn log_adopted(command: &Command) {
+    match command {
+        Command::AdoptRepository { subcluster, .. } => tracing::info!(
+            subcluster,
+            "the repository of subcluster {subcluster} has been changed by hand: this server goes on with what is there",
+        ),
+        Command::DeleteSubcluster { subcluster } => tracing::info!(
+            subcluster,
+            "the repository of subcluster {subcluster} has been removed by hand",
+        ),
+        _ => {}
+    }
+}

@@ -1,0 +1,113 @@
+//! The formats of entries, rows, snapshots and member messages, as released versions write them.
+//!
+//! Never change a line of these files to make a test pass: servers have such data on disk, and the next version must
+//! read it. Add lines for what is new, and a file with a higher number for a new format.
+
+use std::collections::{BTreeSet, HashSet};
+use std::mem::discriminant;
+
+use ecconfigd_state::{State, apply};
+use openraft::Vote;
+use openraft::error::RaftError;
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::proposal::entry::{CommandResult, Proposal};
+use crate::raft::{MemberInfo, Types};
+use crate::state_machine::state::{SNAPSHOT_VERSION, SnapshotManifest};
+use crate::transport::wire::*;
+
+const ENTRIES_V1: &str = include_str!("entries-v1.jsonl");
+/// Begins with the entries of [`ENTRIES_V1`], converted.
+const ENTRIES_V2: &str = include_str!("entries-v2.jsonl");
+/// The state after [`ENTRIES_V2`].
+const SNAPSHOT_V3: &str = include_str!("snapshot-v3.json");
+/// The same as `TABLE KEY VALUE`.
+const ROWS_V2: &str = include_str!("rows-v2.txt");
+/// `PATH request|response BODY`.
+const MESSAGES_V2: &str = include_str!("messages-v2.txt");
+
+fn entries(lines: &str) -> Vec<Proposal> {
+    lines.lines().map(|line| serde_json::from_str(line).expect(line)).collect()
+}
+
+fn rewritten<T: Serialize + DeserializeOwned>(json: &str) -> String {
+    serde_json::to_string(&serde_json::from_str::<T>(json).expect(json)).unwrap()
+}
+
+fn final_state() -> State {
+    let log = (1..).zip(entries(ENTRIES_V2));
+    log.fold(State::default(), |state, (index, entry)| apply(&state, index, &entry.command).0)
+}
+
+#[test]
+fn entries_are_read_and_written_the_same() {
+    ENTRIES_V2.lines().for_each(|line| assert_eq!(rewritten::<Proposal>(line), line));
+    let kinds: HashSet<_> =
+        entries(ENTRIES_V2).iter().map(|it| discriminant(&it.command)).collect();
+    assert_eq!(kinds.len(), 10);
+}
+
+#[test]
+fn entries_of_version_4_are_converted() {
+    for (old, new) in ENTRIES_V1.lines().zip(ENTRIES_V2.lines()) {
+        assert_eq!(rewritten::<Proposal>(old), new);
+    }
+}
+
+#[test]
+fn entries_name_the_pack_that_they_bring() {
+    const PACK: &str = "0123456789abcdef0123456789abcdef01234567";
+    let entries = entries(ENTRIES_V1);
+    assert_eq!(entries.iter().flat_map(Proposal::large_packs).collect::<Vec<_>>(), [PACK]);
+    assert_eq!(entries.iter().flat_map(|entry| entry.packs.keys()).collect::<Vec<_>>(), [PACK]);
+}
+
+#[test]
+fn a_snapshot_is_read_and_written_the_same() {
+    let snapshot = SnapshotManifest { version: SNAPSHOT_VERSION, state: final_state() };
+    assert_eq!(serde_json::to_string_pretty(&snapshot).unwrap(), SNAPSHOT_V3.trim_end());
+    assert_eq!(serde_json::from_str::<SnapshotManifest>(SNAPSHOT_V3).unwrap(), snapshot);
+}
+
+#[test]
+fn rows_are_read_and_written_the_same() {
+    let rows = final_state().take_changed_rows().unwrap().into_iter().filter_map(|row| {
+        Some(format!("{} {} {}\n", row.table, row.key, String::from_utf8(row.value?).unwrap()))
+    });
+    assert_eq!(rows.collect::<String>(), ROWS_V2);
+    let tables: BTreeSet<_> = ROWS_V2.lines().map(|line| line.split(' ').next()).collect();
+    assert_eq!(tables.len(), 11, "every table has a row");
+    let rows_of = |table: &str| {
+        let rows = ROWS_V2.lines().filter_map(|line| line.strip_prefix(&format!("{table} ")));
+        rows.filter_map(|row| row.split_once(' ')).map(|(k, v)| (k.into(), v.into())).collect()
+    };
+    assert_eq!(State::from_rows(rows_of).unwrap(), final_state());
+}
+
+#[test]
+fn member_messages_are_read_and_written_the_same() {
+    type Raft<T> = Result<T, RaftError<u64>>;
+    for line in MESSAGES_V2.lines() {
+        let [path, direction, json] = line.splitn(3, ' ').collect::<Vec<_>>().try_into().unwrap();
+        let rewritten = match (path, direction) {
+            (APPEND, "request") => rewritten::<AppendEntriesRequest<Types>>,
+            (APPEND, "response") => rewritten::<Raft<AppendEntriesResponse<u64>>>,
+            (VOTE, "request") => rewritten::<VoteRequest<u64>>,
+            (VOTE, "response") => rewritten::<Raft<VoteResponse<u64>>>,
+            (SNAPSHOT, "request") => rewritten::<SnapshotSent>,
+            (SNAPSHOT, "response") => rewritten::<Result<Vote<u64>, String>>,
+            (PROPOSE | FORWARD, "request") => rewritten::<Propose>,
+            (PROPOSE, "response") => rewritten::<Proposed>,
+            (FORWARD, "response") => rewritten::<(CommandResult, u64)>,
+            (ANNOUNCE, "request") => rewritten::<u64>,
+            (ANNOUNCE, "response") => rewritten::<Vec<MemberInfo>>,
+            (LOG_POSITION, "response") => rewritten::<LogPosition>,
+            (READ, "response") => rewritten::<ReadIndex>,
+            (OBJECTS, "request") => rewritten::<MissingObjects>,
+            _ => panic!("members do not know {path} any more"),
+        };
+        assert_eq!(rewritten(json), json);
+    }
+}

@@ -1,0 +1,225 @@
+//! One command that moves references in two repositories, through the logs of running servers.
+
+use std::fs;
+use std::net::TcpListener;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU16;
+use std::thread::{scope, sleep};
+use std::time::{Duration, Instant, SystemTime};
+
+use ecconfigd_base::layout::Layout;
+use ecconfigd_git::protocol::Id;
+use ecconfigd_repository::{Error, InlinePack, Quarantine, Store};
+use ecconfigd_state::{Author, BOOT, Operation, RefTransaction, RefUpdate, SubclusterChange};
+use ecconfigd_tls::{KeyId, Names, ServerTls, ensure};
+use git2::{Buf, Repository, Signature};
+use tokio::runtime::Runtime;
+use tokio_rustls::TlsAcceptor;
+
+use crate::{Log, Setting};
+
+const BOTH: [&str; 2] = ["global", "west"];
+
+struct Server {
+    log: Arc<Log>,
+    store: Arc<Store>,
+    runtime: Runtime,
+}
+
+fn tls(root: &Path) -> Arc<ServerTls> {
+    let names = Names::of_machine("mgr.example.com").unwrap();
+    Arc::new(ServerTls::new(ensure(root, &names, SystemTime::now()).unwrap().0).unwrap())
+}
+
+fn change(subcluster: &str, change: Operation) -> SubclusterChange {
+    let author = Author { who: "admin".into(), from: "localhost".into(), when: 0 };
+    SubclusterChange { subcluster: subcluster.into(), change, author }
+}
+
+#[track_caller]
+fn eventually(mut condition: impl FnMut() -> bool) {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while !condition() {
+        assert!(Instant::now() < deadline);
+        sleep(Duration::from_millis(10));
+    }
+}
+
+impl Server {
+    fn start(root: &Path, name: &str) -> Self {
+        let layout = Layout::new(root);
+        [layout.repositories(), layout.spool()]
+            .iter()
+            .for_each(|it| fs::create_dir_all(it).unwrap());
+        let store = Arc::new(Store::open(layout.repositories()).unwrap());
+        let runtime = Runtime::new().unwrap();
+        let setting = Setting {
+            layout,
+            store: store.clone(),
+            tls: tls(root),
+            runtime: runtime.handle().clone(),
+            only_votes: false,
+            only_follows: false,
+            has_lost_log: false,
+            port: Arc::new(AtomicU16::new(0)),
+        };
+        Self { log: Arc::new(Log::start(setting, name.into()).unwrap()), store, runtime }
+    }
+
+    /// A standalone server with both subclusters, which are empty.
+    fn first(root: &Path) -> Self {
+        let server = Self::start(root, "m0");
+        let [global, west] =
+            BOTH.map(|it| change(it, Operation::Create(RefTransaction::default())));
+        server.log.propose_all(&[(&global, None), (&west, None)]).unwrap();
+        server
+    }
+
+    fn serve_members(&self, listener: TcpListener) {
+        let log = self.log.clone();
+        listener.set_nonblocking(true).unwrap();
+        self.runtime.spawn(async move {
+            let listener = tokio::net::TcpListener::from_std(listener).unwrap();
+            while let Ok((stream, from)) = listener.accept().await {
+                let log = log.clone();
+                tokio::spawn(async move {
+                    let Ok(stream) = TlsAcceptor::from(log.tls()).accept(stream).await else {
+                        return;
+                    };
+                    let key = KeyId::of(&stream.get_ref().1.peer_certificates().unwrap()[0]);
+                    log.serve(stream, key.unwrap(), from.ip()).await;
+                });
+            }
+        });
+    }
+
+    fn repository(&self, subcluster: &str) -> Repository {
+        Repository::open_bare(self.store.dir().join(subcluster)).unwrap()
+    }
+
+    /// A commit upon `boot` with this content in the list of members or, outside `global`, in another file.
+    fn commit(&self, subcluster: &str, content: &[u8]) -> (SubclusterChange, Quarantine) {
+        let repository = self.repository(subcluster);
+        let odb = repository.odb().unwrap();
+        let objects = odb.add_new_mempack_backend(1000).unwrap();
+        let mut tree = repository.treebuilder(None).unwrap();
+        let file = if subcluster == "global" { "msgc_server.conf" } else { "data" };
+        tree.insert(file, repository.blob(content).unwrap(), 0o100644).unwrap();
+        let tree = repository.find_tree(tree.write().unwrap()).unwrap();
+        let parent = repository.refname_to_id(BOOT).and_then(|id| repository.find_commit(id)).ok();
+        let who = Signature::now("admin", "admin@localhost").unwrap();
+        let new = repository.commit(None, &who, &who, "", &tree, &Vec::from_iter(&parent)).unwrap();
+        let mut pack = Buf::new();
+        objects.dump(&repository, &mut pack).unwrap();
+        let quarantine =
+            Quarantine::receive_trusted(&self.store.get(subcluster).unwrap(), &pack[..]).unwrap();
+        let old = parent.map_or(Id::ZERO, |parent| parent.id().into());
+        let transaction = RefTransaction {
+            updates: vec![RefUpdate { name: BOOT.into(), old, new: new.into() }],
+            pack: quarantine.pack().map(str::to_owned),
+            ..RefTransaction::default()
+        };
+        (change(subcluster, Operation::Move(transaction)), quarantine)
+    }
+
+    fn propose(&self, commits: &[(SubclusterChange, Quarantine)]) -> Result<Vec<u64>, Error> {
+        let changes: Vec<_> = commits.iter().map(|(change, pack)| (change, Some(pack))).collect();
+        Ok(self.log.propose_all(&changes)?.iter().map(|it| it.head.unwrap().revision).collect())
+    }
+
+    /// The content of the file in both repositories on disk.
+    fn contents(&self) -> [Option<Vec<u8>>; 2] {
+        BOTH.map(|subcluster| {
+            let repository = self.repository(subcluster);
+            let tree = repository.find_reference(BOOT).ok()?.peel_to_tree().ok()?;
+            Some(repository.find_blob(tree.get(0)?.id()).ok()?.content().to_vec())
+        })
+    }
+
+    fn lock(&self, subcluster: &str) -> std::path::PathBuf {
+        let lock = self.store.dir().join(subcluster).join("refs/heads/boot.lock");
+        fs::write(&lock, "").unwrap();
+        lock
+    }
+}
+
+fn too_large_for_an_entry() -> Vec<u8> {
+    let mut noise = vec![0; 100_000];
+    getrandom::fill(&mut noise).unwrap();
+    noise
+}
+
+#[test]
+fn both_move_or_neither() {
+    let root = tempfile::tempdir().unwrap();
+    let server = Server::first(root.path());
+    let outdated = server.commit("west", b"outdated");
+    assert_eq!(server.propose(&BOTH.map(|it| server.commit(it, b"#1"))).unwrap(), [1, 1]);
+    let before = server.contents();
+    assert_eq!(before, [Some(b"#1".into()), Some(b"#1".into())]);
+
+    let rejected = server.propose(&[server.commit("global", b"#2"), outdated]);
+    assert!(matches!(rejected, Err(Error::Stale { .. })), "{rejected:?}");
+    assert_eq!(server.contents(), before);
+
+    // A standalone server reports an error of its host as long as nothing has been written.
+    let lock = server.lock("global");
+    let failed = server.propose(&BOTH.map(|it| server.commit(it, b"#3")));
+    assert!(matches!(failed, Err(Error::Locked(_))), "{failed:?}");
+    assert_eq!(server.contents(), before);
+    fs::remove_file(lock).unwrap();
+    assert_eq!(server.propose(&BOTH.map(|it| server.commit(it, b"#4"))).unwrap(), [2, 2]);
+}
+
+#[test]
+fn a_server_that_ends_between_the_repositories_completes_the_command_at_its_next_start() {
+    let root = tempfile::tempdir().unwrap();
+    let server = Server::first(root.path());
+    let large = too_large_for_an_entry();
+    let commits = [server.commit("global", b"#1"), server.commit("west", &large)];
+    let lock = server.lock("west");
+    scope(|scope| {
+        let proposed = scope.spawn(|| server.propose(&commits));
+        eventually(|| server.contents() == [Some(b"#1".into()), None]);
+        server.runtime.block_on(server.log.stop());
+        proposed.join().unwrap().unwrap_err();
+    });
+    drop((commits, server));
+    fs::remove_file(lock).unwrap();
+
+    let server = Server::start(root.path(), "m0");
+    eventually(|| server.contents() == [Some(b"#1".into()), Some(large.clone())]);
+    assert_eq!(server.propose(&BOTH.map(|it| server.commit(it, b"#2"))).unwrap(), [2, 2]);
+}
+
+#[test]
+fn another_member_gets_both_packs() {
+    let roots = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+    let [a, b] = listeners.each_ref().map(|it| it.local_addr().unwrap());
+    let list = format!("msgc_server {{\npeers = [\nm0 = \"{a}\"\nm1 = \"{b}\"\n]\n}}\n");
+    let first = Server::first(roots[0].path());
+    first.propose(&[first.commit("global", list.as_bytes())]).unwrap();
+    let introduction = first.log.admit("m1", tls(roots[1].path()).key().unwrap()).unwrap();
+    let layout = Layout::new(roots[1].path());
+    fs::create_dir_all(layout.cluster()).unwrap();
+    fs::write(layout.introduction(), serde_json::to_vec(&introduction).unwrap()).unwrap();
+    let servers = [first, Server::start(roots[1].path(), "m1")];
+    servers.iter().zip(listeners).for_each(|(server, listener)| server.serve_members(listener));
+    eventually(|| servers[1].log.member.machine.state.now().membership.voter_ids().count() == 2);
+
+    // Through the leader, and through the follower.
+    for (server, revision) in servers.iter().zip(1..) {
+        let contents = [format!("{list}# {revision}\n").into_bytes(), too_large_for_an_entry()];
+        let commits = [server.commit("global", &contents[0]), server.commit("west", &contents[1])];
+        assert_eq!(commits.each_ref().map(|(_, pack)| InlinePack::fits(pack)), [true, false]);
+        assert_eq!(server.propose(&commits).unwrap(), [revision + 1, revision]);
+        let contents = contents.map(Some);
+        assert_eq!(server.contents(), contents);
+        for server in &servers {
+            server.runtime.block_on(server.log.catch_up()).unwrap();
+            assert_eq!(server.contents(), contents);
+        }
+    }
+}

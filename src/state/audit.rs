@@ -1,0 +1,78 @@
+//! Who changed what: a part of the replicated state.
+
+use std::collections::BTreeMap;
+
+use ecconfigd_base::audit::{AuditRecord, ForcedRevision};
+use ecconfigd_git::protocol::Id;
+use serde::{Deserialize, Serialize};
+
+use crate::{Author, Operation, StateTable, SubclusterChange};
+
+/// Maximum number of records. The oldest go first.
+const MAX_RECORDS: usize = 10_000;
+
+/// The newest audit records, by `INDEX/SOURCE`: the index of their command in the log, and a subcluster or an id.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AuditLog(pub(crate) StateTable<AuditRecord>);
+
+impl AuditLog {
+    /// All records, the oldest first.
+    pub fn records(&self) -> Vec<AuditRecord> {
+        self.0.iter().map(|(_, record)| record.clone()).collect()
+    }
+
+    /// The reasons given for those of these commits that went live although they were invalid.
+    pub fn forced(&self, subcluster: &str, commits: &[Id]) -> BTreeMap<Id, String> {
+        let forced = self.0.iter().filter_map(|(_, record)| record.forced.as_ref());
+        let forced = forced.filter(|forced| forced.subcluster == subcluster);
+        let forced = forced.filter_map(|forced| {
+            Some((Id::from_hex(forced.commit.as_bytes())?, forced.reason.clone()))
+        });
+        forced.filter(|(commit, _)| commits.contains(commit)).collect()
+    }
+
+    /// Adds a record unless one with this id is here.
+    pub(crate) fn record_once(&mut self, index: u64, id: u64, record: &AuditRecord) {
+        let source = format!("/{id:016x}");
+        if !self.0.iter().any(|(key, known)| key.ends_with(&source) && known == record) {
+            self.insert(format!("{index:020}{source}"), record.clone());
+        }
+    }
+
+    /// Adds the record of a change that has taken effect. The history of the repository records ordinary commits.
+    pub(crate) fn record_change(&mut self, index: u64, change: &SubclusterChange) {
+        let name = &change.subcluster;
+        let mut forced = None;
+        let what = match &change.change {
+            Operation::Create(_) => format!("made the subcluster {name}"),
+            Operation::BeginConflict => format!("put the subcluster {name} into CONFLICT"),
+            Operation::EndConflict => format!("ended the CONFLICT of subcluster {name}"),
+            Operation::Pin { node } => format!("made {node} the MASTER of subcluster {name}"),
+            Operation::Resume { .. } => {
+                format!("ended the override of the MASTER of subcluster {name}")
+            }
+            Operation::UpdateRollouts(_) => return,
+            Operation::Move(transaction) => {
+                let (Some(reason), Some(boot)) = (&transaction.forced, transaction.boot()) else {
+                    return;
+                };
+                let commit = boot.new.to_string();
+                let what =
+                    format!("had the invalid commit {commit:.7} of {name} go live ({reason})");
+                let (subcluster, reason) = (name.clone(), reason.clone());
+                forced = Some(ForcedRevision { subcluster, commit, reason });
+                what
+            }
+        };
+        let Author { who, from, when } = change.author.clone();
+        self.insert(format!("{index:020}/{name}"), AuditRecord { when, who, from, what, forced });
+    }
+
+    fn insert(&mut self, key: String, record: AuditRecord) {
+        self.0.insert(key, record);
+        let oldest = self.0.iter().next().map(|(key, _)| key.clone());
+        if let Some(oldest) = oldest.filter(|_| self.0.len() > MAX_RECORDS) {
+            self.0.remove(&oldest);
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! The replicated state, the commands that change it, and the function that applies one to the other.
+//!
+//! Every member of a cluster calls [`apply`] with the same commands in the same order. It returns the next
+//! [`State`], an [`Outcome`] for the client, and the [`Effect`]s that `replication` carries out in the repositories.
+//!
+//! | file | content |
+//! |---|---|
+//! | `command` | what the log carries, and why a command is rejected |
+//! | `subcluster_change` | the operations on one subcluster, and its overrides |
+//! | `apply` | what each command does |
+//! | `state`, `table` | the state, and the rows in which it is stored |
+//! | `admissions`, `audit`, `node_keys`, `outbox`, `pushers` | its parts that have rules of their own; `node_keys` checks join tokens |
+//!
+//! Invariant: pure. It does no I/O and reads no clock; times come with the commands. A rejected command changes
+//! nothing, and neither does a command that is applied twice. The serialized forms are on disk and on the wire:
+//! `replication/tests/formats` pins them.
+
+#![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
+
+mod admissions;
+mod apply;
+mod audit;
+mod command;
+mod node_keys;
+mod outbox;
+#[cfg(test)]
+mod properties;
+mod pushers;
+mod state;
+mod subcluster_change;
+mod table;
+
+pub use admissions::{Admission, Admissions};
+pub use apply::{Effect, apply};
+pub use audit::AuditLog;
+pub use command::{Command, Outcome, Rejection};
+pub use node_keys::{ANY_KEY, NodeKey, NodeKeyChange, NodeKeyRejection, NodeKeys};
+pub use outbox::{Notification, Observation, Outbox, OutboxChange};
+pub use pushers::{MAX_PUSHERS, PUSHER_BYTES, Pushers};
+pub use state::{Refs, State, SubclusterState};
+pub use subcluster_change::{
+    Author, BOOT, Operation, Origin, Overrides, RefTransaction, RefUpdate, SubclusterChange,
+    check_ref_names,
+};
+pub use table::{StateRow, StateTable};

@@ -1,0 +1,203 @@
+//! Properties of [`apply`] for random logs. Names and values are few, so that commands often meet.
+
+use std::collections::BTreeMap;
+
+use ecconfigd_accounts::{AccountChange, Role, StoredAccount};
+use ecconfigd_api::Event;
+use ecconfigd_base::audit::AuditRecord;
+use ecconfigd_fleet::rollout::Rollouts;
+use ecconfigd_git::protocol::Id;
+use proptest::collection::{btree_map, vec};
+use proptest::prelude::*;
+use proptest::sample::{Index, select};
+use proptest::{option, strategy::LazyJust};
+
+use crate::*;
+
+const SUBCLUSTERS: &[&str] = &["global", "west", "west-2"];
+const REFS: &[&str] = &[BOOT, "refs/heads/a", "refs/heads/a/b"];
+const HOSTS: &[&str] = &["m0", "m0.example.com", "m1"];
+const WORDS: &[&str] = &["a", "b"];
+
+fn one_of(texts: &'static [&'static str]) -> impl Strategy<Value = String> {
+    select(texts).prop_map(str::to_owned)
+}
+
+fn id() -> impl Strategy<Value = Id> {
+    (0..2_u8).prop_map(|byte| Id::from_bytes([byte; 20]))
+}
+
+fn transaction() -> impl Strategy<Value = RefTransaction> {
+    let origin = prop_oneof![
+        vec(id(), 1..3).prop_map(Origin::Pushed),
+        one_of(SUBCLUSTERS).prop_map(Origin::CopiedFrom),
+    ];
+    (btree_map(one_of(REFS), (id(), id()), 0..3), option::of(origin), option::of(one_of(WORDS)))
+        .prop_map(|(updates, origin, forced)| {
+            let updates =
+                updates.into_iter().map(|(name, (old, new))| RefUpdate { name, old, new });
+            RefTransaction { updates: updates.collect(), pack: None, origin, forced }
+        })
+}
+
+fn subcluster_change() -> impl Strategy<Value = SubclusterChange> {
+    let rollouts = |serial| Operation::UpdateRollouts(Rollouts { serial, ..Rollouts::default() });
+    let operation = prop_oneof![
+        8 => transaction().prop_map(Operation::Move),
+        4 => transaction().prop_map(Operation::Create),
+        1 => LazyJust::new(|| Operation::BeginConflict),
+        2 => LazyJust::new(|| Operation::EndConflict),
+        1 => one_of(HOSTS).prop_map(|node| Operation::Pin { node }),
+        2 => one_of(HOSTS).prop_map(|node| Operation::Resume { node }),
+        2 => (0..4_u64).prop_map(rollouts),
+    ];
+    (one_of(SUBCLUSTERS), operation, one_of(WORDS)).prop_map(|(subcluster, change, who)| {
+        SubclusterChange {
+            subcluster,
+            change,
+            author: Author { who, from: "here".into(), when: 0 },
+        }
+    })
+}
+
+fn node_key_change() -> impl Strategy<Value = NodeKeyChange> {
+    // The last is late enough for tokens and revoked keys to expire.
+    let when = || select(&[0_i64, 100, 10_000_000][..]);
+    let word = || one_of(WORDS);
+    let replaces = option::of(one_of(&["a", ANY_KEY]));
+    prop_oneof![
+        (word(), word(), when(), replaces, option::of(word())).prop_map(
+            |(key, node, when, replaces, token)| {
+                let of = NodeKey { node, subcluster: None, by: "root".into(), when, revoked: None };
+                NodeKeyChange::Register { key, of, replaces, token }
+            }
+        ),
+        (word(), when()).prop_map(|(node, when)| NodeKeyChange::Revoke { node, when }),
+        (word(), word(), when()).prop_map(|(hash, node, when)| {
+            NodeKeyChange::AddToken { hash, node, by: "root".into(), when, until: when + 50 }
+        }),
+    ]
+}
+
+fn outbox_change() -> impl Strategy<Value = OutboxChange> {
+    prop_oneof![
+        (one_of(WORDS), option::of(one_of(WORDS))).prop_map(|(key, to)| {
+            let observations = vec![Observation { key, from: None, to }];
+            OutboxChange::Notice(observations, vec![Event::default()], vec!["chat".into()])
+        }),
+        (1..8_u64, option::of(one_of(WORDS)), any::<bool>()).prop_map(|(at, failure, is_over)| {
+            OutboxChange::Attempt { key: format!("{at:020}-0000"), failure, is_over }
+        }),
+    ]
+}
+
+fn command() -> impl Strategy<Value = Command> {
+    let account =
+        || option::of(one_of(WORDS).prop_map(|hash| StoredAccount { role: Role::Reader, hash }));
+    let member = prop_oneof![
+        (one_of(HOSTS), one_of(WORDS)).prop_map(|(name, key)| Command::AdmitMember { name, key }),
+        one_of(HOSTS).prop_map(|name| Command::RemoveMember { name }),
+        (one_of(WORDS), 0..3_u64).prop_map(|(key, id)| Command::AnnounceMember { key, id }),
+    ];
+    prop_oneof![
+        16 => (vec(subcluster_change(), 1..3), one_of(HOSTS))
+            .prop_map(|(changes, member)| Command::ChangeSubclusters { changes, member }),
+        1 => one_of(SUBCLUSTERS).prop_map(|subcluster| Command::DeleteSubcluster { subcluster }),
+        2 => (one_of(SUBCLUSTERS), id()).prop_map(|(subcluster, boot)| {
+            let (refs, overrides) = ([(BOOT.into(), boot)].into(), Overrides::default());
+            Command::AdoptRepository { subcluster, refs, overrides }
+        }),
+        2 => (one_of(WORDS), account(), account()).prop_map(|(name, from, account)| {
+            Command::ChangeAccount(AccountChange { name, from, account })
+        }),
+        4 => node_key_change().prop_map(Command::ChangeNodeKeys),
+        1 => (0..3_u64, one_of(WORDS)).prop_map(|(id, what)| {
+            let (who, from) = ("root".into(), "here".into());
+            Command::RecordAudit { id, record: AuditRecord { when: 0, who, from, what, forced: None } }
+        }),
+        3 => outbox_change().prop_map(Command::ChangeNotifications),
+        3 => member,
+    ]
+}
+
+/// Commands with their indexes, which leave room for a retry after each.
+fn log() -> impl Strategy<Value = Vec<(u64, Command)>> {
+    vec(command(), 1..40).prop_map(|commands| (1..).step_by(2).zip(commands).collect())
+}
+
+fn replay(state: State, log: &[(u64, Command)]) -> State {
+    log.iter().fold(state, |state, (index, command)| apply(&state, *index, command).0)
+}
+
+fn through_json<T: serde::Serialize + serde::de::DeserializeOwned>(value: &T) -> T {
+    serde_json::from_slice(&serde_json::to_vec(value).unwrap()).unwrap()
+}
+
+proptest! {
+    #[test]
+    fn a_command_applied_twice_changes_nothing(log in log()) {
+        let mut state = State::default();
+        for (index, command) in &log {
+            state = apply(&state, *index, command).0;
+            prop_assert_eq!(&apply(&state, index + 1, command).0, &state, "{:?}", command);
+        }
+    }
+
+    #[test]
+    fn a_snapshot_plus_the_rest_equals_a_replay(log in log(), at: Index) {
+        let (first, rest) = log.split_at(at.index(log.len()));
+        let snapshot = through_json(&replay(State::default(), first));
+        prop_assert_eq!(replay(snapshot, rest), replay(State::default(), &log));
+    }
+
+    /// One member keeps its state in memory. The other gets each command over the wire, stores the changed rows,
+    /// and is restarted from them now and then.
+    #[test]
+    fn members_agree(log in log(), restarts in vec(any::<bool>(), 40)) {
+        let (mut leader, mut follower) = (State::default(), State::default());
+        let mut disk = BTreeMap::<String, BTreeMap<String, Vec<u8>>>::new();
+        for ((index, command), restarts) in log.iter().zip(restarts) {
+            let here = apply(&leader, *index, command);
+            let there = apply(&follower, *index, &through_json(command));
+            prop_assert_eq!(&here, &there);
+            (leader, follower) = (here.0, there.0);
+            for StateRow { table, key, value } in follower.take_changed_rows().unwrap() {
+                let table = disk.entry(table).or_default();
+                match value {
+                    Some(value) => table.insert(key, value),
+                    None => table.remove(&key),
+                };
+            }
+            if restarts {
+                let rows = |table: &str| disk.get(table).cloned().into_iter().flatten().collect();
+                follower = State::from_rows(rows).unwrap();
+            }
+        }
+    }
+
+    /// Repositories that get nothing but the effects have the references of the state, and git can store them.
+    #[test]
+    fn the_effects_lead_to_the_state(log in log()) {
+        let (mut state, mut repositories) = (State::default(), BTreeMap::<String, Refs>::new());
+        for (index, command) in log.iter().filter(|it| !matches!(it.1, Command::AdoptRepository { .. })) {
+            let effects;
+            (state, _, effects) = apply(&state, *index, command);
+            for effect in effects {
+                match effect {
+                    Effect::ChangeRepository(change) => {
+                        let refs = repositories.entry(change.subcluster.clone()).or_default();
+                        let updates = change.transaction().into_iter().flat_map(|it| &it.updates);
+                        refs.extend(updates.map(|update| (update.name.clone(), update.new)));
+                        refs.retain(|_, id| !id.is_zero());
+                        prop_assert!(!(refs.contains_key(REFS[1]) && refs.contains_key(REFS[2])));
+                    }
+                    Effect::RemoveRepository(name) => drop(repositories.remove(&name)),
+                    Effect::ReportDropped(_) => {}
+                }
+            }
+            for name in SUBCLUSTERS {
+                prop_assert_eq!(state.refs_of(name), repositories.get(*name).cloned());
+            }
+        }
+    }
+}

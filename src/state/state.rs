@@ -1,0 +1,179 @@
+//! What the log has led to, apart from the objects in the repositories.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use ecconfigd_accounts::StoredAccount;
+use ecconfigd_git::protocol::Id;
+use serde::{Deserialize, Serialize};
+
+use crate::table::StoredTable;
+use crate::{Admissions, AuditLog, NodeKeys, Outbox, Overrides, Pushers, StateRow, StateTable};
+
+/// The references of one subcluster, by their full names.
+pub type Refs = BTreeMap<String, Id>;
+
+/// The state after some command. A copy costs the same whatever is in it. Serialized, it is a snapshot.
+///
+/// A new table needs a field here and a line in `tables`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct State {
+    pub(crate) subclusters: StateTable<()>,
+    /// By `SUBCLUSTER/REFERENCE`.
+    pub(crate) refs: StateTable<Id>,
+    /// Only of subclusters that have any.
+    overrides: StateTable<Overrides>,
+    /// The accounts by name. Each member's file of accounts is a copy.
+    pub accounts: StateTable<StoredAccount>,
+    /// The servers that may be members.
+    pub admissions: Admissions,
+    /// Who changed what.
+    pub audit: AuditLog,
+    /// Who has pushed revisions of other authors.
+    pub pushers: Pushers,
+    /// The keys of nodes, and join tokens.
+    pub node_keys: NodeKeys,
+    /// The notifications.
+    pub outbox: Outbox,
+}
+
+/// Everything that the state has of one subcluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SubclusterState {
+    /// The name of the subcluster.
+    pub name: String,
+    /// Full names and values, sorted by name.
+    pub refs: Vec<(String, Id)>,
+    /// What administrators have set beside its content.
+    pub overrides: Overrides,
+}
+
+impl State {
+    /// The name of the table with the accounts.
+    pub const ACCOUNTS: &str = "accounts";
+    /// The name of the table with the admissions.
+    pub const ADMISSIONS: &str = "admissions";
+    /// The name of the table with the keys of nodes.
+    pub const NODE_KEYS: &str = "node_keys";
+
+    /// All tables, with their names on disk.
+    fn tables(&mut self) -> [(&'static str, &mut dyn StoredTable); 11] {
+        [
+            ("subclusters", &mut self.subclusters),
+            ("refs", &mut self.refs),
+            ("overrides", &mut self.overrides),
+            (Self::ACCOUNTS, &mut self.accounts),
+            (Self::ADMISSIONS, &mut self.admissions.0),
+            ("audit", &mut self.audit.0),
+            ("pushers", &mut self.pushers.0),
+            (Self::NODE_KEYS, &mut self.node_keys.keys),
+            ("join_tokens", &mut self.node_keys.tokens),
+            ("noticed", &mut self.outbox.noticed),
+            ("notifications", &mut self.outbox.notifications),
+        ]
+    }
+
+    /// Reads a state from its rows. `rows_of` returns the keys and JSON values of the table with this name.
+    ///
+    /// # Errors
+    /// If a row has a form that this version does not know.
+    pub fn from_rows(rows_of: impl Fn(&str) -> Vec<(String, Vec<u8>)>) -> io::Result<Self> {
+        let mut state = Self::default();
+        for (name, table) in state.tables() {
+            table.load(rows_of(name))?;
+        }
+        Ok(state)
+    }
+
+    /// The rows that have changed since the last call.
+    ///
+    /// # Errors
+    /// If a row cannot be serialized.
+    pub fn take_changed_rows(&mut self) -> io::Result<Vec<StateRow>> {
+        let mut rows = Vec::new();
+        for (name, table) in self.tables() {
+            rows.extend(table.take_changed(name)?);
+        }
+        Ok(rows)
+    }
+
+    /// Marks all rows as changed that this state or an unrelated one has, which it is to replace on disk.
+    pub fn supersede(&mut self, mut before: Self) {
+        for ((_, table), (_, before)) in self.tables().into_iter().zip(before.tables()) {
+            table.replace(before);
+        }
+    }
+
+    /// What a new log inherits from this one: the audit records and the notifications. Everything else has a
+    /// copy in files, from which a new log reads it.
+    pub fn for_new_log(&self) -> Self {
+        let (mut audit, mut outbox) = (self.audit.clone(), self.outbox.clone());
+        audit.0 = audit.0.renumbered();
+        outbox.notifications = outbox.notifications.renumbered();
+        Self { audit, outbox, ..Self::default() }
+    }
+
+    /// Whether there is a subcluster with this name.
+    pub fn has_subcluster(&self, name: &str) -> bool {
+        self.subclusters.contains_key(name)
+    }
+
+    /// The names of all subclusters, sorted.
+    pub fn subcluster_names(&self) -> impl Iterator<Item = &String> {
+        self.subclusters.iter().map(|(name, ())| name)
+    }
+
+    /// All subclusters with their references and overrides.
+    pub fn subcluster_states(&self) -> Vec<SubclusterState> {
+        let of = |name: &String| SubclusterState {
+            name: name.clone(),
+            refs: self.refs_of(name).into_iter().flatten().collect(),
+            overrides: self.overrides_of(name),
+        };
+        self.subcluster_names().map(of).collect()
+    }
+
+    /// The references of a subcluster; `None` if there is no such subcluster.
+    pub fn refs_of(&self, subcluster: &str) -> Option<Refs> {
+        let prefix = format!("{subcluster}/");
+        let refs = self.refs.below(&prefix).map(|(name, id)| (name.to_owned(), *id));
+        self.has_subcluster(subcluster).then(|| refs.collect())
+    }
+
+    /// The overrides of a subcluster; the default if there is no such subcluster.
+    pub fn overrides_of(&self, subcluster: &str) -> Overrides {
+        self.overrides.get(subcluster).cloned().unwrap_or_default()
+    }
+
+    /// Gives a subcluster, which need not exist, exactly these references and overrides.
+    pub(crate) fn set_subcluster(&mut self, name: &str, refs: &Refs, overrides: Overrides) {
+        for old in self.refs_of(name).unwrap_or_default().keys() {
+            if !refs.contains_key(old) {
+                self.set_ref(name, old, Id::ZERO);
+            }
+        }
+        refs.iter().for_each(|(reference, id)| self.set_ref(name, reference, *id));
+        self.set_overrides(name, overrides);
+        self.subclusters.insert(name.to_owned(), ());
+    }
+
+    /// The value of a reference; zero if it does not exist.
+    pub(crate) fn value_of(&self, subcluster: &str, reference: &str) -> Id {
+        self.refs.get(&format!("{subcluster}/{reference}")).copied().unwrap_or(Id::ZERO)
+    }
+
+    pub(crate) fn set_ref(&mut self, subcluster: &str, reference: &str, id: Id) {
+        let key = format!("{subcluster}/{reference}");
+        match id.is_zero() {
+            true => self.refs.remove(&key),
+            false => self.refs.insert(key, id),
+        }
+    }
+
+    pub(crate) fn set_overrides(&mut self, subcluster: &str, overrides: Overrides) {
+        match overrides == Overrides::default() {
+            true => self.overrides.remove(subcluster),
+            false => self.overrides.insert(subcluster.to_owned(), overrides),
+        }
+    }
+}
