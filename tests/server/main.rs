@@ -69,6 +69,7 @@ mod svn_import;
 mod systemd;
 mod takeover;
 mod torn_copy;
+mod upgrade;
 mod urls;
 mod validation;
 mod waiting;
