@@ -35,3 +35,5 @@ pub const CONFLICT_ENDED: &str = "670fc24cf1454bf5a641c272531d011b";
 pub const ROLLOUT_STOPPED: &str = "748765398d7d43b38f937f44456662c5";
 /// The disk is full.
 pub const DISK_FULL: &str = "3bcf86a839fc47e9af662a0cc41096a3";
+/// A background task has panicked or ended, and the server exits.
+pub const TASK_FAILED: &str = "5c1f0e7ab39d4d2e8a64c07d91b3f2a6";

@@ -15,6 +15,7 @@ pub mod metrics;
 pub mod package_switch;
 pub mod print;
 pub mod process;
+pub mod supervisor;
 pub mod system_error;
 pub mod time;
 pub mod tunable;

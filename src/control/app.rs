@@ -7,6 +7,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use ecconfigd_accounts as accounts;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::supervisor;
 use ecconfigd_http::{Drain, Quota, WorkPool};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_notify::EventReceiver;
@@ -169,14 +170,15 @@ impl App {
 
     /// Starts the background tasks on the current runtime.
     pub fn start_tasks(self: &Arc<Self>) {
-        tokio::spawn(self.nodes.local.clone().save_changes());
-        tokio::spawn(self.clone().save_logins_continuously());
-        tokio::spawn(self.clone().forget_nodes());
-        tokio::spawn(self.clone().note_revisions());
-        tokio::spawn(self.clone().follow_settings());
-        tokio::spawn(self.member_list.follow());
-        tokio::spawn(rollouts::drive(self.clone()));
-        tokio::spawn(notifications::run(self.clone()));
+        tokio::spawn(supervisor::task("node report file", self.nodes.local.clone().save_changes()));
+        tokio::spawn(supervisor::task("login file", self.clone().save_logins_continuously()));
+        tokio::spawn(supervisor::task("node removals", self.clone().forget_nodes()));
+        tokio::spawn(supervisor::task("deliveries", self.clone().note_revisions()));
+        tokio::spawn(supervisor::task("settings", self.clone().follow_settings()));
+        tokio::spawn(supervisor::task("member list", self.member_list.follow()));
+        tokio::spawn(supervisor::task("rollouts", rollouts::drive(self.clone())));
+        tokio::spawn(supervisor::task("notifications", notifications::run(self.clone())));
+        tokio::spawn(supervisor::task("leader alert", notifications::watch_leader(self.clone())));
     }
 
     /// Saves node reports and login times, which are otherwise written with a delay. Blocks.

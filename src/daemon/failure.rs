@@ -26,6 +26,7 @@ const EX_USAGE: u8 = 64;
 /// The input is damaged.
 const EX_DATAERR: u8 = 65;
 const EX_UNAVAILABLE: u8 = 69;
+const EX_SOFTWARE: u8 = 70;
 const EX_OSERR: u8 = 71;
 const EX_CANTCREAT: u8 = 73;
 const EX_TEMPFAIL: u8 = 75;
@@ -71,6 +72,11 @@ impl Failure {
     /// Something that the program needs is not available, such as its port.
     pub(super) fn unavailable(message: impl Display) -> Self {
         Self::new(EX_UNAVAILABLE, message)
+    }
+
+    /// The program has a bug.
+    pub(super) fn internal(message: impl Display) -> Self {
+        Self::new(EX_SOFTWARE, message)
     }
 
     /// A call of the operating system failed.

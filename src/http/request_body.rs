@@ -84,6 +84,7 @@ impl Drop for RequestBody {
             self.body.take().filter(|body| self.in_flight.is_http2() && !body.is_end_stream());
         if let Some(rest) = rest {
             let in_flight = self.in_flight.clone();
+            // Not supervised: it belongs to this request.
             tokio::spawn(async move {
                 let _ = timeout(DISCARD_TIMEOUT, discard(rest, &in_flight)).await;
                 drop(in_flight);

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use ecconfigd_accounts::ClusterAccounts;
 use ecconfigd_base::audit::{AuditNotes, AuditRecord};
+use ecconfigd_base::supervisor;
 use ecconfigd_git::protocol::{Id, member_list};
 use ecconfigd_momentum::is_same_node;
 use ecconfigd_repository::{Applied, Error, ImportedHistory, InlinePack, Quarantine};
@@ -27,8 +28,7 @@ use super::proposal::submit::{self, submit};
 use super::start::Setting;
 use super::status::{LogStatus, MemberStatus, warning};
 use super::sync::{accounts, audit, node_keys, standalone};
-use crate::membership::admit;
-use crate::membership::bootstrap;
+use crate::membership::{admit, bootstrap};
 use crate::repair::compare;
 use crate::transport::server;
 
@@ -60,23 +60,27 @@ impl Log {
     pub fn start(setting: Setting, name: String) -> io::Result<Self> {
         let member = setting.start(&name)?;
         let runtime = setting.runtime.clone();
-        runtime.spawn(member.machine.clone().checkpoint_loop());
-        runtime.spawn(member.clone().observe_disk_loop());
+        runtime
+            .spawn(supervisor::finite_task("checkpoint", member.machine.clone().checkpoint_loop()));
+        runtime.spawn(supervisor::task("disk space", member.clone().observe_disk_loop()));
         let scrubbed = member.clone();
-        runtime.spawn(async move {
+        runtime.spawn(supervisor::task("scrub", async move {
             scrubbed.repairer.scrub_loop(|| scrubbed.is_standalone()).await;
-        });
+        }));
         let notes = Arc::new(AuditNotes::of(&setting.layout));
-        runtime.spawn(audit::audit_loop(member.clone(), notes));
+        runtime.spawn(supervisor::task("audit notes", audit::audit_loop(member.clone(), notes)));
         if member.is_standalone() {
             runtime.block_on(standalone::start(&member))?;
-            runtime.spawn(standalone::copy_accounts_loop(member.clone()));
+            runtime.spawn(supervisor::finite_task(
+                "account copy",
+                standalone::copy_accounts_loop(member.clone()),
+            ));
         } else {
             runtime.block_on(member.repairer.repair_before_serving());
             member.spawn_loops();
         }
         // A log that has just begun has read the copy.
-        runtime.spawn(node_keys::copy_loop(member.clone()));
+        runtime.spawn(supervisor::task("node key copy", node_keys::copy_loop(member.clone())));
         Ok(Self {
             setting,
             member,
@@ -317,6 +321,7 @@ impl Log {
     pub fn audit(&self, record: AuditRecord) {
         tracing::info!(account = record.who, client = record.from, "{record}");
         let member = self.member.clone();
+        // Not supervised: it belongs to one request.
         self.setting.runtime.spawn(async move { audit::record(&member, record).await });
     }
 

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use ecconfigd_base::supervisor;
 use tokio::runtime::Handle;
 use tokio::sync::{broadcast, watch};
 
@@ -20,8 +21,7 @@ use super::shutdown::ShutdownDeadline;
 use super::stale_log::StaleLog;
 use super::state_machine::machine::StateMachine;
 use super::transport::{NetworkFactory, READ, ReadIndex};
-use crate::membership::announce;
-use crate::membership::reconcile;
+use crate::membership::{announce, reconcile};
 use crate::proposal::submit::{ask_leader, wait_applied_to};
 use crate::stale_log;
 use crate::sync::accounts;
@@ -115,28 +115,46 @@ impl Member {
     /// Starts what a member does by itself, for as long as it runs.
     pub(super) fn spawn_loops(self: &Arc<Self>) {
         self.machine.store.suspected_damage().enable_repair();
-        self.runtime.spawn(reconcile::reconcile_loop(self.clone()));
-        self.runtime.spawn(stale_log::verify_log_loop(self.clone()));
-        self.runtime.spawn(announce::write_introduction_loop(self.clone()));
-        self.runtime.spawn(self.clone().log_role_loop());
-        self.runtime.spawn(announce::announce_loop(self.clone()));
-        self.runtime.spawn(announce::resolve_unknown_peers_loop(self.clone()));
-        self.runtime.spawn(announce::detect_removal_loop(self.clone()));
-        self.runtime.spawn(accounts::sync_loop(self.clone()));
-        self.runtime.spawn(self.membership.access.clone().notify_loop());
+        self.runtime.spawn(supervisor::task("membership", reconcile::reconcile_loop(self.clone())));
+        self.runtime.spawn(supervisor::finite_task(
+            "log verification",
+            stale_log::verify_log_loop(self.clone()),
+        ));
+        self.runtime.spawn(supervisor::task(
+            "members file",
+            announce::write_introduction_loop(self.clone()),
+        ));
+        self.runtime.spawn(supervisor::task("role log", self.clone().log_role_loop()));
+        self.runtime
+            .spawn(supervisor::finite_task("announce", announce::announce_loop(self.clone())));
+        self.runtime.spawn(supervisor::task(
+            "unknown peers",
+            announce::resolve_unknown_peers_loop(self.clone()),
+        ));
+        self.runtime
+            .spawn(supervisor::task("removal check", announce::detect_removal_loop(self.clone())));
+        self.runtime.spawn(supervisor::task("account sync", accounts::sync_loop(self.clone())));
+        self.runtime.spawn(supervisor::finite_task(
+            "membership changes",
+            self.membership.access.clone().notify_loop(),
+        ));
         let this = self.clone();
-        self.runtime.spawn(async move {
+        self.runtime.spawn(supervisor::task("repair", async move {
             let last_index = this.machine.state.last_index_at_start();
             this.repairer.repair_loop(wait_applied_to(&this, last_index)).await;
-        });
+        }));
         let this = self.clone();
-        self.runtime.spawn(async move { this.repairer.check_suspects_loop().await });
+        self.runtime.spawn(supervisor::task("damage check", async move {
+            this.repairer.check_suspects_loop().await
+        }));
         let this = self.clone();
-        self.runtime.spawn(async move {
+        self.runtime.spawn(supervisor::task("stuck leader", async move {
             this.leadership.yield_while_stuck_loop(&this.machine.state).await;
-        });
+        }));
         let this = self.clone();
-        self.runtime.spawn(async move { this.leadership.yield_to_serving_members_loop().await });
+        self.runtime.spawn(supervisor::finite_task("leader transfer", async move {
+            this.leadership.yield_to_serving_members_loop().await
+        }));
     }
 
     /// Whether no other server has ever been admitted.

@@ -63,6 +63,7 @@ mod stored_deltas;
 mod strangers;
 mod subclusters_create;
 mod subclusters_list;
+mod supervision;
 mod svn_export;
 mod svn_histories;
 mod svn_import;

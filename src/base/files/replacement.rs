@@ -9,6 +9,8 @@ use std::time::Duration;
 
 use nix::libc::O_PATH;
 
+use crate::supervisor;
+
 /// This polls, because inotify reports no mount on the directory or on one of its parents.
 const INTERVAL: Duration = Duration::from_millis(250);
 
@@ -37,5 +39,8 @@ pub fn on_replacement(
         }
         replaced();
     };
-    thread::Builder::new().name("replacement".into()).spawn(watch).map(drop)
+    thread::Builder::new()
+        .name("replacement".into())
+        .spawn(supervisor::finite_thread("state directory", watch))
+        .map(drop)
 }

@@ -189,6 +189,7 @@ async fn check(
             tag,
         };
         let app = app.clone();
+        // Not supervised: after a panic, the requests that wait for this check fail.
         tokio::spawn(async move { attempt.finish(credentials.check(&app).await) });
     }
     pending.result().await

@@ -80,6 +80,7 @@ impl NodeReports {
         let all = Arc::new(all.expect("merging lists does not panic"));
         *last = Some((begun..Instant::now(), Arc::downgrade(&all)));
         let kept = all.clone();
+        // Not supervised: it only keeps the result alive for a moment.
         tokio::spawn(async move {
             sleep(age).await;
             drop(kept);

@@ -17,7 +17,7 @@ const PATIENCE: Duration = Duration::from_secs(15);
 const PAUSE: Duration = Duration::from_secs(60);
 
 /// Runs for as long as the process does.
-pub(super) async fn watch(app: Arc<App>) {
+pub(crate) async fn watch(app: Arc<App>) {
     let wants = |receiver: &EventReceiver| receiver.events.contains(&EventKind::NoLeader);
     let mut settings = app.receivers.subscribe();
     while settings.wait_for(|all| all.iter().any(wants)).await.is_ok() {

@@ -14,6 +14,7 @@ use ecconfigd_notify::{EventKind, EventReceiver};
 use tokio::task;
 use tokio::time::{Instant, sleep};
 
+pub(crate) use self::leaderless::watch as watch_leader;
 use self::observer::Observer;
 use self::sender::NotificationSender;
 use crate::app::App;
@@ -25,7 +26,6 @@ const NODES_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Runs for as long as the process does. Nothing is done where nobody wants to be told.
 pub(crate) async fn run(app: Arc<App>) {
-    tokio::spawn(leaderless::watch(app.clone()));
     let (mut settings, mut sender) = (app.receivers.subscribe(), NotificationSender::default());
     let mut nodes_due = Instant::now();
     loop {

@@ -8,6 +8,7 @@ use std::slice;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ecconfigd_base::supervisor;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_http::QuotaShare;
 use ecconfigd_repository::{self as repository, SavedFile, Subcluster};
@@ -70,7 +71,9 @@ impl SaveQueue {
         if self.add(together.clone(), waiting) {
             let saving = Saving { app: app.clone(), subcluster, caller: caller.clone() };
             // The others' files are saved although this client may go away.
-            tokio::spawn(async move { saving.save_all(&together).await });
+            // After a panic the entry would stay, and all later files would wait forever.
+            let save_all = async move { saving.save_all(&together).await };
+            tokio::spawn(supervisor::finite_task("saved files", save_all));
         }
         saved.await.map_err(|_| Error::Panicked)?
     }

@@ -108,7 +108,7 @@ async fn request(
     let handshake = TlsConnector::from(Arc::new(config)).connect(address.ip().into(), stream);
     let stream = TokioIo::new(timeout(TIMEOUT, handshake).await??);
     let (mut sender, connection) = http1::handshake(stream).await.map_err(io::Error::other)?;
-    // The task ends with the runtime, and its errors reach the sender.
+    // Not supervised: the task ends with the runtime, and its errors reach the sender.
     tokio::spawn(connection);
     let request = Request::get(path).header(HOST, "localhost").body(Empty::<Bytes>::new());
     let response = sender.send_request(request.map_err(io::Error::other)?);

@@ -6,6 +6,7 @@ use std::sync::mpsc::{Sender, channel};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
+use ecconfigd_base::supervisor;
 use prometheus_client::metrics::counter::Counter;
 use tracing::Level;
 
@@ -56,17 +57,20 @@ impl<T: Send + 'static> Queue<T> {
         let (sender, messages) = channel();
         let queue = Self { sender, backlog: Arc::default(), dropped: dropped.clone() };
         let backlog = queue.backlog();
-        thread::Builder::new().name("logging".into()).spawn(move || {
-            let mut reported = 0;
-            for message in messages {
-                write(message);
-                let total = dropped.get();
-                if total > reported && backlog.len() <= CAPACITY / 2 {
-                    report(total - std::mem::replace(&mut reported, total));
+        thread::Builder::new().name("logging".into()).spawn(supervisor::finite_thread(
+            "logging",
+            move || {
+                let mut reported = 0;
+                for message in messages {
+                    write(message);
+                    let total = dropped.get();
+                    if total > reported && backlog.len() <= CAPACITY / 2 {
+                        report(total - std::mem::replace(&mut reported, total));
+                    }
+                    backlog.0.fetch_sub(1, Ordering::Release);
                 }
-                backlog.0.fetch_sub(1, Ordering::Release);
-            }
-        })?;
+            },
+        ))?;
         Ok(queue)
     }
 

@@ -5,7 +5,6 @@ pub(super) mod certificate;
 mod reload;
 mod signals;
 
-use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -13,6 +12,7 @@ use std::time::Duration;
 
 use ecconfigd_base::events;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::supervisor::{self, TaskFailure};
 use ecconfigd_control::App;
 use ecconfigd_git::libgit2;
 use ecconfigd_http::{Acceptor, ConnectionSlots, Drain, Listener, Ping};
@@ -36,7 +36,7 @@ use super::systemd::{notify, watchdog};
 /// Starts the server, and runs it until it is told to stop.
 ///
 /// # Errors
-/// If the server cannot be started, or the cluster's log fails.
+/// If the server cannot be started, or the cluster's log or a background task fails.
 pub(crate) fn serve(args: &Args, passed: &mut PassedSockets) -> Result<(), Failure> {
     // These must come before the first thread.
     system_limits::set_umask();
@@ -85,7 +85,7 @@ fn start_and_run(
     let reloading = reload.clone();
     reload::watch_accounts(&layout, move || reloading.accounts());
     store.start_upkeep(layout.spool()).map_err(Failure::no_thread)?;
-    runtime.spawn(failures.reset_when_stable());
+    runtime.spawn(supervisor::finite_task("failure count", failures.reset_when_stable()));
     let status = Arc::new(Status { addresses, app, certificate });
     let running = RunningServer { layout, status, reload, slots, stop, drain };
     let result = runtime.block_on(running.run(listeners));
@@ -119,17 +119,31 @@ impl RunningServer {
         for listener in listeners {
             let (ping, pinged) = mpsc::channel(1);
             pings.push(ping);
-            acceptors.spawn(self.acceptor(server.clone(), pinged).run(listener));
+            let accept = self.acceptor(server.clone(), pinged).run(listener);
+            acceptors.spawn(supervisor::task("accept", accept));
         }
-        tokio::spawn(system_limits::trim_continuously());
-        tokio::spawn(certificate::keep_current(self.status.certificate.clone()));
-        tokio::spawn(self.reload.clone().follow_accounts());
+        tokio::spawn(supervisor::task("malloc_trim", system_limits::trim_continuously()));
+        tokio::spawn(supervisor::task(
+            "certificate",
+            certificate::keep_current(self.status.certificate.clone()),
+        ));
+        tokio::spawn(supervisor::task("accounts", self.reload.clone().follow_accounts()));
         self.status.app.start_tasks();
-        tokio::spawn(watchdog::run(self.status.app.clone(), pings, self.drain.clone()));
+        if let Some(limit) = sd_notify::watchdog_enabled() {
+            let watchdog = watchdog::run(self.status.app.clone(), pings, self.drain.clone(), limit);
+            tokio::spawn(supervisor::task("watchdog", watchdog));
+        }
         let told = self.announce();
-        tokio::spawn(self.status.clone().send_changes(told));
+        tokio::spawn(supervisor::task("status line", self.status.clone().send_changes(told)));
 
-        let result = self.handle_signals(&mut signals).await;
+        let result = tokio::select! {
+            // When the log fails, tasks that use it may follow.
+            biased;
+            cause = self.status.app.log.failed() => Err(Failure::log(&cause)),
+            failure = supervisor::failure() => Err(task_failed(&failure)),
+            () = self.handle_signals(&mut signals) => Ok(()),
+        };
+        // From here on nobody waits for failures, so tasks may end as the server stops.
         notify::stopping();
         self.status.app.log.prepare_stop().await;
         // Acceptors may have ended already.
@@ -143,23 +157,17 @@ impl RunningServer {
     }
 
     /// Reloads whenever a signal asks for it, and returns when one asks to stop, even during a
-    /// reload. Fails if the cluster's log fails.
-    async fn handle_signals(&self, signals: &mut Signals) -> Result<(), Failure> {
+    /// reload.
+    async fn handle_signals(&self, signals: &mut Signals) {
         loop {
-            let request = tokio::select! {
-                request = self.next_signal(signals) => request,
-                cause = self.status.app.log.failed() => return Err(Failure::log(&cause)),
-            };
-            if let SignalRequest::Stop(_) = request {
-                return Ok(());
+            match signals.next().await {
+                SignalRequest::Stop(signal) => return log_stopping(signal),
+                SignalRequest::Reload => tracing::info!("reloading because of SIGHUP"),
             }
             notify::reloading();
             tokio::select! {
                 () = self.reload.everything() => {}
-                signal = signals.stop() => {
-                    log_stopping(signal);
-                    return Ok(());
-                }
+                signal = signals.stop() => return log_stopping(signal),
             }
             notify::ready(&self.status.line());
         }
@@ -169,15 +177,6 @@ impl RunningServer {
         let tls = self.status.certificate.tls().clone();
         let drain = self.drain.clone();
         Acceptor::new(server, tls, drain, self.slots.clone(), pinged)
-    }
-
-    async fn next_signal(&self, signals: &mut Signals) -> SignalRequest {
-        let request = signals.next().await;
-        match request {
-            SignalRequest::Stop(signal) => log_stopping(signal),
-            SignalRequest::Reload => tracing::info!("reloading because of SIGHUP"),
-        }
-        request
     }
 
     /// Logs that the server has started, and tells systemd and the person at the terminal. Returns the status
@@ -196,12 +195,17 @@ impl RunningServer {
     }
 }
 
+fn task_failed(TaskFailure { task, cause }: &TaskFailure) -> Failure {
+    tracing::error!(message_id = events::TASK_FAILED, task, "background task {task:?} {cause}");
+    Failure::internal(format!("exiting because background task {task:?} failed"))
+}
+
 fn log_stopping(signal: &str) {
     tracing::info!(message_id = events::STOPPING, "stopping because of {signal}");
 }
 
 /// Waits until the acceptors have finished, or a second signal asks not to wait for them.
-async fn wait_for(mut acceptors: JoinSet<io::Result<()>>, mut signals: Signals) {
+async fn wait_for(mut acceptors: JoinSet<()>, mut signals: Signals) {
     let finished = async { while acceptors.join_next().await.is_some() {} };
     tokio::select! {
         () = finished => {}

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::{io, thread};
 
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::supervisor;
 use ecconfigd_control::App;
 use inotify::{Inotify, WatchMask};
 use tokio::task;
@@ -67,7 +68,9 @@ const ACCOUNTS: [&str; 3] = ["accounts", "accounts.changes", "svn-auth.htdigest"
 /// ends with the process. If the files cannot be watched, a warning tells to run `systemctl reload`.
 pub(crate) fn watch_accounts(layout: &Layout, changed: impl Fn() + Send + 'static) {
     let started = watches(layout).and_then(|inotify| {
-        thread::Builder::new().name("watch".into()).spawn(move || read_events(inotify, changed))
+        thread::Builder::new()
+            .name("watch".into())
+            .spawn(supervisor::thread("account files", move || read_events(inotify, changed)))
     });
     if let Err(error) = started {
         tracing::warn!(
@@ -90,11 +93,9 @@ fn read_events(mut inotify: Inotify, changed: impl Fn()) {
     loop {
         let events = match inotify.read_events_blocking(&mut buffer) {
             Ok(events) => events,
-            Err(error) => {
-                return tracing::warn!(
-                    "changes of the accounts are not noticed by themselves any more ({error}): run `systemctl reload ecconfigd` after each"
-                );
-            }
+            // Linux before 3.8 does this after SIGSTOP and SIGCONT.
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+            Err(error) => return tracing::error!("cannot watch the account files: {error}"),
         };
         let is_account = |name: &OsStr| ACCOUNTS.iter().any(|file| name == *file);
         if events.filter_map(|event| event.name).any(is_account) {

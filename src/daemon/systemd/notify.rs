@@ -5,6 +5,7 @@ use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread;
 use std::time::Duration;
 
+use ecconfigd_base::supervisor;
 use sd_notify::NotifyState;
 
 /// Maximum number of messages that wait for systemd to read them.
@@ -24,15 +25,18 @@ enum Message {
 /// until they are read, so no thread that serves requests may send any.
 static SENDER: LazyLock<SyncSender<Message>> = LazyLock::new(|| {
     let (sender, messages) = sync_channel(MAX_QUEUED);
-    let started = thread::Builder::new().name("notify".into()).spawn(move || {
-        for message in messages {
-            match message {
-                Message::Send(state) => notify(&state),
-                // The process may not wait any more.
-                Message::Flush(done) => _ = done.send(()),
+    let started = thread::Builder::new().name("notify".into()).spawn(supervisor::thread(
+        "sd_notify",
+        move || {
+            for message in messages {
+                match message {
+                    Message::Send(state) => notify(&state),
+                    // The process may not wait any more.
+                    Message::Flush(done) => _ = done.send(()),
+                }
             }
-        }
-    });
+        },
+    ));
     if let Err(error) = started {
         tracing::error!(
             "systemd will not be told that the server is ready, as a thread could not be started: {error}"

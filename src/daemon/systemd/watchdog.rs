@@ -12,9 +12,13 @@ use tokio::time::{interval, timeout};
 
 use super::notify;
 
-/// Resets the watchdog twice within its time, if the service has one.
-pub(crate) async fn run(app: Arc<App>, mut acceptors: Vec<mpsc::Sender<Ping>>, drain: Drain) {
-    let Some(limit) = sd_notify::watchdog_enabled() else { return };
+/// Resets the watchdog twice within its time limit.
+pub(crate) async fn run(
+    app: Arc<App>,
+    mut acceptors: Vec<mpsc::Sender<Ping>>,
+    drain: Drain,
+    limit: Duration,
+) {
     let mut ticks = interval(limit / 2);
     loop {
         ticks.tick().await;

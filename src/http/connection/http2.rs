@@ -25,6 +25,7 @@ impl<F: Future<Output = ()> + Send + 'static> Executor<F> for StreamExecutor {
     fn execute(&self, stream: F) {
         let delivery = Arc::new(Delivery::default());
         let executor = self.clone();
+        // Not supervised: a panic resets only this stream.
         tokio::spawn(async move {
             tokio::select! {
                 () = delivery.clone().watch(stream) => {}

@@ -113,6 +113,7 @@ impl<H: Handler> Connection<H> {
         let Some(key) = proved_key(&stream) else { return };
         // The handshake has proved that it is a member.
         self.slot.authenticated();
+        // Not supervised: a panic closes only this connection.
         tokio::spawn(async move { self.handler.serve_member(stream, key, self.client).await });
     }
 

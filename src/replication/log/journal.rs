@@ -5,14 +5,14 @@
 //! overwritten: all that it holds is in the database.
 
 use std::fs::{self, File};
-use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, mpsc};
-use std::thread;
 use std::time::Duration;
+use std::{io, thread};
 
 use ecconfigd_base::metrics::METRICS;
+use ecconfigd_base::supervisor;
 
 use super::file_identity::FileIdentity;
 use super::journal_record::{Record, SECTOR};
@@ -125,16 +125,19 @@ impl Journal {
         let mut files = JournalFiles { files, paths, identities, current, at, reserve };
         let (queue, records) = mpsc::channel::<(Record, OnDurable)>();
         let (tell, done) = mpsc::channel();
-        thread::Builder::new().name("journal".into()).spawn(move || {
-            for (record, on_durable) in records {
-                let number = record.number;
-                files.write(record);
-                on_durable();
-                if tell.send(number).is_err() {
-                    return;
+        thread::Builder::new().name("journal".into()).spawn(supervisor::finite_thread(
+            "write-ahead log",
+            move || {
+                for (record, on_durable) in records {
+                    let number = record.number;
+                    files.write(record);
+                    on_durable();
+                    if tell.send(number).is_err() {
+                        return;
+                    }
                 }
-            }
-        })?;
+            },
+        ))?;
         Ok(Self { queue, done })
     }
 

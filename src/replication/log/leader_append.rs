@@ -6,10 +6,10 @@
 //! still waits for the disk may become visible: it is not applied here, nor reported to other members as
 //! committed.
 
-use std::io;
 use std::sync::Arc;
-use std::thread;
+use std::{io, thread};
 
+use ecconfigd_base::supervisor;
 use tokio::sync::{mpsc, watch};
 
 use super::database::Database;
@@ -33,10 +33,13 @@ impl LeaderAppend {
         let (queue, entries) = mpsc::channel(MAX_QUEUED_ENTRIES);
         let this = Arc::new(Self { queue, range: watch::Sender::new(None) });
         let range = this.range.clone();
-        thread::Builder::new().name("log".into()).spawn(move || {
-            let _failure = FailOnPanic(&database);
-            write_all(entries, &database, &range);
-        })?;
+        thread::Builder::new().name("log".into()).spawn(supervisor::finite_thread(
+            "log writer",
+            move || {
+                let _failure = FailOnPanic(&database);
+                write_all(entries, &database, &range);
+            },
+        ))?;
         Ok(this)
     }
 

@@ -181,6 +181,7 @@ impl SharedLink {
             .await
             .map_err(io::Error::other)?;
         let name = self.member.name.clone();
+        // Not supervised: the next request connects again.
         tokio::spawn(async move {
             if let Err(error) = connection.await {
                 tracing::debug!("the connection to {name} has ended: {error}");

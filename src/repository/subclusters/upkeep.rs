@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
+use ecconfigd_base::supervisor;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use crate::objects::consolidate::Consolidated;
@@ -99,15 +100,18 @@ impl Store {
     pub fn start_upkeep(self: &Arc<Self>, spool_dir: PathBuf) -> io::Result<()> {
         self.names().iter().for_each(|name| self.upkeep().schedule(name, 0));
         let store = self.clone();
-        thread::Builder::new().name("upkeep".into()).spawn(move || {
-            loop {
-                store.delete_expired();
-                let Some((name, is_quiet)) = store.upkeep().next() else { continue };
-                if let Some(Ok(subcluster)) = store.get_if_open(name.as_str()) {
-                    run_upkeep(&store, &subcluster, is_quiet, &spool_dir);
+        thread::Builder::new().name("upkeep".into()).spawn(supervisor::thread(
+            "upkeep",
+            move || {
+                loop {
+                    store.delete_expired();
+                    let Some((name, is_quiet)) = store.upkeep().next() else { continue };
+                    if let Some(Ok(subcluster)) = store.get_if_open(name.as_str()) {
+                        run_upkeep(&store, &subcluster, is_quiet, &spool_dir);
+                    }
                 }
-            }
-        })?;
+            },
+        ))?;
         Ok(())
     }
 }

@@ -8,6 +8,7 @@ mod large;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ecconfigd_base::supervisor;
 use ecconfigd_control::limits::LARGE_FILE;
 use ecconfigd_control::{App, Caller, Error};
 use ecconfigd_git::protocol::Id;
@@ -36,7 +37,7 @@ pub(crate) struct Files {
 
 impl Files {
     pub(crate) fn start_tasks(&self) {
-        tokio::spawn(self.cache.clone().expire());
+        tokio::spawn(supervisor::task("file cache", self.cache.clone().expire()));
     }
 }
 

@@ -1,0 +1,146 @@
+//! Notices background tasks that panic or end. Without one of them the server would look healthy and, for example, never
+//! advance a rollout, so it waits for [`failure`] and exits, and its service manager restarts it.
+//!
+//! Wrap each future or closure that is spawned for the life of the process. Work for one request or connection is not
+//! wrapped: its panic ends only that request. Nothing here spawns or logs, so a program that does not wait for
+//! [`failure`], such as a server that is already stopping, is not affected.
+
+use std::any::Any;
+use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::task::{Poll, Waker};
+
+use parking_lot::Mutex;
+
+static SUPERVISOR: Supervisor = Supervisor::new();
+
+/// Wraps a future that must never complete. Dropping it is not a failure.
+pub fn task(name: &'static str, work: impl Future) -> impl Future<Output = ()> {
+    SUPERVISOR.task(name, false, work)
+}
+
+/// Wraps a future that may complete, but must not panic.
+pub fn finite_task(name: &'static str, work: impl Future) -> impl Future<Output = ()> {
+    SUPERVISOR.task(name, true, work)
+}
+
+/// Wraps the body of a thread that must never return.
+pub fn thread(name: &'static str, work: impl FnOnce()) -> impl FnOnce() {
+    move || SUPERVISOR.ended(name, false, catch_unwind(AssertUnwindSafe(work)).err())
+}
+
+/// Wraps the body of a thread that may return, but must not panic.
+pub fn finite_thread(name: &'static str, work: impl FnOnce()) -> impl FnOnce() {
+    move || SUPERVISOR.ended(name, true, catch_unwind(AssertUnwindSafe(work)).err())
+}
+
+/// Waits for the first failure in this process, which may have happened already. Only one task may wait at a time.
+pub async fn failure() -> TaskFailure {
+    SUPERVISOR.failure().await
+}
+
+/// A background task that has stopped working.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TaskFailure {
+    /// The name that it was wrapped with.
+    pub task: &'static str,
+    /// `ended unexpectedly`, or `panicked: ` and the message.
+    pub cause: String,
+}
+
+/// The first failure, and who waits for it.
+struct Supervisor(Mutex<(Option<TaskFailure>, Option<Waker>)>);
+
+impl Supervisor {
+    const fn new() -> Self {
+        Self(Mutex::new((None, None)))
+    }
+
+    async fn task(&self, name: &'static str, may_end: bool, work: impl Future) {
+        let mut work = std::pin::pin!(work);
+        let panic = poll_fn(|context| {
+            match catch_unwind(AssertUnwindSafe(|| work.as_mut().poll(context))) {
+                Ok(polled) => polled.map(|_| None),
+                Err(panic) => Poll::Ready(Some(panic)),
+            }
+        });
+        self.ended(name, may_end, panic.await);
+    }
+
+    fn ended(&self, task: &'static str, may_end: bool, panic: Option<Box<dyn Any + Send>>) {
+        let cause = match panic {
+            None if may_end => return,
+            None => "ended unexpectedly".to_owned(),
+            Some(panic) => {
+                let formatted = panic.downcast_ref::<String>().map(String::as_str);
+                let message = formatted.or(panic.downcast_ref::<&str>().copied());
+                format!("panicked: {}", message.unwrap_or("no message"))
+            }
+        };
+        let (first, waiting) = &mut *self.0.lock();
+        first.get_or_insert(TaskFailure { task, cause });
+        waiting.iter().for_each(Waker::wake_by_ref);
+    }
+
+    fn failure(&self) -> impl Future<Output = TaskFailure> {
+        poll_fn(|context| {
+            let (first, waiting) = &mut *self.0.lock();
+            *waiting = Some(context.waker().clone());
+            first.clone().map_or(Poll::Pending, Poll::Ready)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+    use std::pin::pin;
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicBool, Ordering};
+    use std::task::{Context, Wake};
+
+    use super::*;
+
+    fn poll<T>(future: impl Future<Output = T>) -> Poll<T> {
+        pin!(future).poll(&mut Context::from_waker(Waker::noop()))
+    }
+
+    fn cause_after(may_end: bool, work: impl Future) -> Poll<String> {
+        let supervisor = Supervisor::new();
+        let _ = poll(supervisor.task("test", may_end, work));
+        poll(supervisor.failure()).map(|failure| failure.cause)
+    }
+
+    #[test]
+    fn ending_is_a_failure_unless_the_task_is_finite_or_cancelled() {
+        assert_eq!(cause_after(false, async {}), Poll::Ready("ended unexpectedly".into()));
+        assert_eq!(cause_after(true, async {}), Poll::Pending);
+        assert_eq!(cause_after(false, pending::<()>()), Poll::Pending);
+    }
+
+    #[test]
+    fn a_panic_is_always_a_failure_and_keeps_its_message() {
+        assert_eq!(cause_after(true, async { panic!("a") }), Poll::Ready("panicked: a".into()));
+        let formatted = async { std::panic::panic_any("b".to_owned()) };
+        assert_eq!(cause_after(false, formatted), Poll::Ready("panicked: b".into()));
+    }
+
+    #[test]
+    fn the_first_thread_that_fails_wakes_the_waiter() {
+        struct Woken(AtomicBool);
+        impl Wake for Woken {
+            fn wake(self: Arc<Self>) {
+                self.0.store(true, Ordering::Relaxed);
+            }
+        }
+        let woken = Arc::new(Woken(false.into()));
+        let waker = Waker::from(woken.clone());
+        assert!(pin!(failure()).poll(&mut Context::from_waker(&waker)).is_pending());
+        finite_thread("finite", || ())();
+        assert!(!woken.0.load(Ordering::Relaxed));
+        thread("first", || ())();
+        finite_thread("second", || panic!("a consequence"))();
+        assert!(woken.0.load(Ordering::Relaxed));
+        assert_eq!(poll(failure()).map(|failure| failure.task), Poll::Ready("first"));
+    }
+}
