@@ -131,7 +131,7 @@ impl WorkPermit {
         self.run_with_place(|sender, _| work(sender)).await
     }
 
-    /// Does work that may exchange its place ([`WorkPool::take_over`]).
+    /// Does work that may exchange its place ([`WorkPool::take_over`]). It logs within the span of the caller.
     ///
     /// # Errors
     /// [`Error::Panicked`] if the work panics.
@@ -140,7 +140,8 @@ impl WorkPermit {
         work: impl FnOnce(Sender<T>, &mut Self) + Send + 'static,
     ) -> Result<T, Error> {
         let (sender, result) = oneshot::channel();
-        task::spawn_blocking(move || work(sender, &mut self));
+        let span = tracing::Span::current();
+        task::spawn_blocking(move || span.in_scope(|| work(sender, &mut self)));
         result.await.map_err(|_| Error::Panicked)
     }
 }

@@ -1,20 +1,39 @@
 //! The log of requests, at level 6, and of those that the server failed to answer, at level 3. Each is counted.
 
-use std::fmt::Display;
+use std::fmt::{self, Display};
+use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use ecconfigd_base::metrics::{METRICS, RouteKind};
 use ecconfigd_control::Error;
 use ecconfigd_http::response::Body;
+use hyper::header::HeaderName;
 use hyper::{Method, Request, Response};
+use tracing::Span;
+
+/// The header that gives the client of a change the id of its request.
+const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 
 static NEXT_ID: AtomicU64 = AtomicU64::new(1);
 
+/// The number of a request. It is shown as a hash with a random key, so that ids differ between members and across
+/// restarts, and requests that are not logged pay nothing for that.
+#[derive(Clone, Copy)]
+struct RequestId(u64);
+
+impl Display for RequestId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        static KEY: LazyLock<RandomState> = LazyLock::new(RandomState::new);
+        write!(f, "{:016x}", KEY.hash_one(self.0))
+    }
+}
+
 /// What the log tells of one request.
 pub(crate) struct RequestLog {
-    id: u64,
+    id: RequestId,
     started: Instant,
     client: IpAddr,
     method: Method,
@@ -28,14 +47,30 @@ impl RequestLog {
     /// Notes the request and the time.
     pub(crate) fn new<B>(client: IpAddr, request: &Request<B>) -> Self {
         let (method, path) = (request.method().clone(), request.uri().path().into());
-        let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
+        let id = RequestId(NEXT_ID.fetch_add(1, Ordering::Relaxed));
         let route = RouteKind::of(request.uri().path(), request.uri().query());
         Self { id, started: Instant::now(), client, route, method, path }
     }
 
+    /// Whether the request may change something. Fetches and polls use POST too, but they are the hot path.
+    fn is_change(&self) -> bool {
+        !self.method.is_safe()
+            && !matches!(self.route, RouteKind::UploadPack)
+            && &*self.path != "/subclusters"
+    }
+
+    /// The span that adds the id to everything that is logged for a change; a disabled one for other requests.
+    pub(crate) fn span(&self) -> Span {
+        match self.is_change() {
+            // At this level it is enabled whenever anything is logged.
+            true => tracing::error_span!("change", request_id = %self.id),
+            false => Span::none(),
+        }
+    }
+
     /// The method and the path. The query and the headers may hold secrets.
     fn summary(&self) -> impl Display {
-        std::fmt::from_fn(|f| write!(f, "{} {}", self.method, self.path.escape_default()))
+        fmt::from_fn(|f| write!(f, "{} {}", self.method, self.path.escape_default()))
     }
 
     /// Logs why the request was not done.
@@ -52,22 +87,26 @@ impl RequestLog {
         }
         if error.is_ours() {
             let message_id = error.event();
-            tracing::error!(message_id, request_id, %client, "{what} of {client} failed: {cause}");
+            tracing::error!(message_id, %request_id, %client, "{what} of {client} failed: {cause}");
         } else {
-            tracing::debug!(request_id, %client, "{what} of {client} refused: {cause}");
+            tracing::debug!(%request_id, %client, "{what} of {client} refused: {cause}");
         }
     }
 
-    /// Logs the status of the answer and the time that it took.
-    pub(crate) fn answered(&self, response: &Response<Body>) {
+    /// Logs the status of the answer and the time that it took, and gives the client of a change its id.
+    pub(crate) fn answered(&self, response: &mut Response<Body>) {
         let Self { id: request_id, client, .. } = self;
         let what = self.summary();
+        if self.is_change() {
+            let id = request_id.to_string().parse().expect("hexadecimal digits");
+            response.headers_mut().insert(X_REQUEST_ID, id);
+        }
         let status = response.status().as_u16();
         let duration = self.started.elapsed();
         METRICS.requests.count(self.route, status, duration);
         let duration_us = duration.as_micros() as u64;
         tracing::debug!(
-            request_id,
+            %request_id,
             %client,
             status,
             duration_us,

@@ -17,6 +17,7 @@ use ecconfigd_tls::KeyId;
 use hyper::{Method, Request, Response};
 use rustls::ServerConfig;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tracing::Instrument;
 
 use crate::auth::{authenticate, cross_site};
 use crate::metrics;
@@ -95,7 +96,9 @@ impl Handler for Server {
         let is_head = *request.method() == Method::HEAD;
         let known_members = members::known_list(request.headers());
         let mut progress = Progress::default();
-        let result = respond(self, client, (slot, head), request, &mut progress).await;
+        let result = respond(self, client, (slot, head), request, &mut progress)
+            .instrument(log.span())
+            .await;
         let to: &dyn Requester = progress.caller.as_ref().map_or(&client, |caller| caller);
         let result = result.and_then(|response| Ok(self.answers.count(response, to, in_flight)?));
         let mut response = result.unwrap_or_else(|error| {
@@ -115,7 +118,7 @@ impl Handler for Server {
         {
             response.headers_mut().insert(MEMBERS_HEADER, list);
         }
-        log.answered(&response);
+        log.answered(&mut response);
         if is_head { without_body(response) } else { response }
     }
 }

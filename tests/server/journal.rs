@@ -10,6 +10,8 @@ use std::time::Instant;
 use nix::sys::signal::Signal;
 use tempfile::{TempDir, tempdir};
 
+use crate::fixture::pack::Pack;
+use crate::fixture::post::{post, push_of, request_type};
 use crate::fixture::{Options, PATIENCE, Server, private_mounts};
 
 #[test]
@@ -40,6 +42,48 @@ fn the_journal_gets_fields_to_search_by() {
     assert_eq!(get(&entry, "PRIORITY"), Some("6"));
     assert_eq!(get(&entry, "STATUS"), Some("200"));
     assert_eq!(server.log(), "", "nothing is said twice");
+}
+
+/// Pushes a new branch without git, which shows no headers. Returns the id in the response.
+fn push_branch(server: &Server, name: &str) -> String {
+    let boot = server.bare("default", &["rev-parse", "boot"]);
+    let body =
+        push_of("0".repeat(40), boot.trim(), &format!("refs/heads/{name}"), &Pack::new().bytes());
+    let curl = server.curl("/config/default/git-receive-pack");
+    let reply = post(curl, &request_type("receive-pack"), body);
+    reply.header("x-request-id").unwrap().to_owned()
+}
+
+#[test]
+fn the_id_in_the_response_finds_the_entries_of_a_push_and_no_others() {
+    let Some((server, journal)) = with_journal() else { return };
+    let ids = ["one", "two"].map(|name| {
+        let id = push_branch(&server, name);
+        // The first comes from the thread that did the push, the second from the connection's task.
+        for start in
+            [&format!("admin changed refs/heads/{name}"), "POST /config/default/git-receive"]
+        {
+            let entry = journal.wait_for(start);
+            let found = entry.iter().filter(|(field, _)| field == "REQUEST_ID");
+            assert_eq!(found.map(|(_, it)| it).collect::<Vec<_>>(), [&id], "{entry:?}");
+        }
+        id
+    });
+    assert_ne!(ids[0], ids[1]);
+    server.signal(Signal::SIGHUP);
+    assert_eq!(get(&journal.wait_for("reloading"), "REQUEST_ID"), None);
+}
+
+#[test]
+fn on_stderr_the_lines_of_a_push_end_with_its_id_which_a_restart_does_not_repeat() {
+    let mut server = Server::with(Options { level: Some(5), ..Options::default() });
+    let id = push_branch(&server, "one");
+    let log = server.log();
+    let line = log.lines().find(|line| line.contains(" INFO admin changed refs/heads/one"));
+    assert!(line.is_some_and(|line| line.ends_with(&format!(" request_id={id}"))), "{log}");
+    assert_eq!(server.curl("/config/").send().header("x-request-id"), None);
+    server = server.restart();
+    assert_ne!(push_branch(&server, "two"), id);
 }
 
 #[test]

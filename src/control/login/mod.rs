@@ -17,14 +17,16 @@ use ecconfigd_base::audit::AuditRecord;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_replication::Log;
 use parking_lot::Mutex;
+use tracing::Instrument;
 
 use self::attempts::LoginAttempts;
 use self::password::OfferedCredentials;
-pub(crate) use self::password::refuse;
 use self::throttle::LoginThrottle;
+use crate::{App, Caller, Error};
+
+pub(crate) use self::password::refuse;
 #[cfg(test)]
 pub(crate) use self::throttle::REFUSED_BYTES;
-use crate::{App, Caller, Error};
 
 /// Maximum number of refused logins that are kept. They are not replicated: strangers could flush the records with them.
 const MAX_REFUSED: usize = 100;
@@ -189,8 +191,9 @@ async fn check(
             tag,
         };
         let app = app.clone();
+        let check = async move { attempt.finish(credentials.check(&app).await) };
         // Not supervised: after a panic, the requests that wait for this check fail.
-        tokio::spawn(async move { attempt.finish(credentials.check(&app).await) });
+        tokio::spawn(check.in_current_span());
     }
     pending.result().await
 }

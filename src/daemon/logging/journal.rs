@@ -4,8 +4,10 @@
 use std::fmt::Debug;
 use std::os::unix::net::UnixDatagram;
 
-use tracing::field::{Field, Value, Visit};
-use tracing::{Dispatch, Event, Metadata, Subscriber};
+use tracing::field::{Field, Value, ValueSet, Visit};
+use tracing::span::{Attributes, Id};
+use tracing::{Dispatch, Event, Metadata, Span, Subscriber, dispatcher};
+use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 use tracing_subscriber::registry::LookupSpan;
 
@@ -18,11 +20,28 @@ pub(super) fn is_available() -> bool {
     libsystemd::logging::connected_to_journal() && UnixDatagram::unbound().and_then(connect).is_ok()
 }
 
-/// An event that has outlived its call site.
+/// An event, or a span, that has outlived its call site.
+#[derive(Clone)]
 pub(super) struct OwnedEvent {
     metadata: &'static Metadata<'static>,
     /// By the index of the field.
     values: Vec<Option<String>>,
+    /// The span that the event happened in. The server does not nest spans.
+    span: Option<Box<Self>>,
+}
+
+impl OwnedEvent {
+    fn new(metadata: &'static Metadata<'static>, fields: impl RecordFields) -> Self {
+        let mut owned = Self { metadata, values: vec![None; metadata.fields().len()], span: None };
+        fields.record(&mut owned);
+        owned
+    }
+
+    fn replay<T>(&self, to: impl FnOnce(&'static Metadata<'static>, &ValueSet<'_>) -> T) -> T {
+        let values: Vec<_> =
+            self.values.iter().map(|it| Some(it.as_ref()? as &dyn Value)).collect();
+        to(self.metadata, &self.metadata.fields().value_set_all(&values))
+    }
 }
 
 impl Visit for OwnedEvent {
@@ -40,12 +59,18 @@ impl Visit for OwnedEvent {
 /// The layer that queues events for [`writer`].
 pub(super) struct QueuedJournal(pub(super) Queue<OwnedEvent>);
 
-impl<S: Subscriber> Layer<S> for QueuedJournal {
-    fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
+impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for QueuedJournal {
+    fn on_new_span(&self, attributes: &Attributes<'_>, id: &Id, context: Context<'_, S>) {
+        if let Some(span) = context.span(id) {
+            span.extensions_mut()
+                .insert(Box::new(OwnedEvent::new(attributes.metadata(), attributes)));
+        }
+    }
+
+    fn on_event(&self, event: &Event<'_>, context: Context<'_, S>) {
+        let span = context.event_span(event).and_then(|span| span.extensions().get().cloned());
         let metadata = event.metadata();
-        let mut owned = OwnedEvent { metadata, values: vec![None; metadata.fields().len()] };
-        event.record(&mut owned);
-        self.0.push(*metadata.level(), owned);
+        self.0.push(*metadata.level(), OwnedEvent { span, ..OwnedEvent::new(metadata, event) });
     }
 }
 
@@ -58,7 +83,7 @@ where
     S: Subscriber + for<'a> LookupSpan<'a> + Send + Sync,
 {
     let mut journal = None;
-    move |OwnedEvent { metadata, values }| {
+    move |event: OwnedEvent| {
         // Not earlier, because creating the layer writes to the socket.
         if journal.is_none() {
             journal = tracing_journald::layer().ok().map(|layer| {
@@ -68,7 +93,10 @@ where
             });
         }
         let Some(journal) = &journal else { return };
-        let values: Vec<_> = values.iter().map(|it| Some(it.as_ref()? as &dyn Value)).collect();
-        journal.event(&Event::new(metadata, &metadata.fields().value_set_all(&values)));
+        // The registry closes spans through the default dispatcher.
+        dispatcher::with_default(journal, || {
+            let _entered = event.span.as_ref().map(|span| span.replay(Span::new_root).entered());
+            event.replay(|metadata, values| journal.event(&Event::new(metadata, values)));
+        });
     }
 }

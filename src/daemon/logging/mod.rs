@@ -14,12 +14,14 @@ use ecconfigd_base::metrics::METRICS;
 use nix::sys::stat::{SFlag, fstat};
 use tracing::field::Field;
 use tracing::level_filters::LevelFilter;
-use tracing::{Level, Metadata};
+use tracing::{Event, Level, Metadata, Subscriber};
 use tracing_subscriber::filter::filter_fn;
-use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::fmt::format::{self, Writer};
+use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
+use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, FormattedFields, MakeWriter};
 use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt;
 
 use self::journal::QueuedJournal;
@@ -66,10 +68,10 @@ pub(super) fn start(level: u8) -> io::Result<()> {
     let layer = tracing_subscriber::fmt::layer()
         .with_writer(writer)
         .with_ansi(stderr().is_terminal())
-        .with_target(false)
         // It would panic where nobody reads the standard error any more.
         .log_internal_errors(false)
-        .fmt_fields(format::debug_fn(write_field));
+        .fmt_fields(format::debug_fn(write_field))
+        .event_format(TextLine);
     registry().with(layer).init();
     Ok(())
 }
@@ -113,6 +115,37 @@ impl Write for LineWriter<'_> {
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
+    }
+}
+
+/// Time, level, message and fields. The default format would put the fields of spans in front of the message.
+struct TextLine;
+
+impl<S, N> FormatEvent<S, N> for TextLine
+where
+    S: Subscriber + for<'a> LookupSpan<'a>,
+    N: for<'a> FormatFields<'a> + 'static,
+{
+    fn format_event(
+        &self,
+        context: &FmtContext<'_, S, N>,
+        mut line: Writer<'_>,
+        event: &Event<'_>,
+    ) -> fmt::Result {
+        SystemTime.format_time(&mut line)?;
+        let level = *event.metadata().level();
+        match level {
+            Level::ERROR if line.has_ansi_escapes() => write!(line, " \x1b[31m{level:>5}\x1b[0m ")?,
+            Level::WARN if line.has_ansi_escapes() => write!(line, " \x1b[33m{level:>5}\x1b[0m ")?,
+            _ => write!(line, " {level:>5} ")?,
+        }
+        context.format_fields(line.by_ref(), event)?;
+        for span in context.event_scope().into_iter().flatten() {
+            if let Some(fields) = span.extensions().get::<FormattedFields<N>>() {
+                write!(line, "{fields}")?;
+            }
+        }
+        writeln!(line)
     }
 }
 

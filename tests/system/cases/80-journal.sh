@@ -59,7 +59,8 @@ check_output "committed revision $revision of default" "COMMIT=" filtered "COMMI
 check_output "committed revision $revision of default" "ACCOUNT=" filtered ACCOUNT=admin
 check_output "committed revision $revision of default" "MESSAGE_ID=" filtered MESSAGE_ID=d5a4c2f769e54e19b3ffa31eb765d3fb
 check_output "GET /config/default/boot/default/level7.conf .*200" "CLIENT= and STATUS=" filtered CLIENT=127.0.0.1 STATUS=200
-check_output "GET " "REQUEST_ID=" filtered REQUEST_ID=1
+request_id=$(in_host journalctl --quiet --no-pager --since "$since" --output export "COMMIT=$head" | sed -n 's/^REQUEST_ID=//p' | tail -n 1)
+check_output "committed revision $revision of default" "REQUEST_ID=" filtered "REQUEST_ID=$request_id"
 check_equal "" "$(filtered ACCOUNT=nobody)" "and leave out what does not match"
 check_output "Account admin has changed refs/heads/boot of subcluster default to commit" \
     "journalctl -x explains what happened" \
