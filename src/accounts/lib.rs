@@ -5,6 +5,8 @@
 //! file changes. In a cluster the file is a copy of the accounts that the cluster's log has. A
 //! change that is made on one member is pending in a file beside it ([`AccountChange`]) until it
 //! has been committed to the log.
+//!
+//! Invariant: the file has passwords only as hashes, and is changed only under its lock.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 

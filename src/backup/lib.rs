@@ -8,9 +8,10 @@
 //! each subcluster. An archive without it is incomplete.
 //!
 //! An archive is created while a server may be changing the files (`create`): first the references
-//! are read, then the packs, until the archive has all objects that the references reach. When it
-//! is read, an archive is treated as hostile (`reader`, `file_rules`, `limits`): no file is
-//! extracted that a backup cannot contain.
+//! are read, then the packs, until the archive has all objects that the references reach.
+//!
+//! Invariant: an archive is hostile input (`reader`, `file_rules`, `limits`). No file is extracted that
+//! a backup cannot contain, and nothing is put in place before the whole archive has been checked.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 

@@ -1,6 +1,8 @@
 //! The vendor's files: the configuration syntax, cluster.boot, environment, and the files of the
-//! messaging bus, and what a working copy can hold. These modules turn text into values, and call no other
-//! module of this program.
+//! messaging bus, and what a working copy can hold.
+//!
+//! Invariant: it only turns text into values. It changes no file, and knows nothing of servers or
+//! repositories, so that the server and eccfg read a configuration in the same way.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 

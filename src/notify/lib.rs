@@ -5,6 +5,9 @@
 //! | `event` | what can be told |
 //! | `webhook`, `destination` | a signed request over TLS, and to which addresses none goes |
 //! | `mail` | a message by SMTP |
+//!
+//! Invariant: a webhook connects only to addresses that `destination` allows, over verified TLS, and every wait for a
+//! receiver has a time limit. Retries are up to the caller.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 

@@ -4,8 +4,10 @@
 //! shows it in handshakes; it can be exchanged while connections are open. For clients, it decides
 //! which servers are accepted.
 //!
-//! A pair is *ours* if its certificate is self-signed and has our mark ([`ORGANIZATION`]). Only
-//! such a pair is renewed or overwritten without being asked. Any other belongs to the operator.
+//! A pair is *ours* if its certificate is self-signed and has our mark ([`ORGANIZATION`]).
+//!
+//! Invariant: only a pair that is ours is renewed or overwritten without being asked. Any other
+//! belongs to the operator.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
