@@ -70,6 +70,21 @@ fn each_status_has_its_kind_and_the_servers_sentence() {
 }
 
 #[test]
+fn a_problem_is_classified_by_its_code_or_status_and_never_by_its_sentence() {
+    for (code, detail, kind) in [
+        ("wrong-subcluster", "reworded", "UnknownNode"),
+        ("forbidden", "the key is for another subcluster", "Authentication"),
+        ("of-a-later-version", "why", "Authentication"),
+    ] {
+        let body = serde_json::json!({ "code": code, "detail": detail, "later": 1 }).to_string();
+        let error =
+            fails(&Fake::answering(answer("403 Forbidden", &[], "application/problem+json", body)));
+        assert!(format!("{error:?}").starts_with(kind), "{code}: {error:?}");
+        assert!(error.to_string().contains(detail), "{error}");
+    }
+}
+
+#[test]
 fn what_is_no_ecconfigds_is_not_passed_on() {
     let html = |status: &str| answer(status, &[], "text/html", "<p>Welcome to nginx!");
     for bytes in [

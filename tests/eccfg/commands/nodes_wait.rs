@@ -59,7 +59,7 @@ fn it_ends_at_once_when_a_node_has_gone_back() {
     assert_eq!(pull.env("ECCFG_RELOAD", reload).output().unwrap().status.code(), Some(9));
     let told = one.fails(1, "nodes wait");
     assert!(told.contains("1 of 2 nodes did not accept revision 2 of default"), "{told}");
-    assert!(told.contains("behind: the mail server did not confirm"), "{told}");
+    assert!(told.contains("failed: the mail server did not confirm"), "{told}");
 }
 
 #[test]
@@ -70,4 +70,23 @@ fn what_cannot_be_waited_for_is_told_at_once() {
     assert!(one.fails(1, "nodes wait 7").contains("no revision 7 of default yet: the newest is 1"));
     assert!(one.fails(2, "nodes wait boot").contains("boot is not the number of a revision"));
     assert!(one.fails(1, "nodes wait 1 west").contains("there is no subcluster \"west\""));
+}
+
+#[test]
+fn a_node_runs_a_revision_only_while_its_mail_server_is_healthy() {
+    let server = Server::start();
+    let node = Machine::named(&server, "mta1");
+    server.git().clone_of("default").push_file("a.conf", "a\n");
+    // It is down when the revision arrives, recovers, and goes down again without a new revision.
+    for _ in 0..2 {
+        assert!(node.pull_while_down("true").status.success());
+        for command in ["nodes", "nodes wait --timeout 0", "nodes wait HEAD global --timeout 0"] {
+            let told = node.fails(1, command);
+            assert!(told.contains("  unconfirmed\n") && !told.contains("  ok\n"), "{told}");
+        }
+        node.ok("pull");
+        assert!(node.ok("nodes default").ends_with("  ok\n"));
+        node.ok("nodes wait --timeout 0");
+    }
+    assert_eq!(node.reloads(), 0, "it had reloaded these files");
 }
