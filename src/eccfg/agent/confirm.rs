@@ -147,3 +147,33 @@ pub fn confirm_present(session: &Session, working_copy: &WorkingCopy) -> Result<
         }
     }
 }
+
+/// Checks the health of a mail server that has no reload pending, and confirms the node's revisions or takes that back.
+/// Without this, a report would stay as it was at the last update. Returns whether there is news to report.
+///
+/// # Errors
+/// If the settings or the working copy cannot be read.
+pub fn check_health(session: &Session, working_copy: &WorkingCopy) -> Result<bool, Error> {
+    let state = &working_copy.paths.state;
+    let (before, commits) = (NodeRecord::load(state), checked_out(working_copy)?);
+    if before.reload_pending || !is_of_node(session, working_copy)? {
+        return Ok(false);
+    }
+    let Some(confirmation) = Confirmation::of(session, working_copy)? else { return Ok(false) };
+    let (confirmed, unchecked) =
+        match (confirmation.ask_health(ANSWER_TIME), before.confirmed == commits) {
+            (Ok(()), false) => (commits, Vec::new()),
+            (Err(why), true) => {
+                session.output.warn(format_args!("the mail server is not healthy: {why}"));
+                (Vec::new(), commits)
+            }
+            _ => return Ok(false),
+        };
+    NodeRecord::update_if_possible(state, |record| {
+        // The working copy is not locked, and the result says nothing about an update that has begun meanwhile.
+        if *record == before {
+            (record.confirmed, record.unchecked) = (confirmed, unchecked);
+        }
+    });
+    Ok(true)
+}

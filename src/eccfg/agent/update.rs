@@ -12,7 +12,7 @@ use ecconfigd_worktree::{
 use git2::Oid;
 
 use super::check::Acceptance;
-use super::confirm::confirm_present;
+use super::confirm::{check_health, confirm_present};
 use super::drift::{restore_files, save_edits};
 use super::heads::{ServerRevisions, fetch_upstream, newest_heads};
 use super::restart::{self, Moment};
@@ -115,7 +115,17 @@ impl<'a> Update<'a> {
         {
             self.session.output.warn(format_args!("a local change cannot be undone: {error}"));
         }
-        let result = self.run_for(remote, working_copy, targets, may_go_back);
+        let checks_health = self.reloads() && !self.must_confirm(working_copy, &targets)?;
+        let result = self.run_for(remote, working_copy, targets, may_go_back).and_then(|result| {
+            let is_due = checks_health
+                && match result {
+                    UpdateResult::UpToDate => true,
+                    UpdateResult::Updated => !is_confirmed(working_copy)?,
+                    UpdateResult::Postponed => false,
+                };
+            let has_news = is_due && check_health(self.session, working_copy)?;
+            Ok(if has_news { UpdateResult::Updated } else { result })
+        });
         // Only now: a new revision does not wait for this.
         if self.mode.is_automatic
             && !result.as_ref().is_err_and(Error::is_of_one_server)
@@ -382,9 +392,13 @@ impl<'a> Update<'a> {
         working_copy: &WorkingCopy,
         targets: &ServerRevisions,
     ) -> Result<bool, Error> {
-        Ok(self.reloads()
-            && targets.are_in_waves()
-            && (targets.are_watched() || !is_confirmed(working_copy)?))
+        if !self.reloads() || !targets.are_in_waves() {
+            return Ok(false);
+        }
+        let record = NodeRecord::load(&working_copy.paths.state);
+        let has_reloaded =
+            [record.confirmed, record.unchecked].contains(&checked_out(working_copy)?);
+        Ok(targets.are_watched() || !has_reloaded)
     }
 
     fn is_anything_pending(&self, working_copy: &WorkingCopy) -> bool {
