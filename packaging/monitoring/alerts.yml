@@ -21,13 +21,13 @@ groups:
         annotations:
           summary: "{{ $labels.member }} lacks changes. Read its journal."
       - alert: EcconfigdNodesBehind
-        expr: max by (job, subcluster) (ecconfigd_nodes{state=~"behind|gone"}) > 0
+        expr: max by (job, subcluster) (ecconfigd_nodes{state=~"behind|offline|unconfirmed"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Nodes of {{ $labels.subcluster }} are behind or silent. Run eccfg nodes."
+          summary: "Nodes of {{ $labels.subcluster }} are behind, offline or unconfirmed. Run eccfg nodes."
       - alert: EcconfigdReloadFailed
-        expr: max by (job, subcluster) (ecconfigd_nodes{state="failed"}) > 0
+        expr: max by (job, subcluster) (ecconfigd_nodes{state="failed",subcluster!="global"}) > 0
         labels: {severity: critical}
         annotations:
           summary: "An update or a reload has failed on nodes of {{ $labels.subcluster }}. Run eccfg nodes --failed."

@@ -6,29 +6,35 @@ use ecconfigd_git::protocol::Id;
 
 use crate::{ErrorCode, Problem};
 
-/// git matches these reasons exactly and turns them into advice (`push_update_ref_status` in transport-helper.c).
-const GIT_STALE_REASONS: [&str; 2] = ["fetch first", "non-fast forward"];
+/// git's own reasons, which are sent as they are: its client matches the first two exactly and turns them into advice
+/// (`push_update_ref_status` in transport-helper.c).
+const GIT_REASONS: [(ErrorCode, &str); 3] = [
+    (ErrorCode::Stale, "fetch first"),
+    (ErrorCode::Stale, "non-fast forward"),
+    (ErrorCode::Rejected, "atomic push failure"),
+];
 
 impl Problem {
     /// The rejection of a push to a branch that has moved.
     pub fn fetch_first() -> Self {
-        Self::new(ErrorCode::Stale, GIT_STALE_REASONS[0])
+        Self::new(ErrorCode::Stale, "fetch first")
     }
 
-    /// The reason for an `ng` or `ERR` line: `SENTENCE [CODE]`, or one of git's own phrases.
+    /// The reason for an `ng` or `ERR` line: `CODE: SENTENCE`, or one of git's own. The code comes first because
+    /// sentences end in commands that people copy.
     pub fn to_git_reason(&self) -> String {
-        match self.code == ErrorCode::Stale && GIT_STALE_REASONS.contains(&&*self.detail) {
+        match GIT_REASONS.contains(&(self.code, &self.detail)) {
             true => self.detail.clone(),
-            false => format!("{} [{}]", self.detail, self.code),
+            false => format!("{}: {}", self.code, self.detail),
         }
     }
 
     /// Decodes the reason of an `ng` or `ERR` line. An unknown code stays in the sentence.
     pub fn from_git_reason(reason: &str) -> Self {
-        let parts = reason.trim_end().strip_suffix(']').and_then(|rest| rest.rsplit_once(" ["));
-        match parts.and_then(|(detail, code)| Some((code.parse().ok()?, detail))) {
+        let coded =
+            reason.split_once(": ").and_then(|(code, rest)| Some((code.parse().ok()?, rest)));
+        match coded.or_else(|| GIT_REASONS.into_iter().find(|(_, own)| *own == reason)) {
             Some((code, detail)) => Self::new(code, detail),
-            None if GIT_STALE_REASONS.contains(&reason) => Self::new(ErrorCode::Stale, reason),
             None => Self { detail: reason.to_owned(), ..Self::default() },
         }
     }

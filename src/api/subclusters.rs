@@ -37,10 +37,10 @@ pub struct SubclusterHead {
     pub attempt: u32,
     /// For the commits in the query: the account that pushed each, if that is not the author.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub pushed_by: BTreeMap<Id, String>,
+    pub pushed_by: Option<BTreeMap<Id, String>>,
     /// For the commits in the query: the reason given for `force-invalid`.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub forced: BTreeMap<Id, String>,
+    pub forced: Option<BTreeMap<Id, String>>,
     /// Why the repository cannot be read. The other fields are empty then.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
@@ -106,6 +106,7 @@ pub struct RolloutStatus {
     /// The number of waves, while there is a current one.
     pub waves: Option<usize>,
     /// The newest revision whose rollout is complete.
+    #[serde(alias = "finished")]
     pub completed: Option<u64>,
 }
 
@@ -123,6 +124,7 @@ pub enum RolloutPhase {
     /// Nodes failed, or an administrator aborted it.
     Stopped,
     /// It is assigned to all nodes that are not held.
+    #[serde(alias = "finished")]
     Complete,
     /// A state of a later version.
     #[serde(other)]

@@ -114,14 +114,14 @@ fn any_error_response_can_be_decoded() {
 #[test]
 fn the_code_of_a_push_rejection_does_not_depend_on_its_sentence() {
     for &code in ErrorCode::VARIANTS {
-        for detail in ["why", "fetch first", "a file named x [approval-required]", ""] {
+        for detail in ["why", "fetch first", "approval-required: a file name", ""] {
             let problem = Problem::new(code, detail);
             assert_eq!(Problem::from_git_reason(&problem.to_git_reason()), problem);
         }
     }
-    assert_eq!(Problem::new(ErrorCode::Rejected, "why").to_git_reason(), "why [rejected]");
+    assert_eq!(Problem::new(ErrorCode::Rejected, "why").to_git_reason(), "rejected: why");
     assert_eq!(Problem::fetch_first().to_git_reason(), "fetch first");
-    for reason in ["why [later]", "approval is needed"] {
+    for reason in ["later: why", "approval is needed"] {
         let problem = Problem::from_git_reason(reason);
         assert_eq!((problem.code, &*problem.detail), (ErrorCode::Unknown, reason));
     }

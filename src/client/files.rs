@@ -2,15 +2,12 @@
 
 use std::io::Read;
 
-use ecconfigd_git::protocol::Id;
+use ecconfigd_api::{IndexEntry, IndexKind, SavedCommit};
 use ecconfigd_momentum::IncludeTarget;
 use git2::Oid;
 use hyper::{Method, StatusCode};
-use serde::Deserialize;
-use serde_json::Value;
 
 use crate::git::to_oid;
-use crate::http::problem::not_an_ecconfigd;
 use crate::http::request::{HttpRequest, RequestContent, percent_encode};
 use crate::http::response::interrupted;
 use crate::limits::{MAX_JSON_BYTES, SLOW_RESPONSE_TIMEOUT};
@@ -23,11 +20,6 @@ pub enum SaveResult {
     Unchanged,
     /// It is in this commit.
     Committed(Oid),
-}
-
-#[derive(Deserialize)]
-struct Answer {
-    commit: Option<Id>,
 }
 
 impl Remote {
@@ -63,8 +55,7 @@ impl Remote {
             ..question
         };
         let response = self.client.execute(&request, &mut |_| {})?;
-        let answer = serde_json::from_slice(&read_json(response)?);
-        let Answer { commit } = answer.map_err(|_| not_an_ecconfigd(self.address()))?;
+        let SavedCommit { commit } = read_json(response)?;
         Ok(commit.map_or(SaveResult::Unchanged, |id| SaveResult::Committed(to_oid(id))))
     }
 }
@@ -99,12 +90,8 @@ impl Remote {
     fn list(&mut self, path: String) -> Result<IncludeTarget, Error> {
         let request =
             HttpRequest { headers: &[("accept", "application/json")], ..HttpRequest::get(path) };
-        let list = read_json(self.client.execute(&request, &mut |_| {})?)?;
-        let list: Vec<Value> =
-            serde_json::from_slice(&list).map_err(|_| not_an_ecconfigd(self.address()))?;
-        let files = list.iter().filter(|entry| entry["kind"] != "directory");
-        Ok(IncludeTarget::Directory(
-            files.filter_map(|file| Some(file["name"].as_str()?.to_owned())).collect(),
-        ))
+        let list: Vec<IndexEntry> = read_json(self.client.execute(&request, &mut |_| {})?)?;
+        let files = list.into_iter().filter(|entry| entry.kind != IndexKind::Directory);
+        Ok(IncludeTarget::Directory(files.map(|file| file.name).collect()))
     }
 }

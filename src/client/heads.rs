@@ -1,67 +1,17 @@
 //! The newest revisions of subclusters at the server.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ecconfigd_git::protocol::Id;
+use ecconfigd_api::SubclusterHead;
 use git2::Oid;
 use hyper::header::{CONNECTION, ETAG};
 use hyper::{Method, StatusCode};
-use serde::{Deserialize, Deserializer};
 
-use crate::git::to_oid;
-use crate::http::problem::not_an_ecconfigd;
 use crate::http::request::{HttpRequest, RequestContent, percent_encode};
 use crate::http::response::HttpResponse;
 use crate::limits::QUICK_RESPONSE_TIMEOUT;
 use crate::remote::read_json;
 use crate::{Error, Remote};
-
-/// The newest revision of a subcluster, as the server reports it.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-pub struct SubclusterHead {
-    /// The subcluster.
-    pub name: String,
-    /// The number of the newest revision of the live configuration; none in an empty repository.
-    pub revision: Option<u64>,
-    /// The commit of that revision.
-    #[serde(default, deserialize_with = "commit")]
-    pub commit: Option<Oid>,
-    /// The newest commit of the saved running configurations, if there are any.
-    #[serde(default, deserialize_with = "commit")]
-    pub running: Option<Oid>,
-    /// Whether the subcluster is in CONFLICT.
-    #[serde(default)]
-    pub conflict: bool,
-    /// By commit, the accounts that pushed revisions of other authors. Only of those that were asked for.
-    #[serde(default)]
-    pub pushed_by: BTreeMap<String, String>,
-    /// By commit, why revisions went live although they were invalid. Only of those that were asked for.
-    #[serde(default)]
-    pub forced: BTreeMap<String, String>,
-    /// Why the server cannot report the rest.
-    pub error: Option<String>,
-    /// Whether the revision is the one that is meant for this node, and there may be newer ones.
-    #[serde(default)]
-    pub in_waves: bool,
-    /// Whether other nodes wait for what this one makes of the revision.
-    #[serde(default)]
-    pub watched: bool,
-    /// Revisions that this node is to leave, because their rollout has stopped.
-    #[serde(default, deserialize_with = "commits")]
-    pub withdrawn: Vec<Oid>,
-    /// How often the revision has begun to go out again.
-    #[serde(default)]
-    pub attempt: u32,
-}
-
-fn commit<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Oid>, D::Error> {
-    Ok(Option::<Id>::deserialize(deserializer)?.map(to_oid))
-}
-
-fn commits<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Oid>, D::Error> {
-    Ok(Vec::<Id>::deserialize(deserializer)?.into_iter().map(to_oid).collect())
-}
 
 fn name_parameters(names: &[&str]) -> String {
     let names = names.iter().map(|name| format!("name={}", percent_encode(name)));
@@ -84,8 +34,8 @@ impl Remote {
         let mut head: SubclusterHead = self.get(&path)?;
         if !rest.is_empty() {
             let others = self.subcluster(name, rest)?;
-            head.pushed_by.extend(others.pushed_by);
-            head.forced.extend(others.forced);
+            head.pushed_by.get_or_insert_default().extend(others.pushed_by.unwrap_or_default());
+            head.forced.get_or_insert_default().extend(others.forced.unwrap_or_default());
         }
         Ok(head)
     }
@@ -183,10 +133,8 @@ fn read_answer(response: HttpResponse<'_>) -> Result<HeadsAnswer, Error> {
         let is_closing = response.header(CONNECTION).is_some_and(|value| value.contains("close"));
         return Ok(HeadsAnswer::Unchanged { is_closing });
     }
-    let (address, etag) = (response.address(), response.header(ETAG).map(str::to_owned));
-    let body = read_json(response)?;
-    let heads = serde_json::from_slice(&body).map_err(|_| not_an_ecconfigd(address))?;
-    Ok(HeadsAnswer::Heads { heads, etag })
+    let etag = response.header(ETAG).map(str::to_owned);
+    Ok(HeadsAnswer::Heads { heads: read_json(response)?, etag })
 }
 
 impl HeadsQuery<'_> {

@@ -2,6 +2,7 @@
 
 use std::io::Read;
 
+use ecconfigd_api::NodeStatus;
 use ecconfigd_momentum::Address;
 use ecconfigd_tls::Fingerprint;
 use headers::Authorization;
@@ -10,8 +11,8 @@ use hyper::header::HeaderName;
 use hyper::{Method, StatusCode};
 use rustls::ClientConfig;
 use rustls::pki_types::CertificateDer;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 
 use crate::credentials::{Credentials, PasswordSource};
 use crate::http::HttpClient;
@@ -110,34 +111,37 @@ impl Remote {
     /// # Errors
     /// The error that the server reports; [`Error::Connection`] if the response has another form.
     pub fn get<T: DeserializeOwned>(&mut self, path: &str) -> Result<T, Error> {
-        let answer = self.request_json(Method::GET, path, RequestContent::empty())?;
-        serde_json::from_slice(&answer).map_err(|_| not_an_ecconfigd(self.address()))
+        self.call(Method::GET, path)
     }
 
-    /// Sends any other request. `path` must be percent-encoded.
+    /// Sends a request without a body. `path` must be percent-encoded.
     ///
     /// # Errors
-    /// The error that the server reports; [`Error::Connection`] if the response is not JSON.
-    pub fn call(
+    /// As [`Remote::get`].
+    pub fn call<T: DeserializeOwned>(&mut self, method: Method, path: &str) -> Result<T, Error> {
+        self.request_json(method, path, RequestContent::empty())
+    }
+
+    /// Sends a request with a JSON body. `path` must be percent-encoded.
+    ///
+    /// # Errors
+    /// As [`Remote::get`].
+    pub fn send<T: DeserializeOwned>(
         &mut self,
         method: Method,
         path: &str,
-        body: Option<&Value>,
-    ) -> Result<Value, Error> {
-        let content = match body {
-            None => RequestContent::empty(),
-            Some(value) => RequestContent::Memory(value.to_string().into()),
-        };
-        let answer = self.request_json(method, path, content)?;
-        serde_json::from_slice(&answer).map_err(|_| not_an_ecconfigd(self.address()))
+        body: &impl Serialize,
+    ) -> Result<T, Error> {
+        let body = serde_json::to_vec(body).expect("requests can be written as JSON");
+        self.request_json(method, path, RequestContent::Memory(body.into()))
     }
 
-    fn request_json(
+    fn request_json<T: DeserializeOwned>(
         &mut self,
         method: Method,
         path: &str,
         content: RequestContent,
-    ) -> Result<Vec<u8>, Error> {
+    ) -> Result<T, Error> {
         let headers: StaticHeaders = match content.len() {
             0 => &[],
             _ => &[("content-type", "application/json")],
@@ -155,22 +159,22 @@ impl Remote {
             content,
             response_timeout,
         };
-        let response = self.client.execute(&request, &mut |_| {})?;
-        match response.status() {
-            StatusCode::NO_CONTENT => Ok(b"null".to_vec()),
-            _ => read_json(response),
-        }
+        read_json(self.client.execute(&request, &mut |_| {})?)
     }
 }
 
-/// The body of a response in JSON.
-pub(crate) fn read_json(response: HttpResponse<'_>) -> Result<Vec<u8>, Error> {
+/// Decodes the JSON body of a response. No content is `null`.
+pub(crate) fn read_json<T: DeserializeOwned>(response: HttpResponse<'_>) -> Result<T, Error> {
     let address = response.address();
     let mut body = Vec::new();
-    let reader = response.body_of_type("application/json")?;
-    let read = reader.take(MAX_JSON_BYTES).read_to_end(&mut body);
-    read.map_err(|error| interrupted(address, error.kind()))?;
-    Ok(body)
+    if response.status() == StatusCode::NO_CONTENT {
+        body.extend(b"null");
+    } else {
+        let reader = response.body_of_type("application/json")?;
+        let read = reader.take(MAX_JSON_BYTES).read_to_end(&mut body);
+        read.map_err(|error| interrupted(address, error.kind()))?;
+    }
+    serde_json::from_slice(&body).map_err(|_| not_an_ecconfigd(address))
 }
 
 /// The header that names the servers that did not tell the asked one what they know.
@@ -179,7 +183,7 @@ const X_SILENT_MEMBERS: HeaderName = HeaderName::from_static("x-silent-members")
 /// The nodes, as docs/json.md describes them.
 pub struct NodeList {
     /// One for each subcluster of each node.
-    pub rows: Vec<Value>,
+    pub rows: Vec<NodeStatus>,
     /// The servers that have not told what they know.
     pub silent: Vec<String>,
 }
@@ -193,11 +197,9 @@ impl Remote {
         let query = subcluster.map(|name| format!("?subcluster={}", percent_encode(name)));
         let request = HttpRequest::get(format!("/nodes{}", query.unwrap_or_default()));
         let response = self.client.execute(&request, &mut |_| {})?;
-        let address = response.address();
         let silent = response.header(X_SILENT_MEMBERS).unwrap_or_default();
         let silent = silent.split(", ").filter(|name| !name.is_empty());
         let silent = silent.map(|name| sanitize(name.as_bytes())).collect();
-        let rows = serde_json::from_slice(&read_json(response)?);
-        Ok(NodeList { rows: rows.map_err(|_| not_an_ecconfigd(address))?, silent })
+        Ok(NodeList { rows: read_json(response)?, silent })
     }
 }

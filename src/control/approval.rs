@@ -1,12 +1,12 @@
 //! Approving and rejecting proposals. Whether a push needs approval is decided by the policy.
 
+use ecconfigd_api::ProposalStatus;
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_repository::{
     self as repository, ChangeProposal, ChangeSource, Operation, RefTransaction, RefUpdate, Review,
     Snapshot, Subcluster,
 };
 use ecconfigd_validation::CommitRules;
-use serde::Serialize;
 
 use crate::App;
 use crate::error::Error;
@@ -55,7 +55,7 @@ fn try_approve(
     let mut proposal = find(&snapshot, name)?;
     let is_new = !proposal.approved_by.contains(account);
     proposal.approved_by.extend(is_new.then(|| account.clone()));
-    let mut status = ProposalStatus::read(app, subcluster, &snapshot, &proposal)?;
+    let mut status = status_of(app, subcluster, &snapshot, &proposal)?;
     if let Some(reason) = obstacle(&proposal, &status, commit, account) {
         return Err(Error::BadRequest(reason));
     }
@@ -149,71 +149,35 @@ fn audit(
     app.log.audit(caller.audit_record(what));
 }
 
-/// A proposal, as clients are told.
-#[derive(Serialize)]
-pub struct ProposalStatus {
-    subcluster: String,
-    name: String,
-    commit: Id,
-    pub(crate) author: String,
-    message: String,
-    /// How many files it changes.
-    pub files: usize,
-    proposed_by: Vec<String>,
-    pub(crate) approved_by: Vec<String>,
-    /// How many approvals it needs in all.
-    pub(crate) required: usize,
-    /// The revision that it has just become.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub revision: Option<u64>,
-    /// Its changed lines, if it alone was asked for.
-    #[serde(flatten)]
-    patch: Option<ProposalPatch>,
-}
-
-#[derive(Serialize)]
-struct ProposalPatch {
-    patch: String,
-    /// Whether nothing is left out, such as binary files.
-    patch_is_whole: bool,
-}
-
-impl ProposalStatus {
-    /// Blocks.
-    ///
-    /// # Errors
-    /// If the proposal or the settings cannot be read.
-    pub fn read(
-        app: &App,
-        subcluster: &Subcluster,
-        snapshot: &Snapshot,
-        proposal: &ChangeProposal,
-    ) -> Result<Self, Error> {
-        let Review { author, message, paths } = subcluster.review(snapshot, proposal)?;
-        let subcluster = subcluster.name().to_string();
-        let rules = CommitRules::read(&app.store.settings()?, &subcluster);
-        let required = paths.iter().map(|path| rules.approvals_for(path)).fold(1, usize::max);
-        let ChangeProposal { name, commit, proposed_by, approved_by } = proposal.clone();
-        let (files, revision, patch) = (paths.len(), None, None);
-        Ok(Self {
-            subcluster,
-            name,
-            commit,
-            author,
-            message,
-            files,
-            proposed_by,
-            approved_by,
-            required,
-            revision,
-            patch,
-        })
-    }
-
-    /// Adds the changed lines, and whether nothing is left out of them.
-    pub fn with_patch(self, (patch, patch_is_whole): (String, bool)) -> Self {
-        Self { patch: Some(ProposalPatch { patch, patch_is_whole }), ..self }
-    }
+/// What clients are told of a proposal, without its patch. Blocks.
+///
+/// # Errors
+/// If the repository or the settings cannot be read.
+pub fn status_of(
+    app: &App,
+    subcluster: &Subcluster,
+    snapshot: &Snapshot,
+    proposal: &ChangeProposal,
+) -> Result<ProposalStatus, Error> {
+    let Review { author, message, paths } = subcluster.review(snapshot, proposal)?;
+    let subcluster = subcluster.name().to_string();
+    let rules = CommitRules::read(&app.store.settings()?, &subcluster);
+    let required = paths.iter().map(|path| rules.approvals_for(path)).fold(1, usize::max);
+    let ChangeProposal { name, commit, proposed_by, approved_by } = proposal.clone();
+    Ok(ProposalStatus {
+        subcluster,
+        name,
+        commit,
+        author,
+        message,
+        files: paths.len(),
+        proposed_by,
+        approved_by,
+        required,
+        revision: None,
+        patch: None,
+        patch_is_whole: None,
+    })
 }
 
 /// The proposal with this name.

@@ -5,9 +5,10 @@ use std::borrow::Cow;
 use std::error::Error as _;
 
 use ecconfigd_accounts::REALM;
+use ecconfigd_api::{ErrorCode, PROBLEM_JSON, Problem};
 use ecconfigd_base::events;
 use ecconfigd_git::protocol;
-use ecconfigd_http::response::{Body, text};
+use ecconfigd_http::response::{Body, answer, full, text};
 use ecconfigd_repository as repository;
 use headers::{ContentRange, HeaderMapExt};
 use hyper::header::{ALLOW, CONNECTION, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
@@ -70,6 +71,8 @@ pub enum Error {
     #[error("a worker of the server failed")]
     Panicked,
     #[error(transparent)]
+    Problem(#[from] Problem),
+    #[error(transparent)]
     Repository(#[from] repository::Error),
 }
 
@@ -78,7 +81,6 @@ impl From<ecconfigd_http::Error> for Error {
         match error {
             ecconfigd_http::Error::Busy => Self::Busy,
             ecconfigd_http::Error::TooManyLogins => Self::TooManyLogins,
-            ecconfigd_http::Error::BadUrl => Self::BadUrl,
             ecconfigd_http::Error::Panicked => Self::Panicked,
         }
     }
@@ -91,27 +93,52 @@ impl From<protocol::Error> for Error {
 }
 
 impl Error {
-    /// The status of the answer.
-    pub fn status(&self) -> StatusCode {
+    fn code(&self) -> ErrorCode {
         match self {
-            Self::NoRoute => StatusCode::NOT_FOUND,
-            Self::BadUrl | Self::BadRequest(_) | Self::ClientGone => StatusCode::BAD_REQUEST,
-            Self::BadMethod(_) => StatusCode::METHOD_NOT_ALLOWED,
-            Self::NoMethod => StatusCode::NOT_IMPLEMENTED,
-            Self::Unauthorized | Self::UnknownKey => StatusCode::UNAUTHORIZED,
-            Self::Forbidden(_) => StatusCode::FORBIDDEN,
-            Self::BadContentType | Self::NotJson => StatusCode::UNSUPPORTED_MEDIA_TYPE,
-            Self::TooLarge(_) => StatusCode::PAYLOAD_TOO_LARGE,
-            Self::NoMember(_) => StatusCode::CONFLICT,
-            Self::TooManyLogins => StatusCode::TOO_MANY_REQUESTS,
-            Self::Busy | Self::Joining | Self::Removed | Self::OnlyVotes => {
-                StatusCode::SERVICE_UNAVAILABLE
-            }
-            Self::TooSlow => StatusCode::REQUEST_TIMEOUT,
-            Self::BadRange { .. } => StatusCode::RANGE_NOT_SATISFIABLE,
-            Self::Panicked => StatusCode::INTERNAL_SERVER_ERROR,
-            Self::Repository(error) => repository_status(error),
+            Self::NoRoute => ErrorCode::NoSuchRoute,
+            Self::BadUrl | Self::BadRequest(_) | Self::ClientGone => ErrorCode::InvalidRequest,
+            Self::BadMethod(_) => ErrorCode::MethodNotAllowed,
+            Self::NoMethod => ErrorCode::UnknownMethod,
+            Self::Unauthorized => ErrorCode::Unauthenticated,
+            Self::UnknownKey => ErrorCode::UnknownKey,
+            Self::Forbidden(_) => ErrorCode::Forbidden,
+            Self::BadContentType | Self::NotJson => ErrorCode::UnsupportedMediaType,
+            Self::TooLarge(_) => ErrorCode::TooLarge,
+            Self::NoMember(_) => ErrorCode::NoSuchMember,
+            Self::TooManyLogins => ErrorCode::TooManyLogins,
+            Self::Busy => ErrorCode::Busy,
+            Self::Joining => ErrorCode::Joining,
+            Self::Removed => ErrorCode::Removed,
+            Self::OnlyVotes => ErrorCode::Witness,
+            Self::TooSlow => ErrorCode::RequestTimeout,
+            Self::BadRange { .. } => ErrorCode::RangeNotSatisfiable,
+            Self::Panicked => ErrorCode::Internal,
+            Self::Problem(problem) => problem.code,
+            Self::Repository(error) => repository_code(error),
         }
+    }
+
+    /// The status of the response, which follows from the error code.
+    pub fn status(&self) -> StatusCode {
+        StatusCode::from_u16(self.code().status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
+    }
+
+    /// All that a client may know.
+    pub fn problem(&self) -> Problem {
+        use repository::Error::{Exists, InConflict, NoSubcluster, Unreadable};
+        let mut problem = Problem::new(self.code(), self.public());
+        match self {
+            Self::Problem(complete) => problem.clone_from(complete),
+            Self::TooLarge(limit) => problem.limit = Some(*limit),
+            Self::Repository(NoSubcluster(name) | Unreadable { name, .. }) => {
+                problem.subcluster = Some(name.clone());
+            }
+            Self::Repository(Exists(name) | InConflict(name)) => {
+                problem.subcluster = Some(name.to_string());
+            }
+            _ => {}
+        }
+        problem
     }
 
     /// The sentence for the client: all that is known if the client is at fault, else nothing but
@@ -171,9 +198,14 @@ impl Error {
         text.replace(char::is_control, " ")
     }
 
-    /// The answer that tells the client.
-    pub fn response(&self) -> Response<Body> {
-        let mut response = text(self.status(), &self.public());
+    /// The response: RFC 9457 problem details, or else only their sentence as plain text.
+    pub fn response(&self, as_problem: bool) -> Response<Body> {
+        let mut response = if as_problem {
+            let document = serde_json::to_string(&self.problem().document()).unwrap_or_default();
+            answer(self.status(), PROBLEM_JSON, full(document + "\n"))
+        } else {
+            text(self.status(), &self.public())
+        };
         let headers = response.headers_mut();
         match self {
             Self::Unauthorized | Self::UnknownKey => {
@@ -210,26 +242,32 @@ pub fn unreadable(subcluster: &str) -> String {
     )
 }
 
-fn repository_status(error: &repository::Error) -> StatusCode {
+fn repository_code(error: &repository::Error) -> ErrorCode {
     use repository::Error;
     match error {
-        Error::NoSubcluster(_) | Error::NotFound(_) => StatusCode::NOT_FOUND,
-        Error::Unreadable { .. }
-        | Error::Subversion
-        | Error::InProgress(_)
-        | Error::RejectedCommand(ecconfigd_state::Rejection::Pinned { .. })
-        | Error::Unreplicated(_) => StatusCode::SERVICE_UNAVAILABLE,
-        Error::Protocol(protocol::Error::TooMany { .. }) => StatusCode::PAYLOAD_TOO_LARGE,
+        Error::NoSubcluster(_) => ErrorCode::NoSuchSubcluster,
+        Error::NotFound(_) => ErrorCode::NotFound,
+        Error::Unreadable { .. } | Error::Subversion => ErrorCode::RepositoryUnreadable,
+        Error::InProgress(_) => ErrorCode::Busy,
+        Error::Unreplicated(_)
+        | Error::RejectedCommand(ecconfigd_state::Rejection::Pinned { .. }) => {
+            ErrorCode::Unavailable
+        }
+        Error::OutcomeUnknown(_) => ErrorCode::OutcomeUnknown,
+        Error::Protocol(protocol::Error::TooMany { .. }) => ErrorCode::TooLarge,
         // An error without a number of the system's comes from damaged gzip, which the client sent.
         Error::Protocol(protocol::Error::Io(cause)) if cause.raw_os_error().is_some() => {
-            StatusCode::INTERNAL_SERVER_ERROR
+            ErrorCode::Internal
         }
-        Error::Protocol(_) | Error::BadPack(_) | Error::Cancelled => StatusCode::BAD_REQUEST,
-        Error::Exists(_) | Error::InConflict(_) | Error::Corrupt(_) => StatusCode::CONFLICT,
-        Error::Stale { .. } | Error::BadRef(_) | Error::Locked(_) | Error::RejectedCommand(_) => {
-            StatusCode::CONFLICT
-        }
-        Error::DiskFull | Error::DiskReadOnly => StatusCode::INSUFFICIENT_STORAGE,
-        Error::Git(_) | Error::Io(_) => StatusCode::INTERNAL_SERVER_ERROR,
+        Error::Protocol(_) | Error::BadPack(_) | Error::Cancelled => ErrorCode::InvalidRequest,
+        Error::Exists(_) => ErrorCode::AlreadyExists,
+        Error::InConflict(_) => ErrorCode::SubclusterInConflict,
+        Error::Corrupt(_) => ErrorCode::RepositoryDamaged,
+        Error::Stale { .. } => ErrorCode::Stale,
+        Error::BadRef(_) | Error::RejectedCommand(_) => ErrorCode::Rejected,
+        Error::Locked(_) => ErrorCode::Locked,
+        Error::DiskFull => ErrorCode::DiskFull,
+        Error::DiskReadOnly => ErrorCode::DiskReadOnly,
+        Error::Git(_) | Error::Io(_) => ErrorCode::Internal,
     }
 }

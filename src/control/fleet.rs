@@ -1,37 +1,23 @@
-//! How each node is, in one word: for metrics, the console and notifications.
+//! Joins the reports of nodes with the subclusters. [`node_state`] decides what they mean.
 
 use std::collections::{BTreeMap, HashMap};
 
+use ecconfigd_api::{NodeReport, NodeState, ReportedSubcluster, Timestamp};
+use ecconfigd_fleet::{Assignment, NodeAssessment, node_state};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::{RevisionFacts, Snapshot};
-use strum::{IntoStaticStr, VariantArray};
 
 use crate::app::App;
-use crate::limits::NODE_GONE_AFTER;
-use crate::node_reports::{
-    AllReports, NodeReport, ReceivedReport, ReloadResult, ReportedSubcluster, Timestamp,
-};
+use crate::node_reports::{self, AllReports, ReceivedReport};
+use crate::rollouts::newest;
 
-/// How a node is with one subcluster, the worst first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, IntoStaticStr, VariantArray)]
-#[strum(serialize_all = "lowercase")]
-pub enum NodeCondition {
-    /// Its last update or reload has failed.
-    Failed,
-    /// It has been silent for long.
-    Gone,
-    /// It does not have what is meant for it.
-    Behind,
-    /// Its files or its mail server differ from its revisions.
-    Drifted,
-    /// It is held, or has not had its turn in a rollout.
-    Waiting,
-    /// It runs the newest revision.
-    Ok,
+/// How many nodes are in each of [`NodeState::ALL`].
+pub type StateCounts = [usize; NodeState::ALL.len()];
+
+/// What a node should run of the subcluster that `snapshot` is of.
+pub fn assignment<'a>(snapshot: &'a Snapshot, node: &str) -> Assignment<'a> {
+    Assignment::of(node, newest(snapshot), snapshot.overrides.rollouts.as_ref())
 }
-
-/// How many nodes are in each condition, in the order of these.
-pub type ConditionCounts = [usize; NodeCondition::VARIANTS.len()];
 
 /// One subcluster of one node.
 #[derive(Clone, Copy)]
@@ -41,7 +27,7 @@ pub struct FleetRow<'a> {
     /// What it says about this subcluster.
     pub part: &'a ReportedSubcluster,
     /// What follows from both.
-    pub condition: NodeCondition,
+    pub assessment: NodeAssessment<'a>,
 }
 
 /// The rows of all nodes, sorted by their names, without subclusters that are not there.
@@ -49,69 +35,55 @@ pub fn rows<'a>(app: &App, all: &'a AllReports) -> Vec<FleetRow<'a>> {
     let snapshots = app.store.snapshots();
     let snapshots: HashMap<&str, &Snapshot> =
         snapshots.iter().map(|(name, it)| (name.as_str(), &**it)).collect();
-    let now = Timestamp::now();
+    let now = node_reports::now();
     let parts =
         all.reports.iter().flat_map(|it| it.report.parts.iter().map(move |part| (it, part)));
     let rows = parts.filter_map(|(received, part)| {
-        let snapshot = snapshots.get(&*part.subcluster)?;
-        let condition = match now.after(received.seen) > NODE_GONE_AFTER {
-            true => NodeCondition::Gone,
-            false => condition(&received.report, part, snapshot),
-        };
-        Some(FleetRow { received, part, condition })
+        let assignment = assignment(snapshots.get(&*part.subcluster)?, &received.report.node);
+        Some(FleetRow::new(received, part, &assignment, now))
     });
     rows.collect()
 }
 
-fn condition(report: &NodeReport, part: &ReportedSubcluster, snapshot: &Snapshot) -> NodeCondition {
-    let is_newest = part.commit == snapshot.head.map(|head| head.commit);
-    // What the node says of itself as a whole is counted once, with its own subcluster.
-    let is_own = part.subcluster != GLOBAL || report.parts.len() == 1;
-    let has_failed =
-        report.error.is_some() || report.reload == Some(ReloadResult::Failed) && !report.no_reload;
-    let is_due = || {
-        let due = snapshot.overrides.rollouts.as_ref().and_then(|it| it.target_for(&report.node));
-        due.is_some_and(|due| Some(due.commit) == part.commit)
-    };
-    match () {
-        () if has_failed && is_own => NodeCondition::Failed,
-        () if !is_newest && !is_due() => NodeCondition::Behind,
-        () if is_own && (report.edited.is_some() || report.differs.is_some()) => {
-            NodeCondition::Drifted
-        }
-        () if !is_newest => NodeCondition::Waiting,
-        () => NodeCondition::Ok,
-    }
-}
-
 /// The counts of each subcluster that has nodes.
-pub fn counts<'a>(rows: &[FleetRow<'a>]) -> BTreeMap<&'a str, ConditionCounts> {
-    let mut counts: BTreeMap<&str, ConditionCounts> = BTreeMap::new();
+pub fn counts<'a>(rows: &[FleetRow<'a>]) -> BTreeMap<&'a str, StateCounts> {
+    let mut counts: BTreeMap<&str, StateCounts> = BTreeMap::new();
     for row in rows {
-        counts.entry(&row.part.subcluster).or_default()[row.condition as usize] += 1;
+        counts.entry(&row.part.subcluster).or_default()[row.state() as usize] += 1;
     }
     counts
 }
 
-impl NodeCondition {
-    /// The name in metrics, URLs and style sheets.
-    pub fn word(self) -> &'static str {
-        self.into()
-    }
-}
-
 impl<'a> FleetRow<'a> {
+    /// `part` is one of those in `received`.
+    pub fn new(
+        received: &'a ReceivedReport,
+        part: &'a ReportedSubcluster,
+        assignment: &Assignment<'_>,
+        now: Timestamp,
+    ) -> Self {
+        let assessment = node_state((&received.report, received.seen), part, assignment, now);
+        Self { received, part, assessment }
+    }
+
+    /// The worst state that applies.
+    pub fn state(&self) -> NodeState {
+        self.assessment.state
+    }
+
     /// The name of the node, in lower case.
     pub fn node(&self) -> &'a str {
         &self.received.report.node
     }
 
-    /// Why the node has failed or drifted; empty otherwise.
+    /// The details of its state; empty if there are none.
     pub fn reason(&self) -> &'a str {
-        let NodeReport { error, edited, differs, .. } = &self.received.report;
-        match self.condition {
-            NodeCondition::Failed => error.as_deref().unwrap_or("its mail server did not reload"),
-            NodeCondition::Drifted => edited.as_deref().or(differs.as_deref()).unwrap_or_default(),
+        let NodeReport { edited, differs, restart, .. } = &self.received.report;
+        match self.state() {
+            NodeState::Failed => self.assessment.failure.unwrap_or_default(),
+            NodeState::Unconfirmed => "its mail server has not passed the health check",
+            NodeState::Drift => edited.as_deref().or(differs.as_deref()).unwrap_or_default(),
+            NodeState::Restart => restart.as_deref().unwrap_or_default(),
             _ => "",
         }
     }
@@ -123,7 +95,7 @@ impl<'a> FleetRow<'a> {
         let refused =
             report.parts.iter().find(|it| it.refused.is_some() && it.refused != it.commit);
         let last = report.parts.iter().max_by_key(|it| (it.since, it.subcluster != GLOBAL));
-        let part = refused.or(last.filter(|_| report.reload == Some(ReloadResult::Failed)))?;
+        let part = refused.or(last.filter(|_| self.assessment.mail_server.has_failed()))?;
         let subcluster = app.store.get_if_open(&part.subcluster)?.ok()?;
         let number = subcluster.revision_of(part.refused.or(part.commit)?)?;
         Some((&part.subcluster, subcluster.facts(number).ok()?))

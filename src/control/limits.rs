@@ -42,20 +42,10 @@ pub const NODE_BYTES: usize = 4 << 10;
 pub const MAX_NODES: usize = 20_000;
 /// The same for one address. For another one, some of its own nodes are forgotten.
 pub const MAX_NODES_PER_ADDRESS: usize = 5_000;
-/// Maximum number of subclusters that a node may report.
-pub const MAX_NODE_SUBCLUSTERS: usize = 8;
-/// Maximum number of characters in a node's error message.
-pub const MAX_NODE_ERROR: usize = 300;
-/// Maximum number of bytes that are kept of the options in which a node differs from its revisions.
-pub const MAX_NODE_OPTIONS: usize = 200;
-/// Maximum number of characters in the version of a node's eccfg.
-pub const MAX_NODE_VERSION: usize = 32;
 /// Maximum number of revisions of which the server remembers how they reached the nodes.
 pub const MAX_DELIVERIES: usize = 10;
 /// Bytes that it remembers of each node that runs such a revision.
 pub const ARRIVAL_BYTES: usize = 128;
-/// A node that has not asked for this long is shown as gone: three times the longest wait.
-pub const NODE_GONE_AFTER: Duration = Duration::from_secs(900);
 /// A node that has not asked for this long is forgotten.
 pub const NODE_FORGOTTEN_AFTER: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 /// Reports are written to the disk this long after the first one that is not there yet.

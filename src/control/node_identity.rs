@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ecconfigd_accounts::{Account, Role, SERVICE};
-use ecconfigd_git::protocol::KEY_OF_OTHER_SUBCLUSTER;
+use ecconfigd_api::{ErrorCode, Problem};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_replication::NodeKey;
 
@@ -74,13 +74,13 @@ pub async fn revoked(app: &App, caller: &Caller) -> Error {
 /// Lets everybody at the files of a subcluster, except nodes that are registered with another one.
 ///
 /// # Errors
-/// [`Error::Forbidden`] for those.
+/// `wrong-subcluster` for those.
 pub fn require_access(app: &App, caller: &Caller, wanted: &str) -> Result<(), Error> {
     match &caller.node {
         Some(ProvenNode { name, subcluster, .. }) if ![subcluster, GLOBAL].contains(&wanted) && !app.access.load().keys_open_all => {
-            Err(Error::Forbidden(format!(
-                "{KEY_OF_OTHER_SUBCLUSTER}: that of {name} opens {subcluster} and {GLOBAL}; if the node has moved to {wanted}, an administrator says eccfg register there; people name their account with --username"
-            ).into()))
+            Err(Problem::new(ErrorCode::WrongSubcluster, format!(
+                "the key is for another subcluster: that of {name} opens {subcluster} and {GLOBAL}; if the node has moved to {wanted}, an administrator says eccfg register there; people name their account with --username"
+            )).into())
         }
         _ => Ok(()),
     }

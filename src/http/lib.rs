@@ -17,7 +17,6 @@ mod connection;
 mod drain;
 mod in_flight;
 pub mod limits;
-pub mod query;
 mod quota;
 mod request_body;
 pub mod response;
@@ -49,8 +48,6 @@ pub enum Error {
     Busy,
     /// Too many requests of one connection wait for its first password to be checked.
     TooManyLogins,
-    /// The URL is not UTF-8 or contains control characters.
-    BadUrl,
     /// Blocking work panicked.
     Panicked,
 }

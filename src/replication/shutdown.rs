@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use ecconfigd_git::protocol::UNKNOWN_OUTCOME;
 use ecconfigd_repository::Error;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -109,9 +108,9 @@ impl Member {
     ) -> Result<T, Error> {
         tokio::select! {
             biased;
-            () = self.shutdown.ended() => Err(Error::Unreplicated(format!(
+            () = self.shutdown.ended() => Err(Error::OutcomeUnknown(String::from(
                 "this server stops, and the others have not said in time what came of it: \
-                 {UNKNOWN_OUTCOME}, look before you try again"
+                 it may or may not have been made, look before you try again"
             ))),
             done = work => done,
         }

@@ -47,8 +47,7 @@ pub enum Error {
     Locked(String),
     /// The subcluster is in CONFLICT.
     #[error(
-        "{beginning}updates and commits are refused until an administrator runs eccfg subcluster resolve {0}",
-        beginning = protocol::in_conflict(.0.as_str())
+        "subcluster {0} is in CONFLICT: updates and commits are refused until an administrator runs eccfg subcluster resolve {0}"
     )]
     InConflict(SubclusterName),
     /// The repository is damaged. The description is for clients.
@@ -66,6 +65,9 @@ pub enum Error {
     /// The cluster has not accepted the change. The reason is for clients.
     #[error("{0}")]
     Unreplicated(String),
+    /// The change may have been committed all the same. The reason is for clients.
+    #[error("{0}")]
+    OutcomeUnknown(String),
     /// The disk with the repositories is full.
     #[error("the disk is full")]
     DiskFull,

@@ -4,10 +4,11 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use ecconfigd_api::{IndexEntry, IndexKind, PROBLEM_JSON};
 use ecconfigd_console::{self as console, Console};
 use ecconfigd_control::{App, Caller, Error, node_identity};
 use ecconfigd_git::protocol::{MEMBERS_HEADER, Service};
-use ecconfigd_http::response::{Body, empty, redirect, without_body};
+use ecconfigd_http::response::{Body, JSON, empty, redirect, without_body};
 use ecconfigd_http::{
     AnswerQuota, ConnectionSlot, Handler, InFlight, RequestBody, Requester, WaitingHead,
     request_bytes,
@@ -21,10 +22,10 @@ use tracing::Instrument;
 
 use crate::auth::{authenticate, cross_site};
 use crate::metrics;
-use crate::request::{require_get, require_known, require_one_host, require_post};
+use crate::request::{accepts, require_get, require_known, require_one_host, require_post};
 use crate::request_log::RequestLog;
 use crate::routes::files::conditional::X_CONFIG_REVISION;
-use crate::routes::files::directory::{DirectoryIndex, IndexEntry};
+use crate::routes::files::directory::DirectoryIndex;
 use crate::routes::files::{self, FileRequest, Files};
 use crate::routes::git::{info_refs, receive_pack, upload_pack};
 use crate::routes::{
@@ -55,9 +56,15 @@ impl Server {
     }
 
     /// The response for an error. If there is no memory for its text, the status must do.
-    fn failure(&self, error: &Error, to: &dyn Requester, in_flight: &InFlight) -> Response<Body> {
-        let counted = self.answers.count(error.response(), to, in_flight);
-        counted.unwrap_or_else(|busy| Error::from(busy).response().map(|_| empty()))
+    fn failure(
+        &self,
+        error: &Error,
+        as_problem: bool,
+        to: &dyn Requester,
+        in_flight: &InFlight,
+    ) -> Response<Body> {
+        let counted = self.answers.count(error.response(as_problem), to, in_flight);
+        counted.unwrap_or_else(|busy| Error::from(busy).response(false).map(|_| empty()))
     }
 }
 
@@ -68,7 +75,7 @@ impl Handler for Server {
         error: ecconfigd_http::Error,
         in_flight: &InFlight,
     ) -> Response<Body> {
-        self.failure(&error.into(), &client, in_flight)
+        self.failure(&error.into(), false, &client, in_flight)
     }
 
     fn member_tls(&self) -> Arc<ServerConfig> {
@@ -94,6 +101,7 @@ impl Handler for Server {
         slot.client().is_active();
         let log = RequestLog::new(client, &request);
         let is_head = *request.method() == Method::HEAD;
+        let as_problem = wants_problem(&request);
         let known_members = members::known_list(request.headers());
         let mut progress = Progress::default();
         let result = respond(self, client, (slot, head), request, &mut progress)
@@ -103,7 +111,7 @@ impl Handler for Server {
         let result = result.and_then(|response| Ok(self.answers.count(response, to, in_flight)?));
         let mut response = result.unwrap_or_else(|error| {
             log.failed(&error);
-            self.failure(&error, to, in_flight)
+            self.failure(&error, as_problem, to, in_flight)
         });
         if !response.headers().contains_key(X_CONFIG_REVISION)
             && let Some(head) =
@@ -121,6 +129,16 @@ impl Handler for Server {
         log.answered(&mut response);
         if is_head { without_body(response) } else { response }
     }
+}
+
+/// Whether an error is sent as problem details. git prints the body of an error only if it is plain text, browsers
+/// may offer other types as a download, and eccfg 4.0, which sends no `Accept`, reads only text.
+fn wants_problem<B>(request: &Request<B>) -> bool {
+    let accepts = |media_type| accepts(request.headers(), media_type);
+    let is_api = request.uri().path().split('/').nth(1) != Some("config");
+    accepts(PROBLEM_JSON)
+        || accepts(JSON)
+        || is_api && accepts("*/*") && !accepts("text/plain") && !accepts("text/html")
 }
 
 /// What is known of a request when it is answered or refused.
@@ -265,7 +283,7 @@ async fn answer_for_subcluster(
 fn list(app: &App, request: &Request<RequestBody>) -> Response<Body> {
     let entry = |name: SubclusterName| IndexEntry {
         name: name.to_string(),
-        kind: "directory",
+        kind: IndexKind::Directory,
         size: None,
         id: None,
     };

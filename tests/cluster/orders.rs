@@ -67,8 +67,8 @@ fn a_conflict_ends_when_every_member_has_what_the_log_says() {
 fn the_slaves_are_those_that_answer_and_not_the_master() {
     let mut machines = Machines::cluster(3);
     let slaves = |machines: &Machines, asked: usize| {
-        let reply = machines.curl(asked, "/subclusters/default/slaves").send().json();
-        let names = reply["slaves"].as_array().unwrap().iter();
+        let reply = machines.curl(asked, "/subclusters/default/followers").send().json();
+        let names = reply["followers"].as_array().unwrap().iter();
         let names: Vec<String> = names.map(|name| name.as_str().unwrap().to_owned()).collect();
         assert_eq!(reply["behind"].as_object().unwrap().len(), names.len());
         names

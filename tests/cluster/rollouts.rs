@@ -71,7 +71,7 @@ fn a_rollout_goes_on_when_the_leader_is_gone() {
     eventually("it is over", || {
         // A node says that it has a revision when it asks next.
         ask(&mut nodes, &machines, &others);
-        state()["state"] == "finished"
+        state()["state"] == "complete"
     });
     let is_one_more = |pair: &[usize]| pair[0] <= pair[1] && pair[1] <= pair[0] + 1;
     assert!(counts.windows(2).all(is_one_more), "{counts:?}");

@@ -97,7 +97,7 @@ fn a_revision_that_the_mail_server_does_not_take_goes_back_and_is_not_tried_agai
         assert_eq!(site.live(), "first\n");
         site.machine.assert_tidy();
         let told = site.machine.fails(1, "nodes default");
-        assert!(told.contains("behind: the mail server did not confirm"), "{told}");
+        assert!(told.contains("failed: the mail server did not confirm"), "{told}");
         assert!(told.contains("Reconfigure failed"), "{told}");
         let again = site.pull("--auto");
         assert_eq!(

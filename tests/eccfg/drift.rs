@@ -134,7 +134,7 @@ fn an_option_that_was_set_at_the_console_is_seen_and_another_layout_is_not() {
     };
     run_with(9);
     let option = "domain \"example.com\" > limit";
-    assert!(machine.ok("nodes").contains(&format!("runs other options: {option}\n")));
+    assert!(machine.ok("nodes").contains(&format!("drift: running options: {option}\n")));
     let told = machine.fails(1, "drift");
     assert!(told.contains(&format!("+++ running\n-{option} = 5\n+{option} = 9\n")), "{told}");
     run_with(5);

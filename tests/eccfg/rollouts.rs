@@ -297,7 +297,7 @@ fn a_commit_has_waves_of_its_own_where_the_settings_have_none() {
     site.pull_all();
     assert_eq!(site.files()[1], "first");
     let listed = site.nodes[0].fails(1, "nodes default");
-    assert!(listed.contains("  canary  ok\n") && listed.contains("  not its turn\n"), "{listed}");
+    assert!(listed.contains("  canary  ok\n") && listed.contains("  pending\n"), "{listed}");
     site.server.wait_for_log("gave a revision of default waves of its own");
     site.nodes[2].commit_file("a.conf", "third\n");
     eventually("the next one has none", || site.status().contains("there are no waves"));

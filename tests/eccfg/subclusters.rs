@@ -2,7 +2,7 @@
 
 use ecconfigd_client::Error;
 use hyper::Method;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::fake_server::{Fake, answer};
 use crate::fixture::Server;
@@ -15,7 +15,7 @@ fn where_the_subclusters_stand_is_one_question() {
     let node = Node::of(&server);
     let heads = node.connect(&server).subclusters(&["default", "global"]).unwrap();
     let default = heads.iter().find(|head| head.name == "default").unwrap();
-    assert_eq!((default.revision, default.commit), (Some(2), Some(tip(&server, "boot"))));
+    assert_eq!((default.revision, default.commit), (Some(2), Some(tip(&server, "boot").into())));
     assert_eq!((default.running, default.conflict, &default.error), (None, false, &None));
     assert_eq!(heads.len(), 2);
     assert_eq!(server.log().matches("GET /subclusters of").count(), 1);
@@ -46,9 +46,9 @@ fn other_requests_bring_json_and_get_it() {
     });
     let mut remote = fake.node().connect_to(&fake.address);
     let body = json!({"from": "west"});
-    let made = remote.call(Method::PUT, "/subclusters/east", Some(&body)).unwrap();
+    let made: Value = remote.send(Method::PUT, "/subclusters/east", &body).unwrap();
     assert_eq!(made, json!({"name": "east"}));
-    assert!(remote.call(Method::DELETE, "/subclusters/east/override", None).unwrap().is_null());
+    assert!(remote.call::<Value>(Method::DELETE, "/subclusters/east/override").unwrap().is_null());
     let requests = fake.requests();
     assert!(requests[0].starts_with("PUT /subclusters/east HTTP/1.1\r\n"), "{requests:?}");
     assert!(requests[0].contains("content-type: application/json\r\n"), "{requests:?}");
@@ -64,7 +64,7 @@ fn a_subcluster_in_conflict_is_told_as_such_whatever_is_asked() {
     let (old, repository) = (tip(&server, "boot"), &node.repository);
     remote.fetch("default", repository, old, &[], &mut quiet).unwrap();
     let new = node.commit(&[old], "default/a.conf", "mine\n");
-    remote.call(Method::PUT, "/subclusters/default/conflict", None).unwrap();
+    remote.call::<Value>(Method::PUT, "/subclusters/default/conflict").unwrap();
     assert!(remote.subclusters(&["default"]).unwrap()[0].conflict);
     for error in [
         remote.fetch("default", repository, old, &[], &mut quiet).unwrap_err(),

@@ -51,7 +51,7 @@ fn refused_files_are_never_live_and_everybody_learns_why() {
     assert_eq!((inode(), machine.reloads()), (before, 0));
     machine.assert_tidy();
     let told = machine.fails(1, "nodes default");
-    assert!(told.contains(&format!("behind: {why}")) && told.contains("x.conf:1:broken"), "{told}");
+    assert!(told.contains(&format!("failed: {why}")) && told.contains("x.conf:1:broken"), "{told}");
     machine.ok("revert x.conf");
     assert!(machine.fails(1, "nodes default").contains(why), "it is refused still");
     assert_eq!(judged(&machine), [machine.etc(".conf.new").to_str().unwrap()]);

@@ -34,14 +34,14 @@ tests:
   - interval: 1m
     input_series:
       - {series: 'ecconfigd_nodes{subcluster="west",state="behind"}', values: 0x9 3x30}
-      - {series: 'ecconfigd_nodes{subcluster="east",state="waiting"}', values: 3x40}
+      - {series: 'ecconfigd_nodes{subcluster="east",state="pending"}', values: 3x40}
     alert_rule_test:
       - {eval_time: 14m, alertname: EcconfigdNodesBehind}
       - eval_time: 20m
         alertname: EcconfigdNodesBehind
         exp_alerts:
           - exp_labels: {severity: warning, subcluster: west}
-            exp_annotations: {summary: "Nodes of west are behind or silent. Run eccfg nodes."}
+            exp_annotations: {summary: "Nodes of west are behind, offline or unconfirmed. Run eccfg nodes."}
   - interval: 1m
     input_series:
       - {series: 'ecconfigd_nodes{subcluster="west",state="failed"}', values: 0x9 1x30}

@@ -20,7 +20,7 @@ def happen(server):
     server.add_account("postmaster", "reader")
     server.configure('group "canary" { nodes = ( "mta1" ) }\nrollout "default" { waves = ( "canary" "50%" ) }')
     good = server.commit("default", {FILE: GOOD}, "Add the gateway of the partner")
-    until("it is for all nodes", lambda: server.get("/subclusters/default/rollout")["state"] == "finished")
+    until("it is for all nodes", lambda: server.get("/subclusters/default/rollout")["state"] == "complete")
     for number in range(3, 13):
         server.report(f"mta{number}", good)
     for name in ("mta1", "mta2"):

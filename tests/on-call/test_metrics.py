@@ -52,7 +52,7 @@ class Metrics(TestCase):
         for expression, values in {
             "ecconfigd_is_leader": [0, 0, 1],
             'ecconfigd_head_revision{subcluster="default"}': [3] * 3,
-            'ecconfigd_nodes{subcluster="default",state="waiting"}': [10] * 3,
+            'ecconfigd_nodes{subcluster="default",state="pending"}': [10] * 3,
             'ecconfigd_refusals_total{reason="invalid"}': [0, 0, 1],
             'ecconfigd_validation_total{severity="error"}': [0, 0, 1],
             'ALERTS{alertstate="firing",alertname=~".*(ReloadFailed|RolloutStopped)"}': [1, 1],

@@ -52,11 +52,14 @@ fn those_who_are_under_way_are_refused_too() {
     let service = |name: &str| server.curl(&format!("/config/default/git-{name}"));
     let push = push_of("0".repeat(40), &head, "refs/heads/topic", &Pack::new().bytes());
     let reply = post(service("receive-pack"), &request_type("receive-pack"), push);
-    assert!(reply.text().contains(&format!("ng refs/heads/topic {SENTENCE}")), "{reply:?}");
+    assert!(
+        reply.text().contains(&format!("ng refs/heads/topic subcluster-in-conflict: {SENTENCE}")),
+        "{reply:?}"
+    );
     let fetch = fetch_v2([format!("want {head}"), "done".into()]);
     let curl = service("upload-pack").header("Git-Protocol: version=2");
     let reply = post(curl, &request_type("upload-pack"), fetch);
-    assert!(reply.text().contains(&format!("ERR {SENTENCE}")), "{reply:?}");
+    assert!(reply.text().contains(&format!("ERR subcluster-in-conflict: {SENTENCE}")), "{reply:?}");
     let log = server.log();
     assert!(log.contains(&format!(
         "push of admin from 127.0.0.1 to refs/heads/topic of default refused: {SENTENCE}"

@@ -208,7 +208,7 @@ fn a_directory_does_not_become_a_file_by_its_mode_alone() {
     let tree = pushed.object("tree", &entry);
     let commit = pushed.commit(&tree, "HEAD");
     let report = pushed.push_objects(&[commit.clone(), tree], &commit);
-    assert!(report.contains("ng refs/heads/boot \"default\""), "{report}");
+    assert!(report.contains("ng refs/heads/boot rejected: \"default\""), "{report}");
     pushed.assert_unchanged();
 }
 

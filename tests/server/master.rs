@@ -7,11 +7,11 @@ use crate::fixture::{Options, Reply, Server, succeeds};
 #[test]
 fn this_server_is_the_master_and_has_no_slaves() {
     let server = Server::start();
-    assert_eq!(master(&server), json!({"master": host(), "override": false}));
-    let slaves = server.curl("/subclusters/default/slaves").send();
-    assert_eq!(slaves.json(), json!({"slaves": []}));
-    assert_eq!(server.curl_as("ecuser", "/subclusters/default/master").send().status, 200);
-    for what in ["master", "slaves"] {
+    assert_eq!(master(&server), json!({"leader": host(), "override": false}));
+    let slaves = server.curl("/subclusters/default/followers").send();
+    assert_eq!(slaves.json(), json!({"followers": []}));
+    assert_eq!(server.curl_as("ecuser", "/subclusters/default/leader").send().status, 200);
+    for what in ["leader", "followers"] {
         let reply = server.curl(&format!("/subclusters/west/{what}")).send();
         assert_eq!(reply.text(), "there is no subcluster \"west\"\n");
         let reply = server.curl(&format!("/subclusters/default/{what}")).method("PUT");
@@ -22,17 +22,17 @@ fn this_server_is_the_master_and_has_no_slaves() {
 #[test]
 fn an_override_to_this_server_is_kept_until_it_is_resumed() {
     let server = Server::with(Options { level: Some(5), ..Options::default() });
-    let pinned = json!({"master": host(), "override": true});
+    let pinned = json!({"leader": host(), "override": true});
     for node in [host(), format!("{}.", host().to_uppercase())] {
         assert_eq!(change(&server, "PUT", &node).json(), pinned);
     }
     assert_eq!(master(&server), pinned);
     let server = server.start_again(Options { level: Some(5), ..Options::default() });
     assert_eq!(master(&server), pinned);
-    let global = server.curl("/subclusters/global/master").send().json();
+    let global = server.curl("/subclusters/global/leader").send().json();
     assert_eq!(global["override"], json!(false));
     for _ in 0..2 {
-        let free = json!({"master": host(), "override": false});
+        let free = json!({"leader": host(), "override": false});
         assert_eq!(change(&server, "DELETE", &host()).json(), free);
     }
     let server = server.restart();
@@ -55,7 +55,7 @@ fn this_server_may_be_named_without_its_domain_or_with_it() {
         Some((short, _)) => short.to_owned(),
         None => format!("{}.example.com", host()),
     };
-    assert_eq!(change(&server, "PUT", &other_form).json()["master"], json!(host()));
+    assert_eq!(change(&server, "PUT", &other_form).json()["leader"], json!(host()));
 }
 
 #[test]
@@ -123,7 +123,7 @@ fn host() -> String {
 }
 
 fn master(server: &Server) -> Value {
-    server.curl("/subclusters/default/master").send().json()
+    server.curl("/subclusters/default/leader").send().json()
 }
 
 fn change(server: &Server, method: &str, node: &str) -> Reply {

@@ -14,10 +14,10 @@ fn the_wanted_revision_and_the_refused_one_are_told() {
     let second = clone.push_file("a.conf", "a\n");
     clone.push_file("a.conf", "b\n");
     let told = report(&server, &format!("commit={first}&refused={second}&version=4.1.0"));
-    assert_eq!((&told["revision"], &told["wanted"]), (&json!(1), &json!(3)));
-    assert_eq!((&told["refused"], &told["version"]), (&json!(2), &json!("4.1.0")));
+    assert_eq!((&told["revision"], &told["newest"]), (&json!(1), &json!(3)));
+    assert_eq!((&told["rejected"], &told["version"]), (&json!(2), &json!("4.1.0")));
     let told = report(&server, &format!("commit={second}"));
-    assert_eq!((&told["refused"], &told["version"]), (&Value::Null, &Value::Null));
+    assert_eq!((&told["rejected"], &told["version"]), (&Value::Null, &Value::Null));
 }
 
 #[test]

@@ -25,7 +25,7 @@ fn what_a_node_has_is_told_with_how_far_behind_it_is() {
             line["revision"],
             line["behind"],
             line["is_behind"],
-            line["gone"],
+            line["state"],
             line["reload"],
             line["error"]
         ])
@@ -34,9 +34,9 @@ fn what_a_node_has_is_told_with_how_far_behind_it_is() {
     assert_eq!(
         json!(told),
         json!([
-            ["mta1", "default", first, 1, 2, true, false, null, null],
-            ["mta1", "global", global, 1, 0, false, false, null, null],
-            ["mta2", "default", third, 3, 0, false, false, "ok", null],
+            ["mta1", "default", first, 1, 2, true, "behind", null, null],
+            ["mta1", "global", global, 1, 0, false, "ok", null, null],
+            ["mta2", "default", third, 3, 0, false, "ok", "ok", null],
         ])
     );
     let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
@@ -157,7 +157,7 @@ fn words_outlast_a_restart_and_a_damaged_file_costs_nothing_else() {
 }
 
 #[test]
-fn one_that_has_been_silent_is_told_as_gone_and_then_forgotten() {
+fn one_that_has_been_silent_is_told_as_offline_and_then_forgotten() {
     let mut server = Server::start();
     say(&server, "name=default&node=late");
     say(&server, "name=default&node=old");
@@ -176,7 +176,8 @@ fn one_that_has_been_silent_is_told_as_gone_and_then_forgotten() {
     fs::write(server.state("nodes"), json!(lines).to_string()).unwrap();
     let server = server.start_again(Options::default());
     let told = nodes(&server, "");
-    let told: Vec<_> = told.iter().map(|line| json!([line["node"], line["gone"]])).collect();
+    let told: Vec<_> =
+        told.iter().map(|line| json!([line["node"], line["state"] == "offline"])).collect();
     assert_eq!(json!(told), json!([["late", true], ["present", false]]));
 }
 

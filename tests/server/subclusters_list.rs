@@ -51,7 +51,7 @@ fn a_name_that_does_not_exist_is_named_in_the_answer() {
         let reply = ask(&server, query);
         let told = format!("there is no subcluster \"{name}\"\n");
         assert_eq!((reply.status, reply.text()), (404, told), "{query}");
-        assert_eq!(reply.header("content-type"), Some("text/plain; charset=utf-8"));
+        assert_eq!(reply.problem()["subcluster"], name);
     }
     assert_eq!(ask(&server, "?name=%00").status, 400);
     assert_eq!(ask(&server, "?name=%ff").status, 400);

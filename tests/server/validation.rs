@@ -46,7 +46,7 @@ fn a_missing_brace_is_refused_with_file_line_and_caret() {
         "remote: 1 | Domain a.org {",
         "remote:   |              ^",
         "git push -o force-invalid=REASON",
-        &format!("[remote rejected] boot -> boot ({MISTAKE}"),
+        &format!("[remote rejected] boot -> boot (invalid-configuration: {MISTAKE}"),
     ] {
         assert!(told.contains(line), "{line}: {told}");
     }
@@ -73,7 +73,10 @@ fn a_client_without_side_band_gets_the_sentence() {
     let reply = post(curl, &request_type("receive-pack"), request);
     let lines = packets(&reply.body);
     let refusal = String::from_utf8_lossy(lines[1]).into_owned();
-    assert!(refusal.starts_with(&format!("ng refs/heads/boot {MISTAKE}")), "{refusal}");
+    assert!(
+        refusal.starts_with(&format!("ng refs/heads/boot invalid-configuration: {MISTAKE}")),
+        "{refusal}"
+    );
     assert!(refusal.len() < 300 && refusal.ends_with('\n'), "{refusal}");
 }
 

@@ -2,9 +2,8 @@
 
 use std::io::Read;
 
-use ecconfigd_git::protocol::{
-    Band, NEEDS_APPROVAL, PushReport, REBASED, SidebandReader, UNKNOWN_OUTCOME, is_conflict,
-};
+use ecconfigd_api::{ErrorCode, Problem, PushNotice};
+use ecconfigd_git::protocol::{Band, PushReport, SidebandReader};
 use ecconfigd_momentum::Address;
 use git2::Oid;
 
@@ -16,8 +15,6 @@ use crate::{Error, TransferProgress};
 
 /// The branch whose commits have revision numbers.
 const BOOT: &str = "boot";
-/// How git names the reason if the branch has moved meanwhile.
-const STALE_REASONS: [&str; 3] = ["fetch first", "non-fast forward", "non-fast-forward"];
 
 /// The result of a successful push.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,22 +61,21 @@ pub(crate) fn read_report(
             Band::Progress => {
                 for line in String::from_utf8_lossy(content).lines() {
                     let line = sanitize_line(line);
-                    revision = committed_revision(&line).or(revision);
-                    match line.strip_prefix(REBASED) {
-                        Some(id) => rebased = id.parse().ok(),
-                        None => progress(TransferProgress::Server(&line)),
+                    match PushNotice::parse(&line) {
+                        Some(PushNotice::Rebased(id)) => {
+                            rebased = Some(id.into());
+                            continue;
+                        }
+                        Some(PushNotice::Committed(number)) => revision = Some(number),
+                        None => {}
                     }
+                    progress(TransferProgress::Server(&line));
                 }
             }
         }
     }
     let report = PushReport::parse(&report).map_err(unreadable)?;
     Ok(ServerReport { report, revision, rebased })
-}
-
-/// The number in `Committed revision 47.`
-fn committed_revision(line: &str) -> Option<u64> {
-    line.strip_prefix("Committed revision ")?.strip_suffix('.')?.parse().ok()
 }
 
 impl BranchUpdate<'_> {
@@ -91,21 +87,18 @@ impl BranchUpdate<'_> {
             return Err(Error::Connection(format!("{address} could not take the commit: {why}")));
         }
         let refused = report.results.iter().find_map(|result| result.refused.as_deref());
-        match refused {
-            None if report.results.is_empty() => Err(not_an_ecconfigd(address)),
-            None => Ok(()),
-            Some(why) if STALE_REASONS.contains(&why) => Err(self.stale()),
-            Some(why) => {
-                let (why, name) = (sanitize(why.as_bytes()), self.subcluster);
-                let text = format!("{address} refuses the commit to {name}: {why}");
-                Err(match () {
-                    () if why.starts_with(NEEDS_APPROVAL) => Error::NeedsApproval(text),
-                    () if is_conflict(&why) => Error::Conflict(text),
-                    () if why.contains(UNKNOWN_OUTCOME) => Error::Connection(text),
-                    () => Error::Refused(text),
-                })
-            }
-        }
+        let Some(Problem { code, detail, .. }) = refused.map(Problem::from_git_reason) else {
+            return if report.results.is_empty() { Err(not_an_ecconfigd(address)) } else { Ok(()) };
+        };
+        let (why, name) = (sanitize(detail.as_bytes()), self.subcluster);
+        let text = format!("{address} refuses the commit to {name}: {why}");
+        Err(match code {
+            ErrorCode::Stale => self.stale(),
+            ErrorCode::ApprovalRequired => Error::NeedsApproval(text),
+            ErrorCode::SubclusterInConflict => Error::Conflict(text),
+            ErrorCode::OutcomeUnknown => Error::Connection(text),
+            _ => Error::Refused(text),
+        })
     }
 
     /// The error for a branch that has moved meanwhile.

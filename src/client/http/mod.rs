@@ -17,7 +17,7 @@ use ecconfigd_git::protocol::{AGENT, KNOWN_MEMBERS_HEADER, MEMBERS_HEADER, membe
 use ecconfigd_momentum::Address;
 use hyper::body::Incoming;
 use hyper::header::{
-    AUTHORIZATION, HOST, HeaderName, HeaderValue, IF_NONE_MATCH, RETRY_AFTER, USER_AGENT,
+    ACCEPT, AUTHORIZATION, HOST, HeaderName, HeaderValue, IF_NONE_MATCH, RETRY_AFTER, USER_AGENT,
 };
 use hyper::{Request, Response, StatusCode};
 use rustls::ClientConfig;
@@ -198,6 +198,7 @@ impl HttpClient {
         let host = HeaderValue::from_str(&self.address.to_string());
         headers.insert(HOST, host.expect("addresses are ASCII"));
         headers.insert(USER_AGENT, HeaderValue::from_static(AGENT));
+        headers.insert(ACCEPT, HeaderValue::from_static("application/problem+json, */*"));
         for &(name, value) in request.headers {
             headers.insert(name, HeaderValue::from_static(value));
         }

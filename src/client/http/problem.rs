@@ -1,6 +1,6 @@
 //! Puts the errors that a server reports into sentences for the person at the terminal.
 
-use ecconfigd_git::protocol::{KEY_OF_OTHER_SUBCLUSTER, is_conflict};
+use ecconfigd_api::{ErrorCode, Problem};
 use ecconfigd_momentum::Address;
 use hyper::StatusCode;
 
@@ -8,14 +8,15 @@ use crate::credentials::PasswordSource;
 use crate::sanitize::sanitize;
 use crate::{Credentials, Error};
 
-/// The error for a response with this status. `credentials` are those that were sent.
-/// `message` is the server's own sentence, sanitized; it is empty if the server sent none.
+/// The error for an error response. `credentials` are those that were sent. Most codes need nothing beyond their
+/// status, so codes of later versions are handled too.
 pub(crate) fn status_error(
     address: &Address,
     credentials: Option<&Credentials>,
-    status: StatusCode,
-    message: &str,
+    problem: &Problem,
 ) -> Error {
+    let Ok(status) = StatusCode::from_u16(problem.status) else { return not_an_ecconfigd(address) };
+    let message = &*sanitize(problem.detail.as_bytes());
     let because = match message {
         "" => String::new(),
         message => format!(": {message}"),
@@ -27,7 +28,7 @@ pub(crate) fn status_error(
             Error::UnknownNode(format!("{address} does not know this node{because}"))
         }
         StatusCode::UNAUTHORIZED => Error::Authentication(unauthorized(address, credentials)),
-        StatusCode::FORBIDDEN if message.starts_with(KEY_OF_OTHER_SUBCLUSTER) => {
+        StatusCode::FORBIDDEN if problem.code == ErrorCode::WrongSubcluster => {
             Error::UnknownNode(format!("{address} refuses this{because}"))
         }
         StatusCode::FORBIDDEN if of_node => {
@@ -87,10 +88,11 @@ fn unauthorized(address: &Address, credentials: Option<&Credentials>) -> String 
 
 /// The error for an `ERR` line of git's protocol.
 pub(crate) fn git_error(address: &Address, why: &str) -> Error {
-    let text = format!("{address}: {}", sanitize(why.as_bytes()));
-    match is_conflict(why) {
-        true => Error::Conflict(text),
-        false => Error::NotFound(text),
+    let Problem { code, detail, .. } = Problem::from_git_reason(why);
+    let text = format!("{address}: {}", sanitize(detail.as_bytes()));
+    match code {
+        ErrorCode::SubclusterInConflict => Error::Conflict(text),
+        _ => Error::NotFound(text),
     }
 }
 

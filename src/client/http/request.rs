@@ -10,10 +10,10 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
+pub use ecconfigd_api::query::encode as percent_encode;
 use ecconfigd_momentum::Address;
 use hyper::Method;
 use hyper::body::{Body, Frame, SizeHint};
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::Error;
 use crate::limits::QUICK_RESPONSE_TIMEOUT;
@@ -110,11 +110,6 @@ impl SendError {
             )),
         }
     }
-}
-
-/// Encodes a text as part of a path or query.
-pub fn percent_encode(text: &str) -> String {
-    utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
 }
 
 /// Bytes that are read and sent at a time.

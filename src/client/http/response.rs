@@ -3,6 +3,7 @@
 use std::io::{self, ErrorKind, Read};
 
 use bytes::{Buf, Bytes};
+use ecconfigd_api::{PROBLEM_JSON, Problem};
 use ecconfigd_git::protocol;
 use ecconfigd_momentum::Address;
 use http_body_util::BodyExt;
@@ -13,8 +14,7 @@ use tokio::runtime::Runtime;
 use tokio::time::timeout;
 
 use super::problem;
-use crate::limits::{IDLE_TIMEOUT, MAX_MESSAGE_CHARS};
-use crate::sanitize::sanitize;
+use crate::limits::IDLE_TIMEOUT;
 use crate::{Credentials, Error};
 
 /// A response whose body has not been read yet.
@@ -88,16 +88,17 @@ impl<'a> HttpResponse<'a> {
         ResponseReader { runtime: self.runtime, body: self.body, chunk: Bytes::new() }
     }
 
-    /// The error that the server reports. Its body is a sentence for people if it is plain text.
     fn into_error(self) -> Error {
-        let has_message = self.content_type() == "text/plain";
+        /// Leaves room for fields of later versions beside the sentence.
+        const MAX_PROBLEM_BYTES: u64 = 64 << 10;
         let (address, credentials, status) = (self.address, self.credentials, self.status);
-        let mut message = Vec::new();
-        if has_message {
-            // If the message is cut off or does not arrive, the status still tells what is wrong.
-            let _ = self.reader().take(2 * MAX_MESSAGE_CHARS as u64).read_to_end(&mut message);
+        let (media_type, mut body) = (self.content_type().to_owned(), Vec::new());
+        if [PROBLEM_JSON, "text/plain"].contains(&&*media_type) {
+            // If the body is cut off or does not arrive, the status still tells what is wrong.
+            let _ = self.reader().take(MAX_PROBLEM_BYTES).read_to_end(&mut body);
         }
-        problem::status_error(address, credentials, status, &sanitize(&message))
+        let problem = Problem::from_response(status.as_u16(), &media_type, &body);
+        problem::status_error(address, credentials, &problem)
     }
 }
 

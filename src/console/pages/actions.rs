@@ -1,10 +1,11 @@
 //! What administrators change here. It takes the way of a push, with all rules and checks.
 
+use ecconfigd_api::{ErrorCode, RolloutPhase};
 use ecconfigd_control::Error;
 use ecconfigd_control::push::{Push, PushOptions};
-use ecconfigd_control::rollouts::{RolloutStatus, give_order};
+use ecconfigd_control::rollouts::{self, give_order};
 use ecconfigd_fleet::rollout::Order;
-use ecconfigd_git::protocol::{Id, NEEDS_APPROVAL, RefCommand};
+use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_http::response::Body;
 use ecconfigd_repository::{self as repository, ChangeSource, NewFiles};
 use ecconfigd_validation::counted;
@@ -21,14 +22,16 @@ const LISTED: usize = 50;
 
 /// Adds the buttons for a revision.
 pub(super) fn add_buttons(visit: &Visit, at: &Location<'_>, page: &mut Page) {
-    let status = RolloutStatus::of(&at.subcluster.snapshot());
+    let status = rollouts::status(&at.subcluster.snapshot());
     if at.revision == at.newest && status.wave.is_some() {
         let form = visit.form("rollout", at);
         page.add(match status.state {
-            "running" => {
+            RolloutPhase::Running => {
                 form.button("pause", "Pause the rollout").button("abort", "Stop the rollout")
             }
-            "paused" => form.button("resume", "Go on").button("abort", "Stop the rollout"),
+            RolloutPhase::Paused => {
+                form.button("resume", "Go on").button("abort", "Stop the rollout")
+            }
             _ => form.button("retry", "Begin again with the first wave"),
         });
     }
@@ -116,9 +119,7 @@ pub(super) fn commit(
     match push(boot.clone()) {
         Ok(_) => Ok(see_other(&address("revision", &[("s", &at.name), ("r", &(parent + 1))]))),
         Err(Error::Repository(repository::Error::Stale { .. })) => Err(overtaken()),
-        Err(Error::Repository(repository::Error::BadRef(why)))
-            if why.starts_with(NEEDS_APPROVAL) =>
-        {
+        Err(Error::Problem(why)) if why.code == ErrorCode::ApprovalRequired => {
             let name = format!("{:.7}", boot.new.to_string());
             push(RefCommand {
                 name: format!("refs/heads/proposals/{name}"),

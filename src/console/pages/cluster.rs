@@ -100,7 +100,7 @@ pub(super) fn notifications(visit: &Visit) -> Result<Page, Error> {
     let row = |Notification { receiver, event, failure, is_over }: &Notification| {
         let state = match (failure, is_over) {
             (None, true) => Phrase::marked("ok", "sent"),
-            (None, false) => Phrase::marked("waiting", "waits"),
+            (None, false) => Phrase::marked("pending", "waits"),
             (Some(why), true) => Phrase::marked("failed", &format!("given up: {why}")),
             (Some(why), false) => Phrase::marked("behind", &format!("tried again: {why}")),
         };

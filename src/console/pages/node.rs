@@ -1,7 +1,8 @@
 //! One node: what it runs, why it has failed, and its drift.
 
+use ecconfigd_api::NodeState;
 use ecconfigd_control::Error;
-use ecconfigd_control::fleet::{FleetRow, NodeCondition};
+use ecconfigd_control::fleet::FleetRow;
 use ecconfigd_momentum::{GLOBAL, IncludeTarget};
 use ecconfigd_repository::{self as repository, BrowsedPath, MAX_TEXT, PathContent};
 use ecconfigd_validation::{EDITS_FILE, RUNNING_FILE, drifted_options};
@@ -48,18 +49,18 @@ fn add_machine(visit: &Visit, rows: &[FleetRow<'_>], page: &mut Page) {
         ),
         ("Version", text(&report.version)),
         ("Restart needed", text(&report.restart)),
-        ("Edited there", text(&report.edited)),
-        ("Runs other options", text(&report.differs)),
+        ("Uncommitted changes", text(&report.edited)),
+        ("Running options differ", text(&report.differs)),
     ]));
     let row = |row: &FleetRow<'_>| {
         [
             phrases::runs(visit, row),
-            phrases::condition(row),
+            phrases::state(row),
             ago(row.part.since.seconds().cast_signed()),
         ]
     };
     page.add(HtmlTable::new(["Runs", "State", "Since"], rows.iter().map(row)));
-    if own.condition == NodeCondition::Failed {
+    if own.state() == NodeState::Failed {
         page.section("What the node says", Preformatted { text: own.reason().into() });
         page.add(Paragraph::of("Correct the revision or roll it back. If the cause was on the node, run eccfg pull --retry there."));
     }

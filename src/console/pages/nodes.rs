@@ -1,9 +1,9 @@
 //! The list of nodes.
 
+use ecconfigd_api::NodeState;
 use ecconfigd_control::Error;
-use ecconfigd_control::fleet::{FleetRow, NodeCondition};
+use ecconfigd_control::fleet::FleetRow;
 use ecconfigd_momentum::GLOBAL;
-use strum::VariantArray;
 
 use super::phrases::{self, ago, node_link, revision_of};
 use crate::html::{HtmlForm, HtmlTable, Page};
@@ -20,7 +20,7 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     let row = |row: &FleetRow<'_>| {
         [
             node_link(row.node()),
-            phrases::condition(row),
+            phrases::state(row),
             phrases::runs(visit, row),
             ago(row.received.seen.seconds().cast_signed()),
             row.reason().into(),
@@ -42,10 +42,11 @@ fn chosen(visit: &Visit) -> Result<Vec<FleetRow<'_>>, Error> {
     rows.retain(|row| {
         // The row for `global` mostly repeats the other one of the node.
         let is_news = row.part.subcluster != GLOBAL
-            || row.condition == NodeCondition::Behind
+            || row.state() == NodeState::Behind
+            || row.assessment.has_rejected && row.received.report.error.is_none()
             || row.received.report.parts.len() == 1;
         wanted("s").map_or(is_news, |subcluster| row.part.subcluster == subcluster)
-            && wanted("state").is_none_or(|state| row.condition.word() == state)
+            && wanted("state").is_none_or(|state| row.state().word() == state)
             && row.node().contains(&name)
             && (revision.is_none() || revision_of(visit, row) == revision)
     });
@@ -53,7 +54,7 @@ fn chosen(visit: &Visit) -> Result<Vec<FleetRow<'_>>, Error> {
         "name" => {}
         "seen" => rows.sort_by_key(|row| row.received.seen),
         "revision" => rows.sort_by_cached_key(|row| revision_of(visit, row)),
-        _ => rows.sort_by_key(|row| row.condition),
+        _ => rows.sort_by_key(|row| row.state()),
     }
     Ok(rows)
 }
@@ -73,7 +74,7 @@ fn form(visit: &Visit) -> HtmlForm {
             "state",
             "State",
             value("state"),
-            [ANY].into_iter().chain(NodeCondition::VARIANTS.iter().map(|it| it.word())),
+            [ANY].into_iter().chain(NodeState::ALL.iter().map(|it| it.word())),
         )
         .select("sort", "Sort by", value("sort"), ["state", "name", "revision", "seen"])
         .button("", "Show")

@@ -4,13 +4,13 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::SystemTime;
 
+use ecconfigd_api::{NodeState, RolloutPhase, RolloutStatus};
 use ecconfigd_control::Error;
-use ecconfigd_control::fleet::{self, ConditionCounts, NodeCondition};
-use ecconfigd_control::rollouts::RolloutStatus;
+use ecconfigd_control::fleet::{self, StateCounts};
+use ecconfigd_control::rollouts;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::{RevisionFacts, Snapshot};
 use ecconfigd_validation::counted;
-use strum::VariantArray;
 
 use super::cluster::member_table;
 use super::phrases::{self, ago, node_link, revision_link};
@@ -32,7 +32,10 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     let (rows, names) = (visit.fleet(), visit.app.store.names());
     let counts = fleet::counts(&rows);
     let mut troubles = troubles_of_servers(visit);
-    let failed = rows.iter().filter(|row| row.condition == NodeCondition::Failed).take(NAMED);
+    let machines = rows.chunk_by(|one, next| std::ptr::eq(one.received, next.received));
+    let failed = machines
+        .filter_map(|rows| rows.iter().find(|row| row.state() == NodeState::Failed))
+        .take(NAMED);
     troubles.extend(
         failed
             .map(|row| [node_link(row.node()), row.reason().into(), phrases::culprit(visit, row)]),
@@ -117,11 +120,7 @@ fn troubles_of_servers(visit: &Visit) -> Vec<Trouble> {
     troubles
 }
 
-fn troubles_of_subcluster(
-    name: &str,
-    snapshot: &Snapshot,
-    counts: ConditionCounts,
-) -> Vec<Trouble> {
+fn troubles_of_subcluster(name: &str, snapshot: &Snapshot, counts: StateCounts) -> Vec<Trouble> {
     let mut troubles = Vec::new();
     let mut add = |what: String, next| troubles.push([name.into(), what.into(), next]);
     if let Some(author) = &snapshot.overrides.conflict {
@@ -130,20 +129,24 @@ fn troubles_of_subcluster(
             typed(&format!("eccfg subcluster resolve {name}")),
         );
     }
-    if let (RolloutStatus { state: state @ ("stopped" | "paused"), reason, .. }, Some(head)) =
-        (RolloutStatus::of(snapshot), snapshot.head)
+    if let (
+        RolloutStatus {
+            state: state @ (RolloutPhase::Stopped | RolloutPhase::Paused), reason, ..
+        },
+        Some(head),
+    ) = (rollouts::status(snapshot), snapshot.head)
     {
         add(
-            format!("The rollout is {state}. {}", reason.unwrap_or_default()),
+            format!("The rollout is {}. {}", <&str>::from(state), reason.unwrap_or_default()),
             revision_link(name, head.revision),
         );
     }
-    for (condition, count) in present(counts).filter(|(it, _)| *it < NodeCondition::Waiting) {
+    for (state, count) in present(counts).filter(|(it, _)| *it < NodeState::Held) {
         // Each node is in `global`, too.
-        if name != GLOBAL || condition != NodeCondition::Gone {
-            let list = address("nodes", &[("s", &name), ("state", &condition.word())]);
+        if name != GLOBAL || state == NodeState::Behind {
+            let list = address("nodes", &[("s", &name), ("state", &state.word())]);
             add(
-                format!("{} {}", counted(count, "node"), condition.word()),
+                format!("{} {}", counted(count, "node"), state.word()),
                 Phrase::link("List them", list),
             );
         }
@@ -157,13 +160,12 @@ fn troubles_of_subcluster(
     troubles
 }
 
-fn present(counts: ConditionCounts) -> impl Iterator<Item = (NodeCondition, usize)> {
-    NodeCondition::VARIANTS.iter().copied().zip(counts).filter(|(_, count)| *count > 0)
+fn present(counts: StateCounts) -> impl Iterator<Item = (NodeState, usize)> {
+    NodeState::ALL.iter().copied().zip(counts).filter(|(_, count)| *count > 0)
 }
 
-fn bar(name: &str, counts: ConditionCounts) -> Phrase {
-    let parts: Vec<_> =
-        present(counts).map(|(condition, count)| (condition.word(), count)).collect();
+fn bar(name: &str, counts: StateCounts) -> Phrase {
+    let parts: Vec<_> = present(counts).map(|(state, count)| (state.word(), count)).collect();
     let words: Vec<String> = parts.iter().map(|(word, count)| format!("{count} {word}")).collect();
     match parts.is_empty() {
         true => "none yet".into(),

@@ -2,9 +2,10 @@
 
 use std::time::UNIX_EPOCH;
 
+use ecconfigd_api::{NodeState, RolloutPhase};
 use ecconfigd_base::time::utc;
-use ecconfigd_control::fleet::{FleetRow, NodeCondition};
-use ecconfigd_control::rollouts::RolloutStatus;
+use ecconfigd_control::fleet::FleetRow;
+use ecconfigd_control::rollouts;
 use ecconfigd_repository::{RevisionFacts, Snapshot};
 
 use crate::html::{HtmlTable, Page, Paragraph, Phrase};
@@ -22,8 +23,8 @@ pub(super) fn node_link(name: &str) -> Phrase {
     Phrase::link(name, address("node", &[("name", &name)]))
 }
 
-pub(super) fn condition(row: &FleetRow<'_>) -> Phrase {
-    Phrase::marked(row.condition.word(), row.condition.word())
+pub(super) fn state(row: &FleetRow<'_>) -> Phrase {
+    Phrase::marked(row.state().word(), row.state().word())
 }
 
 /// The number of the revision that a node has.
@@ -42,8 +43,7 @@ pub(super) fn runs(visit: &Visit, row: &FleetRow<'_>) -> Phrase {
 
 /// The revision with which a node has failed, and its author.
 pub(super) fn culprit(visit: &Visit, row: &FleetRow<'_>) -> Phrase {
-    let Some((name, facts)) =
-        row.culprit(&visit.app).filter(|_| row.condition == NodeCondition::Failed)
+    let Some((name, facts)) = row.culprit(&visit.app).filter(|_| row.state() == NodeState::Failed)
     else {
         return Phrase::default();
     };
@@ -69,13 +69,13 @@ pub(super) fn ago(time: i64) -> Phrase {
 
 /// How far the newest revision is.
 pub(super) fn rollout(snapshot: &Snapshot) -> Phrase {
-    let status = RolloutStatus::of(snapshot);
+    let status = rollouts::status(snapshot);
     match (status.state, status.wave.zip(status.waves)) {
         (state, Some((wave, waves))) => Phrase::marked(
-            if state == "stopped" { "failed" } else { "waiting" },
-            &format!("{state} in wave {wave} of {waves}"),
+            if state == RolloutPhase::Stopped { "failed" } else { "pending" },
+            &format!("{} in wave {wave} of {waves}", <&str>::from(state)),
         ),
-        ("running", None) => Phrase::marked("waiting", "about to go out"),
+        (RolloutPhase::Running, None) => Phrase::marked("pending", "about to go out"),
         _ => "for all nodes".into(),
     }
 }

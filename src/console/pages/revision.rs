@@ -2,7 +2,7 @@
 
 use ecconfigd_base::time::utc;
 use ecconfigd_control::Error;
-use ecconfigd_control::rollouts::RolloutStatus;
+use ecconfigd_control::rollouts;
 use ecconfigd_repository::RevisionFacts;
 use ecconfigd_validation::{CommitRules, counted};
 
@@ -81,7 +81,7 @@ fn spread(visit: &Visit, at: &Location<'_>, facts: &RevisionFacts) -> Vec<(&'sta
     if at.revision == at.newest {
         let snapshot = at.subcluster.snapshot();
         spread.push(("Rollout", phrases::rollout(&snapshot)));
-        spread.push(("Because", RolloutStatus::of(&snapshot).reason.unwrap_or_default().into()));
+        spread.push(("Because", rollouts::status(&snapshot).reason.unwrap_or_default().into()));
     }
     spread
 }

@@ -1,11 +1,16 @@
 //! Notices that the clock of the machine was set.
 
-use std::time::Instant;
+use std::time::{Instant, SystemTime};
 
-use super::timestamp::Timestamp;
+use ecconfigd_api::Timestamp;
 
 /// Smaller steps are corrections, and the moment between two readings. In milliseconds.
 const SMALLEST_STEP: i64 = 5000;
+
+/// The time by the clock of this server.
+pub fn now() -> Timestamp {
+    SystemTime::now().into()
+}
 
 /// What the clock showed when it was read last.
 #[derive(Debug)]
@@ -16,7 +21,7 @@ pub(super) struct Clock {
 
 impl Default for Clock {
     fn default() -> Self {
-        Self { read: Instant::now(), time: Timestamp::now() }
+        Self { read: Instant::now(), time: now() }
     }
 }
 
@@ -33,6 +38,6 @@ impl Clock {
     /// A clock that was set by so many milliseconds just now.
     #[cfg(test)]
     pub(super) fn set_by(milliseconds: i64) -> Self {
-        Self { read: Instant::now(), time: Timestamp::now().shifted(-milliseconds) }
+        Self { read: Instant::now(), time: now().shifted(-milliseconds) }
     }
 }

@@ -3,13 +3,15 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use ecconfigd_api::Timestamp;
 use ecconfigd_base::metrics::METRICS;
+use ecconfigd_fleet::{OFFLINE_AFTER, runs};
 use ecconfigd_git::protocol::Id;
 use serde::{Deserialize, Serialize};
 
+use super::clock;
 use super::received::{ReceivedReport, Sender};
-use super::timestamp::Timestamp;
-use crate::limits::{MAX_DELIVERIES, MAX_NODES, NODE_GONE_AFTER};
+use crate::limits::{MAX_DELIVERIES, MAX_NODES};
 
 /// One revision on its way to the nodes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -41,8 +43,8 @@ impl Deliveries {
         if self.0.len() >= MAX_DELIVERIES {
             self.0.pop_front();
         }
-        let (subcluster, known) = (subcluster.to_owned(), Timestamp::now());
-        let quick = reports.filter(|received| received.report.runs(&subcluster, commit));
+        let (subcluster, known) = (subcluster.to_owned(), clock::now());
+        let quick = reports.filter(|received| runs(&received.report, &subcluster, commit));
         let quick = quick.filter_map(|received| {
             let since = received.report.has_since(&subcluster, Some(commit))?;
             // Otherwise it came with this revision, and nobody knows when it got it.
@@ -55,12 +57,12 @@ impl Deliveries {
     /// Notes which revisions a node runs now and did not run before. A node that has not asked this server lately
     /// may have had them for long.
     pub(super) fn note(&mut self, before: &ReceivedReport, now: &ReceivedReport) {
-        if now.seen.after(before.seen) > NODE_GONE_AFTER {
+        if now.seen.after(before.seen) > OFFLINE_AFTER {
             return;
         }
         for delivery in &mut self.0 {
             let runs = |received: &ReceivedReport| {
-                received.report.runs(&delivery.subcluster, delivery.commit)
+                runs(&received.report, &delivery.subcluster, delivery.commit)
             };
             if runs(now) && !runs(before) && delivery.arrivals.len() < MAX_NODES {
                 METRICS.propagation.observe(now.seen.after(delivery.known).as_secs_f64());

@@ -3,15 +3,16 @@
 
 use std::time::SystemTime;
 
+use ecconfigd_api::Timestamp;
 use ecconfigd_replication::MAX_ANSWER;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::clock;
 use super::deliveries::RevisionDelivery;
 use super::received::ReceivedReport;
 use super::registry::NodeRegistry;
-use super::timestamp::Timestamp;
 
 /// A member's question.
 #[derive(Serialize, Deserialize)]
@@ -48,7 +49,7 @@ fn write(elements: &[impl Serialize]) -> Option<Vec<u8>> {
             return None;
         }
     }
-    serde_json::to_writer(&mut lines, &End { now: Timestamp::now() }).ok()?;
+    serde_json::to_writer(&mut lines, &End { now: clock::now() }).ok()?;
     Some(lines)
 }
 

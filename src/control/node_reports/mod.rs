@@ -11,12 +11,9 @@ mod file;
 mod newest;
 mod received;
 mod registry;
-mod report;
-mod timestamp;
 
+pub use clock::now;
 pub use collector::{AllReports, NodeReports};
 pub use deliveries::RevisionDelivery;
 pub use received::ReceivedReport;
 pub use registry::NodeRegistry;
-pub use report::{NodeReport, ReloadResult, ReportedSubcluster};
-pub use timestamp::Timestamp;

@@ -1,8 +1,9 @@
 //! Which of the reports that several members have of a node counts.
 
+use ecconfigd_api::Timestamp;
+use ecconfigd_fleet::OFFLINE_AFTER;
+
 use super::received::ReceivedReport;
-use super::timestamp::Timestamp;
-use crate::limits::NODE_GONE_AFTER;
 
 /// Keeps the newest report of each node, sorted as [`ReceivedReport::key`] is.
 pub(super) fn newest_of_each(mut reports: Vec<ReceivedReport>) -> Vec<ReceivedReport> {
@@ -23,7 +24,7 @@ pub(super) fn newest_of_each(mut reports: Vec<ReceivedReport>) -> Vec<ReceivedRe
             let last_local = last_seen(addresses.iter().filter(|received| is_local(received)));
             is_current.extend(addresses.iter().map(|received| {
                 let successor = if is_local(received) { last_anywhere } else { last_local };
-                received.seen >= successor && last.after(received.seen) <= NODE_GONE_AFTER
+                received.seen >= successor && last.after(received.seen) <= OFFLINE_AFTER
             }));
         }
     }
@@ -47,12 +48,13 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::node_reports::report::NodeReport;
+    use crate::node_reports::clock;
+    use ecconfigd_api::NodeReport;
 
     fn received(node: &str, instance: u64, from: &str, seconds_ago: u64) -> ReceivedReport {
         let report =
             NodeReport { node: node.into(), instance: Some(instance), ..NodeReport::default() };
-        let seen = Timestamp::now().minus(Duration::from_secs(seconds_ago));
+        let seen = clock::now().minus(Duration::from_secs(seconds_ago));
         ReceivedReport { report, seen, since: seen, from: Some(from.parse().unwrap()) }
     }
 
@@ -77,7 +79,7 @@ mod tests {
     #[test]
     fn namesakes_are_kept_until_they_are_silent() {
         let (one, other) = ("192.0.2.1", "192.0.2.2");
-        let gone = NODE_GONE_AFTER.as_secs() + 10;
+        let gone = OFFLINE_AFTER.as_secs() + 10;
         let reports = [received("mta", 7, one, 60), received("mta", 7, other, 1)];
         assert_eq!(left(&reports).len(), 2);
         let reports = [received("mta", 7, one, gone), received("mta", 8, other, 1)];

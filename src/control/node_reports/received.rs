@@ -2,10 +2,8 @@
 
 use std::net::IpAddr;
 
+use ecconfigd_api::{NodeReport, Timestamp};
 use serde::{Deserialize, Serialize};
-
-use super::report::NodeReport;
-use super::timestamp::Timestamp;
 
 /// What tells nodes apart. The name alone does not: a machine that was cloned may have kept it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -13,6 +13,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use ecconfigd_api::{NodeReport, Timestamp};
+use ecconfigd_fleet::OFFLINE_AFTER;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_http::network;
 use parking_lot::{Mutex, MutexGuard};
@@ -20,15 +22,11 @@ use tokio::sync::Notify;
 use tokio::task;
 use tokio::time::sleep;
 
-use super::clock::Clock;
+use super::clock::{self, Clock};
 use super::deliveries::{Deliveries, RevisionDelivery};
 use super::file;
 use super::received::{ReceivedReport, Sender};
-use super::report::NodeReport;
-use super::timestamp::Timestamp;
-use crate::limits::{
-    MAX_NODES, MAX_NODES_PER_ADDRESS, NODE_FORGOTTEN_AFTER, NODE_GONE_AFTER, NODES_SAVE_DELAY,
-};
+use crate::limits::{MAX_NODES, MAX_NODES_PER_ADDRESS, NODE_FORGOTTEN_AFTER, NODES_SAVE_DELAY};
 
 /// The last reports of all nodes.
 pub struct NodeRegistry {
@@ -52,7 +50,7 @@ impl NodeRegistry {
     /// The nodes that this file has, which need not be there. Blocks.
     pub(crate) fn load(file: PathBuf) -> Self {
         let mut reports = Reports::default();
-        let now = Timestamp::now();
+        let now = clock::now();
         for mut received in file::read(&file) {
             // The clock may have been ahead then, or be behind now.
             received.seen = received.seen.min(now);
@@ -64,7 +62,7 @@ impl NodeRegistry {
 
     /// Keeps a report in the place of the one that the node sent before.
     pub fn receive(&self, mut report: NodeReport, client: IpAddr) {
-        let now = Timestamp::now();
+        let now = clock::now();
         report.parts.iter_mut().for_each(|part| part.since = now);
         let received =
             ReceivedReport { report, seen: now, since: now, from: Some(network(client)) };
@@ -162,7 +160,7 @@ impl Reports {
     /// Removes what others of the same name have reported before they fell silent: mostly it was the
     /// same node, with another address or before it was set up anew.
     fn remove_predecessors(&mut self, sender: &Sender) {
-        let gone = Timestamp::now().minus(NODE_GONE_AFTER);
+        let gone = clock::now().minus(OFFLINE_AFTER);
         let namesakes = self.by_sender.range(Sender::first_of(&sender.node)..);
         let namesakes = namesakes.take_while(|(other, _)| other.node == sender.node);
         let silent = namesakes.filter(|(other, received)| *other != sender && received.seen < gone);
@@ -184,7 +182,7 @@ impl Reports {
     /// Removes a sixteenth of the nodes that this network reports for, so that the next report need
     /// not do it again.
     fn make_room(&mut self, from: Option<IpAddr>) {
-        let gone = Timestamp::now().minus(NODE_GONE_AFTER);
+        let gone = clock::now().minus(OFFLINE_AFTER);
         let theirs = self.by_sender.values().filter(|received| received.from == from);
         let mut theirs: Vec<_> = theirs
             .map(|received| match received.seen < gone {
@@ -210,7 +208,7 @@ impl Reports {
     }
 
     fn remove_silent(&mut self) {
-        let limit = Timestamp::now().minus(NODE_FORGOTTEN_AFTER);
+        let limit = clock::now().minus(NODE_FORGOTTEN_AFTER);
         let silent = self.by_sender.values().filter(|received| received.seen <= limit);
         let silent: Vec<Sender> = silent.map(ReceivedReport::sender).collect();
         silent.iter().for_each(|sender| _ = self.remove(sender));
@@ -222,15 +220,15 @@ mod tests {
     use std::net::Ipv4Addr;
     use std::time::Duration;
 
-    use super::super::report::ReloadResult;
     use super::*;
+    use ecconfigd_api::ReloadResult;
 
     const MAX: usize = 64;
     const MAX_PER_ADDRESS: usize = 48;
 
     /// The time that is `seconds` before now.
     fn ago(seconds: u64) -> Timestamp {
-        Timestamp::now().minus(Duration::from_secs(seconds))
+        clock::now().minus(Duration::from_secs(seconds))
     }
 
     fn received(node: &str, seen: Timestamp, from: u8) -> ReceivedReport {
@@ -285,7 +283,7 @@ mod tests {
     #[test]
     fn those_that_have_been_silent_for_long_go_first() {
         let nodes = registry();
-        let gone = ago(NODE_GONE_AFTER.as_secs() + 10);
+        let gone = ago(OFFLINE_AFTER.as_secs() + 10);
         (0..8).for_each(|number| insert(&nodes, received(&format!("gone{number}"), gone, 1)));
         (0..40).for_each(|number| insert(&nodes, received(&format!("mta{number}"), ago(0), 1)));
         insert(&nodes, received("new", ago(0), 1));
@@ -323,7 +321,7 @@ mod tests {
         }
         insert(&nodes, received("mta10", ago(0), 1));
         assert_eq!(names(&nodes), ["mta1", "mta1", "mta1", "mta10"]);
-        let gone = ago(NODE_GONE_AFTER.as_secs() + 10);
+        let gone = ago(OFFLINE_AFTER.as_secs() + 10);
         nodes.lock().by_sender.values_mut().for_each(|received| received.seen = gone);
         insert(&nodes, twin);
         assert_eq!(names(&nodes), ["mta1", "mta10"]);

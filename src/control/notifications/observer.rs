@@ -1,10 +1,10 @@
 //! What has happened since the outbox has noticed it last. Everything here blocks.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use ecconfigd_api::Event;
+use ecconfigd_api::{Event, NodeState};
 use ecconfigd_fleet::rollout::RolloutState;
 use ecconfigd_notify::{EventKind, EventReceiver, new_event};
 use ecconfigd_replication::{Observation, Outbox, OutboxChange};
@@ -12,7 +12,7 @@ use ecconfigd_repository::{Head, RevisionFacts, Subcluster};
 use strum::VariantArray;
 
 use crate::app::App;
-use crate::fleet::{self, FleetRow, NodeCondition};
+use crate::fleet::{self, FleetRow};
 use crate::node_reports::AllReports;
 
 /// More new revisions than this are one event.
@@ -126,14 +126,15 @@ impl Observer {
     /// The nodes that have failed anew, and those that have recovered.
     fn nodes(&self, reports: &AllReports) -> [Option<OutboxChange>; 2] {
         let rows = fleet::rows(&self.app, reports);
-        let failed = rows.iter().filter(|row| row.condition == NodeCondition::Failed);
+        let failed = rows.iter().filter(|row| row.state() == NodeState::Failed);
         let failed: BTreeMap<&str, FleetRow<'_>> = failed.map(|row| (row.node(), *row)).collect();
-        let known: HashMap<_, _> = rows.iter().map(|row| (row.node(), row.condition)).collect();
         let has_recovered = |node: &str| {
-            !failed.contains_key(node)
-                && known
-                    .get(node)
-                    .map_or(reports.silent.is_empty(), |it| *it != NodeCondition::Gone)
+            let later = &rows[rows.partition_point(|row| row.node() < node)..];
+            let states = later.iter().take_while(|row| row.node() == node).map(FleetRow::state);
+            let mut states = states.peekable();
+            let is_known = states.peek().is_some() || reports.silent.is_empty();
+            let unwell = [NodeState::Failed, NodeState::Offline, NodeState::Unconfirmed];
+            is_known && !states.any(|state| unwell.contains(&state))
         };
         [self.failed_nodes(&failed), self.forget(EventKind::NodeFailed, has_recovered)]
     }

@@ -23,7 +23,7 @@ impl Push<'_> {
                 subcluster = %name,
                 reference,
                 commit = %command.new,
-                reason,
+                reason = reason.detail,
                 "push of {who} from {client} to {reference} of {name} refused: {reason}",
             ),
             Ok(Applied { head: Some(head), .. }) if reference == BOOT => tracing::info!(

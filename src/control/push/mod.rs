@@ -9,6 +9,7 @@ mod report;
 use std::io::BufRead;
 
 use ecconfigd_accounts::Role;
+use ecconfigd_api::{ErrorCode, Problem};
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_git::protocol::{PushRequest, RefCommand, Reporting, report};
 use ecconfigd_repository::{
@@ -26,9 +27,6 @@ use crate::rollouts;
 pub use self::options::PushOptions;
 pub use self::rebase::CommitQueues;
 
-/// git's own phrase, which its client turns into advice for the person (`push_update_ref_status` in
-/// its transport-helper.c).
-const FETCH_FIRST: &str = "fetch first";
 /// git's own phrase for a command that failed because others did (`execute_commands_atomic` in its
 /// receive-pack.c).
 const ATOMIC_FAILURE: &str = "atomic push failure";
@@ -92,11 +90,11 @@ impl Push<'_> {
             return Ok(self.unpack_failed(&request, error.into()));
         }
         if let Err(error) = self.subcluster.check_not_in_conflict() {
-            return Ok(self.refuse(&request, &error.to_string()));
+            return Ok(self.refuse(&request, error.into()));
         }
         let options = match PushOptions::read(&request.options) {
             Ok(options) => options,
-            Err(missing) => return Ok(self.refuse(&request, &missing)),
+            Err(missing) => return Ok(self.refuse(&request, Error::BadRequest(missing))),
         };
         let intake = ReceiveOptions { limits: self.allowance(), should_continue: is_wanted };
         let quarantine = match request.brings_pack() {
@@ -117,7 +115,7 @@ impl Push<'_> {
             match self.judge(quarantine.as_ref(), &request.commands, pusher, is_wanted) {
                 // The settings are in another repository, and git would hide a status.
                 Err(error @ repository::Error::Unreadable { .. }) => {
-                    return Ok(self.refuse(&request, &Error::from(error).public()));
+                    return Ok(self.refuse(&request, error.into()));
                 }
                 judgement => judgement?,
             };
@@ -136,7 +134,7 @@ impl Push<'_> {
         }
         let outcomes = self.decide(&request, &judgement, quarantine.as_ref(), &options);
         // Another member's commit has come first.
-        if matches!(&outcomes[..], [Err(why)] if why == FETCH_FIRST)
+        if matches!(&outcomes[..], [Err(why)] if why.code == ErrorCode::Stale)
             && let Some(report) = rebase()
         {
             return Ok(report);
@@ -148,8 +146,8 @@ impl Push<'_> {
     }
 
     /// Refuses all commands before the pack is looked at.
-    fn refuse(&self, request: &PushRequest, reason: &str) -> Vec<u8> {
-        let refused = |_: &RefCommand| Verdict::Refused(reason.to_owned());
+    fn refuse(&self, request: &PushRequest, error: Error) -> Vec<u8> {
+        let refused = |_: &RefCommand| Verdict::Refused(error.problem());
         let verdicts = request.commands.iter().map(refused).collect();
         let judgement = Judgement { verdicts, ..Judgement::default() };
         self.report_of(
@@ -170,7 +168,7 @@ impl Push<'_> {
             judge(&self.app.store, self.subcluster, quarantine, commands, pusher, is_wanted)?;
         for verdict in &judgement.verdicts {
             match verdict {
-                Verdict::Refused(why) if *why == judgement.findings.summary => {
+                Verdict::Refused(why) if why.code == ErrorCode::InvalidConfiguration => {
                     METRICS.refusals.count("invalid")
                 }
                 Verdict::Refused(_) => METRICS.refusals.count("policy"),
@@ -252,7 +250,7 @@ impl Push<'_> {
         let changed = match request.atomic {
             false => self.change_each(&allowed, pushed),
             true if allowed.len() < verdicts.len() => {
-                vec![Err(ATOMIC_FAILURE.into()); allowed.len()]
+                vec![Err(Problem::new(ErrorCode::Rejected, ATOMIC_FAILURE)); allowed.len()]
             }
             true => vec![self.outcome(self.propose(&allowed, pushed)); allowed.len()],
         };
@@ -346,12 +344,12 @@ impl Push<'_> {
             Ok(applied) => Ok(applied),
             Err(repository::Error::Stale { .. }) => {
                 METRICS.refusals.count("stale");
-                Err(FETCH_FIRST.into())
+                Err(Problem::fetch_first())
             }
             Err(error) => {
                 let error = Error::from(error);
                 self.log_failure(&error);
-                Err(error.public())
+                Err(error.problem())
             }
         }
     }

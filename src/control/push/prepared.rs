@@ -2,8 +2,7 @@
 
 use ecconfigd_git::protocol::RefCommand;
 use ecconfigd_repository::{
-    self as repository, Applied, ChangeSource, PreparedChange, Pusher, Quarantine, RefUpdate,
-    Verdict,
+    Applied, ChangeSource, PreparedChange, Pusher, Quarantine, RefUpdate, Verdict,
 };
 
 use super::{Push, PushOptions, Pushed};
@@ -45,7 +44,7 @@ impl Push<'_> {
         let judgement = self.judge(quarantine, commands, pusher, &|| true)?;
         for verdict in &judgement.verdicts {
             if let Verdict::Refused(reason) = verdict {
-                return Err(repository::Error::BadRef(reason.clone()).into());
+                return Err(reason.clone().into());
             }
         }
         let applied = self.propose(commands, Pushed::new(quarantine, &judgement, options))?;

@@ -4,12 +4,13 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ecconfigd_git::protocol::{Band, PushRequest, REBASED};
+use ecconfigd_api::{ErrorCode, PushNotice};
+use ecconfigd_git::protocol::{Band, PushRequest};
 use ecconfigd_repository::{Pusher, Quarantine, SubclusterName};
 use parking_lot::Mutex;
 use tokio::sync::OwnedMutexGuard;
 
-use super::{FETCH_FIRST, Push, PushOptions};
+use super::{Push, PushOptions};
 
 /// How often a commit is rebased because others come through other members meanwhile.
 const MAX_ATTEMPTS: usize = 20;
@@ -54,12 +55,12 @@ impl Push<'_> {
             let outcomes = self.decide(&rebased, &judgement, Some(&quarantine), options);
             let mut report = Vec::new();
             match &outcomes[0] {
-                Err(why) if why == FETCH_FIRST => continue,
+                Err(why) if why.code == ErrorCode::Stale => continue,
                 Err(_) => {}
                 Ok(_) => request.sideband.write(
                     &mut report,
                     Band::Progress,
-                    format!("{REBASED}{commit}\n").as_bytes(),
+                    format!("{}\n", PushNotice::Rebased(commit)).as_bytes(),
                 ),
             }
             judgement.findings.text.push_str(&options.unknown.concat());

@@ -1,5 +1,6 @@
 //! The report on a push, with the message that the person sees behind `remote:`.
 
+use ecconfigd_api::{Problem, PushNotice};
 use ecconfigd_git::protocol::{FORCE_INVALID, PushRequest, RefCommand, RefResult, report};
 use ecconfigd_repository::{Applied, BOOT, Judgement, OthersRevisions, Verdict};
 
@@ -7,7 +8,7 @@ use ecconfigd_repository::{Applied, BOOT, Judgement, OthersRevisions, Verdict};
 const MAX_AUTHORS: usize = 5;
 
 /// The outcome of a command: done, or why not.
-pub(crate) type CommandOutcome = Result<Applied, String>;
+pub(crate) type CommandOutcome = Result<Applied, Problem>;
 
 /// The report for the client of this account.
 pub(crate) fn report_of(
@@ -19,8 +20,9 @@ pub(crate) fn report_of(
     let committed = committed(request, account, of_others(&judgement.verdicts), &outcomes);
     let message = findings_text(judgement) + &committed;
     let finished = request.commands.iter().zip(outcomes);
-    let results: Vec<_> =
-        finished.map(|(command, outcome)| result(command, outcome.err())).collect();
+    let results: Vec<_> = finished
+        .map(|(command, outcome)| result(command, outcome.err().map(|why| why.to_git_reason())))
+        .collect();
     report(request, Ok(()), &results, &message)
 }
 
@@ -35,7 +37,7 @@ fn committed(
     let mut finished = request.commands.iter().zip(outcomes);
     let boot = finished.find(|(command, _)| command.name == BOOT);
     let Some((_, Ok(Applied { head: Some(head), .. }))) = boot else { return String::new() };
-    let committed = format!("Committed revision {}.\n", head.revision);
+    let committed = format!("{}\n", PushNotice::Committed(head.revision));
     let Some(OthersRevisions { authors, .. }) = of_others else { return committed };
     let label = if authors.len() == 1 { "Author" } else { "Authors" };
     let named: Vec<&str> = authors.iter().take(MAX_AUTHORS).map(String::as_str).collect();

@@ -1,23 +1,22 @@
 //! The leader brings revisions to the nodes, wave by wave, and stops those that fail.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use ecconfigd_fleet::rollout::{
-    NodeState, Order, Rollout, RolloutState, Rollouts, Step, decide, over,
-};
+use ecconfigd_api::{NodeReport, Timestamp};
+use ecconfigd_fleet::rollout::{Order, RolloutState, RolloutWatch, Rollouts, count_nodes};
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_replication::NodeKey;
 use ecconfigd_repository::{Error, Subcluster};
 use tokio::task;
 use tokio::time::sleep;
 
 use super::journal::tell;
 use super::orders::{newest, propose, rollouts_of};
-use super::progress::{count_nodes, has_registered_node, node_state, trusted_reports};
-use super::watched::Watched;
 use crate::app::App;
 use crate::changes::ChangeListener;
-use crate::node_reports::ReceivedReport;
+use crate::node_reports::{self, AllReports};
 
 /// How often the nodes are looked at while a revision is on its way.
 const ACTIVE_INTERVAL: Duration = Duration::from_millis(500);
@@ -26,7 +25,7 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Drives the rollouts of all subclusters whenever this server leads, for as long as the process runs.
 pub(crate) async fn drive(app: Arc<App>) {
-    let mut seen: HashMap<String, Watched> = HashMap::new();
+    let mut seen: HashMap<String, RolloutWatch> = HashMap::new();
     loop {
         // Listens before it looks, so that no change between the two is missed.
         let mut changes = ChangeListener::new(&app, &[]);
@@ -52,7 +51,7 @@ pub(crate) async fn drive(app: Arc<App>) {
 async fn drive_one(
     app: &Arc<App>,
     subcluster: &Arc<Subcluster>,
-    seen: &mut HashMap<String, Watched>,
+    seen: &mut HashMap<String, RolloutWatch>,
 ) -> bool {
     let snapshot = subcluster.snapshot();
     let rollouts = rollouts_of(&snapshot);
@@ -66,7 +65,9 @@ async fn drive_one(
         Some(rollout) if !has_new_revision => {
             let reports = app.nodes.collect().await;
             let nodes = trusted_reports(app, &reports, &rollouts);
-            next_order(subcluster, rollout, &nodes, seen).and_then(|order| rollouts.after(order))
+            let (name, now) = (subcluster.name().as_str(), (Instant::now(), node_reports::now()));
+            let watch = seen.entry(name.to_owned()).or_default();
+            watch.next_order(name, rollout, &nodes, now).and_then(|order| rollouts.after(order))
         }
         _ => with_new_revision(app, subcluster, &rollouts).await.unwrap_or_else(|error| {
             tracing::warn!(subcluster = %subcluster.name(), "nodes wait for a new revision: {error}");
@@ -105,7 +106,8 @@ async fn with_new_revision(
         None => rollouts.without_waves(newest),
         Some(plan) if is_new && !is_frozen => {
             let reports = app.nodes.collect().await;
-            let fleet = count_nodes(&trusted_reports(app, &reports, rollouts), subcluster);
+            let fleet =
+                count_nodes(&trusted_reports(app, &reports, rollouts), subcluster.name().as_str());
             // After a loss of power no report may be left, and the nodes are there all the same.
             let fleet = fleet.max(has_registered_node(app, subcluster, rollouts).into());
             rollouts.after(Order::Begin(newest, plan, fleet as u32))
@@ -118,32 +120,24 @@ fn is_running(rollouts: &Rollouts) -> bool {
     rollouts.current().is_some_and(|rollout| rollout.state == RolloutState::Running)
 }
 
-fn next_order(
-    subcluster: &Subcluster,
-    rollout: &Rollout,
-    reports: &[&ReceivedReport],
-    seen: &mut HashMap<String, Watched>,
-) -> Option<Order> {
-    let name = subcluster.name().to_string();
-    let watched = seen.entry(name.clone()).or_insert_with(|| Watched::new(rollout));
-    if !watched.is_of(rollout) {
-        *watched = Watched::new(rollout);
-    }
-    let nodes: Vec<NodeState> =
-        reports.iter().filter_map(|report| node_state(report, &name, rollout, watched)).collect();
-    let is_complete = watched.is_complete(count_nodes(reports, subcluster), rollout.fleet);
-    let step = decide(rollout, &nodes);
-    if step != Step::Watch {
-        watched.is_unsettled();
-    }
-    match step {
-        Step::Do(order @ Order::Stop(_)) => Some(order),
-        // Nodes that have failed may have told only a server that is away.
-        _ if !is_complete => None,
-        Step::Do(order) => Some(order),
-        Step::Watch if watched.has_settled(Duration::from_secs(rollout.plan.bake.into())) => {
-            Some(over(rollout))
-        }
-        Step::Watch | Step::Wait => None,
-    }
+/// The reports that count. Where nodes have keys, anybody with the password that the others share could stop a rollout.
+/// Held nodes take no part.
+fn trusted_reports<'a>(
+    app: &App,
+    reports: &'a AllReports,
+    rollouts: &Rollouts,
+) -> Vec<(&'a NodeReport, Timestamp)> {
+    let keys: HashSet<String> = app.log.node_keys().into_iter().map(|(_, key)| key.node).collect();
+    let is_trusted = |name: &String| keys.is_empty() || keys.contains(name);
+    let reports = reports.reports.iter();
+    let trusted = reports.filter(|received| is_trusted(&received.report.node));
+    let counted = trusted.filter(|received| !rollouts.held.contains_key(&received.report.node));
+    counted.map(|received| (&received.report, received.seen)).collect()
+}
+
+/// Whether a node that is not held has a key for a subcluster.
+fn has_registered_node(app: &App, subcluster: &Subcluster, rollouts: &Rollouts) -> bool {
+    let is_of =
+        |key: &NodeKey| [key.own_subcluster(), GLOBAL].contains(&subcluster.name().as_str());
+    app.log.node_keys().iter().any(|(_, key)| is_of(key) && !rollouts.held.contains_key(&key.node))
 }

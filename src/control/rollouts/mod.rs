@@ -4,11 +4,16 @@
 mod driver;
 mod journal;
 mod orders;
-mod progress;
-mod status;
-mod watched;
+
+use ecconfigd_api::RolloutStatus;
+use ecconfigd_fleet::rollout::rollout_status;
+use ecconfigd_repository::Snapshot;
 
 pub(crate) use self::driver::drive;
 pub use self::orders::{give_order, present_revision, unhold};
-pub(crate) use self::orders::{hold_nodes, skip_waves};
-pub use self::status::RolloutStatus;
+pub(crate) use self::orders::{hold_nodes, newest, skip_waves};
+
+/// How far the newest revision of a snapshot is on its way to the nodes.
+pub fn status(snapshot: &Snapshot) -> RolloutStatus {
+    rollout_status(newest(snapshot), snapshot.overrides.rollouts.as_ref())
+}

@@ -112,7 +112,7 @@ pub(super) fn rollouts_of(snapshot: &Snapshot) -> Rollouts {
 }
 
 /// The newest revision of the live configuration.
-pub(super) fn newest(snapshot: &Snapshot) -> Option<Target> {
+pub(crate) fn newest(snapshot: &Snapshot) -> Option<Target> {
     snapshot.head.map(|head| Target { commit: head.commit, revision: head.revision })
 }
 

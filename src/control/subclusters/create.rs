@@ -1,5 +1,6 @@
 //! Creating a subcluster from the packaged templates, as at installation.
 
+use ecconfigd_api::{ErrorCode, Problem};
 use ecconfigd_repository::{
     self as repository, Findings, Operation, PreparedChange, SubclusterName,
 };
@@ -73,7 +74,7 @@ fn check(
 ) -> Result<(), Error> {
     let Findings { summary, has_errors, .. } = administrator.app.store.check_new(name, prepared)?;
     if has_errors && prepared.change.origin.is_none() {
-        return Err(repository::Error::BadRef(summary).into());
+        return Err(Problem::new(ErrorCode::InvalidConfiguration, summary).into());
     }
     if !summary.is_empty() {
         tracing::warn!(

@@ -97,7 +97,7 @@ impl ServerRevisions {
             if let Some(why) = head.and_then(|head| head.error.as_ref()) {
                 return Err(client::Error::Connection(format!("{server}: {why}")));
             }
-            head.and_then(|head| head.commit).ok_or_else(|| {
+            head.and_then(|head| head.commit).map(Oid::from).ok_or_else(|| {
                 let text = format!("the subcluster {name} has no revision yet at {server}");
                 client::Error::NotFound(text)
             })
@@ -116,7 +116,7 @@ impl ServerRevisions {
             attempts.push(head.map_or(0, |head| head.attempt));
             let (Some(head), Some(present)) = (head, present) else { continue };
             let position = RolloutPosition {
-                is_withdrawn: head.withdrawn.contains(&present),
+                is_withdrawn: head.withdrawn.contains(&present.into()),
                 was_fetched_early,
                 is_ahead_of_wave: head.in_waves && is_ahead(checkout, head, present),
             };
@@ -143,7 +143,7 @@ impl ServerRevisions {
 /// Whether the node has a newer revision than the one that is meant for it, such as one that was committed here.
 fn is_ahead(checkout: &Checkout, head: &SubclusterHead, present: Oid) -> bool {
     let is_newer = |meant| checkout.repository.graph_descendant_of(present, meant);
-    head.commit.is_some_and(|meant| is_newer(meant).unwrap_or(false))
+    head.commit.is_some_and(|meant| is_newer(meant.into()).unwrap_or(false))
 }
 
 /// Fetches a commit and everything that it needs, unless it is there already.

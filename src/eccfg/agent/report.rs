@@ -1,10 +1,10 @@
 //! What this node reports to the server: its name, its revisions, whether the mail server reads
 //! them or must be started again for that, the error of the last update, and local changes.
 
-use ecconfigd_client::{percent_encode, sanitize};
+use ecconfigd_api::{NodeReport, ReloadResult, ReportedSubcluster};
+use ecconfigd_client::sanitize;
 use ecconfigd_momentum::is_node_name;
 use ecconfigd_worktree::{MergeStrategy, WorkingCopy, WorkingCopyPaths};
-use git2::Oid;
 
 use super::drift::local_edits;
 use super::reload;
@@ -15,9 +15,6 @@ use crate::connection::best_effort::report_status;
 use crate::login::identity::NodeIdentity;
 use crate::session::Session;
 
-/// Maximum number of characters of the error, and of the reasons for a restart: servers take no more.
-const MAX_TEXT_CHARS: usize = 300;
-
 /// The report as query parameters. It is empty if this is not the working copy of the node, but one
 /// that a person has made elsewhere.
 pub fn status_parameters(session: &Session, working_copy: &WorkingCopy) -> Result<String, Error> {
@@ -26,50 +23,40 @@ pub fn status_parameters(session: &Session, working_copy: &WorkingCopy) -> Resul
     if !is_of_node(session, working_copy)? || working_copy.paths.is_updating() {
         return Ok(String::new());
     }
-    let commit = |head: &Option<Oid>| head.map_or(String::new(), |id| id.to_string());
-    let mut parameters = vec![format!("node={node}")];
-    let instance = working_copy.paths.instance()?;
-    parameters.push(format!("instance={instance}"));
-    let heads = working_copy.heads()?;
-    parameters.extend(heads.iter().map(|head| format!("commit={}", commit(head))));
-    let (record, commits) =
-        (NodeRecord::load(&working_copy.paths.state), checked_out(working_copy)?);
-    let is_reloaded = reload::is_done_here(session)?;
-    let has_failed = is_reloaded && record.reload_pending;
-    parameters.push(format!("reload={}", if has_failed { "failed" } else { "ok" }));
-    if !is_reloaded {
-        // Beside the other word, because earlier servers refuse any third one.
-        parameters.push("no_reload=1".to_owned());
-    }
-    let is_confirmed = record.confirmed == commits;
-    parameters.push(format!("confirmed={}", if is_confirmed { "yes" } else { "no" }));
-    if record.unchecked == commits {
-        parameters.push("unjudged=1".to_owned());
-    }
-    parameters.push(format!("version={}", percent_encode(ecconfigd_base::version::full())));
-    if let Some(refusal) = &record.rejected {
-        parameters.extend(refusal.commits.iter().map(|commit| format!("refused={commit}")));
-        parameters.extend(refusal.attempts.iter().map(|attempt| format!("attempt={attempt}")));
-    }
-    if let Some(failure) = &record.failure {
-        parameters.push(format!("error={}", text_value(failure.as_bytes())));
-    }
-    if let Some(reasons) = pending_restart(&working_copy.paths) {
-        parameters.push(format!("restart={}", text_value(reasons.as_bytes())));
-    }
+    let paths = &working_copy.paths;
+    let (record, commits) = (NodeRecord::load(&paths.state), checked_out(working_copy)?);
+    let rejected = record.rejected.as_ref();
+    let part = |(index, head): (usize, Option<git2::Oid>)| ReportedSubcluster {
+        commit: head.map(Into::into),
+        refused: rejected.and_then(|it| it.commits.get(index).copied()),
+        attempt: rejected.and_then(|it| it.attempts.get(index).copied()).unwrap_or(0),
+        ..ReportedSubcluster::default()
+    };
+    let reloads = reload::is_done_here(session)?;
+    let has_failed = reloads && record.reload_pending;
     let edits = local_edits(working_copy).unwrap_or_else(|error| {
         tracing::debug!("local changes are not reported: {error}");
         None
     });
-    parameters.extend(edits.map(|edits| format!("edited={}", text_value(edits.as_bytes()))));
-    if let Some((_, options)) = record.running_differences.filter(|(of, _)| *of == commits) {
-        parameters.push(format!("differs={}", text_value(options.as_bytes())));
-    }
-    Ok(parameters.join("&"))
-}
-
-fn text_value(text: &[u8]) -> String {
-    percent_encode(&sanitize(text).chars().take(MAX_TEXT_CHARS).collect::<String>())
+    let line = |text: String| sanitize(text.as_bytes());
+    let report = NodeReport {
+        node,
+        instance: Some(paths.instance()?),
+        parts: working_copy.heads()?.into_iter().enumerate().map(part).collect(),
+        reload: Some(if has_failed { ReloadResult::Failed } else { ReloadResult::Ok }),
+        no_reload: !reloads,
+        error: record.failure.map(line),
+        confirmed: Some(record.confirmed == commits),
+        unjudged: record.unchecked == commits,
+        restart: pending_restart(paths).map(line),
+        edited: edits.map(line),
+        differs: record
+            .running_differences
+            .filter(|(of, _)| *of == commits)
+            .map(|(_, it)| line(it)),
+        version: Some(ecconfigd_base::version::full().to_owned()),
+    };
+    Ok(report.to_query())
 }
 
 /// Whether this is the working copy of the node, and not one that a person has made elsewhere.

@@ -1,12 +1,11 @@
 //! `eccfg proposals`, `approve` and `reject`: changes that wait for other administrators.
 
+use ecconfigd_api::{ApprovalRequest, Done, ProposalStatus};
 use ecconfigd_client as client;
 use ecconfigd_client::{Remote, SubclusterHead, percent_encode, sanitize};
 use hyper::Method;
-use serde::Deserialize;
-use serde_json::{Value, json};
 
-use super::nodes::{lines, other_version};
+use super::nodes::lines;
 use crate::Error;
 use crate::cli::args::{ApproveOptions, OutputFormat, ProposalsOptions};
 use crate::login::LoginAs;
@@ -14,44 +13,27 @@ use crate::output::patch::foreign_patch;
 use crate::output::require_consent;
 use crate::session::Session;
 
-/// A proposal, as the server reports it.
-#[derive(Deserialize)]
-struct ReportedProposal {
-    subcluster: String,
-    name: String,
-    commit: String,
-    message: String,
-    files: usize,
-    proposed_by: Vec<String>,
-    approved_by: Vec<String>,
-    required: usize,
-    revision: Option<u64>,
-    patch: Option<String>,
-    patch_is_whole: Option<bool>,
-}
-
 /// Lists the proposals of all subclusters, or shows one.
 pub fn run(session: &Session, options: &ProposalsOptions) -> Result<(), Error> {
     let (mut remote, subclusters) = session.connect_to_any(LoginAs::Reader)?;
-    let mut all: Vec<Value> = Vec::new();
+    let mut all: Vec<ProposalStatus> = Vec::new();
     match &options.name {
         Some(name) => all.push(find(&mut remote, &subclusters, name)?.1),
         None => {
             for subcluster in subclusters.iter().filter(|it| it.error.is_none()) {
-                all.extend(remote.get::<Vec<Value>>(&address(subcluster))?);
+                all.extend(remote.get::<Vec<ProposalStatus>>(&address(subcluster))?);
             }
         }
     }
     match options.format {
-        OutputFormat::Json => session.output.print_json(&all.into()),
+        OutputFormat::Json => session.output.print_json(&all),
         OutputFormat::Text if all.is_empty() => session.output.info("Nothing waits for approval."),
-        OutputFormat::Text if options.name.is_some() => read(&all[0])?.show(session)?,
+        OutputFormat::Text if options.name.is_some() => show(session, &all[0])?,
         OutputFormat::Text => {
             let heading = ["PROPOSAL", "SUBCLUSTER", "BY", "APPROVED", "FILES", "MESSAGE"];
-            let rows = all.iter().map(|proposal| Ok(read(proposal)?.cells()));
-            let rows: Result<Vec<_>, Error> =
-                [Ok(heading.map(str::to_owned))].into_iter().chain(rows).collect();
-            lines(&rows?).iter().for_each(|line| session.output.print(line));
+            let rows: Vec<_> =
+                [heading.map(str::to_owned)].into_iter().chain(all.iter().map(cells)).collect();
+            lines(&rows).iter().for_each(|line| session.output.print(line));
         }
     }
     Ok(())
@@ -61,28 +43,26 @@ pub fn run(session: &Session, options: &ProposalsOptions) -> Result<(), Error> {
 pub fn approve(session: &Session, options: &ApproveOptions) -> Result<(), Error> {
     let (mut remote, subclusters) = session.connect_to_any(LoginAs::Caller)?;
     let (path, shown) = find(&mut remote, &subclusters, &options.name)?;
-    let shown = read(&shown)?;
-    if options.commit.as_ref().is_some_and(|id| id.len() < 7 || !shown.commit.starts_with(id)) {
+    let commit = shown.commit.to_string();
+    if options.commit.as_ref().is_some_and(|id| id.len() < 7 || !commit.starts_with(id)) {
         return Err(Error::refused(
-            format!(
-                "nothing was approved, because the proposal is the commit {} now",
-                sanitize(shown.commit.as_bytes())
-            ),
+            format!("nothing was approved, because the proposal is the commit {commit} now"),
             ["look at it again"],
         ));
     }
     let is_asked = !options.yes && session.output.can_prompt();
     if is_asked || !session.output.is_quiet() {
-        shown.show(session)?;
+        show(session, &shown)?;
     }
     require_consent(session, !is_asked, "Approve this?")?;
     if is_asked {
         // The server has not kept the connection for as long as a person reads.
         (remote, _) = session.connect_to_any(LoginAs::Caller)?;
     }
-    let approval = json!({ "commit": shown.commit, "options": options.going_live.push_options() });
-    let approved = read(&remote.call(Method::POST, &path, Some(&approval))?)?;
-    let [name, subcluster, _, approvals, ..] = approved.cells();
+    let approval =
+        ApprovalRequest { commit: shown.commit, options: options.going_live.push_options() };
+    let approved: ProposalStatus = remote.send(Method::POST, &path, &approval)?;
+    let [name, subcluster, _, approvals, ..] = cells(&approved);
     session.output.info(match approved.revision {
         Some(revision) => format!("Committed revision {revision} of {subcluster}."),
         None => format!(
@@ -97,7 +77,7 @@ pub fn approve(session: &Session, options: &ApproveOptions) -> Result<(), Error>
 pub fn reject(session: &Session, name: &str) -> Result<(), Error> {
     let (mut remote, subclusters) = session.connect_to_any(LoginAs::Caller)?;
     let (path, _) = find(&mut remote, &subclusters, name)?;
-    remote.call(Method::DELETE, &path, None)?;
+    remote.call::<Done>(Method::DELETE, &path)?;
     session.output.info(format_args!(
         "The proposal {name} is deleted. Where it was made on a node, eccfg revert undoes the local changes there."
     ));
@@ -109,7 +89,7 @@ fn find(
     remote: &mut Remote,
     subclusters: &[SubclusterHead],
     wanted: &str,
-) -> Result<(String, Value), Error> {
+) -> Result<(String, ProposalStatus), Error> {
     // git calls the branch so.
     let wanted = wanted.strip_prefix("proposals/").unwrap_or(wanted);
     let (only, name) =
@@ -142,35 +122,29 @@ fn address(subcluster: &SubclusterHead) -> String {
     format!("/subclusters/{}/proposals", percent_encode(&subcluster.name))
 }
 
-fn read(answer: &Value) -> Result<ReportedProposal, Error> {
-    ReportedProposal::deserialize(answer).map_err(other_version)
+fn cells(proposal: &ProposalStatus) -> [String; 6] {
+    let mut approvals = format!("{} of {}", proposal.approved_by.len(), proposal.required);
+    if !proposal.approved_by.is_empty() {
+        approvals += &format!(" ({})", proposal.approved_by.join(", "));
+    }
+    let (by, files) = (proposal.proposed_by.join(", "), proposal.files.to_string());
+    let subject = proposal.message.lines().next().unwrap_or_default();
+    [&proposal.name, &proposal.subcluster, &by, &approvals, &files, subject]
+        .map(|it: &str| sanitize(it.as_bytes()))
 }
 
-impl ReportedProposal {
-    fn cells(&self) -> [String; 6] {
-        let mut approvals = format!("{} of {}", self.approved_by.len(), self.required);
-        if !self.approved_by.is_empty() {
-            approvals += &format!(" ({})", self.approved_by.join(", "));
-        }
-        let (by, files) = (self.proposed_by.join(", "), self.files.to_string());
-        let subject = self.message.lines().next().unwrap_or_default();
-        [&self.name, &self.subcluster, &by, &approvals, &files, subject]
-            .map(|it: &str| sanitize(it.as_bytes()))
-    }
-
-    fn show(&self, session: &Session) -> Result<(), Error> {
-        let [name, subcluster, by, approvals, ..] = self.cells();
-        let (commit, patch) = (&self.commit, self.patch.as_deref().unwrap_or_default());
-        let message: String = self.message.lines().map(|line| format!("    {line}\n")).collect();
-        let text = format!(
-            "Proposal {name} for {subcluster}, by {by}\nCommit: {commit}\nApproved: {approvals}\n\n{message}\n{patch}"
-        );
-        session.output.print_bytes(&foreign_patch(&text, session.output.colours))?;
-        if self.patch_is_whole == Some(false) {
-            session.output.error(format_args!(
+fn show(session: &Session, proposal: &ProposalStatus) -> Result<(), Error> {
+    let [name, subcluster, by, approvals, ..] = cells(proposal);
+    let (commit, patch) = (&proposal.commit, proposal.patch.as_deref().unwrap_or_default());
+    let message: String = proposal.message.lines().map(|line| format!("    {line}\n")).collect();
+    let text = format!(
+        "Proposal {name} for {subcluster}, by {by}\nCommit: {commit}\nApproved: {approvals}\n\n{message}\n{patch}"
+    );
+    session.output.print_bytes(&foreign_patch(&text, session.output.colours))?;
+    if proposal.patch_is_whole == Some(false) {
+        session.output.error(format_args!(
                 "this is not all that it changes, because files are large or binary; in a clone, this shows the rest: git diff --text origin/boot...origin/proposals/{name}"
             ));
-        }
-        Ok(())
     }
+    Ok(())
 }

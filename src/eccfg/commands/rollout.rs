@@ -3,13 +3,12 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use ecconfigd_api::{RolloutAction, RolloutPhase, RolloutRequest, RolloutStatus};
 use ecconfigd_client as client;
 use ecconfigd_client::{Remote, percent_encode, sanitize};
 use hyper::Method;
-use serde::Deserialize;
-use serde_json::{Value, json};
 
-use super::nodes::{awaited_revision, other_version};
+use super::nodes::awaited_revision;
 use crate::Error;
 use crate::cli::args::{OutputFormat, RolloutCommand, RolloutOptions};
 use crate::login::LoginAs;
@@ -17,17 +16,6 @@ use crate::session::Session;
 
 /// The pause between two questions.
 const PAUSE: Duration = Duration::from_millis(500);
-
-/// The state of a rollout, as the server reports it.
-#[derive(Deserialize)]
-struct RolloutStatus {
-    revision: Option<u64>,
-    state: String,
-    reason: Option<String>,
-    wave: Option<u64>,
-    waves: Option<u64>,
-    finished: Option<u64>,
-}
 
 pub fn run(session: &Session, options: &RolloutOptions) -> Result<(), Error> {
     let status = RolloutCommand::Status { format: OutputFormat::Text };
@@ -39,20 +27,20 @@ pub fn run(session: &Session, options: &RolloutOptions) -> Result<(), Error> {
     let (mut remote, _) = session.connect_to_any(login)?;
     let subcluster = session.subcluster_or_own(options.subcluster.as_deref())?;
     let path = format!("/subclusters/{}/rollout", percent_encode(&subcluster));
-    let order = match command {
+    let command = match command {
         RolloutCommand::Status { format } => return show(session, &mut remote, &path, format),
         RolloutCommand::Wait { timeout, revision } => {
             let revision = awaited_revision(&mut remote, &subcluster, revision.as_deref())?;
             return wait(session, remote, &path, revision, timeout);
         }
-        RolloutCommand::Pause => "pause",
-        RolloutCommand::Resume => "resume",
-        RolloutCommand::Abort => "abort",
-        RolloutCommand::Promote => "promote",
-        RolloutCommand::Retry => "retry",
+        RolloutCommand::Pause => RolloutAction::Pause,
+        RolloutCommand::Resume => RolloutAction::Resume,
+        RolloutCommand::Abort => RolloutAction::Abort,
+        RolloutCommand::Promote => RolloutAction::Promote,
+        RolloutCommand::Retry => RolloutAction::Retry,
     };
-    let answer = remote.call(Method::POST, &path, Some(&json!({ "order": order })))?;
-    session.output.info(read(answer)?.text());
+    let status = remote.send(Method::POST, &path, &RolloutRequest { command, node: None })?;
+    session.output.info(text(&status));
     Ok(())
 }
 
@@ -62,10 +50,10 @@ fn show(
     path: &str,
     format: OutputFormat,
 ) -> Result<(), Error> {
-    let answer: Value = remote.get(path)?;
+    let status: RolloutStatus = remote.get(path)?;
     match format {
-        OutputFormat::Json => session.output.print_json(&answer),
-        OutputFormat::Text => session.output.print(read(answer)?.text()),
+        OutputFormat::Json => session.output.print_json(&status),
+        OutputFormat::Text => session.output.print(text(&status)),
     }
     Ok(())
 }
@@ -87,49 +75,44 @@ fn wait(
                 remote = session.connect_to_any(LoginAs::Reader).map_or(remote, |(other, _)| other);
             }
             answer => {
-                let status = read(answer?)?;
-                let has_stopped = status.state == "stopped" && status.revision >= Some(revision);
-                if status.finished >= Some(revision) {
+                let status: RolloutStatus = answer?;
+                let has_stopped =
+                    status.state == RolloutPhase::Stopped && status.revision >= Some(revision);
+                if status.completed >= Some(revision) {
                     break status;
                 } else if has_stopped {
-                    return Err(Error::refused(status.text(), []));
+                    return Err(Error::refused(text(&status), []));
                 } else if is_time_over {
-                    return Err(Error::refused(format!("the time is over: {}", status.text()), []));
+                    return Err(Error::refused(format!("the time is over: {}", text(&status)), []));
                 }
                 let over = status.wave.unwrap_or_default().saturating_sub(1);
-                display.show_steps(status.text(), over, status.waves.unwrap_or(1));
+                display.show_steps(text(&status), over as u64, status.waves.unwrap_or(1) as u64);
             }
         }
         sleep(PAUSE);
     };
     drop(display);
-    session.output.info(match status.finished == status.revision {
-        true => status.text(),
+    session.output.info(match status.completed == status.revision {
+        true => text(&status),
         false => format!("Revision {revision} is for all nodes."),
     });
     Ok(())
 }
 
-fn read(answer: Value) -> Result<RolloutStatus, Error> {
-    serde_json::from_value(answer).map_err(other_version)
-}
-
-impl RolloutStatus {
-    fn text(&self) -> String {
-        let revision = self.revision.unwrap_or_default();
-        let wave = match (self.wave, self.waves) {
-            (Some(wave), Some(waves)) => format!("in wave {wave} of {waves}"),
-            _ => "about to go out".to_owned(),
-        };
-        match self.state.as_str() {
-            "none" => format!("Revision {revision} is for all nodes: there are no waves."),
-            "finished" => format!("Revision {revision} is for all nodes."),
-            "paused" => format!("Revision {revision} is {wave}, and paused."),
-            "stopped" => {
-                let reason = sanitize(self.reason.as_deref().unwrap_or_default().as_bytes());
-                format!("revision {revision} has stopped {wave}: {reason}")
-            }
-            _ => format!("Revision {revision} is {wave}."),
+fn text(status: &RolloutStatus) -> String {
+    let revision = status.revision.unwrap_or_default();
+    let wave = match (status.wave, status.waves) {
+        (Some(wave), Some(waves)) => format!("in wave {wave} of {waves}"),
+        _ => "about to go out".to_owned(),
+    };
+    match status.state {
+        RolloutPhase::None => format!("Revision {revision} is for all nodes: there are no waves."),
+        RolloutPhase::Complete => format!("Revision {revision} is for all nodes."),
+        RolloutPhase::Paused => format!("Revision {revision} is {wave}, and paused."),
+        RolloutPhase::Stopped => {
+            let reason = sanitize(status.reason.as_deref().unwrap_or_default().as_bytes());
+            format!("revision {revision} has stopped {wave}: {reason}")
         }
+        _ => format!("Revision {revision} is {wave}."),
     }
 }

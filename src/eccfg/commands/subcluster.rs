@@ -1,8 +1,10 @@
 //! `eccfg subcluster …`: shows and changes subclusters at the server.
 
+use ecconfigd_api::{
+    CopyRequest, Done, Followers, Leader, NodeState, OverrideRequest, SubclusterDeletion,
+};
 use ecconfigd_client::{Remote, SubclusterHead, percent_encode, sanitize};
 use hyper::Method;
-use serde_json::{Value, json};
 
 use crate::Error;
 use crate::cli::args::{PinOptions, SubclusterCommand};
@@ -16,15 +18,15 @@ pub fn run(session: &Session, command: &SubclusterCommand) -> Result<(), Error> 
     match command {
         SubclusterCommand::Clusters => print_names(session, &subclusters),
         SubclusterCommand::Conflict { cluster } => {
-            request(&mut remote, Method::PUT, cluster, "/conflict", None)?;
+            remote.call::<Done>(Method::PUT, &path(cluster, "/conflict"))?;
             info(format!("{cluster} is in CONFLICT: updates and commits are refused"));
         }
         SubclusterCommand::Resolve { cluster } => {
-            request(&mut remote, Method::DELETE, cluster, "/conflict", None)?;
+            remote.call::<Done>(Method::DELETE, &path(cluster, "/conflict"))?;
             info(format!("{cluster} is no longer in CONFLICT"));
         }
         SubclusterCommand::Create { cluster } => {
-            request(&mut remote, Method::PUT, cluster, "", None)?;
+            remote.call::<Done>(Method::PUT, &path(cluster, ""))?;
             info(format!("Created {cluster}"));
         }
         SubclusterCommand::Delete { cluster, .. }
@@ -39,14 +41,14 @@ pub fn run(session: &Session, command: &SubclusterCommand) -> Result<(), Error> 
             if !yes {
                 confirm_deletion(session, &mut remote, cluster)?;
             }
-            let answer = request(&mut remote, Method::DELETE, cluster, "", None)?;
-            let days = answer["days_kept"].as_u64().unwrap_or_default();
+            let SubclusterDeletion { days_kept: days } =
+                remote.call(Method::DELETE, &path(cluster, ""))?;
             info(format!(
                 "Deleted {cluster}. For {days} days this brings it back: eccfg subcluster undelete {cluster}"
             ));
         }
         SubclusterCommand::Undelete { cluster } => {
-            request(&mut remote, Method::PUT, cluster, "/undelete", None)?;
+            remote.call::<Done>(Method::PUT, &path(cluster, "/undelete"))?;
             info(format!("{cluster} is back, with its history"));
         }
         SubclusterCommand::Copy { source, .. }
@@ -63,29 +65,27 @@ pub fn run(session: &Session, command: &SubclusterCommand) -> Result<(), Error> 
             copy_subcluster(session, &mut remote, &copy, *yes)?;
         }
         SubclusterCommand::Master { cluster } => {
-            let answer = request(&mut remote, Method::GET, &or_default(cluster), "/master", None)?;
-            session.output.print(answer["master"].as_str().unwrap_or_default());
+            let Leader { leader, .. } = remote.get(&path(&or_default(cluster), "/leader"))?;
+            session.output.print(leader);
         }
-        SubclusterCommand::Slaves { verbose: true, cluster } => {
-            let answer = request(&mut remote, Method::GET, &or_default(cluster), "/slaves", None)?;
-            for (name, behind) in answer["behind"].as_object().into_iter().flatten() {
-                session.output.print(format!("{name:<24} {behind} behind"));
+        SubclusterCommand::Slaves { verbose, cluster } => {
+            let Followers { followers, behind } =
+                remote.get(&path(&or_default(cluster), "/followers"))?;
+            match verbose {
+                true => behind.iter().for_each(|(name, behind)| {
+                    session.output.print(format!("{name:<24} {behind} behind"));
+                }),
+                false => session.output.print(followers.join(" ")),
             }
         }
-        SubclusterCommand::Slaves { cluster, .. } => {
-            let answer = request(&mut remote, Method::GET, &or_default(cluster), "/slaves", None)?;
-            let names = answer["slaves"].as_array().into_iter().flatten();
-            let names: Vec<&str> = names.filter_map(Value::as_str).collect();
-            session.output.print(names.join(" "));
-        }
         SubclusterCommand::Override(PinOptions { cluster, node }) => {
-            let body = json!({ "node": node });
-            request(&mut remote, Method::PUT, cluster, "/override", Some(&body))?;
+            let body = OverrideRequest { node: node.clone() };
+            remote.send::<Done>(Method::PUT, &path(cluster, "/override"), &body)?;
             info(format!("{node} stays MASTER of {cluster}"));
         }
         SubclusterCommand::Resume(PinOptions { cluster, node }) => {
-            let body = json!({ "node": node });
-            request(&mut remote, Method::DELETE, cluster, "/override", Some(&body))?;
+            let body = OverrideRequest { node: node.clone() };
+            remote.send::<Done>(Method::DELETE, &path(cluster, "/override"), &body)?;
             info(format!("{node} is MASTER of {cluster} until another one is elected"));
         }
     }
@@ -103,10 +103,9 @@ fn login(command: &SubclusterCommand) -> LoginAs {
 
 /// Has the person type the name of the subcluster again, and names the nodes that use it.
 fn confirm_deletion(session: &Session, remote: &mut Remote, name: &str) -> Result<(), Error> {
-    let nodes: Vec<Value> = remote.get(&format!("/nodes?subcluster={}", percent_encode(name)))?;
-    let names =
-        nodes.iter().filter(|node| node["gone"] != true).filter_map(|node| node["node"].as_str());
-    let names: Vec<String> = names.map(|name| sanitize(name.as_bytes())).collect();
+    let nodes = remote.nodes(Some(name))?.rows;
+    let online = nodes.iter().filter(|node| node.state != NodeState::Offline);
+    let names: Vec<String> = online.map(|node| sanitize(node.node.as_bytes())).collect();
     let used = match names.is_empty() {
         true => "No node uses it".to_owned(),
         false => format!("These nodes use it, and get no updates any more: {}", names.join(", ")),
@@ -172,9 +171,9 @@ fn copy_subcluster(
         (true, None) => {}
     }
     let with_history = existing.is_none();
-    let body = json!({ "to": destination, "history": with_history });
-    let answer = request(remote, Method::POST, source, "/copy", Some(&body))?;
-    let revision = answer["revision"].as_u64();
+    let body = CopyRequest { to: (*destination).to_owned(), history: with_history };
+    let SubclusterHead { revision, .. } =
+        remote.send(Method::POST, &path(source, "/copy"), &body)?;
     session.output.info(match (with_history, revision) {
         (true, _) => format!("Made {destination} from {source}, with its history."),
         (false, Some(revision)) if Some(revision) != before => format!(
@@ -199,14 +198,6 @@ fn or_default(cluster: &Option<String>) -> String {
     cluster.clone().unwrap_or_else(|| "default".to_owned())
 }
 
-/// Sends a request about one subcluster. `resource` follows its name in the path.
-fn request(
-    remote: &mut Remote,
-    method: Method,
-    cluster: &str,
-    resource: &str,
-    body: Option<&Value>,
-) -> Result<Value, Error> {
-    let path = format!("/subclusters/{}{resource}", percent_encode(cluster));
-    Ok(remote.call(method, &path, body)?)
+fn path(cluster: &str, resource: &str) -> String {
+    format!("/subclusters/{}{resource}", percent_encode(cluster))
 }

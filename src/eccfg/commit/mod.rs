@@ -184,7 +184,8 @@ fn fetch_branch(
     let newest = match new.branch {
         RUNNING => head.and_then(|head| head.running),
         _ => head.and_then(|head| head.commit),
-    };
+    }
+    .map(Oid::from);
     if let Some(newest) = newest {
         fetch_commit(session, remote, new.checkout, newest)?;
     }

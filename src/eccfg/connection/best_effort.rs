@@ -10,7 +10,6 @@ use ecconfigd_client as client;
 use ecconfigd_client::{Credentials, HeadsQuery, Remote, SubclusterHead};
 use ecconfigd_worktree::WorkingCopy;
 use git2::Oid;
-use serde_json::Value;
 
 use crate::Error;
 use crate::agent::report::status_parameters;
@@ -41,9 +40,8 @@ pub fn subclusters_at_server(session: &Session, working_copy: &WorkingCopy) -> O
 
 /// The names of all nodes. None if they cannot be found out at once.
 pub fn nodes_at_server(session: &Session, working_copy: &WorkingCopy) -> Option<Vec<String>> {
-    let rows: Vec<Value> = ask(session, working_copy, |remote| remote.get("/nodes"))?;
-    let names = rows.iter().filter_map(|row| row["node"].as_str());
-    let names: BTreeSet<String> = names.map(str::to_owned).collect();
+    let rows = ask(session, working_copy, |remote| remote.nodes(None))?.rows;
+    let names: BTreeSet<String> = rows.into_iter().map(|row| row.node).collect();
     Some(names.into_iter().collect())
 }
 

@@ -1,5 +1,6 @@
 //! Registers this node at the servers, with a key of its own.
 
+use ecconfigd_api::Done;
 use ecconfigd_client as client;
 use ecconfigd_client::{Remote, percent_encode};
 use ecconfigd_momentum::is_node_name;
@@ -67,7 +68,7 @@ impl<'a> Registration<'a> {
         let replaces = self.replaces.as_ref().map(|id| format!("replaces={}", percent_encode(id)));
         let query: Vec<String> = subcluster.into_iter().chain(replaces).collect();
         let path = format!("/nodes/{}/key?{}", percent_encode(&self.name), query.join("&"));
-        let answered = remote.call(Method::PUT, &path, None);
+        let answered = remote.call::<Done>(Method::PUT, &path);
         if let Err(client::Error::Conflict(_)) = &answered
             && self.replaces.as_deref() == Some(ANY_KEY)
         {

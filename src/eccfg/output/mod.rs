@@ -12,7 +12,7 @@ use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};
 
 use ecconfigd_base::print;
-use serde_json::Value;
+use serde::Serialize;
 
 use self::colours::Colours;
 use self::progress::ProgressDisplay;
@@ -67,8 +67,8 @@ impl Output {
     }
 
     /// Prints the result that the command was called for, for programs.
-    pub fn print_json(&self, value: &Value) {
-        self.print(format_args!("{value:#}"));
+    pub fn print_json(&self, value: &impl Serialize) {
+        self.print(format_args!("{:#}", serde_json::json!(value)));
     }
 
     /// Prints a line about what the command does.

@@ -5,14 +5,19 @@
 //! |---|---|
 //! | `plan` | in which waves a revision goes out, and what stops it |
 //! | `rollouts` | the replicated state of one subcluster, and how orders change it |
-//! | `decide` | what the leader does next |
+//! | `progress` | how far each node is, and when it has timed out |
+//! | `wave_end` | when a wave ends, and what else the leader does next |
+//! | `status` | the state that clients see |
 
-mod decide;
 mod plan;
+mod progress;
 mod rollouts;
+mod status;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
+mod wave_end;
 
-pub use decide::{NodeState, Progress, Step, decide, over};
 pub use plan::{Plan, PlanRequest, Wave};
 pub use rollouts::{Order, RequestedPlan, Rollout, RolloutState, Rollouts, Target};
+pub use status::rollout_status;
+pub use wave_end::{RolloutWatch, count_nodes};

@@ -9,7 +9,6 @@
 
 mod advertisement;
 mod client_request;
-mod conflict;
 mod error;
 mod fetch;
 mod fetch_v0;
@@ -29,7 +28,6 @@ mod version;
 
 pub use advertisement::{Advertised, Service, advertise, advertise_v2};
 pub use client_request::{PUSH_OPTIONS, encode_fetch, encode_ls_refs, encode_push_head};
-pub use conflict::{in_conflict, is_conflict};
 pub use error::Error;
 pub use fetch::{Deepen, FetchRequest, MultiAck};
 pub use fetch_v0::{BatchEnd, parse as parse_fetch_v0};
@@ -41,22 +39,12 @@ pub use member_list::{KNOWN_MEMBERS_HEADER, MEMBERS_HEADER, member_list, member_
 pub use negotiation::{Negotiated, ObjectLookup, ShallowUpdate, answer_v0, answer_v2};
 pub use pkt::{Pkt, PktReader};
 pub use push::{
-    BAKE, FORCE_INVALID, NOW, PushRequest, REBASE_HEADER, REBASED, RefCommand, Reporting, WAVES,
+    BAKE, FORCE_INVALID, NOW, PushRequest, REBASE_HEADER, RefCommand, Reporting, WAVES,
 };
 pub use report::{RefResult, report};
 pub use server_response::{PushReport, SidebandReader, read_refs};
 pub use sideband::{Band, Sideband};
 pub use version::Version;
-
-/// A server that cannot know whether a change was made says so with these words, by which eccfg tells that
-/// from a refusal.
-pub const UNKNOWN_OUTCOME: &str = "it may or may not have been made";
-
-/// A refusal that begins with these words says that the same commit may be pushed as a proposal.
-pub const NEEDS_APPROVAL: &str = "approval is needed";
-
-/// A refusal that begins with these words says that a node may still get the subcluster with a password.
-pub const KEY_OF_OTHER_SUBCLUSTER: &str = "the key is for another subcluster";
 
 /// The name of this program in `agent=`.
 pub const AGENT: &str = concat!("ecconfigd/", env!("CARGO_PKG_VERSION"));

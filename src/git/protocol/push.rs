@@ -11,8 +11,6 @@ use super::{Error, Id, Pkt, PktReader, Sideband};
 /// The HTTP header with which a client allows the server to put its commit on top of newer ones. As a header it
 /// needs no question before.
 pub const REBASE_HEADER: &str = "x-config-rebase";
-/// What the server says then, before the id of the commit that it has made.
-pub const REBASED: &str = "Rebased as ";
 /// The option with which an administrator has an invalid configuration go live. Its value is the reason.
 pub const FORCE_INVALID: &str = "force-invalid";
 /// The option of a push that has all nodes run the new revision at once.

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ecconfigd_base::metrics::METRICS;
-use ecconfigd_git::protocol::UNKNOWN_OUTCOME;
 use ecconfigd_momentum::is_same_node;
 use ecconfigd_repository::{Applied, Error, ImportedHistory, InlinePack, Quarantine};
 use ecconfigd_state::{Command, Operation, Rejection, SubclusterChange};
@@ -272,11 +271,14 @@ fn log_failure(error: &PeerError) {
 
 /// The error if no majority has answered. `is_sent` says whether the change may have reached another member.
 fn no_majority(is_sent: bool) -> Error {
-    let outcome = match is_sent {
-        true => format!("can be changed; {UNKNOWN_OUTCOME}: look before you try again"),
-        false => "was changed; try again when they are back".to_owned(),
+    let (error, outcome): (fn(String) -> Error, _) = match is_sent {
+        true => (
+            Error::OutcomeUnknown,
+            "can be changed; it may or may not have been made: look before you try again",
+        ),
+        false => (Error::Unreplicated, "was changed; try again when they are back"),
     };
-    Error::Unreplicated(format!(
+    error(format!(
         "fewer than half of the cluster's servers can be reached, so nothing {outcome} (ecconfigd members, \
          on a server, tells which are away)"
     ))

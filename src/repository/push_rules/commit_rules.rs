@@ -3,8 +3,9 @@
 
 use std::collections::BTreeSet;
 
+use ecconfigd_api::{ErrorCode, Problem};
 use ecconfigd_git::commit_signature::{CommitSignature, fingerprint};
-use ecconfigd_git::protocol::{NEEDS_APPROVAL, RefCommand};
+use ecconfigd_git::protocol::RefCommand;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_validation::{CommitRules, SETTINGS_FILE};
 use git2::{Oid, Repository};
@@ -34,7 +35,7 @@ pub(super) fn check(
     pusher: Pusher<'_>,
     (command, live): (&RefCommand, Oid),
     paths: &[String],
-) -> Result<Option<String>, Error> {
+) -> Result<Option<Problem>, Error> {
     let is_direct = matches!(pusher.source, ChangeSource::Push) && command.name == BOOT;
     let paths = match is_direct && rules.restricts(pusher.account) {
         true => &touched_paths(repository, live, command.new.into())?,
@@ -49,12 +50,12 @@ pub(super) fn check(
         ChangeSource::Approved(it) => (&it.proposed_by[..], Some(it.commit), it.approved_by.len()),
     };
     if let Some(reason) = writers.iter().find_map(|writer| rules.refuse_writer(writer, paths)) {
-        return Ok(Some(reason));
+        return Ok(Some(Problem::new(ErrorCode::Rejected, reason)));
     }
     if let Some(tip) = signed.filter(|_| rules.requires_signatures)
         && let Some(reason) = check_signatures(repository, rules, live, tip.into())?
     {
-        return Ok(Some(reason));
+        return Ok(Some(Problem::new(ErrorCode::Rejected, reason)));
     }
     let protected =
         paths.iter().find(|path| command.name == BOOT && rules.approvals_for(path) > approvals);
@@ -66,7 +67,8 @@ pub(super) fn check(
             }
             _ => "eccfg commit, or push it to the branch proposals/NAME".to_owned(),
         };
-        format!("{NEEDS_APPROVAL} for {path}; propose the change with {way}")
+        let detail = format!("approval is needed for {path}; propose the change with {way}");
+        Problem::new(ErrorCode::ApprovalRequired, detail)
     }))
 }
 

@@ -2,9 +2,10 @@
 
 use std::collections::HashSet;
 
+use ecconfigd_api::{ErrorCode, Problem};
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_validation::CommitRules;
-use git2::{ErrorClass, ErrorCode, ObjectType, Oid, Repository};
+use git2::{ErrorClass, ObjectType, Oid, Repository};
 
 use super::changed_paths::changed_between;
 use super::commit_rules::{self, ChangeSource};
@@ -88,7 +89,7 @@ pub enum Verdict {
         of_others: OthersRevisions,
     },
     /// The reference may not change. The reason is for the client.
-    Refused(String),
+    Refused(Problem),
 }
 
 /// Judges each command of a push by itself. Objects are looked up in the quarantine too.
@@ -155,7 +156,7 @@ struct Judge<'a> {
 }
 
 fn refused(reason: impl Into<String>) -> Result<Verdict, Error> {
-    Ok(Verdict::Refused(reason.into()))
+    Ok(Verdict::Refused(Problem::new(ErrorCode::Rejected, reason)))
 }
 
 impl Judge<'_> {
@@ -194,7 +195,7 @@ impl Judge<'_> {
             return refused("a branch of this name would be in the way of proposals");
         }
         match self.judge_objects(command) {
-            Err(Error::Git(e)) if e.code() == ErrorCode::NotFound => {
+            Err(Error::Git(e)) if e.code() == git2::ErrorCode::NotFound => {
                 refused("the push is incomplete: objects are missing")
             }
             // The objects of the repository can be read, so the damaged one came with the push.
@@ -215,7 +216,7 @@ impl Judge<'_> {
             Err(_) => return refused("a tag must lead to a commit"),
         };
         if let Some(reason) = fast_forward::check(self.repository, command, tip)? {
-            return refused(reason);
+            return Ok(Verdict::Refused(Problem::new(ErrorCode::Stale, reason)));
         }
         if !self.checked.contains(&tip) {
             self.content.check(tip)?;
@@ -226,8 +227,8 @@ impl Judge<'_> {
         };
         if is_for_live(command) {
             self.content.check_live(tip, &paths)?;
-            if let Some(reason) = self.check_rules(command, &paths)? {
-                return refused(reason);
+            if let Some(problem) = self.check_rules(command, &paths)? {
+                return Ok(Verdict::Refused(problem));
             }
         }
         if let Some(reason) = self.pusher.rights.refuse(&paths) {
@@ -260,7 +261,12 @@ impl Judge<'_> {
         let findings = findings.unwrap_or_else(|error| Findings::unchecked(subcluster, &error));
         match self.pusher.force_invalid {
             Some(reason) if findings.has_errors => judgement.forced = Some(reason.to_owned()),
-            None if findings.has_errors => *verdict = Verdict::Refused(findings.summary.clone()),
+            None if findings.has_errors => {
+                *verdict = Verdict::Refused(Problem::new(
+                    ErrorCode::InvalidConfiguration,
+                    &findings.summary,
+                ));
+            }
             _ => {}
         }
         judgement.findings = findings;
@@ -281,7 +287,11 @@ impl Judge<'_> {
     }
 
     /// Why the settings refuse a command for `boot` or a proposal, if they do.
-    fn check_rules(&self, command: &RefCommand, paths: &[String]) -> Result<Option<String>, Error> {
+    fn check_rules(
+        &self,
+        command: &RefCommand,
+        paths: &[String],
+    ) -> Result<Option<Problem>, Error> {
         let rules = CommitRules::read(self.settings, self.subcluster.name().as_str());
         let head = self.content.snapshot.head.map_or(Id::ZERO, |head| head.commit);
         let live = if command.name == BOOT { command.old } else { head };

@@ -2,10 +2,11 @@
 
 use std::time::UNIX_EPOCH;
 
+use ecconfigd_api::{NodeState, RolloutPhase};
 use ecconfigd_control::App;
-use ecconfigd_control::fleet::{self, NodeCondition};
+use ecconfigd_control::fleet::{self};
 use ecconfigd_control::node_reports::AllReports;
-use ecconfigd_control::rollouts::RolloutStatus;
+use ecconfigd_control::rollouts::status;
 use ecconfigd_replication::{LogStatus, MemberStatus};
 use nix::sys::statvfs::statvfs;
 use prometheus_client::metrics::counter::ConstCounter;
@@ -13,7 +14,6 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
-use strum::VariantArray;
 
 use crate::routes::health;
 
@@ -62,14 +62,14 @@ pub(super) fn of_subclusters(registry: &mut Registry, app: &App, reports: &AllRe
     for (name, snapshot) in app.store.snapshots() {
         let name = name.as_str();
         head([name], snapshot.head.map_or(0, |head| head.revision));
-        for (condition, count) in
-            NodeCondition::VARIANTS.iter().zip(counts.get(name).copied().unwrap_or_default())
+        for (state, count) in
+            NodeState::ALL.iter().zip(counts.get(name).copied().unwrap_or_default())
         {
-            nodes([name, condition.word()], count as u64);
+            nodes([name, state.word()], count as u64);
         }
-        let present = RolloutStatus::of(&snapshot).state;
-        for state in ["running", "paused", "stopped"] {
-            rollouts([name, state], (state == present).into());
+        let present = status(&snapshot).state;
+        for state in [RolloutPhase::Running, RolloutPhase::Paused, RolloutPhase::Stopped] {
+            rollouts([name, state.into()], (state == present).into());
         }
     }
 }

@@ -69,3 +69,14 @@ pub(crate) fn require_one_host<B>(request: &Request<B>) -> Result<(), Error> {
 fn bad(what: &str) -> Error {
     Error::BadRequest(what.into())
 }
+
+/// Whether `Accept` names this media type, and not with a weight of zero (RFC 9110, section 12.5.1).
+pub(crate) fn accepts(headers: &hyper::HeaderMap, media_type: &str) -> bool {
+    let accepts =
+        headers.get_all(hyper::header::ACCEPT).iter().filter_map(|value| value.to_str().ok());
+    accepts.flat_map(|value| value.split(',')).any(|range| {
+        let mut parts = range.split(';').map(str::trim);
+        let is_named = parts.next().is_some_and(|kind| kind.eq_ignore_ascii_case(media_type));
+        is_named && parts.find_map(|part| part.strip_prefix("q=")?.parse::<f32>().ok()) != Some(0.0)
+    })
+}

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use ecconfigd_api::AdmitRequest;
 use ecconfigd_control::{App, Caller, Error};
 use ecconfigd_git::protocol::KNOWN_MEMBERS_HEADER;
 use ecconfigd_http::RequestBody;
@@ -10,19 +11,9 @@ use ecconfigd_momentum::is_node_name;
 use ecconfigd_replication::{Admitted, MemberStatus};
 use ecconfigd_tls::KeyId;
 use hyper::{HeaderMap, Method, Request, Response, StatusCode};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use crate::request::json;
-
-/// The body of a request to admit a server.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields, expecting = "an object with \"name\" and \"key\"")]
-struct AdmitRequest {
-    /// The host name by which the cluster's files list the server.
-    name: String,
-    /// The key of the server's certificate, `sha256//BASE64`.
-    key: String,
-}
 
 #[derive(Serialize)]
 struct Members {

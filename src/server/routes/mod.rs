@@ -14,11 +14,11 @@ pub(crate) mod password;
 pub(crate) mod saved_files;
 pub(crate) mod subclusters;
 
+use ecconfigd_api::query::{decode, parameter};
 use ecconfigd_control::Error;
 use ecconfigd_control::limits::MAX_URL;
 use ecconfigd_control::node_keys::NodeKeyRequest;
 use ecconfigd_git::protocol::Service;
-use ecconfigd_http::query::{decode, parameter};
 
 use self::nodes::NodesQuery;
 use self::subclusters::SubclustersRoute;
@@ -223,7 +223,11 @@ mod tests {
             "/config/default/boot/%ff%fe",
             "/config/default/boot/%c0%ae%c0%ae/x",
         ] {
-            assert!(matches!(Route::parse(path, None), Err(Error::BadUrl)), "{path}");
+            assert_eq!(
+                Route::parse(path, None).unwrap_err().to_string(),
+                "malformed address",
+                "{path}"
+            );
         }
         let long = format!("/config/default/boot/{}", "a".repeat(MAX_URL));
         assert!(matches!(Route::parse(&long, None), Err(Error::BadUrl)));

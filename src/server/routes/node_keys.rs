@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use ecconfigd_api::{Done, RegisteredKey};
 use ecconfigd_control::node_keys::{self, NodeKeyRequest};
 use ecconfigd_control::{App, Caller, Error, join_token};
 use ecconfigd_http::ConnectedClient;
@@ -18,7 +19,14 @@ use crate::request::json;
 
 /// Lists the nodes that have a key.
 pub(crate) fn list(app: &App) -> Response<Body> {
-    let mut keys: Vec<NodeKey> = app.log.node_keys().into_iter().map(|(_, key)| key).collect();
+    let keys = app.log.node_keys().into_iter();
+    let listed = |(_, NodeKey { node, subcluster, by, when, .. })| RegisteredKey {
+        node,
+        subcluster,
+        by,
+        when,
+    };
+    let mut keys: Vec<_> = keys.map(listed).collect();
     keys.sort_by(|a, b| a.node.cmp(&b.node));
     json::respond(StatusCode::OK, &keys)
 }
@@ -51,7 +59,7 @@ pub(crate) async fn answer<B>(
         }
         _ => return Err(Error::BadMethod("PUT, DELETE")),
     }
-    Ok(json::respond(StatusCode::OK, &serde_json::json!({})))
+    Ok(json::respond(StatusCode::OK, &Done {}))
 }
 
 /// The one-time token that a request brings in place of a password.
@@ -80,5 +88,5 @@ pub(crate) async fn register_with_token(
         return Err(Error::BadMethod("PUT"));
     }
     join_token::register(app, token, &wanted, client.key().map(|key| &**key), address).await?;
-    Ok(json::respond(StatusCode::OK, &serde_json::json!({})))
+    Ok(json::respond(StatusCode::OK, &Done {}))
 }

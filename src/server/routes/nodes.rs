@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use ecconfigd_api::NodeRemoval;
+use ecconfigd_api::query::parameter;
 use ecconfigd_control::node_reports::AllReports;
 use ecconfigd_control::{App, Caller, Error, node_keys, rollouts};
 use ecconfigd_http::RequestBody;
-use ecconfigd_http::query::parameter;
 use ecconfigd_http::response::{Body, JSON, answer, full};
 use hyper::header::{HeaderName, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
@@ -29,7 +30,7 @@ impl NodesQuery {
     /// Reads `subcluster=` and `local`.
     ///
     /// # Errors
-    /// [`Error::BadUrl`] if a value is malformed.
+    /// `invalid-request` if a value is malformed.
     pub(crate) fn parse(query: Option<&str>) -> Result<Self, Error> {
         let is_local = query.is_some_and(|query| query.split('&').any(|word| word == "local"));
         Ok(Self { subcluster: parameter(query, "subcluster")?, is_local })
@@ -92,5 +93,5 @@ pub(crate) async fn forget(
     let missed = app.log.forget_node(node).await;
     let what = format!("had the node {} forgotten", node.escape_debug());
     app.log.audit(caller.audit_record(what));
-    Ok(json::respond(StatusCode::OK, &serde_json::json!({ "known": known, "missed": missed })))
+    Ok(json::respond(StatusCode::OK, &NodeRemoval { known, missed }))
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ecconfigd_accounts::{self as accounts, Role};
+use ecconfigd_api::{Done, PasswordRequest};
 use ecconfigd_control::{App, Caller, Error};
 use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::Body;
@@ -10,15 +11,8 @@ use ecconfigd_repository as repository;
 use headers::HeaderMapExt;
 use headers::authorization::{Authorization, Basic};
 use hyper::{Method, Request, Response, StatusCode};
-use serde::Deserialize;
 
 use crate::request::json;
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct NewPassword {
-    password: String,
-}
 
 /// Sets the password of the caller's account. It is in use when this answers.
 ///
@@ -42,7 +36,7 @@ pub(crate) async fn put(
     }
     let Authorization(login) =
         request.headers().typed_get::<Authorization<Basic>>().ok_or(Error::Unauthorized)?;
-    let NewPassword { password } = json::read(app, caller, request).await?;
+    let PasswordRequest { password } = json::read(app, caller, request).await?;
     let (worker, name) = (app.clone(), caller.account.name.clone());
     let changed = app.pools.hashes.run(caller.client, move || {
         accounts::check_password(&password)?;
@@ -59,5 +53,5 @@ pub(crate) async fn put(
         error => repository::Error::Io(std::io::Error::other(error)).into(),
     })?;
     app.log.audit(caller.audit_record("changed the password of this account".into()));
-    Ok(json::respond(StatusCode::OK, &serde_json::json!({})))
+    Ok(json::respond(StatusCode::OK, &Done {}))
 }

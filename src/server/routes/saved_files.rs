@@ -7,6 +7,7 @@ use std::io::Read;
 use std::sync::Arc;
 
 use ecconfigd_accounts::Role;
+use ecconfigd_api::SavedCommit;
 use ecconfigd_control::limits::MAX_SAVED_FILE;
 use ecconfigd_control::{App, Caller, Error, node_identity};
 use ecconfigd_http::RequestBody;
@@ -54,7 +55,7 @@ pub(crate) async fn put(
     let share = app.quotas.bodies.take_for(saver, content.len())?;
     let file = SavedFile { node, path, content };
     let commit = app.saves.save(app, subcluster, saver, (file, share)).await?;
-    Ok(json::respond(StatusCode::OK, &serde_json::json!({ "commit": commit })))
+    Ok(json::respond(StatusCode::OK, &SavedCommit { commit }))
 }
 
 /// The content of a file, unpacked. Blocks.

@@ -112,7 +112,7 @@ fn why_a_node_is_behind_is_told() {
     one.ok("commit --add-all -m One");
     two.fails(1, "pull");
     let told = one.fails(1, "nodes default");
-    assert!(told.contains("behind: the working copy is as it was"), "{told}");
+    assert!(told.contains("failed: the working copy is as it was"), "{told}");
     two.ok("pull --theirs");
     assert!(!one.ok("nodes default").contains("as it was"));
 }
@@ -126,7 +126,7 @@ fn a_reload_that_failed_is_told_until_it_works() {
     let told = one.fails(1, "nodes default");
     let late = told.lines().find(|line| line.starts_with("mta2")).unwrap();
     assert_eq!(late.split_whitespace().collect::<Vec<_>>()[2..4], ["2", "0"]);
-    assert!(late.contains("not reloaded: ") && late.contains("no memory"), "{late}");
+    assert!(late.contains("failed: ") && late.contains("no memory"), "{late}");
     two.ok("pull");
     one.ok("pull");
     one.ok("nodes");

@@ -10,16 +10,16 @@ fn what_was_edited_on_a_node_is_shown_until_it_is_committed_or_undone() {
     machine.write_etc("cluster.boot", "cluster_name=default\nnode_name=mta1\n");
     machine.commit_file("a.conf", "a\n");
     machine.ok("pull");
-    assert!(!machine.ok("nodes default").contains("edited"));
+    assert!(!machine.ok("nodes default").contains("drift"));
     machine.write("a.conf", "b\n");
     machine.write("new.conf", "new\n");
     age_last_scan(&machine);
     machine.ok("pull");
     let told = machine.ok("nodes default");
-    assert!(told.ends_with("  edited there: a.conf\n"), "{told}");
+    assert!(told.ends_with("  drift: uncommitted changes: a.conf\n"), "{told}");
     machine.ok("revert a.conf");
     machine.ok("pull");
-    assert!(!machine.ok("nodes default").contains("edited"));
+    assert!(!machine.ok("nodes default").contains("drift"));
 }
 
 /// As if five minutes had passed since the node looked for local changes.
@@ -66,7 +66,10 @@ fn the_quick_look_is_enough_for_an_unchanged_tree_and_misses_no_kind_of_change()
         assert!(!look(&machine));
         change(&machine);
         assert!(look(&machine), "change {number}");
-        assert_eq!(machine.ok("nodes default").matches("edited there").count(), number + 1);
+        assert_eq!(
+            machine.ok("nodes default").matches("drift: uncommitted changes").count(),
+            number + 1
+        );
     }
 }
 

@@ -73,7 +73,7 @@ fn a_command_that_somebody_has_set_must_be_there_and_the_usual_one_need_not() {
         assert_eq!(output.status.code(), Some(code), "{}", text(&output));
         assert!(text(&output).contains(why), "{}", text(&output));
         let told = machine.fails(1, "nodes");
-        assert!(told.contains("not reloaded: ") && told.contains(why), "{told}");
+        assert!(told.contains("failed: ") && told.contains(why), "{told}");
     }
     assert!(Command::new("ec_console").output().is_err(), "this machine has a mail server");
     for is_said in [true, false] {

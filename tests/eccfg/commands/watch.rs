@@ -176,7 +176,7 @@ fn files_that_the_check_refuses_are_told_once_and_the_next_change_is_tried() {
     clone.push_file("new.conf", "broken\n");
     server.wait_for_log_times("waits for news", 2);
     assert_eq!(watch.trouble().matches("the check has refused").count(), 1, "{}", watch.trouble());
-    assert!(machine.fails(1, "nodes").contains("behind: the check has refused"));
+    assert!(machine.fails(1, "nodes").contains("failed: the check has refused"));
     drop(watch);
     let watch = Watch::start(&machine);
     server.wait_for_log_times("waits for news", 3);

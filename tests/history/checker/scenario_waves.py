@@ -69,7 +69,7 @@ def a_node_is_away_and_takes_what_is_due_when_it_is_back(fleet):
 
 
 def _due(fleet, node):
-    return next(row["due"] for row in fleet.get(f"/nodes?subcluster={SUBCLUSTER}") if row["node"] == node.name)
+    return next(row["assigned"] for row in fleet.get(f"/nodes?subcluster={SUBCLUSTER}") if row["node"] == node.name)
 
 
 def a_change_is_aborted(fleet):

@@ -83,7 +83,7 @@ fn fault_10_numbers_in_a_fetch_are_limited() {
             let reply = post(curl.header(&format!("Git-Protocol: version={version}")), TYPE, body);
             // git shows such a line to the person, and hides the text beside another status.
             assert_eq!(reply.status, 200, "{what} {version}: {reply:?}");
-            let told = format!("ERR too many {what} in one request");
+            let told = format!("ERR too-large: too many {what} in one request");
             assert!(reply.text()[4..].starts_with(&told), "{reply:?}");
         }
     }
@@ -122,7 +122,7 @@ fn fault_10_bodies_are_limited() {
             let curl = upload_pack(&server).args([http]).header(framing);
             let reply = post(curl, TYPE, &long);
             assert_eq!(reply.status, 200, "{framing} {http}: {reply:?}");
-            let told = "ERR the request is too large: the limit is 8388608 bytes\n";
+            let told = "ERR too-large: the request is too large: the limit is 8388608 bytes\n";
             assert_eq!(&reply.text()[4..], told);
         }
     }

@@ -2,13 +2,13 @@
 
 use std::collections::HashMap;
 
+use ecconfigd_api::NodeStatus;
 use ecconfigd_client as client;
 use ecconfigd_client::Remote;
 use ecconfigd_momentum::{GLOBAL, IncludeTarget};
 use ecconfigd_validation::{EDITS_FILE, RUNNING_FILE, drifted_options};
 
-use super::reported_node::{ReportedNode, count_nodes, read_rows};
-use super::{keep_wanted, warn_of_silent_members};
+use super::{count_nodes, keep_wanted, warn_of_silent_members};
 use crate::Error;
 use crate::login::LoginAs;
 use crate::output::patch::foreign_patch;
@@ -21,24 +21,29 @@ use crate::session::Session;
 pub fn drift(session: &Session, wanted: Option<&str>) -> Result<(), Error> {
     let (mut remote, subclusters) = session.connect_to_any(LoginAs::Reader)?;
     let mut list = remote.nodes(None)?;
-    let all = read_rows(&list.rows)?;
+    let all = list.rows.clone();
     if let Some(wanted) = wanted.filter(|wanted| *wanted != GLOBAL) {
         keep_wanted(&mut list, wanted, &subclusters)?;
     }
-    let mut rows = read_rows(&list.rows)?;
+    let mut rows = list.rows;
     let total = count_nodes(&rows);
-    rows.retain(|row| row.subcluster != GLOBAL && (row.edited.is_some() || row.differs.is_some()));
+    rows.retain(|row| {
+        row.subcluster != GLOBAL && (row.uncommitted.is_some() || row.drift.is_some())
+    });
     let mut files = ServerFiles { remote, known: HashMap::new() };
     for row in &rows {
         let global = all.iter().find(|other| other.node == row.node && other.subcluster == GLOBAL);
         let mut text = String::new();
-        if let Some(paths) = &row.edited {
-            text +=
-                &format!("{}: edited there: {paths}\n{}", row.node, or_why_not(files.edits(row))?);
-        }
-        if let Some(options) = &row.differs {
+        if let Some(paths) = &row.uncommitted {
             text += &format!(
-                "{}: runs other options: {options}\n{}",
+                "{}: uncommitted changes: {paths}\n{}",
+                row.node,
+                or_why_not(files.edits(row))?
+            );
+        }
+        if let Some(options) = &row.drift {
+            text += &format!(
+                "{}: running options: {options}\n{}",
                 row.node,
                 or_why_not(files.options(row, global))?
             );
@@ -75,14 +80,14 @@ struct ServerFiles {
 }
 
 impl ServerFiles {
-    fn edits(&mut self, row: &ReportedNode) -> Result<Option<String>, client::Error> {
+    fn edits(&mut self, row: &NodeStatus) -> Result<Option<String>, client::Error> {
         Ok(self.saved(row, EDITS_FILE)?.map(|patch| String::from_utf8_lossy(&patch).into()))
     }
 
     fn options(
         &mut self,
-        row: &ReportedNode,
-        global: Option<&ReportedNode>,
+        row: &NodeStatus,
+        global: Option<&NodeStatus>,
     ) -> Result<Option<String>, client::Error> {
         let Some(running) = self.saved(row, RUNNING_FILE)? else { return Ok(None) };
         let mut failure = None;
@@ -97,7 +102,7 @@ impl ServerFiles {
         failure.map_or(Ok(Some(format!("--- committed\n+++ running\n{lines}"))), Err)
     }
 
-    fn saved(&mut self, row: &ReportedNode, name: &str) -> Result<Option<Vec<u8>>, client::Error> {
+    fn saved(&mut self, row: &NodeStatus, name: &str) -> Result<Option<Vec<u8>>, client::Error> {
         let path = format!("{}/running/{}/{name}", row.subcluster, row.node);
         Ok(match self.remote.read_path(&path, None)? {
             Some(IncludeTarget::File(content)) => Some(content),
@@ -107,10 +112,10 @@ impl ServerFiles {
 
     fn committed(
         &mut self,
-        row: &ReportedNode,
+        row: &NodeStatus,
         path: &str,
     ) -> Result<Option<IncludeTarget>, client::Error> {
-        let key = (format!("{}/boot/{path}", row.subcluster), row.commit.clone());
+        let key = (format!("{}/boot/{path}", row.subcluster), row.commit.map(|id| id.to_string()));
         if !self.known.contains_key(&key) {
             self.known.insert(key.clone(), self.remote.read_path(&key.0, key.1.as_deref())?);
         }

@@ -1,27 +1,18 @@
 //! `eccfg nodes forget`.
 
+use ecconfigd_api::NodeRemoval;
 use ecconfigd_client::percent_encode;
 use hyper::Method;
-use serde::Deserialize;
 
-use super::reported_node::other_version;
 use crate::Error;
 use crate::login::LoginAs;
 use crate::session::Session;
-
-/// What the server answers to a request to forget a node.
-#[derive(Deserialize)]
-struct Forgotten {
-    known: bool,
-    missed: Vec<String>,
-}
 
 /// Has all servers forget a node.
 pub fn forget(session: &Session, node: &str) -> Result<(), Error> {
     let (mut remote, _) = session.connect_to_any(LoginAs::Caller)?;
     let path = format!("/nodes/{}", percent_encode(node));
-    let answer = remote.call(Method::DELETE, &path, None)?;
-    let Forgotten { known, missed } = serde_json::from_value(answer).map_err(other_version)?;
+    let NodeRemoval { known, missed } = remote.call(Method::DELETE, &path)?;
     match known {
         true => session.output.info(format_args!("{node} is forgotten.")),
         false => session.output.info(format_args!("{} has not heard of {node}.", remote.address())),

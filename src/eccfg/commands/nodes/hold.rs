@@ -1,8 +1,8 @@
 //! `eccfg nodes hold` and `unhold`: a node keeps the revisions that it has.
 
+use ecconfigd_api::{RolloutAction, RolloutRequest, RolloutStatus};
 use ecconfigd_client::percent_encode;
 use hyper::Method;
-use serde_json::json;
 
 use crate::Error;
 use crate::login::LoginAs;
@@ -15,9 +15,8 @@ use crate::session::Session;
 pub fn hold(session: &Session, node: &str, is_held: bool) -> Result<(), Error> {
     let (mut remote, _) = session.connect_to_any(LoginAs::Caller)?;
     let list = remote.nodes(None)?;
-    let is_meant = |name: &str| name.eq_ignore_ascii_case(node);
-    let rows = list.rows.iter().filter(|row| row["node"].as_str().is_some_and(is_meant));
-    let mut subclusters: Vec<&str> = rows.filter_map(|row| row["subcluster"].as_str()).collect();
+    let rows = list.rows.iter().filter(|row| row.node.eq_ignore_ascii_case(node));
+    let mut subclusters: Vec<&str> = rows.map(|row| &*row.subcluster).collect();
     subclusters.sort_unstable();
     subclusters.dedup();
     if subclusters.is_empty() {
@@ -26,10 +25,11 @@ pub fn hold(session: &Session, node: &str, is_held: bool) -> Result<(), Error> {
             ["eccfg nodes lists all nodes"],
         ));
     }
-    let order = json!({ "order": if is_held { "hold" } else { "unhold" }, "node": node });
+    let command = if is_held { RolloutAction::Hold } else { RolloutAction::Unhold };
+    let request = RolloutRequest { command, node: Some(node.to_owned()) };
     for subcluster in subclusters {
         let path = format!("/subclusters/{}/rollout", percent_encode(subcluster));
-        remote.call(Method::POST, &path, Some(&order))?;
+        remote.send::<RolloutStatus>(Method::POST, &path, &request)?;
     }
     session.output.info(match is_held {
         true => format!("{node} keeps what it has: eccfg nodes unhold {node} lets it go."),

@@ -2,28 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use ecconfigd_api::{Done, RegisteredKey};
 use ecconfigd_base::time::format_utc;
 use ecconfigd_client::{percent_encode, sanitize};
 use hyper::Method;
-use serde::Deserialize;
 
 use crate::Error;
 use crate::login::LoginAs;
 use crate::session::Session;
-
-/// A key, as the server tells of it.
-#[derive(Deserialize)]
-struct RegisteredKey {
-    node: String,
-    by: String,
-    when: i64,
-}
-
-/// What is read of a node in the list of all.
-#[derive(Deserialize)]
-struct ReportedNode {
-    node: String,
-}
 
 /// Lists all nodes that have a key, and those that have reported and have none.
 ///
@@ -32,7 +18,7 @@ struct ReportedNode {
 pub fn list_keys(session: &Session) -> Result<(), Error> {
     let (mut remote, _) = session.connect_to_any(LoginAs::Reader)?;
     let keys: Vec<RegisteredKey> = remote.get("/node-keys")?;
-    let reported: Vec<ReportedNode> = remote.get("/nodes")?;
+    let reported = remote.nodes(None)?.rows;
     let mut nodes: BTreeMap<String, Option<RegisteredKey>> =
         reported.into_iter().map(|reported| (reported.node, None)).collect();
     nodes.extend(keys.into_iter().map(|key| (key.node.clone(), Some(key))));
@@ -66,7 +52,7 @@ fn day(when: i64) -> String {
 /// Has all servers refuse the key of a node.
 pub fn revoke(session: &Session, node: &str) -> Result<(), Error> {
     let (mut remote, _) = session.connect_to_any(LoginAs::Caller)?;
-    remote.call(Method::DELETE, &format!("/nodes/{}/key", percent_encode(node)), None)?;
+    remote.call::<Done>(Method::DELETE, &format!("/nodes/{}/key", percent_encode(node)))?;
     session.output.info(format_args!("No server accepts the key of {node} any more."));
     Ok(())
 }

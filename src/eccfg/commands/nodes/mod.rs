@@ -4,19 +4,19 @@ mod drift;
 mod forget;
 mod hold;
 mod keys;
-mod reported_node;
 mod table;
 mod times;
 mod wait;
 
+use std::collections::BTreeMap;
+
+use ecconfigd_api::{NodeState, NodeStatus};
 use ecconfigd_client::{NodeList, SubclusterHead};
 
 pub use self::drift::drift;
 pub use self::forget::forget;
 pub use self::hold::hold;
 pub use self::keys::{list_keys, revoke};
-pub use self::reported_node::other_version;
-use self::reported_node::{ReportedNode, count_nodes, read_rows};
 pub use self::table::lines;
 use self::table::print_table;
 pub use self::times::times;
@@ -33,28 +33,27 @@ pub fn run(session: &Session, options: &NodesOptions) -> Result<(), Error> {
     if let Some(wanted) = &options.wanted {
         keep_wanted(&mut list, wanted, &subclusters)?;
     }
-    let all = read_rows(&list.rows)?;
-    let is_chosen = |row: &ReportedNode| {
+    let all = &list.rows;
+    let lacks_newest = |row: &NodeStatus| row.is_behind && !row.held;
+    let is_chosen = |row: &&NodeStatus| {
         let chooses_all = !options.failed && !options.behind;
-        chooses_all || options.failed && row.has_failed() || options.behind && row.is_late()
+        chooses_all
+            || options.failed && row.state == NodeState::Failed
+            || options.behind && lacks_newest(row)
     };
-    let mut chosen = all.iter().map(is_chosen);
-    list.rows.retain(|_| chosen.next().is_none_or(|is_chosen| is_chosen));
-    let rows: Vec<&ReportedNode> = all.iter().filter(|row| is_chosen(row)).collect();
+    let rows: Vec<&NodeStatus> = all.iter().filter(is_chosen).collect();
     match options.format {
-        OutputFormat::Json => session.output.print_json(&list.rows.into()),
+        OutputFormat::Json => session.output.print_json(&rows),
         OutputFormat::Text if all.is_empty() => session.output.info("No node has asked yet."),
         OutputFormat::Text if rows.is_empty() => session.output.info("There is no such node."),
-        OutputFormat::Text => print_table(session, &rows, &all),
+        OutputFormat::Text => print_table(session, &rows, all),
     }
     warn_of_silent_members(session, &list.silent);
     let late = match (options.failed, options.behind) {
-        (false, false) => {
-            all.iter().filter(|row| row.is_late() || row.has_not_reloaded()).collect()
-        }
+        (false, false) => all.iter().filter(|row| lacks_newest(row) || !row.running).collect(),
         _ => rows,
     };
-    let (count, total) = (count_nodes(late), count_nodes(&all));
+    let (count, total) = (count_nodes(late), count_nodes(all));
     let (does, has, is) = if count == 1 { ("does", "has", "is") } else { ("do", "have", "are") };
     let what = match (options.failed, options.behind) {
         _ if count == 0 => return Ok(()),
@@ -73,9 +72,9 @@ fn keep_wanted(
     subclusters: &[SubclusterHead],
 ) -> Result<(), Error> {
     let is_subcluster = subclusters.iter().any(|subcluster| subcluster.name == wanted);
-    let field = if is_subcluster { "subcluster" } else { "node" };
-    list.rows
-        .retain(|row| row[field].as_str().is_some_and(|name| name.eq_ignore_ascii_case(wanted)));
+    list.rows.retain(|row| {
+        if is_subcluster { &row.subcluster } else { &row.node }.eq_ignore_ascii_case(wanted)
+    });
     match list.rows.is_empty() && !is_subcluster {
         false => Ok(()),
         true => Err(Error::refused(
@@ -93,4 +92,25 @@ fn warn_of_silent_members(session: &Session, silent: &[String]) {
             silent.join(" and ")
         ));
     }
+}
+
+/// How many machines share each pair of node name and subcluster.
+fn namesakes<'a>(
+    rows: impl IntoIterator<Item = &'a NodeStatus>,
+) -> BTreeMap<(&'a str, &'a str), usize> {
+    let mut counts = BTreeMap::new();
+    for row in rows {
+        *counts.entry((&*row.node, &*row.subcluster)).or_default() += 1;
+    }
+    counts
+}
+
+/// How many machines these rows are about. Each has a row for each of its subclusters.
+fn count_nodes<'a>(rows: impl IntoIterator<Item = &'a NodeStatus>) -> usize {
+    let mut nodes: BTreeMap<&str, usize> = BTreeMap::new();
+    for ((node, _), rows) in namesakes(rows) {
+        let machines = nodes.entry(node).or_default();
+        *machines = rows.max(*machines);
+    }
+    nodes.values().sum()
 }

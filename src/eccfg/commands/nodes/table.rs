@@ -1,10 +1,9 @@
 //! The table of nodes, for people.
 
-use std::collections::HashMap;
-
+use ecconfigd_api::{NodeState, NodeStatus};
 use ecconfigd_client::sanitize;
 
-use super::reported_node::ReportedNode;
+use super::namesakes;
 use crate::history::with_account;
 use crate::session::Session;
 
@@ -25,19 +24,15 @@ const GROUP_COLUMN: usize = 8;
 
 type Cells = [String; HEADING.len()];
 
-/// How many nodes have one name in a subcluster.
-type Namesakes<'a> = HashMap<(&'a str, &'a str), usize>;
-
 /// Prints a line for each of these rows. `all` are those of all nodes.
-pub fn print_table(session: &Session, rows: &[&ReportedNode], all: &[ReportedNode]) {
-    let mut namesakes = Namesakes::new();
-    for row in all {
-        *namesakes.entry((&row.node, &row.subcluster)).or_default() += 1;
-    }
+pub fn print_table(session: &Session, rows: &[&NodeStatus], all: &[NodeStatus]) {
+    let namesakes = namesakes(all);
     let has_groups = all.iter().any(|row| !row.groups.is_empty());
     let heading = std::iter::once(HEADING.map(str::to_owned));
-    let mut cells: Vec<Vec<String>> =
-        heading.chain(rows.iter().map(|row| cells(row, &namesakes))).map(Vec::from).collect();
+    let mut cells: Vec<Vec<String>> = heading
+        .chain(rows.iter().map(|row| cells(row, namesakes[&(&*row.node, &*row.subcluster)])))
+        .map(Vec::from)
+        .collect();
     if !has_groups {
         cells.iter_mut().for_each(|row| _ = row.remove(GROUP_COLUMN));
     }
@@ -45,7 +40,7 @@ pub fn print_table(session: &Session, rows: &[&ReportedNode], all: &[ReportedNod
 }
 
 /// The line of a row.
-fn cells(row: &ReportedNode, namesakes: &Namesakes<'_>) -> Cells {
+fn cells(row: &NodeStatus, namesakes: usize) -> Cells {
     let unknown = || "?".to_owned();
     let number = |number: Option<u64>| number.map_or_else(unknown, |it| it.to_string());
     let author = row.author.as_ref();
@@ -55,7 +50,9 @@ fn cells(row: &ReportedNode, namesakes: &Namesakes<'_>) -> Cells {
         row.subcluster.clone(),
         number(row.revision),
         number(row.behind),
-        row.has_since().map_or_else(unknown, duration),
+        row.since.map_or_else(unknown, |since| {
+            duration(row.seen.saturating_add(row.age).saturating_sub(since))
+        }),
         author.unwrap_or_else(unknown),
         row.version.clone().unwrap_or_else(unknown),
         format!("{} ago", duration(row.age)),
@@ -65,38 +62,32 @@ fn cells(row: &ReportedNode, namesakes: &Namesakes<'_>) -> Cells {
     .map(|cell| sanitize(cell.as_bytes()))
 }
 
-fn state(row: &ReportedNode, namesakes: &Namesakes<'_>) -> String {
-    let gone = row.gone.then_some("gone");
-    let behind = (row.is_late() && !row.gone).then_some(match row.due {
-        Some(due) if row.revision == Some(due) && row.error.is_none() => "not its turn",
-        _ => "behind",
-    });
-    let held = row.held.then_some("held");
-    let reload = row.has_not_reloaded().then_some("not reloaded");
-    let words: Vec<&str> = [gone, behind, held, reload].into_iter().flatten().collect();
-    let mut state = match (words.is_empty(), &row.error, &row.reload) {
-        (false, ..) => words.join(", "),
-        (true, Some(_), _) => "failed".to_owned(),
-        (true, None, None) => "no reload".to_owned(),
-        (true, None, Some(_)) => "ok".to_owned(),
+/// The state first, then whatever else is known.
+fn state(row: &NodeStatus, namesakes: usize) -> String {
+    let mut state = match row.state {
+        NodeState::Ok if row.reload.is_none() => "no reload".to_owned(),
+        state => state.word().to_owned(),
     };
-    let namesakes = namesakes.get(&(&*row.node, &*row.subcluster)).copied().unwrap_or_default();
+    if row.held && row.state != NodeState::Held {
+        state += ", held";
+    }
     if namesakes > 1 {
-        let from = row.from.as_deref().unwrap_or("an unknown address");
-        state = format!("{state}, one of {namesakes} with this name, from {from}");
+        let from = row.from.map_or("an unknown address".to_owned(), |from| from.to_string());
+        state += &format!(", one of {namesakes} with this name, from {from}");
     }
-    if let Some(error) = &row.error {
-        state = format!("{state}: {error}");
+    state.extend(row.error.iter().map(|error| format!(": {error}")));
+    let details = [
+        ("drift: uncommitted changes", &row.uncommitted),
+        ("drift: running options", &row.drift),
+        ("restart needed", &row.restart),
+    ];
+    let details =
+        details.iter().filter_map(|(label, text)| Some(format!("{label}: {}", text.as_ref()?)));
+    let mut parts: Vec<String> = details.collect();
+    if parts.first().is_none_or(|first| !first.starts_with(&state)) {
+        parts.insert(0, state);
     }
-    let restart = row.restart.iter().map(|reasons| format!("restart needed: {reasons}"));
-    let edited = row.edited.iter().map(|paths| format!("edited there: {paths}"));
-    let differs = row.differs.iter().map(|options| format!("runs other options: {options}"));
-    let remarks: Vec<String> = restart.chain(edited).chain(differs).collect();
-    match remarks.is_empty() {
-        true => state,
-        false if state == "ok" => remarks.join("; "),
-        false => format!("{state}; {}", remarks.join("; ")),
-    }
+    parts.join("; ")
 }
 
 fn duration(seconds: u64) -> String {

@@ -1,26 +1,13 @@
 //! `eccfg nodes times`: how long the last revisions took to reach the nodes.
 
+use ecconfigd_api::DeliveryTimes;
 use ecconfigd_client::{percent_encode, sanitize};
-use serde::Deserialize;
-use serde_json::Value;
 
-use super::reported_node::other_version;
 use super::table::lines;
 use crate::Error;
 use crate::cli::args::{OutputFormat, TimesOptions};
 use crate::login::LoginAs;
 use crate::session::Session;
-
-/// The times of one revision, as the server reports them, in milliseconds.
-#[derive(Deserialize)]
-struct RevisionTimes {
-    revision: Option<u64>,
-    nodes: u64,
-    p50: Option<u64>,
-    p95: Option<u64>,
-    max: Option<u64>,
-    slowest: Option<String>,
-}
 
 const HEADING: [&str; 6] = ["REVISION", "NODES", "HALF", "95 %", "ALL", "SLOWEST"];
 
@@ -29,12 +16,11 @@ pub fn times(session: &Session, options: &TimesOptions) -> Result<(), Error> {
     let subcluster = session.subcluster_or_own(options.cluster.as_deref())?;
     let (mut remote, _) = session.connect_to_any(LoginAs::Reader)?;
     let path = format!("/subclusters/{}/deliveries", percent_encode(&subcluster));
-    let answer: Value = remote.get(&path)?;
+    let times: Vec<DeliveryTimes> = remote.get(&path)?;
     if options.format == OutputFormat::Json {
-        session.output.print_json(&answer);
+        session.output.print_json(&times);
         return Ok(());
     }
-    let times = Vec::<RevisionTimes>::deserialize(answer).map_err(other_version)?;
     if times.is_empty() {
         session.output.info(format_args!(
             "{subcluster} has no new revision since its servers were started: they remember the times only while \
@@ -43,25 +29,23 @@ pub fn times(session: &Session, options: &TimesOptions) -> Result<(), Error> {
         return Ok(());
     }
     let heading = std::iter::once(HEADING.map(str::to_owned));
-    let rows: Vec<_> = heading.chain(times.iter().map(RevisionTimes::row)).collect();
+    let rows: Vec<_> = heading.chain(times.iter().map(row)).collect();
     lines(&rows).iter().for_each(|line| session.output.print(line));
     Ok(())
 }
 
-impl RevisionTimes {
-    fn row(&self) -> [String; HEADING.len()] {
-        let unknown = || "-".to_owned();
-        let time = |time: Option<u64>| time.map_or_else(unknown, duration);
-        let slowest = self.slowest.as_ref().map(|node| sanitize(node.as_bytes()));
-        [
-            self.revision.map_or_else(unknown, |revision| revision.to_string()),
-            self.nodes.to_string(),
-            time(self.p50),
-            time(self.p95),
-            time(self.max),
-            slowest.unwrap_or_else(unknown),
-        ]
-    }
+fn row(times: &DeliveryTimes) -> [String; HEADING.len()] {
+    let unknown = || "-".to_owned();
+    let time = |time: Option<u64>| time.map_or_else(unknown, duration);
+    let slowest = times.slowest.as_ref().map(|node| sanitize(node.as_bytes()));
+    [
+        times.revision.map_or_else(unknown, |revision| revision.to_string()),
+        times.nodes.to_string(),
+        time(times.p50),
+        time(times.p95),
+        time(times.max),
+        slowest.unwrap_or_else(unknown),
+    ]
 }
 
 fn duration(milliseconds: u64) -> String {

@@ -3,10 +3,11 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use ecconfigd_api::NodeStatus;
 use ecconfigd_client as client;
 use ecconfigd_client::{NodeList, Remote};
+use ecconfigd_fleet::WaitState;
 
-use super::reported_node::{ReportedNode, read_rows};
 use super::table::print_table;
 use super::warn_of_silent_members;
 use crate::Error;
@@ -40,7 +41,7 @@ pub fn wait(session: &Session, options: &WaitOptions) -> Result<(), Error> {
         };
         let pause = MIN_PAUSE.max(asked.elapsed() * PAUSE_FACTOR);
         let left = Duration::from_secs(options.timeout).saturating_sub(begun.elapsed());
-        if let Some(result) = target.judge(session, &list, left.is_zero())? {
+        if let Some(result) = target.judge(session, &list, left.is_zero()) {
             return result;
         }
         sleep(pause.min(left));
@@ -88,12 +89,14 @@ impl Target {
         session: &Session,
         list: &NodeList,
         is_time_over: bool,
-    ) -> Result<Option<Result<(), Error>>, Error> {
+    ) -> Option<Result<(), Error>> {
         let Self { subcluster, revision } = self;
-        let mut nodes = read_rows(&list.rows)?;
-        nodes.retain(|node| !node.gone && !node.held);
-        let late: Vec<&ReportedNode> = nodes.iter().filter(|node| !self.is_run_by(node)).collect();
-        let refused = late.iter().filter(|node| self.is_refused_by(node)).count();
+        let state = |node: &NodeStatus| WaitState::of(node, *revision);
+        let nodes: Vec<_> =
+            list.rows.iter().filter(|node| state(node) != WaitState::Skipped).collect();
+        let late: Vec<_> =
+            nodes.iter().copied().filter(|node| state(node) != WaitState::Runs).collect();
+        let refused = late.iter().filter(|node| state(node) == WaitState::Rejected).count();
         let total = nodes.len();
         let why = match (total, refused) {
             (1.., _) if late.is_empty() => {
@@ -102,12 +105,12 @@ impl Target {
                     1 => format!("The only node of {subcluster} runs revision {revision}."),
                     _ => format!("All {total} nodes of {subcluster} run revision {revision}."),
                 });
-                return Ok(Some(Ok(())));
+                return Some(Ok(()));
             }
             (_, 1..) => format!(
                 "{refused} of {total} nodes did not accept revision {revision} of {subcluster}"
             ),
-            _ if !is_time_over => return Ok(None),
+            _ if !is_time_over => return None,
             (0, _) => format!("no node of {subcluster} has asked within the last minutes"),
             _ => format!(
                 "{} of {total} nodes still do not run revision {revision} of {subcluster}",
@@ -115,18 +118,9 @@ impl Target {
             ),
         };
         if !late.is_empty() {
-            print_table(session, &late, &nodes);
+            print_table(session, &late, &list.rows);
         }
         warn_of_silent_members(session, &list.silent);
-        Ok(Some(Err(Error::refused(why, []))))
-    }
-
-    fn is_run_by(&self, node: &ReportedNode) -> bool {
-        node.revision >= Some(self.revision) && !node.has_not_reloaded()
-    }
-
-    /// Whether it will not run the revision, nor is there a newer one that it has not tried yet.
-    fn is_refused_by(&self, node: &ReportedNode) -> bool {
-        node.refused >= Some(self.revision) && node.refused == node.wanted
+        Some(Err(Error::refused(why, [])))
     }
 }

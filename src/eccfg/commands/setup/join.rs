@@ -5,13 +5,14 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
+use ecconfigd_api::{AdmitRequest, MemberList};
 use ecconfigd_base::files;
 use ecconfigd_client::Remote;
 use ecconfigd_momentum::{Address, is_same_node, peers};
 use ecconfigd_tls::{self as tls, KeyId};
 use ecconfigd_worktree::GLOBAL;
 use hyper::Method;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::Error;
 use crate::cli::args::JoinOptions;
@@ -48,12 +49,8 @@ pub fn run(session: &Session, options: &JoinOptions, files: CallerFiles) -> Resu
 /// must join again, even if the cluster still has connections with the old key.
 fn refuse_active_member(remote: &mut Remote, name: &str, key: KeyId) -> Result<(), Error> {
     let key = key.to_string();
-    let answer = remote.call(Method::GET, "/members", None)?;
-    let members = answer["members"].as_array().into_iter().flatten();
-    let is_active = |member: &Value| {
-        member["name"] == name && member["key"] == key && !member["standing"].is_null()
-    };
-    match members.into_iter().any(is_active) {
+    let MemberList { members, .. } = remote.get("/members")?;
+    match members.iter().any(|it| it.name == name && it.key == key && it.own.is_some()) {
         true => Err(Error::refused(
             format!(
                 "{name} is a member of that cluster and answers: there is nothing to do (ecconfigd members, on a \
@@ -128,8 +125,9 @@ fn is_configured_server(session: &Session) -> Result<bool, Error> {
 /// Asks the cluster for an introduction and puts it where this machine's ecconfigd finds it at its
 /// next start.
 fn join(session: &Session, remote: &mut Remote, key: KeyId) -> Result<(), Error> {
-    let body = json!({ "name": own_name(session)?, "key": key.to_string() });
-    let introduction = remote.call(Method::POST, "/members", Some(&body))?;
+    let body = AdmitRequest { name: own_name(session)?, key: key.to_string() };
+    // Only the server reads it.
+    let introduction: Value = remote.send(Method::POST, "/members", &body)?;
     let (directory, file) = (session.layout.cluster(), session.layout.introduction());
     rename_old_directory(&directory).map_err(Error::file(&directory))?;
     DirBuilder::new().mode(0o700).create(&directory).map_err(Error::file(&directory))?;

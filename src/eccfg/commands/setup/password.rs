@@ -3,11 +3,11 @@
 use std::io::{IsTerminal, stdin};
 
 use ecconfigd_accounts::{SERVICE, read_new_password};
+use ecconfigd_api::{Done, PasswordRequest};
 use ecconfigd_client as client;
 use ecconfigd_client::{Credentials, PasswordSource};
 use ecconfigd_worktree::WorkingCopy;
 use hyper::Method;
-use serde_json::json;
 
 use crate::Error;
 use crate::login::LoginAs;
@@ -46,7 +46,11 @@ pub fn change(session: &Session) -> Result<(), Error> {
         read_new_password(session.author()).map_err(Error::file("the standard input".as_ref()))?;
     let password = password
         .ok_or_else(|| Error::usage("the two passwords differ: nothing was changed", []))?;
-    remote.call(Method::PUT, "/password", Some(&json!({ "password": password })))?;
+    remote.send::<Done>(
+        Method::PUT,
+        "/password",
+        &PasswordRequest { password: password.clone() },
+    )?;
     let login = Credentials::new(session.author(), password).from(PasswordSource::Typed);
     session.caller().remember(&login);
     session.output.info(

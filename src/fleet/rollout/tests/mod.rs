@@ -1,12 +1,17 @@
 //! Rollouts over simulated nodes, which do as they are told.
 
+use std::time::{Duration, Instant, UNIX_EPOCH};
+
+use ecconfigd_api::NodeReport;
 use ecconfigd_git::protocol::Id;
 use proptest::prelude::*;
 
+use super::progress::{NodeProgress, Progress};
+use super::wave_end::{Step, decide, over};
 use super::*;
 
-const OLD: Target = target(1);
-const NEW: Target = target(2);
+pub(crate) const OLD: Target = target(1);
+pub(crate) const NEW: Target = target(2);
 
 const fn target(number: u8) -> Target {
     Target { commit: Id::from_bytes([number; 20]), revision: number as u64 }
@@ -16,11 +21,11 @@ fn all_at(target: Target) -> Rollouts {
     Rollouts::default().all_at(Some(target))
 }
 
-fn plan(waves: Vec<Wave>, at_once: u32, max_failed: u32) -> Plan {
+pub(crate) fn plan(waves: Vec<Wave>, at_once: u32, max_failed: u32) -> Plan {
     Plan { waves, bake: 0, max_failed, at_once, patience: 90, goes_back: true, is_frozen: false }
 }
 
-fn begun(plan: Plan) -> Rollouts {
+pub(crate) fn begun(plan: Plan) -> Rollouts {
     all_at(OLD).after(Order::Begin(NEW, plan, 0)).unwrap()
 }
 
@@ -32,9 +37,9 @@ fn run(mut rollouts: Rollouts, names: &[String]) -> (Rollouts, Vec<usize>) {
         let reached = |name: &&String| rollouts.target_for(name) == Some(NEW);
         told.push(names.iter().filter(reached).count());
         let Some(rollout) = rollouts.current() else { break };
-        let nodes: Vec<NodeState> = names
+        let nodes: Vec<NodeProgress> = names
             .iter()
-            .map(|name| NodeState {
+            .map(|name| NodeProgress {
                 name: name.clone(),
                 progress: match (reached(&name), name.contains("bad")) {
                     (false, _) => Progress::Waiting,
@@ -89,13 +94,13 @@ fn a_revision_that_no_mail_server_has_confirmed_goes_no_further() {
     let waves = vec![Wave::Nodes(vec!["mta1".into()]), Wave::Share(100)];
     let rollouts = begun(plan(waves, 10, 0)).after(Order::Release(u32::MAX)).unwrap();
     let decided = |progress| {
-        let of = |name: &str, progress| NodeState { name: name.into(), progress };
+        let of = |name: &str, progress| NodeProgress { name: name.into(), progress };
         let nodes = [of("mta1", progress), of("mta2", Progress::Waiting)];
         decide(rollouts.current().unwrap(), &nodes)
     };
     assert_eq!(decided(Progress::Waiting), Step::Wait);
     assert_eq!(decided(Progress::Unproven), Step::Wait);
-    assert_eq!(decided(Progress::Gone), Step::Wait);
+    assert_eq!(decided(Progress::Offline), Step::Wait);
     assert_eq!(decided(Progress::Confirmed), Step::Watch);
     assert_eq!(decide(rollouts.current().unwrap(), &[]), Step::Do(Order::Promote));
 }
@@ -126,6 +131,28 @@ fn a_node_that_is_held_keeps_what_it_has_until_it_is_let_go() {
     let free = promoted.after(Order::Unhold("mta1".into())).unwrap();
     assert_eq!(free.target_for("mta1"), Some(NEW));
     assert_eq!(free.after(Order::Unhold("mta1".into())), None);
+}
+
+#[test]
+fn a_wave_ends_when_a_mail_server_has_run_the_revision_for_the_bake_time() {
+    let plan = Plan { bake: 60, ..plan(vec![Wave::Share(100)], 10, 0) };
+    let rollouts = begun(plan).after(Order::Release(u32::MAX)).unwrap();
+    #[allow(clippy::disallowed_methods, reason = "an Instant cannot be constructed otherwise")]
+    let (mut watch, start) = (RolloutWatch::default(), Instant::now());
+    let mut at = |seconds, query: &str| {
+        let query = format!("node=mta1&commit={}&{query}", NEW.commit);
+        let report = NodeReport::parse(Some(&query), &["west".into()]).unwrap().unwrap();
+        let passed = Duration::from_secs(seconds);
+        let now = (start + passed, (UNIX_EPOCH + passed).into());
+        watch.next_order("west", rollouts.current().unwrap(), &[(&report, now.1)], now)
+    };
+    assert_eq!(at(0, "confirmed=yes"), None);
+    assert_eq!(at(60, "confirmed=no"), None);
+    assert_eq!(at(130, "reload=failed&unjudged=1"), None);
+    assert_eq!(at(200, "confirmed=yes"), None, "the bake time starts again");
+    assert_eq!(at(259, "confirmed=yes"), None);
+    assert_eq!(at(260, "confirmed=yes"), Some(Order::Promote));
+    assert!(matches!(at(261, "reload=failed"), Some(Order::Stop(_))));
 }
 
 proptest! {

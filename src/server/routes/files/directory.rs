@@ -2,40 +2,28 @@
 
 use std::fmt::Write;
 
-use ecconfigd_git::protocol::Id;
-use ecconfigd_http::response::{Body, answer, full};
+use ecconfigd_api::{IndexEntry, IndexKind};
+use ecconfigd_http::response::{Body, JSON, answer, full};
 use ecconfigd_repository::{DirEntry, EntryKind};
-use hyper::header::{ACCEPT, HeaderMap, HeaderValue, VARY};
+use hyper::header::{HeaderMap, HeaderValue, VARY};
 use hyper::{Response, StatusCode};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use serde::Serialize;
 
-use crate::request::json;
+use crate::request::{accepts, json};
 
 /// Characters that are escaped within one part of a path.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
 const STYLE: &str = "body{font:1rem/1.5 monospace;margin:2rem}td{padding-right:2rem}";
 
-/// One entry of an index.
-#[derive(Serialize)]
-pub(crate) struct IndexEntry {
-    pub(crate) name: String,
-    pub(crate) kind: &'static str,
-    pub(crate) size: Option<u64>,
-    pub(crate) id: Option<Id>,
-}
-
-impl From<DirEntry> for IndexEntry {
-    fn from(entry: DirEntry) -> Self {
-        let kind = match entry.kind {
-            EntryKind::Directory => "directory",
-            EntryKind::File => "file",
-            EntryKind::Executable => "executable",
-            EntryKind::Link => "link",
-        };
-        Self { name: entry.name, kind, size: entry.size, id: Some(entry.id) }
-    }
+pub(super) fn index_entry(entry: DirEntry) -> IndexEntry {
+    let kind = match entry.kind {
+        EntryKind::Directory => IndexKind::Directory,
+        EntryKind::File => IndexKind::File,
+        EntryKind::Executable => IndexKind::Executable,
+        EntryKind::Link => IndexKind::Link,
+    };
+    IndexEntry { name: entry.name, kind, size: entry.size, id: Some(entry.id) }
 }
 
 /// An index.
@@ -51,7 +39,7 @@ pub(crate) struct DirectoryIndex<'a> {
 impl DirectoryIndex<'_> {
     /// Answers with JSON if the client accepts that by name, else with HTML.
     pub(crate) fn respond(&self, headers: &HeaderMap) -> Response<Body> {
-        let mut response = match wants_json(headers) {
+        let mut response = match accepts(headers, JSON) {
             true => answer(StatusCode::OK, "application/json", full(json::line(&self.entries))),
             false => answer(StatusCode::OK, "text/html; charset=utf-8", full(self.html())),
         };
@@ -71,7 +59,7 @@ impl DirectoryIndex<'_> {
              <tr><td><a href=\"../{query}\">../</a></td><td></td></tr>\n"
         );
         for entry in &self.entries {
-            let slash = if entry.kind == "directory" { "/" } else { "" };
+            let slash = if entry.kind == IndexKind::Directory { "/" } else { "" };
             let link: Vec<String> = entry.name.split('/').map(encode).collect();
             let size = entry.size.map(|size| size.to_string()).unwrap_or_default();
             // Writing to a String cannot fail.
@@ -84,19 +72,6 @@ impl DirectoryIndex<'_> {
         }
         page + "</table></body></html>\n"
     }
-}
-
-/// Whether the client accepts JSON by name, and not with a weight of zero (RFC 9110, section
-/// 12.5.1).
-fn wants_json(headers: &HeaderMap) -> bool {
-    let accepts = headers.get_all(ACCEPT).iter().filter_map(|value| value.to_str().ok());
-    accepts.flat_map(|value| value.split(',')).any(|range| {
-        let mut parts = range.split(';').map(str::trim);
-        let is_json =
-            parts.next().is_some_and(|kind| kind.eq_ignore_ascii_case("application/json"));
-        let weight = parts.find_map(|part| part.strip_prefix("q=")?.parse::<f32>().ok());
-        is_json && weight != Some(0.0)
-    })
 }
 
 fn encode(part: &str) -> String {
@@ -114,7 +89,7 @@ mod tests {
     #[test]
     fn names_cannot_break_out_of_the_page() {
         let name = "<script>alert(\"1\")</script>&%2e".to_owned();
-        let entries = vec![IndexEntry { name, kind: "file", size: Some(3), id: None }];
+        let entries = vec![IndexEntry { name, kind: IndexKind::File, size: Some(3), id: None }];
         let page = DirectoryIndex {
             title: "\"<b>",
             revision: None,

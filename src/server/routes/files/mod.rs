@@ -8,6 +8,7 @@ mod large;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ecconfigd_api::{IndexEntry, IndexKind};
 use ecconfigd_base::supervisor;
 use ecconfigd_control::limits::LARGE_FILE;
 use ecconfigd_control::{App, Caller, Error};
@@ -22,7 +23,7 @@ use hyper::{Response, Uri};
 
 use self::cache::FileCache;
 use self::conditional::{Representation, add_commit};
-use self::directory::{DirectoryIndex, IndexEntry};
+use self::directory::{DirectoryIndex, index_entry};
 use self::large::LargeFiles;
 use crate::Server;
 
@@ -107,7 +108,7 @@ async fn read(
             title: &request.path,
             revision: request.revision.as_deref(),
             heading: author.map(|author| heading(&server.app, &subcluster, &place, &author)),
-            entries: entries.into_iter().map(IndexEntry::from).collect(),
+            entries: entries.into_iter().map(index_entry).collect(),
         }
         .respond(request.headers),
         PathContent::File(_) | PathContent::Large(..) if request.slash => {
@@ -218,7 +219,7 @@ fn branches(subcluster: &Subcluster, headers: &HeaderMap) -> Response<Body> {
         let name = reference.name.strip_prefix("refs/heads/")?;
         Some(IndexEntry {
             name: name.to_owned(),
-            kind: "directory",
+            kind: IndexKind::Directory,
             size: None,
             id: Some(reference.target),
         })

@@ -125,7 +125,7 @@ fn refusal(error: Error) -> Result<Body, Error> {
             InConflict(_) | NotFound(_) | Protocol(TooMany { .. } | Unsupported(_) | Filter(_)),
         ) => {
             let mut lines = Vec::new();
-            pkt::line(&mut lines, format_args!("ERR {error}"));
+            pkt::line(&mut lines, format_args!("ERR {}", error.problem().to_git_reason()));
             Ok(full(lines))
         }
         error => Err(error),

@@ -2,8 +2,8 @@
 
 mod deliveries;
 mod event_stream;
+mod leader;
 mod long_poll;
-mod master;
 mod proposals;
 mod rollout;
 mod route;
@@ -13,30 +13,19 @@ mod status_query;
 
 use std::sync::Arc;
 
+use ecconfigd_api::{CopyRequest, SubclusterDeletion};
 use ecconfigd_control::subclusters::{self, Administrator};
 use ecconfigd_control::{App, Caller, Error};
 use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::Body;
 use ecconfigd_repository::DAYS_KEPT;
 use hyper::{Method, Request, Response, StatusCode};
-use serde::Deserialize;
 
 use self::route::SubclusterResource;
 use crate::request::{json, require_get, require_post};
 
 pub(crate) use self::event_stream::all_events;
 pub(crate) use self::route::SubclustersRoute;
-
-/// The body of `POST /subclusters/NAME/copy`.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields, expecting = "an object with \"to\" and \"history\"")]
-struct CopyRequest {
-    /// The destination.
-    to: String,
-    /// Whether the destination gets the whole history and must not exist, or gets the newest files
-    /// and must exist.
-    history: bool,
-}
 
 /// Answers a request for an address below `/subclusters`.
 ///
@@ -77,7 +66,7 @@ async fn answer_for_one(
             }
             Method::DELETE => {
                 subclusters::delete(administrator()?, name).await?;
-                Ok(json::respond(StatusCode::OK, &serde_json::json!({ "days_kept": DAYS_KEPT })))
+                Ok(json::respond(StatusCode::OK, &SubclusterDeletion { days_kept: DAYS_KEPT }))
             }
             _ => Err(Error::BadMethod("GET, HEAD, PUT, DELETE")),
         },
@@ -105,13 +94,13 @@ async fn answer_for_one(
             }
             status::respond(app, StatusCode::OK, &name)
         }
-        SubclusterResource::Master => {
+        SubclusterResource::Leader => {
             require_get(&request)?;
-            master::master(app, caller, name).await
+            leader::leader(app, caller, name).await
         }
-        SubclusterResource::Slaves => {
+        SubclusterResource::Followers => {
             require_get(&request)?;
-            master::slaves(app, caller, name).await
+            leader::followers(app, caller, name).await
         }
         SubclusterResource::Deliveries => {
             require_get(&request)?;
@@ -129,8 +118,8 @@ async fn answer_for_one(
             _ => Err(Error::BadMethod("GET, HEAD, POST, DELETE")),
         },
         SubclusterResource::Override => match *request.method() {
-            Method::PUT => master::begin_override(administrator()?, name, request).await,
-            Method::DELETE => master::end_override(administrator()?, name, request).await,
+            Method::PUT => leader::begin_override(administrator()?, name, request).await,
+            Method::DELETE => leader::end_override(administrator()?, name, request).await,
             _ => Err(Error::BadMethod("PUT, DELETE")),
         },
     }

@@ -2,15 +2,14 @@
 
 use std::sync::Arc;
 
-use ecconfigd_control::approval::{self, ProposalStatus, find};
+use ecconfigd_api::{ApprovalRequest, Done, ProposalStatus};
+use ecconfigd_control::approval::{self, find, status_of};
 use ecconfigd_control::push::PushOptions;
 use ecconfigd_control::subclusters::Administrator;
 use ecconfigd_control::{App, Caller, Error, node_identity};
-use ecconfigd_git::protocol::Id;
 use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::Body;
 use hyper::{Request, Response, StatusCode};
-use serde::Deserialize;
 
 use crate::request::json;
 
@@ -31,7 +30,7 @@ pub(super) async fn list(
         let snapshot = subcluster.snapshot();
         let proposals = snapshot.proposals().take(MAX_LISTED);
         proposals
-            .map(|it| ProposalStatus::read(&worker, &subcluster, &snapshot, &it))
+            .map(|it| status_of(&worker, &subcluster, &snapshot, &it))
             .collect::<Result<Vec<_>, _>>()
     };
     Ok(json::respond(StatusCode::OK, &app.pools.reads.run_for(caller, read).await??))
@@ -52,22 +51,15 @@ pub(super) async fn get(
     let proposal = find(&snapshot, &name)?;
     node_identity::require_access(app, caller, subcluster.name().as_str())?;
     let read = move || {
-        let patch = subcluster.patch(&snapshot, &proposal)?;
-        let status = ProposalStatus::read(&worker, &subcluster, &snapshot, &proposal);
-        status.map(|status| status.with_patch(patch))
+        let (patch, is_whole) = subcluster.patch(&snapshot, &proposal)?;
+        let status = status_of(&worker, &subcluster, &snapshot, &proposal);
+        status.map(|status| ProposalStatus {
+            patch: Some(patch),
+            patch_is_whole: Some(is_whole),
+            ..status
+        })
     };
     Ok(json::respond(StatusCode::OK, &app.pools.reads.run_for(caller, read).await??))
-}
-
-/// The body of an approval.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct ApprovalRequest {
-    /// The commit that the administrator has looked at.
-    commit: Id,
-    /// How it is to go live, as the options of a push say that.
-    #[serde(default)]
-    options: Vec<String>,
 }
 
 /// `POST`: records an approval.
@@ -91,5 +83,5 @@ pub(super) async fn reject(
     name: String,
 ) -> Result<Response<Body>, Error> {
     approval::reject(administrator, subcluster, name).await?;
-    Ok(json::respond(StatusCode::OK, &serde_json::json!({})))
+    Ok(json::respond(StatusCode::OK, &Done {}))
 }

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use ecconfigd_control::rollouts::{RolloutStatus, give_order, present_revision};
+use ecconfigd_api::{RolloutAction, RolloutRequest};
+use ecconfigd_control::rollouts::{give_order, present_revision, status};
 use ecconfigd_control::subclusters::Administrator;
 use ecconfigd_control::{App, Caller, Error};
 use ecconfigd_fleet::rollout::Order;
@@ -10,32 +11,8 @@ use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::Body;
 use ecconfigd_repository as repository;
 use hyper::{Method, Request, Response, StatusCode};
-use serde::Deserialize;
 
 use crate::request::json;
-
-/// The body of a request.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct OrderRequest {
-    order: RolloutOrder,
-    /// The node that is to be held or let go.
-    #[serde(default)]
-    node: Option<String>,
-}
-
-/// What an administrator can order.
-#[derive(Clone, Copy, Deserialize)]
-#[serde(rename_all = "lowercase")]
-enum RolloutOrder {
-    Pause,
-    Resume,
-    Abort,
-    Promote,
-    Retry,
-    Hold,
-    Unhold,
-}
 
 /// Answers with the state, after an order if there is one.
 ///
@@ -61,7 +38,7 @@ pub(super) async fn answer(
         }
         _ => return Err(Error::BadMethod("GET, HEAD, POST")),
     }
-    Ok(json::respond(StatusCode::OK, &RolloutStatus::of(&subcluster.snapshot())))
+    Ok(json::respond(StatusCode::OK, &status(&subcluster.snapshot())))
 }
 
 /// The order in a request, and what the record says of it.
@@ -71,21 +48,21 @@ async fn order_of(
     caller: &Caller,
     request: Request<RequestBody>,
 ) -> Result<(&'static str, Order), Error> {
-    let OrderRequest { order, node } = json::read(app, caller, request).await?;
+    let RolloutRequest { command, node } = json::read(app, caller, request).await?;
     let node = || node.ok_or_else(|| Error::BadRequest("name the node that is meant".into()));
-    Ok(match order {
-        RolloutOrder::Pause => ("paused", Order::Pause),
-        RolloutOrder::Resume => ("resumed", Order::Resume),
-        RolloutOrder::Abort => {
+    Ok(match command {
+        RolloutAction::Pause => ("paused", Order::Pause),
+        RolloutAction::Resume => ("resumed", Order::Resume),
+        RolloutAction::Abort => {
             ("stopped", Order::Stop(format!("{} has stopped it", caller.account.name)))
         }
-        RolloutOrder::Promote => ("ended", Order::Promote),
-        RolloutOrder::Retry => ("began again with", Order::Retry),
-        RolloutOrder::Hold => {
+        RolloutAction::Promote => ("ended", Order::Promote),
+        RolloutAction::Retry => ("began again with", Order::Retry),
+        RolloutAction::Hold => {
             let node = node()?;
             let present = present_revision(app, subcluster, &node).await?;
             ("held a node in", Order::Hold(node, present))
         }
-        RolloutOrder::Unhold => ("let a node go in", Order::Unhold(node()?)),
+        RolloutAction::Unhold => ("let a node go in", Order::Unhold(node()?)),
     })
 }

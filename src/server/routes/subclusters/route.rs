@@ -24,10 +24,10 @@ pub(crate) enum SubclusterResource {
     Copy,
     /// `/subclusters/NAME/conflict`
     Conflict,
-    /// `/subclusters/NAME/master`
-    Master,
-    /// `/subclusters/NAME/slaves`
-    Slaves,
+    /// `/subclusters/NAME/leader`
+    Leader,
+    /// `/subclusters/NAME/followers`
+    Followers,
     /// `/subclusters/NAME/deliveries`
     Deliveries,
     /// `/subclusters/NAME/rollout`
@@ -69,8 +69,8 @@ impl SubclusterResource {
             "undelete" => Some(Self::Undelete),
             "copy" => Some(Self::Copy),
             "conflict" => Some(Self::Conflict),
-            "master" => Some(Self::Master),
-            "slaves" => Some(Self::Slaves),
+            "leader" => Some(Self::Leader),
+            "followers" => Some(Self::Followers),
             "deliveries" => Some(Self::Deliveries),
             "rollout" => Some(Self::Rollout),
             "override" => Some(Self::Override),
@@ -105,8 +105,8 @@ mod tests {
             ("undelete", SubclusterResource::Undelete),
             ("copy", SubclusterResource::Copy),
             ("conflict", SubclusterResource::Conflict),
-            ("master", SubclusterResource::Master),
-            ("slaves", SubclusterResource::Slaves),
+            ("leader", SubclusterResource::Leader),
+            ("followers", SubclusterResource::Followers),
             ("deliveries", SubclusterResource::Deliveries),
             ("rollout", SubclusterResource::Rollout),
             ("override", SubclusterResource::Override),

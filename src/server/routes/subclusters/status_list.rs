@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ecconfigd_control::{App, Error};
 
-use super::status::SubclusterStatus;
+use super::status::{head, unreadable_head};
 use crate::request::json;
 use crate::routes::files::conditional::TaggedContent;
 
@@ -28,14 +28,12 @@ pub(super) fn status_list(
     let mut unreadable = Vec::new();
     for name in names {
         match app.store.get_if_open(name) {
-            Some(Ok(subcluster)) => {
-                list.push(SubclusterStatus::for_node(name, &subcluster.snapshot(), node))
-            }
+            Some(Ok(subcluster)) => list.push(head(name, &subcluster.snapshot(), node)),
             Some(Err(error)) if is_named => return Err(error.into()),
             // It was deleted a moment ago.
             Some(Err(_)) => {}
             None => {
-                list.push(SubclusterStatus::unreadable(name));
+                list.push(unreadable_head(name));
                 unreadable.push(name.to_owned());
             }
         }

@@ -5,10 +5,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ecconfigd_api::NodeReport;
+use ecconfigd_api::query::{parameter, parameters};
 use ecconfigd_control::limits::{MAX_LONG_POLL, MAX_QUERY_SUBCLUSTERS};
-use ecconfigd_control::node_reports::NodeReport;
 use ecconfigd_control::{App, Caller, Error, node_identity};
-use ecconfigd_http::query::{parameter, parameters};
 use ecconfigd_http::response::{Body, JSON};
 use ecconfigd_http::{CountedStream, RequestBody};
 use headers::HeaderMapExt;
@@ -40,7 +40,7 @@ impl StatusQuery {
     /// Reads `name=`, `wait=`, `rollouts=` and what [`NodeReport::parse`] reads.
     ///
     /// # Errors
-    /// [`Error::BadRequest`] and [`Error::BadUrl`] if a value is malformed, or if there are too
+    /// [`Error::BadRequest`] if a value is malformed, or if there are too
     /// many.
     pub(super) fn parse(query: Option<&str>) -> Result<Self, Error> {
         let names: Vec<String> = parameters(query, "name").collect::<Result<_, _>>()?;

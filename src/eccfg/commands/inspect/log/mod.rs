@@ -66,7 +66,8 @@ pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
     let at_server = subcluster_at_server(session, &working_copy, &checkout.subcluster, commits);
     let (newest, pushed_by, forced) =
         at_server.map(|head| (head.revision, head.pushed_by, head.forced)).unwrap_or_default();
-    let (options, pushed_by, forced) = (&options, &pushed_by, &forced);
+    let (options, pushed_by, forced) =
+        (&options, &pushed_by.unwrap_or_default(), &forced.unwrap_or_default());
     let settings = working_copy.committed(SETTINGS_FILE.as_bytes()).unwrap_or_default();
     let rules = &CommitRules::read(&settings, &checkout.subcluster);
     let text = RevisionText { checkout, session, options, pushed_by, forced, rules };

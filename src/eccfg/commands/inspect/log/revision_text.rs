@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use ecconfigd_base::print::printable;
 use ecconfigd_git::commit_signature::CommitSignature;
+use ecconfigd_git::protocol::Id;
 use ecconfigd_validation::CommitRules;
 use ecconfigd_worktree::Checkout;
 use git2::Commit;
@@ -27,9 +28,9 @@ pub struct RevisionText<'a> {
     pub session: &'a Session,
     pub options: &'a LogOptions,
     /// By commit, the accounts that pushed revisions of other authors.
-    pub pushed_by: &'a BTreeMap<String, String>,
+    pub pushed_by: &'a BTreeMap<Id, String>,
     /// By commit, why revisions went live although they were invalid.
-    pub forced: &'a BTreeMap<String, String>,
+    pub forced: &'a BTreeMap<Id, String>,
     /// Whose keys are known.
     pub rules: &'a CommitRules,
 }
@@ -42,7 +43,7 @@ impl RevisionText<'_> {
         revision: &SelectedRevision,
     ) -> Result<Vec<u8>, Error> {
         let commit = history.revision(revision.number)?.commit;
-        let (number, id) = (revision.number, commit.id().to_string());
+        let (number, id) = (revision.number, Id::from(commit.id()));
         let author = decode(&commit, commit.author().name_bytes());
         let author = with_account(&author, self.pushed_by.get(&id));
         let (author, time) = (printable(author.as_bytes()), format_time(commit.time()));
@@ -128,8 +129,8 @@ impl RevisionText<'_> {
             "revision": revision.number,
             "commit": commit.id().to_string(),
             "author": decode(&commit, commit.author().name_bytes()),
-            "pushed_by": self.pushed_by.get(&commit.id().to_string()),
-            "forced": self.forced.get(&commit.id().to_string()),
+            "pushed_by": self.pushed_by.get(&commit.id().into()),
+            "forced": self.forced.get(&commit.id().into()),
             "signature": self.signature(&commit),
             "time": commit.time().seconds(),
             "message": decode(&commit, commit.message_bytes()),

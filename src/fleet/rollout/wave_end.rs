@@ -1,48 +1,82 @@
-//! What happens next with a rollout, from what the nodes report.
+//! When a wave ends, when more nodes get the revision, and when a rollout stops.
+//!
+//! A wave ends when none of its nodes is still waiting, at least one has confirmed the revision, and that has held
+//! for the bake time.
+
+use std::collections::HashSet;
+use std::time::{Duration, Instant};
+
+use ecconfigd_api::{NodeReport, Timestamp};
 
 use super::plan::{Wave, place_of};
-use super::rollouts::{Order, Rollout, RolloutState};
+use super::progress::{Deadlines, NEXT_POLL, NodeProgress, Progress};
+use super::rollouts::{Order, Rollout, RolloutState, Target};
 
 /// How many names of failed nodes a reason has.
 const NAMED: usize = 3;
 
-/// What is known of a node and the revision that goes out.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NodeState {
-    /// Its name.
-    pub name: String,
-    /// How far it is.
-    pub progress: Progress,
+/// The timers of one subcluster's rollout. They are the leader's own, so a new leader starts them again.
+#[derive(Default)]
+pub struct RolloutWatch {
+    /// The revision and the attempt that the timers belong to.
+    rollout: Option<(Target, u32)>,
+    deadlines: Deadlines,
+    /// Since when fewer nodes are known than when the rollout began.
+    incomplete: Option<Instant>,
+    /// Since when all nodes of the wave have run the revision.
+    baking: Option<Instant>,
 }
 
-/// How far a node is with a revision.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Progress {
-    /// It has not said anything of it, and still has time.
-    Waiting,
-    /// Its mail server has confirmed it.
-    Confirmed,
-    /// It has the revision, and its mail server cannot say anything about it. Nobody waits for such a node.
-    Unproven,
-    /// It has fallen silent before its turn. Nobody waits for it either.
-    Gone,
-    /// It has refused the revision, has gone back or does not answer, for this reason.
-    Failed(String),
+impl RolloutWatch {
+    /// What the leader does now, if anything. `reports` are those that count, each with the time of its arrival.
+    pub fn next_order(
+        &mut self,
+        subcluster: &str,
+        rollout: &Rollout,
+        reports: &[(&NodeReport, Timestamp)],
+        now: (Instant, Timestamp),
+    ) -> Option<Order> {
+        let watched = Some((rollout.target, rollout.attempt));
+        if self.rollout != watched {
+            *self = Self { rollout: watched, ..Self::default() };
+        }
+        let progress = |report: &_| self.deadlines.progress(*report, subcluster, rollout, now);
+        let nodes: Vec<NodeProgress> = reports.iter().filter_map(progress).collect();
+        let is_missing_nodes = count_nodes(reports, subcluster) < rollout.fleet as usize;
+        self.incomplete = is_missing_nodes.then(|| self.incomplete.unwrap_or(now.0));
+        let step = decide(rollout, &nodes);
+        self.baking = self.baking.filter(|_| step == Step::Watch);
+        match step {
+            Step::Do(order @ Order::Stop(_)) => Some(order),
+            // Nodes that have failed may have reported only to a member that is away.
+            _ if self.incomplete.is_some_and(|since| now.0 - since <= NEXT_POLL) => None,
+            Step::Do(order) => Some(order),
+            Step::Watch => {
+                let baked = now.0 - *self.baking.get_or_insert(now.0);
+                (baked >= Duration::from_secs(rollout.plan.bake.into())).then(|| over(rollout))
+            }
+            Step::Wait => None,
+        }
+    }
+}
+
+/// How many nodes pull a subcluster. Machines with the same name count once.
+pub fn count_nodes(reports: &[(&NodeReport, Timestamp)], subcluster: &str) -> usize {
+    let pulling = reports.iter().filter(|(report, _)| report.part(subcluster).is_some());
+    pulling.map(|(report, _)| &report.node).collect::<HashSet<_>>().len()
 }
 
 /// What to do next.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Step {
+pub(super) enum Step {
     /// Nothing until the nodes have said more.
     Wait,
     /// All nodes of the wave run the revision. It is over when they have done so for as long as the plan says.
     Watch,
-    /// This.
     Do(Order),
 }
 
-/// Decides what happens next.
-pub fn decide(rollout: &Rollout, nodes: &[NodeState]) -> Step {
+pub(super) fn decide(rollout: &Rollout, nodes: &[NodeProgress]) -> Step {
     if rollout.state != RolloutState::Running {
         return Step::Wait;
     }
@@ -50,7 +84,7 @@ pub fn decide(rollout: &Rollout, nodes: &[NodeState]) -> Step {
         // If there were nodes, the servers have lost their reports, and they will ask again.
         return if rollout.fleet == 0 { Step::Do(Order::Promote) } else { Step::Wait };
     }
-    let mut places: Vec<(u32, &NodeState)> =
+    let mut places: Vec<(u32, &NodeProgress)> =
         nodes.iter().map(|node| (place_of(&node.name), node)).collect();
     places.sort_by_key(|(place, _)| *place);
     let (reached, others): (Vec<_>, Vec<_>) =
@@ -83,7 +117,7 @@ pub fn decide(rollout: &Rollout, nodes: &[NodeState]) -> Step {
 }
 
 /// The order that ends the current wave.
-pub fn over(rollout: &Rollout) -> Order {
+pub(super) fn over(rollout: &Rollout) -> Order {
     match rollout.wave() + 1 < rollout.plan.waves.len() {
         true => Order::NextWave,
         false => Order::Promote,
@@ -92,13 +126,13 @@ pub fn over(rollout: &Rollout) -> Order {
 
 /// The last place in a wave. Shares are cut by the place and not by the number of nodes, so that a node is in the same
 /// wave of all its subclusters; and one node is in it at least.
-fn last_place(wave: &Wave, places: &[(u32, &NodeState)]) -> u32 {
+fn last_place(wave: &Wave, places: &[(u32, &NodeProgress)]) -> u32 {
     let Wave::Share(percent @ 0..100) = wave else { return u32::MAX };
     let last = u32::MAX / 100 * u32::from(*percent);
     places.first().map_or(last, |(first, _)| last.max(*first))
 }
 
-fn failure(node: &NodeState) -> Option<String> {
+fn failure(node: &NodeProgress) -> Option<String> {
     match &node.progress {
         Progress::Failed(why) => Some(format!("{}: {why}", node.name)),
         _ => None,

@@ -1,77 +1,52 @@
-//! Which member has the MASTER of a subcluster, which have SLAVES, and the override by which an
-//! administrator chooses the MASTER.
+//! Which member leads a subcluster, which follow, and the override by which an administrator chooses the leader.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ecconfigd_api::{Followers, Leader, OverrideRequest};
 use ecconfigd_control::subclusters::Administrator;
 use ecconfigd_control::{App, Caller, Error};
 use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::Body;
 use ecconfigd_repository::Operation;
 use hyper::{Request, Response, StatusCode};
-use serde::{Deserialize, Serialize};
 
 use crate::request::json;
 
-/// The body of a request for an override: the member that is meant.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields, expecting = "an object with \"node\"")]
-struct OverrideRequest {
-    node: String,
-}
-
-#[derive(Serialize)]
-struct Master {
-    master: String,
-    /// Whether an administrator has chosen it.
-    #[serde(rename = "override")]
-    is_pinned: bool,
-}
-
-#[derive(Serialize)]
-struct Slaves {
-    /// Those that can be reached.
-    slaves: Vec<String>,
-    /// How many entries of the cluster's log each of them lacks.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    behind: BTreeMap<String, u64>,
-}
-
-/// `GET /subclusters/NAME/master`
+/// `GET /subclusters/NAME/leader`
 ///
 /// # Errors
 /// If there is no such subcluster, or it cannot be read.
-pub(super) async fn master(
+pub(super) async fn leader(
     app: &Arc<App>,
     caller: &Caller,
     name: String,
 ) -> Result<Response<Body>, Error> {
-    Ok(json::respond(StatusCode::OK, &master_of(app, caller, name).await?))
+    Ok(json::respond(StatusCode::OK, &leader_of(app, caller, name).await?))
 }
 
-async fn master_of(app: &Arc<App>, caller: &Caller, name: String) -> Result<Master, Error> {
+async fn leader_of(app: &Arc<App>, caller: &Caller, name: String) -> Result<Leader, Error> {
     let subcluster = app.subcluster(caller, name).await?;
     let pinned = subcluster.snapshot().overrides.master.clone();
     let pinned = pinned.and_then(|node| app.log.member(&node));
     let is_pinned = pinned.is_some();
-    let master = pinned.unwrap_or_else(|| app.log.master());
-    Ok(Master { master, is_pinned })
+    let leader = pinned.unwrap_or_else(|| app.log.master());
+    Ok(Leader { leader, r#override: is_pinned })
 }
 
-/// `GET /subclusters/NAME/slaves`
+/// `GET /subclusters/NAME/followers`
 ///
 /// # Errors
-/// As [`master`].
-pub(super) async fn slaves(
+/// As [`leader`].
+pub(super) async fn followers(
     app: &Arc<App>,
     caller: &Caller,
     name: String,
 ) -> Result<Response<Body>, Error> {
-    let Master { master, .. } = master_of(app, caller, name).await?;
-    let behind: BTreeMap<String, u64> = app.log.slaves(&master).await.into_iter().collect();
-    let slaves = behind.keys().cloned().collect();
-    Ok(json::respond(StatusCode::OK, &Slaves { slaves, behind }))
+    let Leader { leader, .. } = leader_of(app, caller, name).await?;
+    let behind: BTreeMap<String, u64> = app.log.slaves(&leader).await.into_iter().collect();
+    let followers = behind.keys().cloned().collect();
+    Ok(json::respond(StatusCode::OK, &Followers { followers, behind }))
 }
 
 /// `PUT /subclusters/NAME/override`
@@ -117,7 +92,7 @@ async fn change(
     if let Some(node) = next_leader {
         app.log.lead(&node).await;
     }
-    master(&app, &caller, name).await
+    leader(&app, &caller, name).await
 }
 
 fn no_member(app: &App, node: &str) -> Error {

@@ -1,0 +1,270 @@
+//! The state of a node, from its report, its assignment and the time.
+//!
+//! `eccfg nodes`, `nodes wait`, the console, metrics, notifications, delivery times and rollouts all ask here.
+
+use std::time::Duration;
+
+use ecconfigd_api::{
+    NodeReport, NodeState, NodeStatus, ReloadResult, ReportedSubcluster, Timestamp,
+};
+use ecconfigd_git::protocol::Id;
+
+use crate::rollout::{Rollout, Rollouts, Target};
+
+/// A node that has not polled for longer than this is offline.
+pub const OFFLINE_AFTER: Duration = Duration::from_secs(900);
+
+/// What one node should run of one subcluster. The default is that of a subcluster without revisions.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Assignment<'a> {
+    /// The newest revision.
+    pub newest: Option<Target>,
+    /// The revision that the node should run now.
+    pub target: Option<Target>,
+    /// Whether a rollout or a hold has chosen `target`.
+    pub in_waves: bool,
+    /// Whether an administrator keeps the node on `target`.
+    pub is_held: bool,
+    /// The newest rollout that is not complete, whether it has reached the node or not.
+    pub rollout: Option<&'a Rollout>,
+    /// The revisions that nodes must revert.
+    pub withdrawn: &'a [Id],
+}
+
+impl<'a> Assignment<'a> {
+    /// `node` may be in any case. Without `rollouts` every node should run `newest`.
+    pub fn of(node: &str, newest: Option<Target>, rollouts: Option<&'a Rollouts>) -> Self {
+        let Some(rollouts) = rollouts else {
+            return Self { newest, target: newest, ..Self::default() };
+        };
+        let chosen = rollouts.target_for(node);
+        Self {
+            newest,
+            target: chosen.or(newest),
+            in_waves: chosen.is_some(),
+            is_held: rollouts.held.contains_key(&node.to_ascii_lowercase()),
+            rollout: rollouts.current(),
+            withdrawn: &rollouts.withdrawn,
+        }
+    }
+
+    /// The rollout of this revision, unless it is complete or superseded.
+    pub fn rollout_of(&self, target: Target) -> Option<&'a Rollout> {
+        self.rollout.filter(|rollout| rollout.target == target)
+    }
+}
+
+/// What a node's mail server has made of the files that the node has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MailServerState {
+    /// It has reloaded them and is healthy, or the node has no mail server to reload.
+    Running,
+    /// It is unhealthy, or has not been asked yet.
+    Unconfirmed,
+    /// The reload failed, but it was unhealthy before, so the files may not be the cause.
+    Down,
+    /// The reload failed.
+    ReloadFailed,
+}
+
+impl MailServerState {
+    /// A report that does not mention confirmation is taken at its word about the reload.
+    pub fn of(report: &NodeReport) -> Self {
+        match report.reload {
+            _ if report.no_reload => Self::Running,
+            Some(ReloadResult::Failed) if report.unjudged => Self::Down,
+            Some(ReloadResult::Failed) => Self::ReloadFailed,
+            _ if report.confirmed == Some(false) => Self::Unconfirmed,
+            _ => Self::Running,
+        }
+    }
+
+    /// Whether the last reload failed, for whatever cause.
+    pub fn has_failed(self) -> bool {
+        matches!(self, Self::Down | Self::ReloadFailed)
+    }
+}
+
+/// The result of [`node_state`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NodeAssessment<'a> {
+    /// The worst state that applies. `Offline` hides all others, because the report is out of date.
+    pub state: NodeState,
+    /// As last reported.
+    pub mail_server: MailServerState,
+    /// Whether the node rejected or reverted the newest or its assigned revision, and will not retry by itself.
+    pub has_rejected: bool,
+    /// Why it has failed, even if it has gone offline since.
+    pub failure: Option<&'a str>,
+}
+
+/// The state of a node in the subcluster `part` of its `report`, which arrived at `seen`.
+///
+/// A node has one mail server and one working copy, so their troubles count in each of its subclusters.
+pub fn node_state<'a>(
+    (report, seen): (&'a NodeReport, Timestamp),
+    part: &ReportedSubcluster,
+    assignment: &Assignment<'_>,
+    now: Timestamp,
+) -> NodeAssessment<'a> {
+    let has = |target: Option<Target>| part.commit == target.map(|it| it.commit);
+    let is_rejected = |target: Target| {
+        // `eccfg rollout retry` cancels the rejections of earlier attempts.
+        let attempt = assignment.rollout_of(target).map_or(0, |rollout| rollout.attempt);
+        part.refused == Some(target.commit) && !has(Some(target)) && part.attempt >= attempt
+    };
+    let newest = assignment.newest.filter(|_| !assignment.is_held);
+    let has_rejected = newest.into_iter().chain(assignment.target).any(is_rejected);
+    let mail_server = MailServerState::of(report);
+    let failure = (report.error.as_deref())
+        .or(mail_server.has_failed().then_some("its mail server did not reload"))
+        .or(has_rejected.then_some("it rejected a newer revision that failed there"));
+    // A commit made on the node, or `pull --now`, puts it ahead of its assignment.
+    let is_withdrawn = part.commit.is_some_and(|commit| assignment.withdrawn.contains(&commit));
+    let is_current = has(assignment.target) || has(assignment.newest) && !is_withdrawn;
+    let state = match () {
+        () if now.after(seen) > OFFLINE_AFTER => NodeState::Offline,
+        () if failure.is_some() => NodeState::Failed,
+        () if !is_current => NodeState::Behind,
+        () if mail_server != MailServerState::Running => NodeState::Unconfirmed,
+        () if report.edited.is_some() || report.differs.is_some() => NodeState::Drift,
+        () if report.restart.is_some() => NodeState::Restart,
+        () if assignment.is_held => NodeState::Held,
+        () if !has(assignment.newest) => NodeState::Pending,
+        () => NodeState::Ok,
+    };
+    NodeAssessment { state, mail_server, has_rejected, failure }
+}
+
+/// Whether the node has this commit and its mail server runs it.
+pub fn runs(report: &NodeReport, subcluster: &str, commit: Id) -> bool {
+    report.part(subcluster).is_some_and(|part| part.commit == Some(commit))
+        && MailServerState::of(report) == MailServerState::Running
+}
+
+/// What one node means to somebody who waits until all run a revision.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WaitState {
+    /// It is offline or held, and does not count.
+    Skipped,
+    /// It runs the revision or a later one.
+    Runs,
+    /// It may still do so.
+    Waiting,
+    /// It will not: it has rejected the newest revision.
+    Rejected,
+}
+
+impl WaitState {
+    /// `node` is a row of the subcluster that `revision` belongs to.
+    pub fn of(node: &NodeStatus, revision: u64) -> Self {
+        let has_it = node.revision >= Some(revision);
+        match () {
+            () if node.state == NodeState::Offline || node.held => Self::Skipped,
+            () if has_it && node.running => Self::Runs,
+            () if !has_it && node.rejected >= Some(revision) && node.rejected == node.newest => {
+                Self::Rejected
+            }
+            () => Self::Waiting,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use NodeState::*;
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::rollout::tests::{NEW, OLD, begun, plan};
+    use crate::rollout::{Order, Wave};
+
+    /// Changes to the query of a healthy node that has `NEW`. The first value of a parameter counts.
+    fn report(query: &str) -> NodeReport {
+        let query = query.replace("OLD", &OLD.commit.to_string());
+        let commit = if query.contains("commit=") { "" } else { "&commit=NEW" };
+        let query = format!("{query}{commit}&node=mta1&reload=ok&confirmed=yes");
+        let query = query.replace("NEW", &NEW.commit.to_string());
+        NodeReport::parse(Some(&query), &["default".into()]).unwrap().unwrap()
+    }
+
+    fn state(report: &NodeReport, rollouts: Option<&Rollouts>, age: u64) -> NodeState {
+        let (seen, now) = (Timestamp::default(), std::time::UNIX_EPOCH + Duration::from_secs(age));
+        let assignment = Assignment::of("MTA1", Some(NEW), rollouts);
+        node_state((report, seen), &report.parts[0], &assignment, now.into()).state
+    }
+
+    fn rollouts(orders: &[Order]) -> Rollouts {
+        let begun = begun(plan(vec![Wave::Share(100)], 10, 0));
+        orders.iter().fold(begun, |rollouts, order| rollouts.after(order.clone()).unwrap())
+    }
+
+    #[test]
+    fn each_report_has_one_state_under_each_assignment() {
+        let (release, stop) = (Order::Release(u32::MAX), Order::Stop("why".into()));
+        let assignments = [
+            None,
+            Some(rollouts(&[])),
+            Some(rollouts(&[Order::Hold("mta1".into(), OLD)])),
+            Some(rollouts(&[release.clone(), stop.clone()])),
+            Some(rollouts(&[stop, Order::Retry, release])),
+        ];
+        // Without waves, before its wave, held, rollout stopped, in its wave after a retry.
+        for (query, expected) in [
+            ("", [Ok, Ok, Held, Behind, Ok]),
+            ("commit=OLD", [Behind, Pending, Held, Pending, Behind]),
+            ("commit=", [Behind; 5]),
+            ("confirmed=no", [Unconfirmed, Unconfirmed, Unconfirmed, Behind, Unconfirmed]),
+            ("commit=OLD&confirmed=no", [Behind, Unconfirmed, Unconfirmed, Unconfirmed, Behind]),
+            ("confirmed=no&reload=failed&no_reload=1", [Ok, Ok, Held, Behind, Ok]),
+            ("reload=failed", [Failed; 5]),
+            ("reload=failed&unjudged=1", [Failed; 5]),
+            ("error=why", [Failed; 5]),
+            ("commit=OLD&refused=NEW", [Failed, Failed, Held, Failed, Behind]),
+            ("commit=OLD&refused=NEW&attempt=1", [Failed, Failed, Held, Failed, Failed]),
+            ("refused=NEW", [Ok, Ok, Held, Behind, Ok]),
+            ("edited=a.conf&restart=x", [Drift, Drift, Drift, Behind, Drift]),
+            ("commit=OLD&differs=x", [Behind, Drift, Drift, Drift, Behind]),
+            ("restart=x", [Restart, Restart, Restart, Behind, Restart]),
+        ] {
+            let at = |age| assignments.each_ref().map(|it| state(&report(query), it.as_ref(), age));
+            assert_eq!(at(900), expected, "{query}");
+            assert_eq!(at(901), [Offline; 5], "{query}");
+        }
+    }
+
+    #[test]
+    fn waiting_ends_only_for_a_node_that_runs_the_revision_or_never_will() {
+        let node = NodeStatus { revision: Some(2), newest: Some(3), ..NodeStatus::default() };
+        let running = NodeStatus { running: true, ..node.clone() };
+        let rejected = |number| NodeStatus { rejected: Some(number), ..running.clone() };
+        for (node, revision, expected) in [
+            (running.clone(), 1, WaitState::Runs),
+            (running.clone(), 3, WaitState::Waiting),
+            (node.clone(), 2, WaitState::Waiting),
+            (rejected(3), 2, WaitState::Runs),
+            (rejected(3), 3, WaitState::Rejected),
+            (NodeStatus { newest: Some(4), ..rejected(3) }, 3, WaitState::Waiting),
+            (NodeStatus { held: true, ..node.clone() }, 3, WaitState::Skipped),
+            (NodeStatus { state: Offline, ..node }, 3, WaitState::Skipped),
+        ] {
+            assert_eq!(WaitState::of(&node, revision), expected, "{revision} {node:?}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn a_node_is_ok_only_if_it_runs_the_newest_revision_and_reports_no_trouble(
+            troubles in proptest::sample::subsequence(vec![
+                "commit=OLD", "confirmed=no", "reload=failed", "error=x", "edited=x", "differs=x", "restart=x",
+            ], 0..=3),
+            is_unjudged: bool,
+            age in 0_u64..1800,
+        ) {
+            let report = NodeReport { unjudged: is_unjudged, ..report(&troubles.join("&")) };
+            let state = state(&report, None, age);
+            prop_assert_eq!(state == Ok, troubles.is_empty() && age <= 900);
+            prop_assert!(state < Drift || runs(&report, "default", NEW.commit));
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! How far each node is with the revision of a rollout.
+
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
+use ecconfigd_api::{NodeReport, NodeState, Timestamp};
+
+use super::rollouts::Rollout;
+use crate::{Assignment, MailServerState, node_state};
+
+/// A node without a long poll polls within this time.
+pub(super) const NEXT_POLL: Duration = Duration::from_secs(120);
+
+/// One node in a rollout.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct NodeProgress {
+    pub(super) name: String,
+    pub(super) progress: Progress,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Progress {
+    /// It has not reported the revision, and still has time.
+    Waiting,
+    /// Its mail server runs the revision.
+    Confirmed,
+    /// It has the revision, but its mail server proves nothing about it. Nobody waits for such a node.
+    Unproven,
+    /// It went offline before it had the revision. Nobody waits for it either.
+    Offline,
+    /// It has rejected or reverted the revision, or has timed out, for this reason.
+    Failed(String),
+}
+
+/// Since when each node has been due to run the revision, by the leader's clock.
+#[derive(Default)]
+pub(super) struct Deadlines(HashMap<String, Turn>);
+
+struct Turn {
+    begun: (Instant, Timestamp),
+    /// Since when the node must know of its assignment.
+    told: Option<Instant>,
+}
+
+impl Deadlines {
+    /// `None` if the node does not pull the subcluster.
+    pub(super) fn progress(
+        &mut self,
+        (report, seen): (&NodeReport, Timestamp),
+        subcluster: &str,
+        rollout: &Rollout,
+        now: (Instant, Timestamp),
+    ) -> Option<NodeProgress> {
+        let part = report.part(subcluster)?;
+        let target = Some(rollout.target);
+        let assignment = Assignment { target, rollout: Some(rollout), ..Assignment::default() };
+        let node = node_state((report, seen), part, &assignment, now.1);
+        let failed = || Progress::Failed(node.failure.unwrap_or_default().to_owned());
+        let patience = Duration::from_secs(rollout.plan.patience.into());
+        let progress = match (part.commit == Some(rollout.target.commit), node.mail_server) {
+            (true, MailServerState::Running) => Progress::Confirmed,
+            (true, MailServerState::ReloadFailed) => failed(),
+            (true, MailServerState::Unconfirmed | MailServerState::Down) => Progress::Unproven,
+            _ if node.has_rejected => failed(),
+            _ if node.state == NodeState::Offline => {
+                // Its time starts again when it comes back.
+                self.0.remove(&report.node);
+                Progress::Offline
+            }
+            _ if rollout.reaches(&report.node)
+                && self.overdue(&report.node, seen, now) > patience =>
+            {
+                Progress::Failed("it has not said that it runs it".to_owned())
+            }
+            _ => Progress::Waiting,
+        };
+        Some(NodeProgress { name: report.node.clone(), progress })
+    }
+
+    /// For how long the node has known that it should run the revision.
+    fn overdue(&mut self, node: &str, seen: Timestamp, now: (Instant, Timestamp)) -> Duration {
+        let turn = self.0.entry(node.to_owned()).or_insert(Turn { begun: now, told: None });
+        if seen > turn.begun.1 || now.0 - turn.begun.0 > NEXT_POLL {
+            turn.told.get_or_insert(now.0);
+        }
+        turn.told.map_or(Duration::ZERO, |told| now.0 - told)
+    }
+}
