@@ -6,7 +6,9 @@ use std::path::Path;
 
 use criterion::{BatchSize, Criterion, criterion_group, criterion_main};
 use ecconfigd_git::protocol::{Id, RefCommand};
-use ecconfigd_repository::{BOOT, ChangeSource, PushRights, Pusher, Store, judge};
+use ecconfigd_policy::ChangeSource;
+use ecconfigd_policy::roles::PushRights;
+use ecconfigd_repository::{BOOT, Pusher, Store, judge};
 use git2::{Oid, Repository, Signature};
 
 const DIRECTORIES: usize = 100;

@@ -13,10 +13,9 @@ use ecconfigd_momentum::{ClusterBoot, config, peers};
 pub use ecconfigd_replication::fuzzing::member_message;
 pub use ecconfigd_repository::fuzzing::{pack_copy, pack_objects};
 pub use ecconfigd_server::fuzzing::http_request;
+use ecconfigd_settings::{Settings, ValidationSettings};
 pub use ecconfigd_subversion::import::svn_dump;
-use ecconfigd_validation::{
-    self as validation, Examined, Files, Format, Policy, Site, human, judge_all,
-};
+use ecconfigd_validation::{self as validation, Examined, Files, Format, Site, human, judge_all};
 
 /// Packet lines that have been read are the same when they are written and read again.
 pub fn pkt_line(data: &[u8]) {
@@ -75,7 +74,7 @@ pub fn config(data: &[u8]) {
         |found: &config::Diagnostic| text.get(found.span.start..found.span.end).is_some();
     assert!(syntax.diagnostics.iter().all(is_inside));
     let has_mistakes = !syntax.diagnostics.is_empty();
-    assert!(Policy::read(data, "west").is_err() || !has_mistakes);
+    assert!(Settings::parse(data).is_err() || !has_mistakes);
 }
 
 /// A file of any format that is checked, and the files of a subcluster that consists of it. The first byte is
@@ -101,7 +100,7 @@ pub fn examine(data: &[u8]) {
     let Some((&number, content)) = data.split_first() else { return };
     let file = OneFile { path: PATHS[usize::from(number) % PATHS.len()], content };
     let site = Site::read(&file).expect("nothing is read from a disk");
-    let report = judge_all(&site, &Policy::default());
+    let report = judge_all(&site, &ValidationSettings::default());
     let (text, _) = config::decode(content);
     for found in &report.diagnostics {
         let span = found.diagnostic.span;

@@ -6,7 +6,7 @@
 //! |---|---|
 //! | [`layout`], `events` | every path, below one root; the ids of what operators act on |
 //! | [`version`], `tunable` | the version and commit of this build; timeouts that tests can change |
-//! | `bounded_cache`, `wildcard` | values that are made again if they are not there; patterns with `*` |
+//! | `bounded_cache`, `glob` | values that are made again if they are not there; patterns with `*` |
 //! | `commit_signature` | which SSH key has signed a commit |
 //! | `process`, `print` | what each program gives up at its start; lines that somebody may read or not |
 //! | [`metrics`] | what is counted while the server works; `server/metrics` adds what is so now |

@@ -6,7 +6,8 @@ use std::io;
 use std::sync::Arc;
 
 use ecconfigd_momentum::config::Code;
-use ecconfigd_validation::{Examined, Files, Format, Policy, Site, examine, human, judge_all};
+use ecconfigd_settings::ValidationSettings;
+use ecconfigd_validation::{Examined, Files, Format, Site, examine, human, judge_all};
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/diagnostics.md");
 
@@ -27,7 +28,7 @@ impl Files for Example {
 impl Example {
     fn report(&self) -> String {
         let site = Site::read(self).unwrap();
-        let report = judge_all(&site, &Policy::default());
+        let report = judge_all(&site, &ValidationSettings::default());
         human(&report, &|path| Some(self.0[path].clone().into_bytes()))
     }
 }

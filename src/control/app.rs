@@ -4,17 +4,16 @@ use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use arc_swap::ArcSwap;
 use ecconfigd_accounts as accounts;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::supervisor;
 use ecconfigd_http::{Drain, Quota, WorkPool};
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_notify::EventReceiver;
 use ecconfigd_replication::Log;
+use ecconfigd_repository::active_settings;
 use ecconfigd_repository::{RevisionFacts, Store, Subcluster};
+use ecconfigd_settings::ActiveSettings;
 use ecconfigd_tls::ServerTls;
-use ecconfigd_validation::{AccessSettings, read_receivers};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{Mutex, watch};
 use tokio::task;
@@ -66,10 +65,8 @@ pub struct App {
     pub saves: SaveQueue,
     /// Commits that wait for their turn.
     pub commit_queues: CommitQueues,
-    /// What the settings say about who gets in.
-    pub access: ArcSwap<AccessSettings>,
-    /// Who they say is to be told of events.
-    pub receivers: watch::Sender<Vec<EventReceiver>>,
+    /// For readers that must not block. They may be a moment old, so changes are authorized by [`active_settings`].
+    pub(crate) settings: watch::Sender<Arc<ActiveSettings>>,
     /// Locked while repositories that could not be read are opened again.
     reopening: Arc<Mutex<()>>,
 }
@@ -146,8 +143,8 @@ impl App {
         drain: Drain,
     ) -> Result<Self, accounts::Error> {
         let log = Arc::new(log);
-        // Settings that cannot be read may close this door, and without `global` no node can update anyway.
-        let settings = store.settings().unwrap_or_else(|_| b"shared_node_password = off".to_vec());
+        let settings =
+            active_settings(&store).unwrap_or_else(|_| Arc::new(ActiveSettings::unreadable()));
         Ok(Self {
             tls,
             drain,
@@ -160,8 +157,7 @@ impl App {
             member_list: MemberListWatch::new(log.clone()),
             saves: SaveQueue::default(),
             commit_queues: CommitQueues::default(),
-            access: ArcSwap::from_pointee(AccessSettings::read(&settings)),
-            receivers: watch::Sender::new(read_receivers(&settings)),
+            settings: watch::Sender::new(settings),
             reopening: Arc::default(),
             store,
             log,
@@ -274,15 +270,21 @@ impl App {
         }
     }
 
-    /// Follows what the subcluster `global` says about who gets in and who is told, for as long as the process runs.
+    /// The settings that were read last. Does not block.
+    pub fn settings(&self) -> Arc<ActiveSettings> {
+        self.settings.borrow().clone()
+    }
+
+    /// Reads the settings whenever `global` changes, for as long as the process runs.
     async fn follow_settings(self: Arc<Self>) {
         loop {
             let mut changes = ChangeListener::new(&self, &[GLOBAL.to_owned()]);
             let app = self.clone();
             // While they cannot be read, what held before goes on.
-            if let Ok(Ok(settings)) = task::spawn_blocking(move || app.store.settings()).await {
-                self.access.store(Arc::new(AccessSettings::read(&settings)));
-                self.receivers.send_replace(read_receivers(&settings));
+            if let Ok(Ok(settings)) =
+                task::spawn_blocking(move || active_settings(&app.store)).await
+            {
+                self.settings.send_replace(settings);
             }
             changes.changed().await;
         }

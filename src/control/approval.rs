@@ -2,11 +2,12 @@
 
 use ecconfigd_api::ProposalStatus;
 use ecconfigd_git::protocol::{Id, RefCommand};
+use ecconfigd_policy::ChangeSource;
+use ecconfigd_policy::approval::{ChangeProposal, required_for_proposal};
 use ecconfigd_repository::{
-    self as repository, ChangeProposal, ChangeSource, Operation, RefTransaction, RefUpdate, Review,
-    Snapshot, Subcluster,
+    self as repository, Operation, RefTransaction, RefUpdate, Review, Snapshot, Subcluster,
+    active_settings,
 };
-use ecconfigd_validation::CommitRules;
 
 use crate::App;
 use crate::error::Error;
@@ -56,9 +57,7 @@ fn try_approve(
     let is_new = !proposal.approved_by.contains(account);
     proposal.approved_by.extend(is_new.then(|| account.clone()));
     let mut status = status_of(app, subcluster, &snapshot, &proposal)?;
-    if let Some(reason) = obstacle(&proposal, &status, commit, account) {
-        return Err(Error::BadRequest(reason));
-    }
+    proposal.authorize_approval(account, commit, &status.author, status.files)?;
     if status.approved_by.len() >= status.required {
         let (boot, quarantine) =
             subcluster.prepare_merge(&snapshot, &proposal, &caller.author(), &app.spool_dir)?;
@@ -80,32 +79,6 @@ fn try_approve(
         audit(administrator, "approved", subcluster, &proposal);
     }
     Ok((!is_new || status.revision.is_some()).then_some(status))
-}
-
-/// Why this account cannot approve this commit of a proposal.
-fn obstacle(
-    proposal: &ChangeProposal,
-    status: &ProposalStatus,
-    commit: Id,
-    account: &String,
-) -> Option<String> {
-    let name = &proposal.name;
-    Some(if proposal.commit != commit {
-        format!("somebody has just pushed to the proposal {name}: look at it again")
-    } else if proposal.proposed_by.is_empty() {
-        format!(
-            "no server has recorded who pushed the proposal {name}: reject it, and have it pushed again"
-        )
-    } else if proposal.proposed_by.contains(account) || status.author.eq_ignore_ascii_case(account)
-    {
-        format!(
-            "{account} is an author of the proposal {name}: another administrator has to approve it"
-        )
-    } else if status.files == 0 {
-        format!("the proposal {name} changes no file: eccfg reject {name} deletes it")
-    } else {
-        return None;
-    })
 }
 
 /// Deletes a proposal.
@@ -161,8 +134,8 @@ pub fn status_of(
 ) -> Result<ProposalStatus, Error> {
     let Review { author, message, paths } = subcluster.review(snapshot, proposal)?;
     let subcluster = subcluster.name().to_string();
-    let rules = CommitRules::read(&app.store.settings()?, &subcluster);
-    let required = paths.iter().map(|path| rules.approvals_for(path)).fold(1, usize::max);
+    let required =
+        required_for_proposal(&active_settings(&app.store)?.settings, &subcluster, &paths);
     let ChangeProposal { name, commit, proposed_by, approved_by } = proposal.clone();
     Ok(ProposalStatus {
         subcluster,

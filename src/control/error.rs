@@ -9,6 +9,7 @@ use ecconfigd_api::{ErrorCode, PROBLEM_JSON, Problem};
 use ecconfigd_base::events;
 use ecconfigd_git::protocol;
 use ecconfigd_http::response::{Body, answer, full, text};
+use ecconfigd_policy::PolicyRejection;
 use ecconfigd_repository as repository;
 use headers::{ContentRange, HeaderMapExt};
 use hyper::header::{ALLOW, CONNECTION, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
@@ -74,6 +75,12 @@ pub enum Error {
     Problem(#[from] Problem),
     #[error(transparent)]
     Repository(#[from] repository::Error),
+}
+
+impl From<PolicyRejection> for Error {
+    fn from(rejection: PolicyRejection) -> Self {
+        Self::Problem(rejection.into())
+    }
 }
 
 impl From<ecconfigd_http::Error> for Error {

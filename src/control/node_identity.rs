@@ -5,8 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ecconfigd_accounts::{Account, Role, SERVICE};
-use ecconfigd_api::{ErrorCode, Problem};
-use ecconfigd_momentum::GLOBAL;
+use ecconfigd_policy::{PolicyRejection, roles};
 use ecconfigd_replication::NodeKey;
 
 use crate::app::App;
@@ -76,14 +75,8 @@ pub async fn revoked(app: &App, caller: &Caller) -> Error {
 /// # Errors
 /// `wrong-subcluster` for those.
 pub fn require_access(app: &App, caller: &Caller, wanted: &str) -> Result<(), Error> {
-    match &caller.node {
-        Some(ProvenNode { name, subcluster, .. }) if ![subcluster, GLOBAL].contains(&wanted) && !app.access.load().keys_open_all => {
-            Err(Problem::new(ErrorCode::WrongSubcluster, format!(
-                "the key is for another subcluster: that of {name} opens {subcluster} and {GLOBAL}; if the node has moved to {wanted}, an administrator says eccfg register there; people name their account with --username"
-            )).into())
-        }
-        _ => Ok(()),
-    }
+    let Some(ProvenNode { name, subcluster, .. }) = &caller.node else { return Ok(()) };
+    Ok(roles::check_node_access(&app.settings().settings, name, subcluster, wanted)?)
 }
 
 /// Whether a report about this node counts. Of a node with a key, nobody who has the nodes' shared password
@@ -118,12 +111,7 @@ pub fn may_report(
 pub fn saver(app: &App, caller: &Caller, node: &str) -> Result<Caller, Error> {
     match &caller.node {
         None if !caller.is_administrator() && app.log.has_node_key(&node.to_ascii_lowercase()) => {
-            Err(Error::Forbidden(
-                format!(
-                    "the node {node} has a key of its own, and nobody else may write below {node}/"
-                )
-                .into(),
-            ))
+            Err(PolicyRejection::DirectoryOfOtherNode { node: node.to_owned() }.into())
         }
         None => Ok(caller.clone()),
         Some(own) if own.name.eq_ignore_ascii_case(node) => {

@@ -7,6 +7,7 @@ use ecconfigd_base::print::{printable, printable_beginning};
 use ecconfigd_base::system_error::with_advice;
 use ecconfigd_client as client;
 use ecconfigd_momentum::{Address, AddressError};
+use ecconfigd_settings::SETTINGS_FILE;
 use ecconfigd_worktree::{self as worktree, RejectedBy, TakeoverError, TreeRejection};
 
 use crate::agent::reload::ReloadError;
@@ -55,6 +56,10 @@ pub enum Error {
     InvalidFiles,
     #[error("nothing was committed, because the mail server cannot read this")]
     InvalidCommit,
+    #[error(
+        "nothing was committed, because {SETTINGS_FILE} is invalid, which --force-invalid does not override"
+    )]
+    InvalidSettings,
     /// The subcluster and name of each proposal, and the options that `eccfg approve` needs for it.
     #[error("{}", proposed(.proposals, .options))]
     Proposed { proposals: Vec<(String, String)>, options: String },
@@ -127,6 +132,7 @@ impl Error {
             | Self::Reload(_)
             | Self::WouldBeRejected(_)
             | Self::InvalidFiles
+            | Self::InvalidSettings
             | Self::Proposed { .. } => Vec::new(),
         }
     }
@@ -141,7 +147,7 @@ impl Error {
             Self::Reload(_) => 7,
             Self::Undecided(_) => 8,
             Self::Rejected { .. } | Self::WouldBeRejected(_) | Self::Worktree(Rejected(_)) => 9,
-            Self::InvalidFiles | Self::InvalidCommit => 10,
+            Self::InvalidFiles | Self::InvalidCommit | Self::InvalidSettings => 10,
             Self::Proposed { .. } => 11,
             Self::Refused { .. } | Self::Older { .. } | Self::Worktree(_) => 1,
             Self::NoSuchRevision { .. } | Self::NoSuchPath { .. } | Self::InvalidNodeName(_) => 1,

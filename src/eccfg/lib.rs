@@ -27,6 +27,7 @@ mod history;
 mod login;
 mod output;
 mod session;
+mod settings;
 mod validate;
 
 use std::ffi::OsString;

@@ -6,6 +6,7 @@
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
 pub mod commit_signature;
+pub mod file_history;
 #[cfg(feature = "libgit2")]
 pub mod libgit2;
 #[cfg(feature = "libgit2")]

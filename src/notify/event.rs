@@ -4,26 +4,9 @@ use std::time::UNIX_EPOCH;
 
 use ecconfigd_api::Event;
 use ecconfigd_base::print::harmless;
-use strum::{EnumString, IntoStaticStr, VariantArray};
 
 /// Maximum number of characters of the sentence.
 const MAX_TEXT: usize = 600;
-
-/// The kinds that the settings can ask for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumString, IntoStaticStr, VariantArray)]
-#[strum(serialize_all = "snake_case")]
-pub enum EventKind {
-    /// There is a new revision.
-    Commit,
-    /// A revision goes no further.
-    RolloutStopped,
-    /// An update or a reload has failed on nodes.
-    NodeFailed,
-    /// The certificate of a member ends soon.
-    Certificate,
-    /// A member has known no leader for a while.
-    NoLeader,
-}
 
 /// An event that this server notices now, with a new id.
 pub fn new_event(kind: impl Into<&'static str>, server: &str, text: &str) -> Event {

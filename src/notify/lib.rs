@@ -1,4 +1,4 @@
-//! Tells people of events, by webhook and by mail. `docs/notifications.md` has the settings and the formats.
+//! Tells people of events, by webhook and by mail. `docs/notifications.md` has the formats.
 //!
 //! | file | what it knows |
 //! |---|---|
@@ -19,54 +19,29 @@ mod webhook;
 use std::time::Duration;
 
 use ecconfigd_api::Event;
+use ecconfigd_settings::{EventChannel, EventReceiver};
 
-pub use self::event::{EventKind, new_event};
-pub use self::mail::Mail;
-pub use self::webhook::Webhook;
+pub use self::event::new_event;
 
 /// Time limit for a request to a webhook, and for each answer of a mail server.
 const TIME_LIMIT: Duration = Duration::from_secs(10);
 /// Maximum number of characters of a reason for a failure: it may quote the other side.
 const MAX_REASON: usize = 300;
 
-/// Somebody who is told of events.
-#[derive(Clone, Debug)]
-pub struct EventReceiver {
-    /// The name of its stanza.
-    pub name: String,
-    /// What it is told of.
-    pub events: Vec<EventKind>,
-    /// How.
-    pub channel: EventChannel,
-}
-
-/// How an event is sent.
-#[derive(Clone, Debug)]
-pub enum EventChannel {
-    /// By HTTPS.
-    Webhook(Webhook),
-    /// By SMTP.
-    Mail(Mail),
-}
-
-impl EventReceiver {
-    /// Sends an event once. `details` is what only a mail has room for; it may block.
-    ///
-    /// # Errors
-    /// A sentence that says why the receiver has not taken it, without any secret.
-    pub async fn send(
-        &self,
-        event: Event,
-        details: impl FnOnce(&Event) -> String + Send + 'static,
-    ) -> Result<(), String> {
-        let sent = match self.channel.clone() {
-            EventChannel::Webhook(webhook) => webhook.send(&event).await,
-            EventChannel::Mail(mail) => blocking(move || mail.send(&event, &details(&event))).await,
-        };
-        sent.map_err(|why| {
-            why.chars().map(ecconfigd_base::print::harmless).take(MAX_REASON).collect()
-        })
-    }
+/// Sends an event once. `details` is what only a mail has room for; it may block.
+///
+/// # Errors
+/// A sentence that says why the receiver has not taken it, without any secret.
+pub async fn send(
+    receiver: &EventReceiver,
+    event: Event,
+    details: impl FnOnce(&Event) -> String + Send + 'static,
+) -> Result<(), String> {
+    let sent = match receiver.channel.clone() {
+        EventChannel::Webhook(to) => webhook::send(to, &event).await,
+        EventChannel::Mail(to) => blocking(move || mail::send(&to, &event, &details(&event))).await,
+    };
+    sent.map_err(|why| why.chars().map(ecconfigd_base::print::harmless).take(MAX_REASON).collect())
 }
 
 async fn blocking<T: Send + 'static>(

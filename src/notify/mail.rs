@@ -1,8 +1,7 @@
 //! Sends an event by SMTP, to a mail server that relays for this host.
 
-use ecconfigd_momentum::Address;
+use ecconfigd_settings::Mail;
 use lettre::address::Envelope;
-use lettre::message::Mailbox;
 use lettre::message::header::{ContentType, HeaderName, HeaderValue};
 use lettre::transport::smtp::extension::ClientId;
 use lettre::{Message, SmtpTransport, Transport};
@@ -12,57 +11,42 @@ use super::{Event, TIME_LIMIT};
 /// Maximum number of characters of the sentence that the subject has.
 const MAX_SUBJECT: usize = 120;
 
-/// The settings of a mail.
-#[derive(Clone, Debug)]
-pub struct Mail {
-    /// The recipients.
-    pub to: Vec<Mailbox>,
-    /// The sender, if it is not `ecconfigd` at the member.
-    pub from: Option<Mailbox>,
-    /// The mail server, if it is not that of this host.
-    pub server: Option<Address>,
+/// Blocks.
+pub(super) fn send(mail: &Mail, event: &Event, details: &str) -> Result<(), String> {
+    let (host, port) =
+        mail.server.as_ref().map_or(("localhost", 25), |it| (&it.host, it.port.unwrap_or(25)));
+    let transport = SmtpTransport::builder_dangerous(host).port(port).timeout(Some(TIME_LIMIT));
+    let transport = transport.hello_name(ClientId::Domain(event.server.clone())).build();
+    let message =
+        message(mail, event, details).map_err(|error| format!("no mail can be made: {error}"))?;
+    match transport.send(&message) {
+        Err(error)
+            if error.is_permanent() && mail.to.len() > 1 && send_to_each(&transport, &message) =>
+        {
+            Ok(())
+        }
+        sent => sent.map(drop).map_err(|error| format!("{host}:{port}: {error}")),
+    }
 }
 
-impl Mail {
-    /// Blocks.
-    pub(super) fn send(self, event: &Event, details: &str) -> Result<(), String> {
-        let (host, port) =
-            self.server.as_ref().map_or(("localhost", 25), |it| (&it.host, it.port.unwrap_or(25)));
-        let transport = SmtpTransport::builder_dangerous(host).port(port).timeout(Some(TIME_LIMIT));
-        let transport = transport.hello_name(ClientId::Domain(event.server.clone())).build();
-        let message = self
-            .message(event, details)
-            .map_err(|error| format!("no mail can be made: {error}"))?;
-        match transport.send(&message) {
-            Err(error)
-                if error.is_permanent()
-                    && self.to.len() > 1
-                    && send_to_each(&transport, &message) =>
-            {
-                Ok(())
-            }
-            sent => sent.map(drop).map_err(|error| format!("{host}:{port}: {error}")),
-        }
-    }
-
-    fn message(&self, event: &Event, details: &str) -> Result<Message, Box<dyn std::error::Error>> {
-        let Event { id, server, text, .. } = event;
-        let from = self.from.clone().map_or_else(|| format!("ecconfigd@{server}").parse(), Ok)?;
-        // RFC 3834: nobody answers that they are on holiday.
-        let automatic = HeaderValue::new(
-            HeaderName::new_from_ascii_str("Auto-Submitted"),
-            "auto-generated".into(),
-        );
-        let message =
-            self.to.iter().cloned().fold(Message::builder(), |message, to| message.to(to));
-        Ok(message
-            .from(from)
-            .subject(format!("[ecconfigd] {text:.MAX_SUBJECT$}"))
-            .message_id(Some(format!("<{id}@{server}>")))
-            .raw_header(automatic)
-            .header(ContentType::TEXT_PLAIN)
-            .body(format!("{text}\n\n{details}"))?)
-    }
+fn message(
+    mail: &Mail,
+    event: &Event,
+    details: &str,
+) -> Result<Message, Box<dyn std::error::Error>> {
+    let Event { id, server, text, .. } = event;
+    let from = mail.from.clone().map_or_else(|| format!("ecconfigd@{server}").parse(), Ok)?;
+    // RFC 3834: nobody answers that they are on holiday.
+    let automatic =
+        HeaderValue::new(HeaderName::new_from_ascii_str("Auto-Submitted"), "auto-generated".into());
+    let message = mail.to.iter().cloned().fold(Message::builder(), |message, to| message.to(to));
+    Ok(message
+        .from(from)
+        .subject(format!("[ecconfigd] {text:.MAX_SUBJECT$}"))
+        .message_id(Some(format!("<{id}@{server}>")))
+        .raw_header(automatic)
+        .header(ContentType::TEXT_PLAIN)
+        .body(format!("{text}\n\n{details}"))?)
 }
 
 /// lettre gives up at the first recipient who is refused. Returns whether anybody has got the mail.

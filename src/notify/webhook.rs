@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use data_encoding::HEXLOWER;
+use ecconfigd_settings::Webhook;
 use hmac::{Hmac, KeyInit, Mac};
 use http_body_util::Full;
 use hyper::client::conn::http1;
@@ -29,83 +30,54 @@ use super::{Event, TIME_LIMIT, blocking, destination};
 /// Maximum number of bytes that are read of a file that the settings name.
 const MAX_FILE: u64 = 1 << 20;
 
-/// The settings of a webhook. Its files are those of the member that sends, and are read each time.
-#[derive(Clone, Debug)]
-pub struct Webhook {
-    /// The address, unless it is a secret.
-    pub url: Option<String>,
-    /// The file with the address otherwise.
-    pub url_file: Option<String>,
-    /// The file with the key of the signature.
-    pub secret_file: Option<String>,
-    /// The file with the authorities to trust in place of those of the system.
-    pub ca_file: Option<String>,
-    /// Whether only the sentence is sent, as chats take it.
-    pub is_text: bool,
-    /// Internal addresses to which it may go all the same.
-    pub allow: Vec<IpNet>,
+pub(super) async fn send(webhook: Webhook, event: &Event) -> Result<(), String> {
+    let (allow, event) = (webhook.allow.clone(), event.clone());
+    let (url, request, tls) = blocking(move || {
+        let url = url(&webhook)?;
+        Ok((url.clone(), request(&webhook, &url, &event)?, tls(&webhook)?))
+    })
+    .await?;
+    let sent = timeout(TIME_LIMIT, exchange(&url, request, tls, &allow)).await;
+    sent.map_err(|_| format!("it has not answered within {} seconds", TIME_LIMIT.as_secs()))?
 }
 
-impl Webhook {
-    /// Reads an address. None unless it is one of HTTPS without a password.
-    pub fn parse_url(text: &str) -> Option<Uri> {
-        let url: Uri = text.trim().parse().ok()?;
-        (url.scheme_str() == Some("https") && !url.authority()?.as_str().contains('@'))
-            .then_some(url)
-    }
+fn url(webhook: &Webhook) -> Result<Uri, String> {
+    let text = webhook.url_file.as_deref().map(read).transpose()?;
+    let text = text.and_then(|text| String::from_utf8(text).ok()).or(webhook.url.clone());
+    text.filter(|text| Webhook::is_url(text))
+        .and_then(|text| text.trim().parse().ok())
+        .ok_or_else(|| "it has no address of the form https://HOST/PATH".to_owned())
+}
 
-    pub(super) async fn send(self, event: &Event) -> Result<(), String> {
-        let (allow, event) = (self.allow.clone(), event.clone());
-        let (url, request, tls) = blocking(move || {
-            let url = self.url()?;
-            Ok((url.clone(), self.request(&url, &event)?, self.tls()?))
-        })
-        .await?;
-        let sent = timeout(TIME_LIMIT, exchange(&url, request, tls, &allow)).await;
-        sent.map_err(|_| format!("it has not answered within {} seconds", TIME_LIMIT.as_secs()))?
+fn request(webhook: &Webhook, url: &Uri, event: &Event) -> Result<Request<Full<Bytes>>, String> {
+    // Chats take these three for links and mentions.
+    let text = event.text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+    let body = if webhook.is_text { json!({ "text": text }) } else { json!(event) }.to_string();
+    let mut request = Request::post(url.path_and_query().map_or("/", |path| path.as_str()))
+        .header(HOST, url.authority().map_or("", |host| host.as_str()))
+        .header(CONTENT_TYPE, "application/json")
+        .header(USER_AGENT, concat!("ecconfigd/", env!("CARGO_PKG_VERSION")))
+        .header("x-ecconfigd-event", &event.event)
+        .header("x-ecconfigd-id", &event.id);
+    if let Some(file) = &webhook.secret_file {
+        let mac =
+            Hmac::<Sha256>::new_from_slice(read(file)?.trim_ascii()).expect("any length is a key");
+        let digits = HEXLOWER.encode(&mac.chain_update(&body).finalize().into_bytes());
+        request = request.header("x-ecconfigd-signature", format!("sha256={digits}"));
     }
+    request.body(body.into()).map_err(|error| error.to_string())
+}
 
-    fn url(&self) -> Result<Uri, String> {
-        let text = self.url_file.as_deref().map(read).transpose()?;
-        let text = text.and_then(|text| String::from_utf8(text).ok()).or(self.url.clone());
-        text.and_then(|text| Self::parse_url(&text))
-            .ok_or_else(|| "it has no address of the form https://HOST/PATH".to_owned())
-    }
-
-    fn request(&self, url: &Uri, event: &Event) -> Result<Request<Full<Bytes>>, String> {
-        let body = match self.is_text {
-            // Chats take these three for links and mentions.
-            true => json!({ "text": event.text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;") }),
-            false => json!(event),
-        }.to_string();
-        let mut request = Request::post(url.path_and_query().map_or("/", |path| path.as_str()))
-            .header(HOST, url.authority().map_or("", |host| host.as_str()))
-            .header(CONTENT_TYPE, "application/json")
-            .header(USER_AGENT, concat!("ecconfigd/", env!("CARGO_PKG_VERSION")))
-            .header("x-ecconfigd-event", &event.event)
-            .header("x-ecconfigd-id", &event.id);
-        if let Some(file) = &self.secret_file {
-            let mac = Hmac::<Sha256>::new_from_slice(read(file)?.trim_ascii())
-                .expect("any length is a key");
-            let digits = HEXLOWER.encode(&mac.chain_update(&body).finalize().into_bytes());
-            request = request.header("x-ecconfigd-signature", format!("sha256={digits}"));
-        }
-        request.body(body.into()).map_err(|error| error.to_string())
-    }
-
-    fn tls(&self) -> Result<ClientConfig, String> {
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(match &self.ca_file {
-            Some(file) => {
-                CertificateDer::pem_slice_iter(&read(file)?).map_while(Result::ok).collect()
-            }
-            None => rustls_native_certs::load_native_certs().certs,
-        });
-        let builder = ClientConfig::builder_with_provider(aws_lc_rs::default_provider().into())
-            .with_safe_default_protocol_versions()
-            .map_err(|error| error.to_string())?;
-        Ok(builder.with_root_certificates(roots).with_no_client_auth())
-    }
+fn tls(webhook: &Webhook) -> Result<ClientConfig, String> {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(match &webhook.ca_file {
+        Some(file) => CertificateDer::pem_slice_iter(&read(file)?).map_while(Result::ok).collect(),
+        None => rustls_native_certs::load_native_certs().certs,
+    });
+    let builder = ClientConfig::builder_with_provider(aws_lc_rs::default_provider().into())
+        .with_safe_default_protocol_versions()
+        .map_err(|error| error.to_string())?;
+    Ok(builder.with_root_certificates(roots).with_no_client_auth())
 }
 
 async fn exchange(

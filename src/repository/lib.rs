@@ -30,6 +30,7 @@ mod push_rules;
 mod refs;
 mod repair;
 mod segments;
+mod settings;
 mod spool;
 mod subclusters;
 
@@ -38,7 +39,7 @@ pub use changes::{
     Applied, ImportedHistory, NewFiles, PreparedChange, SavedFile, is_from_templates, server_author,
 };
 pub use checks::{
-    Findings, MAX_EXAMINED_BYTES, MAX_FINDINGS, MAX_SITE_BYTES, WholeReport, settings_on_disk,
+    Findings, MAX_EXAMINED_BYTES, MAX_FINDINGS, MAX_SITE_BYTES, WholeReport, check_made, check_new,
 };
 pub use ecconfigd_state::{
     Author, BOOT, Operation, Origin, Overrides, RefTransaction, RefUpdate, SubclusterChange,
@@ -47,10 +48,9 @@ pub use error::Error;
 pub use fetch::FetchAnswer;
 pub use incoming::{Inbox, InlinePack, PackLimits, Quarantine, ReceiveOptions};
 pub use objects::{Blob, DirEntry, EntryKind, PathContent, ResolvedRevision, is_text};
-pub use proposals::{ChangeProposal, Review};
+pub use proposals::Review;
 pub use push_rules::{
-    ChangeSource, Judgement, OthersRevisions, PushRights, Pusher, Verdict, is_ordinary_ref, judge,
-    refuse_entry,
+    Judgement, OthersRevisions, Pusher, Verdict, is_ordinary_ref, judge, refuse_entry,
 };
 pub use refs::{Head, RUNNING, RefValue, Snapshot};
 pub use repair::{
@@ -58,6 +58,7 @@ pub use repair::{
     pack_ids,
 };
 pub use segments::{AnswerInProgress, PushedPack};
+pub use settings::{active_settings, settings_on_disk};
 pub use spool::{Spool, SpoolReader, SpoolWriter};
 pub use subclusters::{DAYS_KEPT, Store, Subcluster, SubclusterName};
 

@@ -13,6 +13,7 @@ use ecconfigd_http::{
     AnswerQuota, ConnectionSlot, Handler, InFlight, RequestBody, Requester, WaitingHead,
     request_bytes,
 };
+use ecconfigd_policy::roles;
 use ecconfigd_repository::{Subcluster, SubclusterName};
 use ecconfigd_tls::KeyId;
 use hyper::{Method, Request, Response};
@@ -166,7 +167,8 @@ async fn respond(
         None => {}
     }
     cross_site::check(&request)?;
-    if request.uri().path() == metrics::PATH && app.access.load().may_scrape(client) {
+    if request.uri().path() == metrics::PATH && roles::may_scrape(&app.settings().settings, client)
+    {
         return Box::pin(metrics::get(server, client, *request)).await;
     }
     // A server that joins a cluster does not have the accounts yet either.

@@ -1,13 +1,12 @@
 //! What can be said of one file by itself.
 
-use ecconfigd_momentum::config::{
-    Code, Diagnostic, Kind, Severity, Span, Syntax, Token, decode, parse,
-};
+use ecconfigd_momentum::config::{Code, Diagnostic, Kind, Severity, Span, Token, decode, parse};
 use ecconfigd_momentum::peers;
+use ecconfigd_settings::{InvalidSettings, Settings};
 
 use super::configuration::{Outline, outline};
 use super::options::facts;
-use super::{Format, foreign, settings};
+use super::{Format, foreign};
 
 /// What is known of the content of a file. It is small, and does not hold the text.
 #[derive(Clone, Debug, Default)]
@@ -64,8 +63,9 @@ pub fn examine(format: Format, content: &[u8]) -> Examined {
     }
     let (text, unreadable) = decode(content);
     match format {
-        Format::Configuration | Format::MsgcServer | Format::Settings => {
-            configuration(format, &text, unreadable)
+        Format::Configuration | Format::MsgcServer => configuration(format, &text, unreadable),
+        Format::Settings => {
+            Settings::parse(content).err().map_or(Vec::new(), |it| it.errors).into()
         }
         Format::Mbus => {
             unreadable.into_iter().chain(peers::read_mbus(&text).err()).collect::<Vec<_>>().into()
@@ -87,7 +87,10 @@ pub fn examine(format: Format, content: &[u8]) -> Examined {
 
 /// What is said of a file that is too large to be examined. `None` if it is not.
 pub fn examine_size(format: Format, size: usize) -> Option<Examined> {
-    (size > format.max_size()).then(|| vec![too_large(format)].into())
+    (size > format.max_size()).then(|| match format {
+        Format::Settings => InvalidSettings::too_large().errors.into(),
+        _ => vec![too_large(format)].into(),
+    })
 }
 
 fn too_large(format: Format) -> Diagnostic {
@@ -99,7 +102,7 @@ fn too_large(format: Format) -> Diagnostic {
 fn configuration(format: Format, text: &str, mut diagnostics: Vec<Diagnostic>) -> Examined {
     let syntax = parse(text);
     for diagnostic in &mut diagnostics {
-        if is_in_comment(diagnostic, &syntax) {
+        if syntax.is_in_comment(diagnostic.span) {
             diagnostic.severity = Severity::Warning;
         }
     }
@@ -108,9 +111,6 @@ fn configuration(format: Format, text: &str, mut diagnostics: Vec<Diagnostic>) -
         for diagnostic in &mut diagnostics {
             diagnostic.severity = diagnostic.severity.min(Severity::Warning);
         }
-    }
-    if format == Format::Settings && diagnostics.is_empty() {
-        return settings::check(&syntax.scope).into();
     }
     if diagnostics.iter().any(|found| found.severity == Severity::Error) {
         return diagnostics.into();
@@ -132,11 +132,6 @@ fn is_foreign(tokens: &[Token], text: &str) -> bool {
         }
         _ => false,
     })
-}
-
-fn is_in_comment(diagnostic: &Diagnostic, syntax: &Syntax<'_>) -> bool {
-    let after = syntax.tokens.partition_point(|t| t.span.start <= diagnostic.span.start);
-    after.checked_sub(1).is_some_and(|token| syntax.tokens[token].kind == Kind::Blank)
 }
 
 #[cfg(test)]

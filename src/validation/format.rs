@@ -1,6 +1,6 @@
 //! Which files are checked, and as what.
 
-use super::SETTINGS_FILE;
+use ecconfigd_settings::{MAX_SETTINGS_SIZE, SETTINGS_FILE};
 
 /// How a file is checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -64,6 +64,7 @@ impl Format {
     pub(super) fn max_size(self) -> usize {
         match self {
             Self::Configuration | Self::MsgcServer | Self::Mbus => MAX_CONFIGURATION,
+            Self::Settings => MAX_SETTINGS_SIZE,
             _ => MAX_OTHER,
         }
     }

@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use ecconfigd_momentum::config::{Code, Diagnostic, Severity};
+use ecconfigd_momentum::config::{Code, Diagnostic, Severity, Span};
+use ecconfigd_settings::{Action, SETTINGS_FILE, ValidationSettings};
 
-use super::policy::IsKnown;
 use super::site::{RestartNeeded, restarts};
-use super::{FileDiagnostic, Policy, Report, Site};
+use super::{FileDiagnostic, Report, Site};
 
 /// Judges a change from `before` to `after`, and reports what is new. Errors that a changed file had before
 /// are warnings, so that a site whose files have some can begin; other old mistakes are not repeated.
-pub fn judge(before: &Site, after: &Site, policy: &Policy) -> Report {
+pub fn judge(before: &Site, after: &Site, policy: &ValidationSettings) -> Report {
     let (old, mut new) = (before.findings(policy), after.findings(policy));
     let mut diagnostics = Vec::new();
     for (path, examined) in &after.files {
@@ -32,20 +32,52 @@ pub fn judge(before: &Site, after: &Site, policy: &Policy) -> Report {
                 is_known = true;
             }
             let found = FileDiagnostic { file: path.clone(), diagnostic };
-            diagnostics.push((found, IsKnown(is_known)));
+            diagnostics.extend(apply(policy, found, is_known));
         }
     }
     // The nodes of a new subcluster start their mail servers anyway.
     if !before.files.is_empty() {
-        diagnostics.extend(
-            restarts(before, after).into_iter().map(|option| (note(option), IsKnown(false))),
-        );
+        let notes = restarts(before, after).into_iter().map(note);
+        diagnostics.extend(notes.filter_map(|note| apply(policy, note, false)));
     }
-    policy.apply(diagnostics)
+    if before.files.contains_key(SETTINGS_FILE) && !after.files.contains_key(SETTINGS_FILE) {
+        let message = format!(
+            "removing {SETTINGS_FILE} ends all rules in it, including any freeze, approval and writers"
+        );
+        let diagnostic = Diagnostic::warning(Span::default(), Code::InvalidSetting, message);
+        diagnostics.push(FileDiagnostic { file: SETTINGS_FILE.to_owned(), diagnostic });
+    }
+    Report { diagnostics }
+}
+
+/// A diagnostic with the severity that the settings give it; `None` if they hide it. One that the file already had
+/// before the change rejects nothing. Neither applies to the settings file itself.
+fn apply(
+    policy: &ValidationSettings,
+    mut found: FileDiagnostic,
+    is_known: bool,
+) -> Option<FileDiagnostic> {
+    if found.file == SETTINGS_FILE {
+        return Some(found);
+    }
+    let severity = &mut found.diagnostic.severity;
+    let action = match severity {
+        _ if policy.ignores(&found.file) => Action::Off,
+        Severity::Error => policy.errors,
+        Severity::Warning => policy.warnings,
+        Severity::Note => Action::Warn,
+    };
+    *severity = match action {
+        Action::Off => return None,
+        Action::Refuse if !is_known => Severity::Error,
+        Action::Refuse => Severity::Warning,
+        Action::Warn => (*severity).min(Severity::Warning),
+    };
+    Some(found)
 }
 
 /// Judges all files as if they were new.
-pub fn judge_all(site: &Site, policy: &Policy) -> Report {
+pub fn judge_all(site: &Site, policy: &ValidationSettings) -> Report {
     judge(&Site::default(), site, policy)
 }
 
@@ -59,4 +91,41 @@ fn note(needed: RestartNeeded) -> FileDiagnostic {
     let message = format!("needs a restart of the mail server: {option} ({file}:{line})");
     let note = Diagnostic::warning(span.unwrap_or_default(), Code::NeedsRestart, message);
     FileDiagnostic { file, diagnostic: Diagnostic { severity: Severity::Note, ..note } }
+}
+
+#[cfg(test)]
+mod tests {
+    use ecconfigd_settings::Settings;
+
+    use super::*;
+
+    #[test]
+    fn what_is_new_is_refused_and_what_was_there_is_told() {
+        let found = |file: &str, severity| {
+            let diagnostic = Diagnostic::error(Span::default(), Code::Comma, "");
+            let diagnostic = Diagnostic { severity, ..diagnostic };
+            FileDiagnostic { file: file.into(), diagnostic }
+        };
+        let (error, warning) = (Severity::Error, Severity::Warning);
+        let decided = |policy: &str, file: &str, severity, is_known: bool| {
+            let settings =
+                Settings::parse(format!("validation {{ {policy} }}").as_bytes()).unwrap();
+            let found = apply(settings.validation.of("west"), found(file, severity), is_known);
+            found.map(|found| found.diagnostic.severity)
+        };
+        assert_eq!(decided("", "a", error, false), Some(error));
+        assert_eq!(decided("", "a", error, true), Some(warning));
+        assert_eq!(decided("errors = warn", "a", error, false), Some(warning));
+        assert_eq!(decided("errors = off", "a", error, true), None);
+        assert_eq!(decided("warnings = refuse", "a", warning, false), Some(error));
+        assert_eq!(decided("warnings = refuse", "a", warning, true), Some(warning));
+        assert_eq!(decided("warnings = refuse", "a", Severity::Note, false), Some(Severity::Note));
+        let ignore = "ignore = ( \"west/scripts/*\" \"old\" )";
+        assert_eq!(decided(ignore, "west/scripts/a/b.conf", error, false), None);
+        assert_eq!(decided(ignore, "old/a.conf", error, false), None);
+        assert_eq!(decided(ignore, "west/a.conf", error, false), Some(error));
+        let off = "errors = off ignore = ( \"global\" )";
+        assert_eq!(decided(off, SETTINGS_FILE, error, false), Some(error));
+        assert_eq!(decided(off, SETTINGS_FILE, error, true), Some(error));
+    }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use ecconfigd_momentum::config::{Diagnostic, Severity};
+use ecconfigd_settings::{InvalidSettings, SETTINGS_FILE};
 
 /// A diagnostic with its file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,6 +19,13 @@ pub struct FileDiagnostic {
 pub struct Report {
     /// What there is to say.
     pub diagnostics: Vec<FileDiagnostic>,
+}
+
+impl From<InvalidSettings> for Report {
+    fn from(invalid: InvalidSettings) -> Self {
+        let in_file = |diagnostic| FileDiagnostic { file: SETTINGS_FILE.to_owned(), diagnostic };
+        Self { diagnostics: invalid.errors.into_iter().map(in_file).collect() }
+    }
 }
 
 impl Report {

@@ -172,21 +172,6 @@ impl WorkingCopy {
         disk::join(&self.paths.tree, path).symlink_metadata().is_ok()
     }
 
-    /// The content of a file as it was checked out; `None` if there is none that can be read.
-    pub fn committed(&self, path: &[u8]) -> Option<Vec<u8>> {
-        let heads: Option<Vec<Oid>> = self.heads().ok()?.into_iter().collect();
-        self.content_at(&heads?, path)
-    }
-
-    /// The same in these commits, one for each checkout.
-    pub fn content_at(&self, commits: &[Oid], path: &[u8]) -> Option<Vec<u8>> {
-        let (number, path) = self.locate_index(path);
-        let checkout = &self.checkouts[number];
-        let commit = checkout.repository.find_commit(commits[number]).ok()?;
-        let file = commit.tree().ok()?.get_path(&disk::join("".as_ref(), path)).ok()?;
-        Some(checkout.repository.find_blob(file.id()).ok()?.content().to_vec())
-    }
-
     /// When somebody has last changed a file, its name or its owner; or its directory, if the file is gone.
     pub fn last_touched(&self, change: &LocalChange) -> Option<SystemTime> {
         let root = self.checkouts[change.checkout].root_in(&self.paths.tree);

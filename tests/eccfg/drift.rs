@@ -140,3 +140,26 @@ fn an_option_that_was_set_at_the_console_is_seen_and_another_layout_is_not() {
     run_with(5);
     machine.ok("drift");
 }
+
+#[test]
+fn a_node_keeps_the_last_valid_settings_and_commits_no_invalid_ones() {
+    let (server, machine) = node("drift = restore restore_after = 0");
+    let global = server.git().clone_of("global");
+    global.write("ecconfigd.conf", "nodes {\n");
+    server.commit_by_hand("global", &global);
+    pull_by_timer(&machine);
+    assert_eq!(machine.read("global/ecconfigd.conf"), "nodes {\n");
+    machine.write("a.conf", "by hand\n");
+    pull_by_timer(&machine);
+    assert_eq!(machine.read("a.conf"), "a\n");
+
+    let revision = server.revision("default");
+    machine.remove("a.conf.mine");
+    machine.write("b.conf", "# Half of a change\n");
+    machine.write("global/ecconfigd.conf", "nodes { confrim = 1 }\n");
+    let told = text(&machine.run("commit --force-invalid urgent -m Both"));
+    assert!(told.contains("did you mean confirm?") && told.contains("does not override"), "{told}");
+    assert_eq!(server.revision("default"), revision);
+    machine.write("global/ecconfigd.conf", "nodes { confirm = 1 }\n");
+    machine.ok("commit global/ecconfigd.conf -m Repair");
+}

@@ -363,3 +363,15 @@ fn a_server_that_has_lost_all_reports_does_not_skip_the_waves() {
     server.wait_for_log("revision 3 of global goes out");
     assert_eq!(server.curl("/subclusters/default/rollout").send().json()["state"], "running");
 }
+
+#[test]
+fn an_error_in_the_settings_does_not_end_a_freeze() {
+    let site = Site::with_settings("rollout \"default\" { freeze = yes }");
+    site.clone.push_file("a.conf", "second\n");
+    let global = site.server.git().clone_of("global");
+    global.write("ecconfigd.conf", global.read("ecconfigd.conf") + "metrics { alow = ( ) }\n");
+    site.server.commit_by_hand("global", &global);
+    site.clone.push_file("a.conf", "third\n");
+    site.pull_all();
+    assert_eq!(site.files(), ["first"; 3]);
+}

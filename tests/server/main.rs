@@ -57,6 +57,7 @@ mod requests;
 mod revision_numbers;
 mod saved_files;
 mod segments;
+mod settings;
 mod shallow;
 mod slow_readers;
 mod sockets;

@@ -208,10 +208,12 @@ fn broken_rules_that_are_there_all_the_same_do_nothing() {
     let server = Server::start_with_checks();
     let (global, clone) = (server.git().clone_of("global"), server.git().clone_of("default"));
     let broken = "validation { errors = off warnings = of }\n";
-    accepted(push(&global, "ecconfigd.conf", broken, &["-o", "force-invalid=test"]));
+    global.push_file("ecconfigd.conf", "validation { }\n");
+    global.write("ecconfigd.conf", broken);
+    server.commit_by_hand("global", &global);
     refused(push(&clone, "default/listener.conf", UNCLOSED, &[]));
     refused(push(&clone, "default/listener.conf", UNCLOSED, &[]));
-    let warning = "global/ecconfigd.conf has no effect until its mistake is corrected";
+    let warning = "global/ecconfigd.conf is invalid, so its last valid version";
     assert_eq!(server.log().matches(warning).count(), 1);
 }
 

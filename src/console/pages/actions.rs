@@ -7,7 +7,8 @@ use ecconfigd_control::rollouts::{self, give_order};
 use ecconfigd_fleet::rollout::Order;
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_http::response::Body;
-use ecconfigd_repository::{self as repository, ChangeSource, NewFiles};
+use ecconfigd_policy::ChangeSource;
+use ecconfigd_repository::{self as repository, NewFiles};
 use ecconfigd_validation::counted;
 use hyper::Response;
 

@@ -106,7 +106,15 @@ fn troubles_of_servers(visit: &Visit) -> Vec<Trouble> {
     let outbox = log.outbox();
     let tried = outbox.notifications().filter(|(_, it)| it.is_over || it.failure.is_some());
     let last: BTreeMap<_, _> = tried.map(|(_, it)| (&it.receiver, it)).collect();
-    let receivers = visit.app.receivers.borrow().clone();
+    let active = visit.app.settings();
+    if let Some(problem) = &active.problem {
+        troubles.push([
+            "global".into(),
+            problem.to_string().into(),
+            typed("ecconfigd check global"),
+        ]);
+    }
+    let receivers = &active.settings.receivers;
     for failed in
         receivers.iter().filter_map(|it| last.get(&it.name)).filter(|it| it.failure.is_some())
     {

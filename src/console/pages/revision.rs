@@ -3,8 +3,9 @@
 use ecconfigd_base::time::utc;
 use ecconfigd_control::Error;
 use ecconfigd_control::rollouts;
+use ecconfigd_policy::signatures;
 use ecconfigd_repository::RevisionFacts;
-use ecconfigd_validation::{CommitRules, counted};
+use ecconfigd_validation::counted;
 
 use super::changes::add_changes;
 use super::{actions, phrases};
@@ -42,8 +43,10 @@ fn origin(
     at: &Location<'_>,
     facts: &RevisionFacts,
 ) -> Result<[(&'static str, Phrase); 5], Error> {
-    let rules = CommitRules::read(&visit.app.store.settings().unwrap_or_default(), at.name);
-    let signature = rules.describe(&at.subcluster.signature(facts.commit)?);
+    let signature = signatures::describe(
+        &visit.app.settings().settings,
+        &at.subcluster.signature(facts.commit)?,
+    );
     let forced = visit.app.log.forced(at.name, &[facts.commit]).remove(&facts.commit);
     Ok([
         ("Author", visit.app.author(at.name, facts).into()),

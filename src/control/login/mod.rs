@@ -15,6 +15,7 @@ use ecconfigd_accounts::{
 };
 use ecconfigd_base::audit::AuditRecord;
 use ecconfigd_base::layout::Layout;
+use ecconfigd_policy::roles;
 use ecconfigd_replication::Log;
 use parking_lot::Mutex;
 use tracing::Instrument;
@@ -162,11 +163,8 @@ pub async fn log_in(
 /// # Errors
 /// [`Error::Forbidden`] in that case.
 pub fn admit(app: &App, account: Account, client: IpAddr) -> Result<Caller, Error> {
-    let is_shared = account.name == SERVICE && account.role == Role::Service;
-    if is_shared && !app.access.load().allows_shared_password {
-        return Err(Error::Forbidden(
-            "here each node needs a key of its own, which eccfg register gives it (shared_node_password = off in global/ecconfigd.conf)".into(),
-        ));
+    if account.name == SERVICE && account.role == Role::Service {
+        roles::check_shared_password(&app.settings())?;
     }
     app.logins.last.note(&account.name, client);
     Ok(Caller { account, client, node: None })

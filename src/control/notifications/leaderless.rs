@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ecconfigd_api::Event;
-use ecconfigd_notify::{EventKind, EventReceiver, new_event};
+use ecconfigd_notify::new_event;
+use ecconfigd_settings::{EventKind, EventReceiver};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -18,9 +19,9 @@ const PAUSE: Duration = Duration::from_secs(60);
 
 /// Runs for as long as the process does.
 pub(crate) async fn watch(app: Arc<App>) {
-    let wants = |receiver: &EventReceiver| receiver.events.contains(&EventKind::NoLeader);
-    let mut settings = app.receivers.subscribe();
-    while settings.wait_for(|all| all.iter().any(wants)).await.is_ok() {
+    let wants = |receiver: &EventReceiver| receiver.wants(EventKind::NoLeader);
+    let mut settings = app.settings.subscribe();
+    while settings.wait_for(|it| it.settings.receivers.iter().any(wants)).await.is_ok() {
         // The attempts end with this set, when there is a leader again.
         let (since, mut attempts) = (Instant::now(), JoinSet::new());
         while !app.log.log_status().await.has_leader && !app.log.is_removed() {
@@ -32,6 +33,8 @@ pub(crate) async fn watch(app: Arc<App>) {
                 let event = new_event(EventKind::NoLeader, name, &text);
                 attempts = settings
                     .borrow()
+                    .settings
+                    .receivers
                     .iter()
                     .filter(|it| wants(it))
                     .map(|it| tell(it.clone(), event.clone()))
@@ -44,7 +47,7 @@ pub(crate) async fn watch(app: Arc<App>) {
 }
 
 async fn tell(receiver: EventReceiver, event: Event) {
-    while let Err(why) = receiver.send(event.clone(), |_| String::new()).await {
+    while let Err(why) = ecconfigd_notify::send(&receiver, event.clone(), |_| String::new()).await {
         tracing::warn!(
             "{} was not told that there is no leader, which is tried again: {why}",
             receiver.name

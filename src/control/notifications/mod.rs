@@ -10,7 +10,7 @@ mod sender;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ecconfigd_notify::{EventKind, EventReceiver};
+use ecconfigd_settings::{EventKind, EventReceiver};
 use tokio::task;
 use tokio::time::{Instant, sleep};
 
@@ -26,22 +26,24 @@ const NODES_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Runs for as long as the process does. Nothing is done where nobody wants to be told.
 pub(crate) async fn run(app: Arc<App>) {
-    let (mut settings, mut sender) = (app.receivers.subscribe(), NotificationSender::default());
+    let (mut settings, mut sender) = (app.settings.subscribe(), NotificationSender::default());
     let mut nodes_due = Instant::now();
     loop {
-        let receivers = settings.borrow_and_update().clone();
+        let active = settings.borrow_and_update().clone();
+        let receivers = &active.settings.receivers;
         let outbox = app.log.outbox();
         let is_needed = !receivers.is_empty()
             || outbox.noticed("").next().is_some()
             || outbox.notifications().any(|(_, it)| !it.is_over);
         // Without the settings, all receivers would seem to be gone.
-        let has_settings = app.store.get_if_open(ecconfigd_momentum::GLOBAL).is_some();
+        let has_settings =
+            app.store.get_if_open(ecconfigd_momentum::GLOBAL).is_some() && !active.is_locked();
         if is_needed && has_settings && app.log.impairment().is_none() {
             // A leader that is cut off, or has just begun, does not know what has been sent.
             let leads = app.log.is_leader() && app.log.catch_up().await.is_ok();
-            observe(&app, &receivers, leads, &mut nodes_due).await;
+            observe(&app, receivers, leads, &mut nodes_due).await;
             if leads {
-                sender.start_due(&app, &receivers);
+                sender.start_due(&app, receivers);
             }
         }
         tokio::select! {

@@ -6,9 +6,10 @@ use std::time::SystemTime;
 
 use ecconfigd_api::{Event, NodeState};
 use ecconfigd_fleet::rollout::RolloutState;
-use ecconfigd_notify::{EventKind, EventReceiver, new_event};
+use ecconfigd_notify::new_event;
 use ecconfigd_replication::{Observation, Outbox, OutboxChange};
 use ecconfigd_repository::{Head, RevisionFacts, Subcluster};
+use ecconfigd_settings::{EventKind, EventReceiver};
 use strum::VariantArray;
 
 use crate::app::App;
@@ -57,7 +58,7 @@ impl Observer {
     }
 
     pub(super) fn is_wanted(&self, kind: EventKind) -> bool {
-        self.receivers.iter().any(|receiver| receiver.events.contains(&kind))
+        self.receivers.iter().any(|receiver| receiver.wants(kind))
     }
 
     fn commits(&self, subcluster: &Subcluster) -> Option<OutboxChange> {
@@ -230,7 +231,7 @@ impl Observer {
         observations: Vec<Observation>,
         events: Vec<Event>,
     ) -> OutboxChange {
-        let receivers = self.receivers.iter().filter(|receiver| receiver.events.contains(&kind));
+        let receivers = self.receivers.iter().filter(|receiver| receiver.wants(kind));
         OutboxChange::Notice(observations, events, receivers.map(|it| it.name.clone()).collect())
     }
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use ecconfigd_api::Event;
-use ecconfigd_notify::EventReceiver;
 use ecconfigd_replication::{Notification, OutboxChange};
+use ecconfigd_settings::EventReceiver;
 use tokio::task::{self, JoinSet};
 
 use crate::app::App;
@@ -74,10 +74,11 @@ async fn attempt(
     let Notification { receiver: name, event, failure: before, .. } = notification;
     let reader = app.clone();
     let failure = match &receiver {
-        Some(receiver) => receiver
-            .send(event.clone(), move |event| details(&reader, event).unwrap_or_default())
-            .await
-            .err(),
+        Some(receiver) => ecconfigd_notify::send(receiver, event.clone(), move |event| {
+            details(&reader, event).unwrap_or_default()
+        })
+        .await
+        .err(),
         None => Some("it is not in the settings any more".to_owned()),
     };
     let age = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().cast_signed() - event.time;

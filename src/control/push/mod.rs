@@ -12,10 +12,12 @@ use ecconfigd_accounts::Role;
 use ecconfigd_api::{ErrorCode, Problem};
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_git::protocol::{PushRequest, RefCommand, Reporting, report};
+use ecconfigd_policy::ChangeSource;
+use ecconfigd_policy::roles::PushRights;
 use ecconfigd_repository::{
-    self as repository, Applied, BOOT, ChangeSource, Judgement, Operation, Origin, OthersRevisions,
-    PackLimits, PushRights, Pusher, Quarantine, ReceiveOptions, RefTransaction, RefUpdate,
-    Subcluster, SubclusterChange, Verdict, judge,
+    self as repository, Applied, BOOT, Judgement, Operation, Origin, OthersRevisions, PackLimits,
+    Pusher, Quarantine, ReceiveOptions, RefTransaction, RefUpdate, Subcluster, SubclusterChange,
+    Verdict, judge,
 };
 
 use self::report::{CommandOutcome, of_others, result};
@@ -205,11 +207,8 @@ impl Push<'_> {
     }
 
     fn pusher<'a>(&'a self, keyed: &'a [String]) -> Pusher<'a> {
-        let rights = match (self.caller.role(), &self.caller.node) {
-            (Role::Administrator, _) => PushRights::All,
-            (_, Some(node)) => PushRights::RunningOf(&node.name),
-            _ => PushRights::RunningExcept(keyed),
-        };
+        let node = self.caller.node.as_ref().map(|node| node.name.as_str());
+        let rights = PushRights::of(self.caller.role(), node, keyed);
         Pusher {
             account: &self.caller.account.name,
             rights,

@@ -2,7 +2,7 @@
 
 use ecconfigd_fleet::rollout::PlanRequest;
 use ecconfigd_git::protocol::{BAKE, FORCE_INVALID, NOW, WAVES};
-use ecconfigd_validation::MAX_BAKE;
+use ecconfigd_settings::MAX_BAKE;
 
 /// Maximum number of characters of a reason, which is kept with the revision.
 const MAX_REASON: usize = 200;

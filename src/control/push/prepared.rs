@@ -1,9 +1,8 @@
 //! Changes that the server itself has prepared take the way of a push.
 
 use ecconfigd_git::protocol::RefCommand;
-use ecconfigd_repository::{
-    Applied, ChangeSource, PreparedChange, Pusher, Quarantine, RefUpdate, Verdict,
-};
+use ecconfigd_policy::ChangeSource;
+use ecconfigd_repository::{Applied, PreparedChange, Pusher, Quarantine, RefUpdate, Verdict};
 
 use super::{Push, PushOptions, Pushed};
 use crate::error::Error;

@@ -65,6 +65,9 @@ pub(crate) fn result(command: &RefCommand, refused: Option<String>) -> RefResult
 fn findings_text(Judgement { findings, forced, .. }: &Judgement) -> String {
     let end = match forced {
         Some(reason) => format!("This goes live all the same: {reason}\n"),
+        None if findings.is_fatal => format!(
+            "Nothing was changed. {FORCE_INVALID} does not override errors in the settings.\n"
+        ),
         None if findings.has_errors => format!(
             "Nothing was changed. If this must go live all the same:\n\
              git push -o {FORCE_INVALID}=REASON, or eccfg commit --{FORCE_INVALID} REASON\n"

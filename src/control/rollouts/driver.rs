@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ecconfigd_api::{NodeReport, Timestamp};
-use ecconfigd_fleet::rollout::{Order, RolloutState, RolloutWatch, Rollouts, count_nodes};
+use ecconfigd_fleet::rollout::{Order, Plan, RolloutState, RolloutWatch, Rollouts, count_nodes};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_replication::NodeKey;
-use ecconfigd_repository::{Error, Subcluster};
+use ecconfigd_repository::{Error, Subcluster, active_settings};
 use tokio::task;
 use tokio::time::sleep;
 
@@ -95,9 +95,10 @@ async fn with_new_revision(
     subcluster: &Arc<Subcluster>,
     rollouts: &Rollouts,
 ) -> Result<Option<Rollouts>, Error> {
-    let (worker, name) = (app.clone(), subcluster.name().to_string());
-    let plan = task::spawn_blocking(move || worker.store.rollout_plan(&name)).await;
-    let plan = plan.map_err(|error| Error::Io(std::io::Error::other(error)))??;
+    let worker = app.clone();
+    let active = task::spawn_blocking(move || active_settings(&worker.store)).await;
+    let active = active.map_err(|error| Error::Io(std::io::Error::other(error)))??;
+    let plan = Plan::of(&active.settings, subcluster.name().as_str());
     let Some(newest) = newest(&subcluster.snapshot()) else { return Ok(None) };
     let is_new = rollouts.newest() != Some(newest);
     let is_frozen = plan.as_ref().is_some_and(|plan| plan.is_frozen);

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use ecconfigd_fleet::rollout::{Order, PlanRequest, RequestedPlan, Rollouts, Target};
+use ecconfigd_fleet::rollout::{Order, Plan, PlanRequest, RequestedPlan, Rollouts, Target};
 use ecconfigd_git::protocol::{Id, RefCommand};
-use ecconfigd_repository::{Author, Error, Operation, Snapshot, Subcluster, SubclusterChange};
-use ecconfigd_validation::requested_plan;
+use ecconfigd_repository::{
+    Author, Error, Operation, Snapshot, Subcluster, SubclusterChange, active_settings,
+};
 
 use crate::Caller;
 use crate::app::App;
@@ -23,13 +24,14 @@ pub(crate) fn hold_nodes(
     author: &Author,
 ) -> Result<(), Error> {
     let name = subcluster.name().as_str();
+    let settings = &active_settings(&app.store)?.settings;
     let request = match request {
         Some(request) => {
-            let plan =
-                requested_plan(&app.store.settings()?, name, request).map_err(Error::BadRef)?;
+            let plan = Plan::requested(settings, name, request)
+                .map_err(|error| Error::BadRef(error.to_string()))?;
             Some(RequestedPlan { after: boot.old, commit: boot.new, plan })
         }
-        None if app.store.rollout_plan(name)?.is_none() => return Ok(()),
+        None if Plan::of(settings, name).is_none() => return Ok(()),
         None => None,
     };
     change(app, subcluster, author, |rollouts, newest| {

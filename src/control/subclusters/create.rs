@@ -72,7 +72,8 @@ fn check(
     name: &SubclusterName,
     prepared: &PreparedChange,
 ) -> Result<(), Error> {
-    let Findings { summary, has_errors, .. } = administrator.app.store.check_new(name, prepared)?;
+    let Findings { summary, has_errors, .. } =
+        repository::check_new(&administrator.app.store, name, prepared)?;
     if has_errors && prepared.change.origin.is_none() {
         return Err(Problem::new(ErrorCode::InvalidConfiguration, summary).into());
     }

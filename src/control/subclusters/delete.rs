@@ -1,8 +1,8 @@
 //! Deleting a subcluster, and restoring it for as long as its repository is kept.
 
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_repository::SubclusterName;
-use ecconfigd_validation::{CommitRules, SETTINGS_FILE};
+use ecconfigd_policy::authorize_deletion;
+use ecconfigd_repository::{SubclusterName, active_settings};
 
 use super::{Administrator, create, new_name};
 use crate::error::Error;
@@ -31,13 +31,8 @@ fn remove(
     if let Some(Err(error)) = app.store.get_if_open(name.as_str()) {
         return Err(error.into());
     }
-    // Its nodes would follow whatever is copied to its name afterwards.
-    let rules = CommitRules::read(&app.store.settings()?, name.as_str());
-    if rules.requires_signatures || rules.restricts(&caller.account.name) {
-        return Err(Error::BadRequest(format!(
-            "{name} cannot be deleted while approval, writers or signatures in {SETTINGS_FILE} can protect files of it: change these first, such as with approval \"{name}\" {{ required = 0 }}"
-        )));
-    }
+    let active = active_settings(&app.store)?;
+    authorize_deletion(&active, name.as_str(), &caller.account.name)?;
     app.log.remove_subcluster(name.as_str())?;
     app.log.audit(caller.audit_record(format!("deleted the subcluster {name}")));
     Ok(())

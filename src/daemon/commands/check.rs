@@ -30,13 +30,17 @@ pub(crate) fn check(
         Error::NoSubcluster(_) => missing(),
         error => Failure::repositories(&dir, error),
     })?;
-    if checked.report.diagnostics.is_empty() && format == ReportFormat::Human {
+    if let Some(problem) = &checked.settings_problem {
+        print::error(format_args!("error: {problem}"));
+    }
+    let is_clean = checked.report.diagnostics.is_empty() && checked.settings_problem.is_none();
+    if is_clean && format == ReportFormat::Human {
         print::line(format_args!("Nothing is wrong with the files of {name}."));
         return Ok(ExitCode::SUCCESS);
     }
     let content = |path: &str| checked.content(path);
     print::text(&format.show(&checked.report, &content, Look::default()));
-    Ok(match checked.report.has_errors() {
+    Ok(match checked.report.has_errors() || checked.settings_problem.is_some() {
         true => ExitCode::FAILURE,
         false => ExitCode::SUCCESS,
     })

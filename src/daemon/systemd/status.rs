@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use ecconfigd_control::App;
 use ecconfigd_repository::{Snapshot, SubclusterName};
+use ecconfigd_settings::SettingsProblem;
 use tokio::time::sleep;
 
 use super::notify;
@@ -50,6 +51,9 @@ impl Status {
         match self.app.store.count_unreadable() {
             0 => {}
             broken => parts.push(format!("{broken} CANNOT BE READ")),
+        }
+        if matches!(self.app.settings().problem, Some(SettingsProblem::Invalid { .. })) {
+            parts.push("SETTINGS INVALID".to_owned());
         }
         format!("{} subclusters ({})", all.len(), parts.join(", "))
     }

@@ -11,11 +11,11 @@ use ecconfigd_worktree::{RejectedBy, TreeJudge, TreeRejection, WorkingCopy};
 use super::reload::{ReloadError, reload_command, run_reload};
 use super::report::is_of_node;
 use super::revert::{MailServerSignal, Probation, ProbationVerdict};
-use super::settings::node_settings;
 use super::shell::{CommandFailure, ShellCommand, has_succeeded, mail_server_command};
 use super::state::{NodeRecord, checked_out};
 use crate::Error;
 use crate::session::Session;
+use crate::settings::node_settings;
 
 /// The variable with the command that tells whether the mail server is healthy, in the environment or the file
 /// `environment`.
@@ -40,7 +40,7 @@ impl<'a> Confirmation<'a> {
         let Some(reload) = reload_command(session)? else { return Ok(None) };
         let health = mail_server_command(session, VARIABLE, REQUEST)?;
         // The files before an update decide that: a new revision does not decide how it is judged itself.
-        let time_limit = node_settings(working_copy).confirm;
+        let time_limit = node_settings(working_copy).confirm_timeout();
         Ok(Some(Self { session, reload, health, time_limit, is_confirmed: Cell::new(false) }))
     }
 

@@ -13,12 +13,12 @@ use git2::{ObjectType, Oid};
 
 use super::reload::set_pending;
 use super::report::{is_of_node, known_name};
-use super::settings::node_settings;
 use super::state::{NodeRecord, checked_out};
 use crate::Error;
 use crate::output::colours::Colours;
 use crate::output::patch::{PatchForm, PatchStyle};
 use crate::session::Session;
+use crate::settings::node_settings;
 
 /// The tree is looked through so often. A node that waits for changes reports less often than that; one that pulls by
 /// timer does every minute.
@@ -150,7 +150,7 @@ pub fn restore_files(
     working_copy: &WorkingCopy,
     reloads: bool,
 ) -> Result<(), Error> {
-    let Some(quiet_time) = node_settings(working_copy).restore_after else { return Ok(()) };
+    let Some(quiet_time) = node_settings(working_copy).restore_delay() else { return Ok(()) };
     if !is_of_node(session, working_copy)? || undoable_changes(working_copy)?.is_empty() {
         return Ok(());
     }

@@ -11,7 +11,6 @@ pub mod reload;
 pub mod report;
 mod restart;
 mod revert;
-mod settings;
 pub mod shell;
 pub mod state;
 pub mod update;

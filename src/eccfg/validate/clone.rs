@@ -58,11 +58,11 @@ impl GitClone {
         // A command that only shows something must not change anything.
         repository.odb()?.add_new_mempack_backend(i32::MAX)?;
         let head = match repository.head() {
-            Ok(head) => Some(head.peel_to_tree()?.id()),
+            Ok(head) => Some(head.peel_to_commit()?),
             Err(error) if error.code() == ErrorCode::UnbornBranch => None,
             Err(error) => return Err(error.into()),
         };
-        let before = read_tree(repository, head)?;
+        let before = read_tree(repository, head.as_ref().map(|commit| commit.tree_id()))?;
         let mut after = before.clone();
         let mut options = StatusOptions::new();
         options.include_untracked(true).recurse_untracked_dirs(true).exclude_submodules(true);
@@ -73,7 +73,7 @@ impl GitClone {
                 None => after.remove(path),
             };
         }
-        Ok(Part { repository, prefix, before, after })
+        Ok(Part { repository, prefix, base: head.map(|commit| commit.id()), before, after })
     }
 
     /// The path of a file in the clone; `None` if it is not there.

@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use ecconfigd_validation::{
-    Format, Policy, Report, RestartNeeded, SETTINGS_FILE, Site, judge, judge_all, restarts,
-};
+use ecconfigd_git::file_history::CommittedFile;
+use ecconfigd_settings::{InvalidSettings, SETTINGS_FILE, Settings};
+use ecconfigd_validation::{Format, Report, RestartNeeded, Site, judge, judge_all, restarts};
 use ecconfigd_worktree::{Checkout, GLOBAL, LocalChange, TreeFiles, WorkingCopy, with_edits};
 use git2::{Oid, Repository};
 
 use super::examinations::{Examinations, ExaminedSide};
 use super::without_includes;
 use crate::Error;
+use crate::settings::settings_at;
 
 /// Where the nodes have the files of `global`.
 pub const GLOBAL_PREFIX: &str = "global/";
@@ -18,6 +19,8 @@ pub const GLOBAL_PREFIX: &str = "global/";
 /// The files before and after a change.
 pub struct Comparison<'r> {
     subcluster: String,
+    /// Those that apply before the change.
+    settings: Settings,
     before: FilesByPath<'r>,
     after: FilesByPath<'r>,
 }
@@ -27,7 +30,10 @@ impl<'r> Comparison<'r> {
     pub fn new(subcluster: &str, parts: &[Part<'r>]) -> Self {
         let (mut before, mut after) = (FilesByPath::new(), FilesByPath::new());
         parts.iter().for_each(|part| part.add_to(&mut before, &mut after));
-        Self { subcluster: subcluster.to_owned(), before, after }
+        let global = parts.iter().find(|part| part.prefix == GLOBAL_PREFIX);
+        let settings =
+            global.and_then(|it| Some(settings_at(it.repository, it.base?))).unwrap_or_default();
+        Self { subcluster: subcluster.to_owned(), settings, before, after }
     }
 
     /// Judges what the change brings, and what it breaks elsewhere.
@@ -36,13 +42,13 @@ impl<'r> Comparison<'r> {
     /// [`Error::Worktree`] if a file cannot be read.
     pub fn judge_change(&self) -> Result<Report, Error> {
         // As at the server: a change does not decide how it is judged itself.
-        let policy = self.policy(&self.before);
-        if policy.is_off() {
+        let policy = self.settings.validation.of(&self.subcluster);
+        if policy.is_off() && self.changed_settings()?.is_none() {
             return Ok(Report::default());
         }
         let examinations = Examinations::of(&[&self.before, &self.after])?;
         let site = |files| site(files, &examinations, None);
-        Ok(self.reported(judge(&site(&self.before)?, &site(&self.after)?, &policy)))
+        Ok(self.reported(judge(&site(&self.before)?, &site(&self.after)?, policy)))
     }
 
     /// Judges all files after the change, as if they were new.
@@ -51,8 +57,9 @@ impl<'r> Comparison<'r> {
     /// [`Error::Worktree`] if a file cannot be read.
     pub fn judge_all(&self) -> Result<Report, Error> {
         let examinations = Examinations::of(&[&self.after])?;
-        let policy = self.policy(&self.after);
-        Ok(self.reported(judge_all(&site(&self.after, &examinations, None)?, &policy)))
+        let changed = self.changed_settings()?.and_then(Result::ok);
+        let policy = changed.as_ref().unwrap_or(&self.settings).validation.of(&self.subcluster);
+        Ok(self.reported(judge_all(&site(&self.after, &examinations, None)?, policy)))
     }
 
     /// The options of which one mail server takes no notice before it is started again. It looks for files in the
@@ -61,7 +68,7 @@ impl<'r> Comparison<'r> {
     /// # Errors
     /// [`Error::Worktree`] if a file cannot be read.
     pub fn restarts(&self, searched: &[String]) -> Result<Vec<RestartNeeded>, Error> {
-        let policy = self.policy(&self.before);
+        let policy = self.settings.validation.of(&self.subcluster);
         if policy.is_off() {
             return Ok(Vec::new());
         }
@@ -107,11 +114,32 @@ impl<'r> Comparison<'r> {
         }
     }
 
-    /// The rules for the subcluster. If those in the files cannot be used, the defaults hold.
-    fn policy(&self, files: &FilesByPath<'_>) -> Policy {
-        let settings = files.get(SETTINGS_FILE).and_then(|file| file.content().ok());
-        let policy = settings.and_then(|content| Policy::read(&content, &self.subcluster).ok());
-        policy.unwrap_or_default()
+    /// The settings after the change; `None` if it leaves their file as it is.
+    fn changed_settings(&self) -> Result<Option<Result<Settings, InvalidSettings>>, Error> {
+        let version =
+            |files: &FilesByPath<'_>| files.get(SETTINGS_FILE).map(|it| (it.id, it.is_link));
+        if version(&self.before) == version(&self.after) {
+            return Ok(None);
+        }
+        let is_below =
+            |path: &String| path.strip_prefix(SETTINGS_FILE).is_some_and(|it| it.starts_with('/'));
+        let file = match self.after.get(SETTINGS_FILE) {
+            Some(file) if !file.is_link => CommittedFile::Content(file.content()?),
+            None if !self.after.keys().any(is_below) => CommittedFile::Missing,
+            _ => CommittedFile::NotRegular,
+        };
+        Ok(Some(Settings::from_file(&file)))
+    }
+
+    /// The errors of the settings file, if the change edits it and leaves it invalid.
+    ///
+    /// # Errors
+    /// [`Error::Git`] if the file cannot be read.
+    pub fn settings_errors(&self) -> Result<Option<Report>, Error> {
+        Ok(self
+            .changed_settings()?
+            .and_then(Result::err)
+            .map(|errors| self.reported(errors.into())))
     }
 }
 
@@ -144,6 +172,8 @@ pub struct Part<'r> {
     pub repository: &'r Repository,
     /// What their paths in the working copy begin with: nothing, or `global/`.
     pub prefix: &'r str,
+    /// The commit before the change, unless the repository is empty.
+    pub base: Option<Oid>,
     /// The files before the change.
     pub before: TreeFiles,
     /// The files after it.
@@ -188,13 +218,14 @@ impl<'w> Comparison<'w> {
     ) -> Result<Self, Error> {
         let mut parts = Vec::new();
         for (number, checkout) in working_copy.checkouts.iter().enumerate() {
-            let before = checkout.files(Some(working_copy.head(checkout)?))?;
+            let base = Some(working_copy.head(checkout)?);
+            let before = checkout.files(base)?;
             let changes = changes.iter().filter(|change| change.checkout == number);
             let edits =
                 changes.map(|change| Ok((change.path.clone(), working_copy.store(change)?)));
             let after = with_edits(&before, &edits.collect::<Result<_, Error>>()?);
             let (repository, prefix) = (&checkout.repository, prefix(checkout));
-            parts.push(Part { repository, prefix, before, after });
+            parts.push(Part { repository, prefix, base, before, after });
         }
         Ok(Self::new(&working_copy.checkouts[0].subcluster, &parts))
     }
@@ -212,9 +243,10 @@ impl<'w> Comparison<'w> {
         for (checkout, (&before, &after)) in
             working_copy.checkouts.iter().zip(before.iter().zip(after))
         {
-            let (before, after) = (checkout.files(Some(before))?, checkout.files(Some(after))?);
+            let base = Some(before);
+            let (before, after) = (checkout.files(base)?, checkout.files(Some(after))?);
             let (repository, prefix) = (&checkout.repository, prefix(checkout));
-            parts.push(Part { repository, prefix, before, after });
+            parts.push(Part { repository, prefix, base, before, after });
         }
         Ok(Self::new(&working_copy.checkouts[0].subcluster, &parts))
     }

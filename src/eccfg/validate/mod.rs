@@ -19,7 +19,8 @@ use std::io;
 use std::sync::Arc;
 
 use ecconfigd_momentum::config::Code;
-use ecconfigd_validation::{Examined, Files, Format, Policy, Report, Site, examine, judge_all};
+use ecconfigd_settings::ValidationSettings;
+use ecconfigd_validation::{Examined, Files, Format, Report, Site, examine, judge_all};
 
 pub use self::changed_options::may_need_restart;
 pub use self::clone::GitClone;
@@ -56,7 +57,7 @@ pub fn judge_file(name: &str, content: &[u8]) -> Report {
     let path = if Format::of(base).is_some() { base } else { CONFIGURATION };
     let site = Site::read(&SingleFile { path, content });
     let site = site.expect("the content has been read already");
-    let mut report = without_includes(judge_all(&site, &Policy::default()));
+    let mut report = without_includes(judge_all(&site, &ValidationSettings::default()));
     for found in &mut report.diagnostics {
         name.clone_into(&mut found.file);
     }

@@ -17,7 +17,7 @@ mod status;
 pub(crate) mod tests;
 mod wave_end;
 
-pub use plan::{Plan, PlanRequest, Wave};
+pub use plan::{Plan, PlanError, PlanRequest, Wave, groups_of};
 pub use rollouts::{Order, RequestedPlan, Rollout, RolloutState, Rollouts, Target};
 pub use status::rollout_status;
 pub use wave_end::{RolloutWatch, count_nodes};

@@ -1,8 +1,12 @@
 //! The plan of a rollout.
 
-use ecconfigd_base::wildcard;
+use ecconfigd_base::glob;
+use ecconfigd_settings::{SETTINGS_FILE, Settings, wave_share};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
+
+/// Seconds that a node has beyond the time of its mail server. Its check may take half of them.
+const NODE_PATIENCE: u32 = 60;
 
 /// In which waves a revision goes out, and what stops it. It is fixed when the rollout begins.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,6 +28,74 @@ pub struct Plan {
     pub is_frozen: bool,
 }
 
+impl Plan {
+    /// The plan for new revisions of a subcluster; `None` if they go to all nodes at once.
+    pub fn of(settings: &Settings, subcluster: &str) -> Option<Self> {
+        Self::requested(settings, subcluster, &PlanRequest::default()).ok()
+    }
+
+    /// The plan for one revision: what its author requests, and the rest from the settings.
+    ///
+    /// # Errors
+    /// If a requested wave has no nodes, or there are neither waves nor a freeze.
+    pub fn requested(
+        settings: &Settings,
+        subcluster: &str,
+        request: &PlanRequest,
+    ) -> Result<Self, PlanError> {
+        let wave = |word: &String| match wave_share(word) {
+            Some(share) => Wave::Share(share),
+            None => {
+                let group = settings.groups.iter().find(|(name, _)| name == word);
+                Wave::Nodes(group.map(|(_, group)| group.nodes.to_vec()).unwrap_or_default())
+            }
+        };
+        if let Some(word) = request.waves.iter().find(|word| wave(word) == Wave::Nodes(Vec::new()))
+        {
+            return Err(PlanError::UnknownWave(format!("{word:.40}")));
+        }
+        let rollout = settings.rollout.of(subcluster);
+        let words = if request.waves.is_empty() { &rollout.waves[..] } else { &request.waves[..] };
+        let mut waves: Vec<Wave> = words.iter().map(wave).collect();
+        if waves.is_empty() && !rollout.is_frozen {
+            return Err(PlanError::NoWaves);
+        }
+        if waves.last() != Some(&Wave::Share(100)) {
+            waves.push(Wave::Share(100));
+        }
+        Ok(Self {
+            waves,
+            bake: request.bake.unwrap_or(rollout.bake),
+            max_failed: rollout.max_failed,
+            at_once: rollout.at_once,
+            // The reload may take as long as the mail server then has to become healthy.
+            patience: 2 * settings.nodes.of(subcluster).confirm + NODE_PATIENCE,
+            goes_back: rollout.reverts_on_failure,
+            is_frozen: rollout.is_frozen,
+        })
+    }
+}
+
+/// Why a [`PlanRequest`] does not fit the settings.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum PlanError {
+    /// The start of the word that names no nodes.
+    #[error(
+        "the wave {0:?} is neither a share of the nodes, such as 10%, nor a group of {SETTINGS_FILE}"
+    )]
+    UnknownWave(String),
+    /// Neither the request nor the settings have waves.
+    #[error("{SETTINGS_FILE} has no waves to be watched: name them, too")]
+    NoWaves,
+}
+
+/// The names of the groups that contain a node.
+pub fn groups_of(settings: &Settings, node: &str) -> Vec<String> {
+    let groups =
+        settings.groups.iter().filter(|(_, group)| group.nodes.iter().any(|it| matches(it, node)));
+    groups.map(|(name, _)| name.clone()).collect()
+}
+
 /// What the author of one revision wants in place of the settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PlanRequest {
@@ -38,7 +110,7 @@ pub struct PlanRequest {
 pub enum Wave {
     /// A percentage of the nodes.
     Share(u8),
-    /// The nodes with these names. A `*` stands for any text.
+    /// The nodes with these names. These are patterns, such as `test-*`.
     Nodes(Vec<String>),
 }
 
@@ -62,12 +134,34 @@ pub fn place_of(node: &str) -> u32 {
 
 /// Whether a name has this form, in upper or lower case.
 fn matches(pattern: &str, name: &str) -> bool {
-    wildcard::matches(&pattern.to_ascii_lowercase(), &name.to_ascii_lowercase())
+    glob::matches(&pattern.to_ascii_lowercase(), &name.to_ascii_lowercase())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_plan_has_the_waves_in_their_order_and_ends_with_all() {
+        let read_plan = |file: &[u8], name| Plan::of(&Settings::parse(file).unwrap(), name);
+        let file = br#"
+            rollout { waves = ( "canary" "10%" ) bake = 60 }
+            rollout "west" { waves = ( "100%" ) on_failure = stop at_once = 5 max_failed = 2 }
+            group "canary" { nodes = ( "mta1" "test-*" ) }
+        "#;
+        let plan = read_plan(file, "east").unwrap();
+        let canary = Wave::Nodes(vec!["mta1".into(), "test-*".into()]);
+        assert_eq!(plan.waves, [canary, Wave::Share(10), Wave::Share(100)]);
+        assert_eq!((plan.bake, plan.max_failed, plan.at_once), (60, 0, 20));
+        assert!(plan.goes_back);
+        assert_eq!(plan.patience, 180);
+        let west = read_plan(file, "west").unwrap();
+        assert_eq!((west.waves, west.goes_back), (vec![Wave::Share(100)], false));
+        assert_eq!((west.bake, west.max_failed, west.at_once), (60, 2, 5));
+        assert_eq!(read_plan(b"", "west"), None);
+        let frozen = read_plan(b"rollout { freeze = yes }", "west").unwrap();
+        assert_eq!((frozen.is_frozen, frozen.waves), (true, vec![Wave::Share(100)]));
+    }
 
     #[test]
     fn a_star_stands_for_any_text() {

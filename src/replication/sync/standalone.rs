@@ -102,7 +102,9 @@ async fn check_adopted(local: &Member, change: &Command) {
         return;
     }
     let (store, name) = (local.machine.store.clone(), subcluster.clone());
-    let checked = task::spawn_blocking(move || store.check_made(&name, old, new)).await;
+    let checked =
+        task::spawn_blocking(move || ecconfigd_repository::check_made(&store, &name, old, new))
+            .await;
     if let Ok(Ok(Findings { summary: found, .. })) = checked
         && !found.is_empty()
     {

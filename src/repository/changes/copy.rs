@@ -5,10 +5,11 @@ use std::path::Path;
 
 use ecconfigd_git::protocol::{FetchRequest, Id};
 
-use crate::proposals::{APPROVALS, PROPOSALS};
+use crate::proposals::APPROVALS;
 use crate::{
     Error, Origin, PreparedChange, Quarantine, RUNNING, RefUpdate, RefValue, Store, Subcluster,
 };
+use ecconfigd_policy::approval::PROPOSALS;
 
 impl Store {
     /// Prepares a new subcluster with all branches and tags of `source` except `running`, which

@@ -23,6 +23,8 @@ pub struct Findings {
     pub summary: String,
     /// Whether one of them is an error, for which the change is refused.
     pub has_errors: bool,
+    /// Whether the errors are in the settings file, so that `force-invalid` does not override them.
+    pub is_fatal: bool,
 }
 
 impl Findings {
@@ -42,7 +44,7 @@ impl Findings {
         if let Some(more @ 1..) = found.len().checked_sub(MAX_SHOWN) {
             text.push_str(&format!("and {more} more\n"));
         }
-        Self { text, summary, has_errors: report.has_errors() }
+        Self { text, summary, has_errors: report.has_errors(), is_fatal: false }
     }
 
     /// The checks could not be done, for a reason that is not the change's.

@@ -2,12 +2,14 @@
 
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_validation::{Files, Format, Policy, Report, Site, judge, may_need_restart};
+use ecconfigd_settings::{SETTINGS_NAME, Settings, SettingsProblem, ValidationSettings};
+use ecconfigd_validation::{Files, Format, Report, Site, judge, may_need_restart};
 use git2::Repository;
 
 use super::Findings;
-use super::site_files::{RevisionTree, SiteFiles};
+use super::site_files::{RevisionTree, SiteFiles, with_global};
 use crate::push_rules::changed_paths;
+use crate::settings::settings_at;
 use crate::{Error, Store, Subcluster};
 
 /// Maximum number of revisions among which an earlier one with the same files is looked for.
@@ -19,6 +21,7 @@ const MAX_ALONE: usize = 20;
 /// A change of the live configuration of a subcluster.
 pub(crate) struct LiveChange<'a> {
     pub(crate) store: &'a Store,
+    pub(crate) settings: &'a Settings,
     pub(crate) subcluster: &'a Subcluster,
     /// Has the objects of the old revision and of the new one.
     pub(crate) repository: &'a Repository,
@@ -28,6 +31,40 @@ pub(crate) struct LiveChange<'a> {
 }
 
 impl LiveChange<'_> {
+    /// The errors of the settings file, if the change makes it invalid or edits an invalid one. Other files of `global`
+    /// may change beside an invalid one, as long as the same earlier version applies.
+    ///
+    /// # Errors
+    /// If the history cannot be read.
+    pub(crate) fn check_settings(&self) -> Result<Option<Findings>, Error> {
+        if self.subcluster.name().as_str() != GLOBAL {
+            return Ok(None);
+        }
+        let Some(SettingsProblem::Invalid { error, fallback }) =
+            settings_at(self.repository, self.new)?.problem
+        else {
+            return Ok(None);
+        };
+        let file = |commit| -> Result<_, Error> {
+            let Some(tree) = RevisionTree::of(self.repository, commit)?.tree else {
+                return Ok(None);
+            };
+            Ok(self
+                .repository
+                .find_tree(tree)?
+                .get_name(SETTINGS_NAME)
+                .map(|it| (it.id(), it.filemode())))
+        };
+        if file(self.old)? == file(self.new)?
+            && settings_at(self.repository, self.old)?.fallback() == fallback
+        {
+            return Ok(None);
+        }
+        let new = RevisionTree::of(self.repository, self.new)?;
+        let files = SiteFiles::list(None, Some(new), &self.store.checks().examined_files)?;
+        Ok(Some(Findings { is_fatal: true, ..Findings::new(&Report::from(error), &files) }))
+    }
+
     /// Checks the new files, and what the change breaks elsewhere.
     ///
     /// # Errors
@@ -40,7 +77,7 @@ impl LiveChange<'_> {
             return Ok(Findings::default());
         }
         let mut findings = match is_global {
-            false => self.store.with_global(|global| self.judge(old, new, global))?,
+            false => with_global(self.store, |global| self.judge(old, new, global))?,
             true => self.judge_global(old, new)?,
         };
         if findings.has_errors && self.is_rollback(new)? {
@@ -73,18 +110,18 @@ impl LiveChange<'_> {
         new: RevisionTree<'_>,
         global: Option<RevisionTree<'_>>,
     ) -> Result<Findings, Error> {
-        let policy = self.store.policy(global, self.subcluster.name().as_str())?;
+        let policy = self.settings.validation.of(self.subcluster.name().as_str());
         if policy.is_off() {
             return Ok(Findings::default());
         }
-        if let Some(findings) = self.judge_alone(old, new, &policy)? {
+        if let Some(findings) = self.judge_alone(old, new, policy)? {
             return Ok(findings);
         }
-        let list = |own| SiteFiles::list(Some(own), global, self.store.examined_files());
-        let before = self.store.last_site().get([Some(old), global], || list(old))?;
+        let list = |own| SiteFiles::list(Some(own), global, &self.store.checks().examined_files);
+        let before = self.store.checks().last_site.get([Some(old), global], || list(old))?;
         let files = list(new)?;
-        let after = self.store.last_site().read([Some(new), global], &files)?;
-        Ok(Findings::new(&judge(&before, &after, &policy), &files))
+        let after = self.store.checks().last_site.read([Some(new), global], &files)?;
+        Ok(Findings::new(&judge(&before, &after, policy), &files))
     }
 
     /// Judges the changed files without all others, if these have nothing to do with the change. Most changes are
@@ -93,13 +130,13 @@ impl LiveChange<'_> {
         &self,
         old: RevisionTree<'_>,
         new: RevisionTree<'_>,
-        policy: &Policy,
+        policy: &ValidationSettings,
     ) -> Result<Option<Findings>, Error> {
         let paths = changed_paths(self.repository, old.tree, new.tree)?;
         if paths.len() > MAX_ALONE {
             return Ok(None);
         }
-        let examined = self.store.examined_files();
+        let examined = &self.store.checks().examined_files;
         let [before, after] = [old, new].map(|own| SiteFiles::only(own, &paths, examined));
         let (Some(before), Some(after)) = (before?, after?) else { return Ok(None) };
         for path in &paths {
@@ -120,23 +157,23 @@ impl LiveChange<'_> {
         old: RevisionTree<'_>,
         new: RevisionTree<'_>,
     ) -> Result<Findings, Error> {
-        let examined = self.store.examined_files();
+        let examined = &self.store.checks().examined_files;
         let site = |global| SiteFiles::list(None, Some(global), examined);
         let (before, after) = (site(old)?, site(new)?);
-        let policy = self.store.policy(Some(old), GLOBAL)?;
-        let mut findings = Findings::new(&compare(&before, &after, &policy)?, &after);
+        let policy = self.settings.validation.of(GLOBAL);
+        let mut findings = Findings::new(&compare(&before, &after, policy)?, &after);
         for (name, snapshot) in self.store.snapshots() {
             let subcluster = self.store.get_if_open(name.as_str()).and_then(Result::ok);
             let (Some(subcluster), Some(head)) = (subcluster, snapshot.head) else { continue };
             if name.as_str() == GLOBAL || findings.is_full() {
                 continue;
             }
-            let policy = self.store.policy(Some(old), name.as_str())?;
+            let policy = self.settings.validation.of(name.as_str());
             subcluster.read(|repository| {
                 let own = RevisionTree::of(repository, head.commit)?;
                 let site = |global| SiteFiles::list(Some(own), Some(global), examined);
                 let (before, after) = (site(old)?, site(new)?);
-                let mut report = compare(&before, &after, &policy)?;
+                let mut report = compare(&before, &after, policy)?;
                 report.diagnostics.retain(|found| !found.file.starts_with("global/"));
                 findings.add_of(name.as_str(), Findings::new(&report, &after));
                 Ok(())
@@ -162,7 +199,7 @@ impl LiveChange<'_> {
 fn compare(
     before: &SiteFiles<'_>,
     after: &SiteFiles<'_>,
-    policy: &Policy,
+    policy: &ValidationSettings,
 ) -> Result<Report, Error> {
     Ok(judge(&Site::read(before)?, &Site::read(after)?, policy))
 }

@@ -11,8 +11,8 @@ use ecconfigd_validation::{Examined, Files, Format};
 use git2::{ObjectType, Oid, Repository, Tree};
 
 use super::ExaminedFiles;
-use crate::Error;
 use crate::push_rules::MAX_DEPTH;
+use crate::{Error, Store};
 
 /// Maximum number of files that are looked at together.
 const MAX_FILES: usize = 50_000;
@@ -36,6 +36,18 @@ impl<'a> RevisionTree<'a> {
         };
         Ok(Self { repository, tree })
     }
+}
+
+/// Calls `work` with the newest files of `global`, if there are any.
+pub(super) fn with_global<T>(
+    store: &Store,
+    work: impl FnOnce(Option<RevisionTree<'_>>) -> Result<T, Error>,
+) -> Result<T, Error> {
+    let global = store.get_if_open(GLOBAL).and_then(Result::ok);
+    let Some((global, head)) = global.and_then(|it| Some((it.clone(), it.snapshot().head?))) else {
+        return work(None);
+    };
+    global.read(|repository| work(Some(RevisionTree::of(repository, head.commit)?)))
 }
 
 /// The files by their paths in the working copy.

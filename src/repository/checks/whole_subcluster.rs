@@ -7,20 +7,23 @@ use std::path::Path;
 use ecconfigd_git::libgit2;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_validation::{Policy, Report, Site, judge_all};
+use ecconfigd_settings::SettingsProblem;
+use ecconfigd_validation::{Report, Site, judge_all};
 use git2::{ErrorCode, Repository};
 
-use super::global::read_policy;
-use super::site_files::{RevisionTree, SiteFiles};
+use super::site_files::{RevisionTree, SiteFiles, with_global};
 use super::{ExaminedFiles, Findings, LiveChange};
 use crate::refs::snapshot::ref_on_disk;
-use crate::{BOOT, Error, PreparedChange, Store, SubclusterName};
+use crate::settings::settings_at;
+use crate::{BOOT, Error, PreparedChange, Store, SubclusterName, active_settings};
 
 /// What is wrong in a subcluster, with the files that the report names.
 #[derive(Debug, Default)]
 pub struct WholeReport {
     /// What there is to say.
     pub report: Report,
+    /// Why the files were not checked by the newest settings.
+    pub settings_problem: Option<SettingsProblem>,
     contents: BTreeMap<String, Vec<u8>>,
 }
 
@@ -43,27 +46,16 @@ impl WholeReport {
             opened => Ok(opened?),
         };
         let own = open(name.as_str())?;
-        let global = match name.as_str() {
-            GLOBAL => None,
-            _ => open(GLOBAL).ok(),
-        };
-        let global = global.as_ref().map(live).transpose()?;
+        let global = open(GLOBAL).ok();
+        let active = global.as_ref().map(|it| settings_at(it, ref_on_disk(it, BOOT)?));
+        let active = active.transpose()?.unwrap_or_default();
+        let own = (name.as_str() != GLOBAL).then(|| live(&own)).transpose()?;
         let examined = ExaminedFiles::default();
-        let (files, policy) = match name.as_str() {
-            GLOBAL => {
-                let own = live(&own)?;
-                (SiteFiles::list(None, Some(own), &examined)?, read_policy(Some(own), GLOBAL)?)
-            }
-            name => {
-                let files = SiteFiles::list(Some(live(&own)?), global, &examined)?;
-                (files, read_policy(global, name)?)
-            }
-        };
-        // Settings with a mistake are met in the files of `global`.
-        let report = judge_all(&Site::read(&files)?, &policy.unwrap_or_default());
+        let files = SiteFiles::list(own, global.as_ref().map(live).transpose()?, &examined)?;
+        let report = judge_all(&Site::read(&files)?, active.settings.validation.of(name.as_str()));
         let paths = report.diagnostics.iter().map(|found| found.file.clone());
         let contents = paths.filter_map(|path| Some((path.clone(), files.content(&path)?)));
-        Ok(Self { contents: contents.collect(), report })
+        Ok(Self { contents: contents.collect(), report, settings_problem: active.problem })
     }
 }
 
@@ -72,42 +64,49 @@ fn live(repository: &Repository) -> Result<RevisionTree<'_>, Error> {
     RevisionTree::of(repository, ref_on_disk(repository, BOOT)?)
 }
 
-impl Store {
-    /// Judges the files of a subcluster that is about to be made. Blocks.
-    ///
-    /// # Errors
-    /// If a file cannot be read.
-    pub fn check_new(
-        &self,
-        name: &SubclusterName,
-        prepared: &PreparedChange,
-    ) -> Result<Findings, Error> {
-        let updates = &prepared.change.updates;
-        let Some(boot) = updates.iter().find(|update| update.name == BOOT) else {
-            return Ok(Findings::default());
+/// Judges the files of a subcluster that is about to be made. Blocks.
+///
+/// # Errors
+/// If a file cannot be read.
+pub fn check_new(
+    store: &Store,
+    name: &SubclusterName,
+    prepared: &PreparedChange,
+) -> Result<Findings, Error> {
+    let updates = &prepared.change.updates;
+    let Some(boot) = updates.iter().find(|update| update.name == BOOT) else {
+        return Ok(Findings::default());
+    };
+    let repository = prepared.quarantine.standalone_repository()?;
+    let own = RevisionTree::of(&repository, boot.new)?;
+    let active = active_settings(store)?;
+    with_global(store, |global| {
+        let policy = active.settings.validation.of(name.as_str());
+        let files = match name.as_str() {
+            GLOBAL => SiteFiles::list(None, Some(own), &store.checks().examined_files)?,
+            _ => SiteFiles::list(Some(own), global, &store.checks().examined_files)?,
         };
-        let repository = prepared.quarantine.standalone_repository()?;
-        let own = RevisionTree::of(&repository, boot.new)?;
-        self.with_global(|global| {
-            let policy: Policy = self.policy(global, name.as_str())?;
-            let files = match name.as_str() {
-                GLOBAL => SiteFiles::list(None, Some(own), self.examined_files())?,
-                _ => SiteFiles::list(Some(own), global, self.examined_files())?,
-            };
-            Ok(Findings::new(&judge_all(&Site::read(&files)?, &policy), &files))
-        })
-    }
+        Ok(Findings::new(&judge_all(&Site::read(&files)?, policy), &files))
+    })
+}
 
-    /// Judges a change of the live configuration that has been made already. Blocks.
-    ///
-    /// # Errors
-    /// If the subcluster or a file cannot be read.
-    pub fn check_made(&self, name: &str, old: Id, new: Id) -> Result<Findings, Error> {
-        let subcluster = self.get(name)?;
-        subcluster.read(|repository| {
-            // Whoever moves references by hand may have removed what they led to.
-            let old = if repository.find_commit(old.into()).is_ok() { old } else { Id::ZERO };
-            LiveChange { store: self, subcluster: &subcluster, repository, old, new }.check()
-        })
-    }
+/// Judges a change of the live configuration that has been made already. Blocks.
+///
+/// # Errors
+/// If the subcluster or a file cannot be read.
+pub fn check_made(store: &Store, name: &str, old: Id, new: Id) -> Result<Findings, Error> {
+    let (subcluster, active) = (store.get(name)?, active_settings(store)?);
+    subcluster.read(|repository| {
+        // Whoever moves references by hand may have removed what they led to.
+        let old = if repository.find_commit(old.into()).is_ok() { old } else { Id::ZERO };
+        LiveChange {
+            store,
+            settings: &active.settings,
+            subcluster: &subcluster,
+            repository,
+            old,
+            new,
+        }
+        .check()
+    })
 }

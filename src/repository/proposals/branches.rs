@@ -3,12 +3,11 @@
 //! approved. As references they are replicated, compared and swapped, and backed up like everything else.
 
 use ecconfigd_git::protocol::{Id, RefCommand};
+use ecconfigd_policy::approval::{ChangeProposal, PROPOSALS};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 use crate::{RefValue, Snapshot};
 
-/// The beginning of the branches that people push.
-pub(crate) const PROPOSALS: &str = "refs/heads/proposals/";
 /// The beginning of the branches that only the server writes.
 pub(crate) const APPROVALS: &str = "refs/heads/approvals/";
 
@@ -18,19 +17,6 @@ const APPROVED_BY: &str = "approved-by/";
 const MAX_NAME: usize = 100;
 /// Not every name of an account is one of a branch.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
-
-/// A change that waits for approval.
-#[derive(Clone, Debug)]
-pub struct ChangeProposal {
-    /// Its name.
-    pub name: String,
-    /// Its newest commit.
-    pub commit: Id,
-    /// The accounts that have pushed to it. Empty if no server has recorded who pushed the newest commit.
-    pub proposed_by: Vec<String>,
-    /// The other accounts that have approved the newest commit.
-    pub approved_by: Vec<String>,
-}
 
 /// Whether a proposal can have this name.
 pub(crate) fn is_proposal_name(name: &str) -> bool {
@@ -88,12 +74,5 @@ impl Snapshot {
     fn below(&self, beginning: String) -> impl Iterator<Item = (&str, &RefValue)> {
         let rest = &self.refs()[self.refs().partition_point(|it| it.name < beginning)..];
         rest.iter().map_while(move |it| Some((it.name.strip_prefix(&beginning)?, it)))
-    }
-}
-
-impl ChangeProposal {
-    /// The command that deletes it, unless somebody has pushed to it meanwhile.
-    pub fn deletion(&self) -> RefCommand {
-        RefCommand { name: format!("{PROPOSALS}{}", self.name), old: self.commit, new: Id::ZERO }
     }
 }

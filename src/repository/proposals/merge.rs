@@ -4,9 +4,10 @@ use std::io::BufReader;
 use std::path::Path;
 
 use ecconfigd_git::protocol::RefCommand;
+use ecconfigd_policy::approval::ChangeProposal;
 use git2::{MergeOptions, Oid, Repository};
 
-use super::{ChangeProposal, base_of};
+use super::base_of;
 use crate::changes::author::signature;
 use crate::changes::new_objects::{MEMORY_PRIORITY, pack_of};
 use crate::push_rules::changed_between;

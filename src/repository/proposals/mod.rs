@@ -6,13 +6,12 @@
 //! | `review` | what a proposal changes |
 //! | `merge` | the revision that an approved proposal becomes |
 //!
-//! Which changes need approval, `policy/commit_rules` tells.
+//! [`ecconfigd_policy::approval`] decides which changes need approval.
 
 mod branches;
 mod merge;
 mod review;
 
-pub use branches::ChangeProposal;
-pub(super) use branches::{APPROVALS, PROPOSALS, is_proposal_name};
+pub(super) use branches::{APPROVALS, is_proposal_name};
 pub use review::Review;
 pub(super) use review::base_of;

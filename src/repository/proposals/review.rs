@@ -1,8 +1,8 @@
 //! What a proposal changes, for those who are to approve it.
 
+use ecconfigd_policy::approval::ChangeProposal;
 use git2::{ErrorCode, Oid, Repository};
 
-use super::ChangeProposal;
 use crate::browse::patch;
 use crate::objects::authors::author_name;
 use crate::push_rules::changed_between;

@@ -2,11 +2,12 @@
 //! before a commit is made of it.
 
 use ecconfigd_momentum::checkout_obstacle;
+use ecconfigd_policy::approval::PROPOSALS;
 use git2::{FileMode, Repository};
 
 use super::content::{MAX_CHECKED_FILE, PushedContent};
 use super::{MAX_DEPTH, attributes, file_names};
-use crate::proposals::{APPROVALS, PROPOSALS};
+use crate::proposals::APPROVALS;
 use crate::refs::ref_names;
 use crate::{Error, ImportedHistory, Snapshot};
 

@@ -1,21 +1,26 @@
 //! Judges a push: each reference is allowed or refused by itself.
 
 use std::collections::HashSet;
+use std::sync::Arc;
 
 use ecconfigd_api::{ErrorCode, Problem};
 use ecconfigd_git::protocol::{Id, RefCommand};
-use ecconfigd_validation::CommitRules;
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_policy::approval::PROPOSALS;
+use ecconfigd_policy::roles::PushRights;
+use ecconfigd_policy::{ChangeSource, ConfigChange, PolicyRejection};
+use ecconfigd_settings::ActiveSettings;
 use git2::{ErrorClass, ObjectType, Oid, Repository};
 
 use super::changed_paths::changed_between;
-use super::commit_rules::{self, ChangeSource};
+use super::commit_rules;
 use super::content::PushedContent;
 use super::fast_forward;
 use super::others_revisions::OthersRevisions;
 use crate::checks::LiveChange;
-use crate::proposals::{APPROVALS, PROPOSALS, base_of, is_proposal_name};
+use crate::proposals::{APPROVALS, base_of, is_proposal_name};
 use crate::refs::ref_names;
-use crate::{BOOT, Error, Findings, Quarantine, RUNNING, Store, Subcluster};
+use crate::{BOOT, Error, Findings, Quarantine, RUNNING, Store, Subcluster, active_settings};
 
 /// Maximum number of changed paths that are listed for the log.
 const MAX_PATHS: usize = 20;
@@ -31,38 +36,6 @@ pub struct Pusher<'a> {
     pub force_invalid: Option<&'a str>,
     /// Where its commits come from.
     pub source: ChangeSource<'a>,
-}
-
-/// Which references an account may write.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PushRights<'a> {
-    /// All branches and tags.
-    All,
-    /// Only the branch `running`, without the directories of these nodes. Their names are in lower case.
-    RunningExcept(&'a [String]),
-    /// Only the files on the branch `running` that are in the directory of this node.
-    RunningOf(&'a str),
-}
-
-impl PushRights<'_> {
-    /// Why these paths of the branch `running` may not be changed.
-    fn refuse(self, paths: &[String]) -> Option<String> {
-        match self {
-            Self::All => None,
-            Self::RunningExcept(nodes) => paths.iter().find_map(|path| {
-                // A file with this name would be in the way of the directory.
-                let first = path.split('/').next().unwrap_or_default().to_ascii_lowercase();
-                let node = nodes.binary_search(&first).ok().map(|found| &nodes[found])?;
-                Some(format!(
-                    "the node {node} has a key of its own, and nobody else may write below {node}/"
-                ))
-            }),
-            Self::RunningOf(node) => {
-                let other = paths.iter().find(|path| !is_of_node(path, node))?;
-                Some(format!("the node {node} may write below {node}/ only, and not {other}"))
-            }
-        }
-    }
 }
 
 /// The judgement on a push.
@@ -107,7 +80,8 @@ pub fn judge(
     should_continue: &dyn Fn() -> bool,
 ) -> Result<Judgement, Error> {
     let snapshot = subcluster.snapshot();
-    let settings = &if commands.iter().any(is_for_live) { store.settings()? } else { Vec::new() };
+    let active =
+        &if commands.iter().any(is_for_live) { active_settings(store)? } else { Arc::default() };
     let judge_all = |repository: &Repository| {
         let name = subcluster.name().as_str();
         let content =
@@ -116,7 +90,7 @@ pub fn judge(
             PushRights::All => content.check_together(commands),
             _ => HashSet::new(),
         };
-        let judge = Judge { repository, subcluster, content, checked, pusher, settings };
+        let judge = Judge { repository, subcluster, content, checked, pusher, active };
         let mut names = HashSet::new();
         let verdicts = commands.iter().map(|command| match names.insert(&command.name) {
             true => judge.judge(command),
@@ -124,7 +98,7 @@ pub fn judge(
         });
         let mut judgement =
             Judgement { verdicts: verdicts.collect::<Result<_, _>>()?, ..Default::default() };
-        judge.check_files(store, commands, &mut judgement);
+        judge.check_files(store, commands, &mut judgement)?;
         Ok(judgement)
     };
     match quarantine {
@@ -150,8 +124,8 @@ struct Judge<'a> {
     content: PushedContent<'a>,
     /// The commits whose content has been found in order.
     checked: HashSet<Oid>,
-    /// The content of the newest settings, if a command needs them.
-    settings: &'a [u8],
+    /// The defaults, if no command is for the live configuration.
+    active: &'a ActiveSettings,
     pusher: Pusher<'a>,
 }
 
@@ -168,8 +142,8 @@ impl Judge<'_> {
         if !ref_names::is_valid(name) {
             return refused("no branch or tag can have this name");
         }
-        if self.pusher.rights != PushRights::All && name != RUNNING {
-            return refused("this account may write the branch running only");
+        if let Err(rejection) = self.pusher.rights.check_reference(name) {
+            return refused(rejection.to_string());
         }
         if name.starts_with(APPROVALS) {
             return refused("only the server writes below approvals/: use eccfg approve");
@@ -227,12 +201,12 @@ impl Judge<'_> {
         };
         if is_for_live(command) {
             self.content.check_live(tip, &paths)?;
-            if let Some(problem) = self.check_rules(command, &paths)? {
-                return Ok(Verdict::Refused(problem));
+            if let Some(rejection) = self.check_rules(command, &paths)? {
+                return Ok(Verdict::Refused(rejection.into()));
             }
         }
-        if let Some(reason) = self.pusher.rights.refuse(&paths) {
-            return refused(reason);
+        if let Err(rejection) = self.pusher.rights.check_paths(&paths) {
+            return refused(rejection.to_string());
         }
         let more = paths.len().saturating_sub(MAX_PATHS);
         paths.truncate(MAX_PATHS);
@@ -244,22 +218,34 @@ impl Judge<'_> {
     }
 
     /// Refuses new files for the live configuration that the mail server would not understand.
-    fn check_files(&self, store: &Store, commands: &[RefCommand], judgement: &mut Judgement) {
+    fn check_files(
+        &self,
+        store: &Store,
+        commands: &[RefCommand],
+        judgement: &mut Judgement,
+    ) -> Result<(), Error> {
         let judged = commands.iter().zip(&mut judgement.verdicts);
         let live = judged.filter(|(command, verdict)| {
             is_for_live(command) && matches!(verdict, Verdict::Allowed { .. })
         });
         // One is enough: each proposal is checked when it is approved.
         let Some((command, verdict)) = live.max_by_key(|(command, _)| command.name == BOOT) else {
-            return;
+            return Ok(());
         };
         let Self { repository, subcluster, .. } = *self;
-        let findings = self.before(command).and_then(|old| {
-            LiveChange { store, subcluster, repository, old: old.into(), new: command.new }.check()
+        let (settings, old) = (&self.active.settings, self.before(command)?.into());
+        let change = LiveChange { store, settings, subcluster, repository, old, new: command.new };
+        let mut findings = change.check_settings()?.unwrap_or_else(|| {
+            // A fault of the other checks must not keep a change from going live that may be urgent.
+            change.check().unwrap_or_else(|error| Findings::unchecked(subcluster, &error))
         });
-        // A fault of the checks must not keep a change from going live that may be urgent.
-        let findings = findings.unwrap_or_else(|error| Findings::unchecked(subcluster, &error));
-        match self.pusher.force_invalid {
+        // A change of `global` may be the repair.
+        if let Some(problem) =
+            self.active.problem.as_ref().filter(|_| subcluster.name().as_str() != GLOBAL)
+        {
+            findings.text.push_str(&format!("warning: {problem}\n"));
+        }
+        match self.pusher.force_invalid.filter(|_| !findings.is_fatal) {
             Some(reason) if findings.has_errors => judgement.forced = Some(reason.to_owned()),
             None if findings.has_errors => {
                 *verdict = Verdict::Refused(Problem::new(
@@ -270,6 +256,7 @@ impl Judge<'_> {
             _ => {}
         }
         judgement.findings = findings;
+        Ok(())
     }
 
     fn revisions_of_others(&self, old: Oid, tip: Oid) -> Result<OthersRevisions, Error> {
@@ -291,15 +278,12 @@ impl Judge<'_> {
         &self,
         command: &RefCommand,
         paths: &[String],
-    ) -> Result<Option<Problem>, Error> {
-        let rules = CommitRules::read(self.settings, self.subcluster.name().as_str());
+    ) -> Result<Option<PolicyRejection>, Error> {
+        let Pusher { account, source, .. } = self.pusher;
+        let (subcluster, is_proposal) = (self.subcluster.name().as_str(), command.name != BOOT);
+        let change = ConfigChange { subcluster, account, source, is_proposal, commit: command.new };
         let head = self.content.snapshot.head.map_or(Id::ZERO, |head| head.commit);
-        let live = if command.name == BOOT { command.old } else { head };
-        commit_rules::check(self.repository, &rules, self.pusher, (command, live.into()), paths)
+        let live = if is_proposal { head } else { command.old };
+        commit_rules::check(self.repository, self.active, &change, live.into(), paths)
     }
-}
-
-/// Whether a file is in the directory of a node, or in the place of that directory.
-fn is_of_node(path: &str, node: &str) -> bool {
-    path.split('/').next().is_some_and(|directory| directory.eq_ignore_ascii_case(node))
 }

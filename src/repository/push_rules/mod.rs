@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `judge` | which references an account may write or delete, and which names they may have |
 //! | `fast_forward` | `boot` and `running` only move forward |
-//! | `commit_rules` | what the settings demand of changes of `boot`: writers, signatures, approval |
+//! | `commit_rules` | no rule: gathers the files and signatures by which [`ecconfigd_policy`] authorizes a change |
 //! | `content` | what new commits bring; a new check of the content of pushed files belongs there |
 //! | `attributes` | git must not convert files: `.gitattributes` |
 //! | `headers` | the headers of commits and tags |
@@ -31,9 +31,8 @@ mod tree_extent;
 mod tree_rules;
 
 pub(super) use changed_paths::{changed_between, changed_paths};
-pub use commit_rules::ChangeSource;
 pub(super) use imported::check_imported;
 pub use imported::{is_ordinary_ref, refuse_entry};
-pub use judge::{Judgement, PushRights, Pusher, Verdict, judge};
+pub use judge::{Judgement, Pusher, Verdict, judge};
 pub use others_revisions::OthersRevisions;
 pub(super) use tree_rules::MAX_DEPTH;

@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use tokio::sync::futures::OwnedNotified;
 
 use super::upkeep::Upkeep;
-use crate::checks::{BrokenSettings, ExaminedFiles, LastSite};
+use crate::checks::CheckCaches;
 use crate::{Error, Snapshot, Subcluster, SubclusterName, SuspectedDamage};
 
 /// The names of unfinished directories begin with this. The next start removes them.
@@ -28,9 +28,7 @@ pub struct Store {
     listed: Arc<Notify>,
     upkeep: Arc<Upkeep>,
     suspected_damage: Arc<SuspectedDamage>,
-    examined_files: ExaminedFiles,
-    last_site: LastSite,
-    broken_settings: BrokenSettings,
+    checks: CheckCaches,
     /// Whether other members can repair the repositories of this server.
     is_repaired_by_members: bool,
 }
@@ -83,9 +81,7 @@ impl Store {
             listed: Arc::default(),
             upkeep: Arc::default(),
             suspected_damage: Arc::default(),
-            examined_files: ExaminedFiles::default(),
-            last_site: LastSite::default(),
-            broken_settings: BrokenSettings::default(),
+            checks: CheckCaches::default(),
         };
         store.remove_unfinished()?;
         store.rescan()?;
@@ -272,17 +268,8 @@ impl Store {
         &self.suspected_damage
     }
 
-    /// What the checks have found in files.
-    pub(crate) fn examined_files(&self) -> &ExaminedFiles {
-        &self.examined_files
-    }
-
-    pub(crate) fn last_site(&self) -> &LastSite {
-        &self.last_site
-    }
-
-    pub(crate) fn broken_settings(&self) -> &BrokenSettings {
-        &self.broken_settings
+    pub(crate) fn checks(&self) -> &CheckCaches {
+        &self.checks
     }
 
     pub(super) fn upkeep(&self) -> &Upkeep {

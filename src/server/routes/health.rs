@@ -2,6 +2,7 @@
 
 use ecconfigd_control::App;
 use ecconfigd_http::response::{Body, text};
+use ecconfigd_settings::{SETTINGS_FILE, SettingsProblem};
 use hyper::{Response, StatusCode};
 
 /// `/livez`: the process answers.
@@ -24,12 +25,16 @@ pub(crate) fn ready(app: &App) -> Response<Body> {
         (all, broken) if all == broken => {
             text(StatusCode::SERVICE_UNAVAILABLE, "no repository can be read")
         }
-        (_, 0) => {
-            text(StatusCode::OK, &behind.map_or("ok".into(), |since| format!("ok, but {since}")))
-        }
-        (_, broken) => {
-            let behind = behind.map(|since| format!(", and {since}")).unwrap_or_default();
-            text(StatusCode::OK, &format!("ok, but {broken} repositories cannot be read{behind}"))
+        _ => {
+            let unreadable = (broken > 0).then(|| format!("{broken} repositories cannot be read"));
+            let is_invalid =
+                matches!(app.settings().problem, Some(SettingsProblem::Invalid { .. }));
+            let invalid = is_invalid.then(|| format!("{SETTINGS_FILE} is invalid"));
+            let warnings = [unreadable, invalid, behind.map(|since| since.to_string())];
+            match warnings.into_iter().flatten().collect::<Vec<_>>().join(", and ").as_str() {
+                "" => text(StatusCode::OK, "ok"),
+                warnings => text(StatusCode::OK, &format!("ok, but {warnings}")),
+            }
         }
     }
 }

@@ -7,8 +7,8 @@ use ecconfigd_control::App;
 use ecconfigd_control::fleet::{FleetRow, assignment};
 use ecconfigd_control::node_reports::{ReceivedReport, now};
 use ecconfigd_fleet::MailServerState;
+use ecconfigd_fleet::rollout::groups_of;
 use ecconfigd_git::protocol::Id;
-use ecconfigd_validation::read_groups;
 
 use crate::request::json;
 
@@ -20,7 +20,7 @@ pub(crate) fn write(app: &App, reports: &[ReceivedReport], subcluster: Option<&s
     let (now, snapshots) = (now(), app.store.snapshots());
     let snapshots: HashMap<&str, _> =
         snapshots.iter().map(|(name, it)| (name.as_str(), it)).collect();
-    let groups = read_groups(&app.store.settings().unwrap_or_default());
+    let active = app.settings();
     // Most nodes have the same commits.
     let mut revisions: HashMap<(&str, Id), Revision> = HashMap::new();
     let parts = reports.iter().flat_map(|it| it.report.parts.iter().map(move |part| (it, part)));
@@ -42,7 +42,6 @@ pub(crate) fn write(app: &App, reports: &[ReceivedReport], subcluster: Option<&s
                 id.map(read).unwrap_or_default()
             });
         let newest = assigned.newest.map(|it| it.revision);
-        let groups = groups.iter().filter(|(_, nodes)| nodes.admits(&report.node));
         NodeStatus {
             node: report.node.clone(),
             from: received.from,
@@ -60,7 +59,7 @@ pub(crate) fn write(app: &App, reports: &[ReceivedReport], subcluster: Option<&s
             since: part.since.is_known().then(|| part.since.seconds()),
             rejected: rejected.filter(|_| part.refused != part.commit),
             held: assigned.is_held,
-            groups: groups.map(|(name, _)| name.clone()).collect(),
+            groups: groups_of(&active.settings, &report.node),
             seen: received.seen.seconds(),
             age: now.after(received.seen).as_secs(),
             confirmed: report.confirmed,

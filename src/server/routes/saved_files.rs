@@ -6,13 +6,13 @@
 use std::io::Read;
 use std::sync::Arc;
 
-use ecconfigd_accounts::Role;
 use ecconfigd_api::SavedCommit;
 use ecconfigd_control::limits::MAX_SAVED_FILE;
 use ecconfigd_control::{App, Caller, Error, node_identity};
 use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::Body;
 use ecconfigd_momentum::is_node_name;
+use ecconfigd_policy::roles;
 use ecconfigd_repository::{SavedFile, Subcluster};
 use hyper::{Request, Response, StatusCode};
 
@@ -36,7 +36,7 @@ pub(crate) async fn put(
     request: Request<RequestBody>,
 ) -> Result<Response<Body>, Error> {
     let Some(path) = path.strip_prefix(BRANCH) else { return Err(Error::BadMethod("GET, HEAD")) };
-    if caller.role() == Role::Reader {
+    if !roles::may_write(caller.role()) {
         return Err(caller.forbidden("only nodes and administrators may save files"));
     }
     let (node, path) = match path.split_once('/') {

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ecconfigd_momentum::config::{Code, Diagnostic};
+use ecconfigd_settings::ValidationSettings;
 
 use super::places::places;
 use super::tree::IncludedFiles;
 use super::{Site, certificates, cycle, references};
-use crate::Policy;
 use crate::configuration::{OutlineInclude, Place, TopLevel, wrong_scope};
 use crate::options::similar;
 
@@ -16,7 +16,7 @@ const MAX_PROPOSALS: usize = 20;
 
 /// What has been found, by the numbers of the files.
 pub(super) struct SiteFindings<'s> {
-    policy: &'s Policy,
+    policy: &'s ValidationSettings,
     found: BTreeMap<usize, Vec<Diagnostic>>,
 }
 
@@ -31,7 +31,7 @@ impl SiteFindings<'_> {
 
 impl Site {
     /// What is wrong with the files, by their paths, apart from what each says by itself.
-    pub(crate) fn findings(&self, policy: &Policy) -> BTreeMap<&str, Vec<Diagnostic>> {
+    pub(crate) fn findings(&self, policy: &ValidationSettings) -> BTreeMap<&str, Vec<Diagnostic>> {
         let mut findings = SiteFindings { policy, found: BTreeMap::new() };
         let places = places(self);
         for (file, places) in places.iter().enumerate() {

@@ -1,6 +1,6 @@
 //! Where an include leads.
 
-use ecconfigd_base::wildcard::matches;
+use ecconfigd_base::glob::matches_stars;
 use ecconfigd_momentum::include_path::{WORKING_COPY, joined};
 
 /// The paths of all files of a working copy, for looking them up as the mail server does.
@@ -138,7 +138,7 @@ impl Tree {
         *steps -= inside.len();
         let is_included = |&file: &usize| {
             let name = &key(file)[directory.len()..];
-            !name.starts_with('.') && !name.contains('/') && matches(pattern, name)
+            !name.starts_with('.') && !name.contains('/') && matches_stars(pattern, name)
         };
         inside.into_iter().filter(is_included).collect()
     }

@@ -1,10 +1,14 @@
 //! Sites for the tests of this folder.
 
+mod patterns;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-use super::{Examined, Files, Format, Policy, Report, Site, examine, judge, judge_all};
+use ecconfigd_settings::ValidationSettings;
+
+use super::{Examined, Files, Format, Report, Site, examine, judge, judge_all};
 
 /// Files that stand in the test, by their paths. The same content is examined once.
 #[derive(Clone, Default)]
@@ -34,12 +38,12 @@ impl Written {
 
     /// What is said of all files, one line for each diagnostic.
     pub fn said(&self) -> Vec<String> {
-        self.lines(judge_all(&self.site(), &Policy::default()))
+        self.lines(judge_all(&self.site(), &ValidationSettings::default()))
     }
 
     /// What is said of the change to these files.
     pub fn said_since(&self, before: &Self) -> Vec<String> {
-        self.lines(judge(&before.site(), &self.site(), &Policy::default()))
+        self.lines(judge(&before.site(), &self.site(), &ValidationSettings::default()))
     }
 
     pub fn lines(&self, report: Report) -> Vec<String> {

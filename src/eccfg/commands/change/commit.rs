@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use ecconfigd_base::print::{printable, printable_beginning, printable_list};
-use ecconfigd_validation::{CommitRules, SETTINGS_FILE};
+use ecconfigd_policy::{approval, writers};
 use ecconfigd_worktree::{
     BOOT, Checkout, FileEdits, FileStatus, FileVersion, LocalChange, TreeFiles, WorkingCopy,
     WorkingCopyLock, blocking_file, with_edits,
@@ -22,6 +22,7 @@ use crate::commit::{NewCommit, commit_and_push, print_revision};
 use crate::login::LoginAs;
 use crate::output::diagnostics::tell_mistakes;
 use crate::session::Session;
+use crate::settings::settings_in;
 use crate::validate::Comparison;
 
 pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
@@ -78,6 +79,11 @@ fn judge_changes(
     changes: &[LocalChange],
 ) -> Result<(), Error> {
     let comparison = Comparison::of_changes(working_copy, changes)?;
+    // The server rejects this too, but by then the changes of the other subcluster would be live.
+    if let Some(report) = comparison.settings_errors()? {
+        tell_mistakes(session, &comparison, &report);
+        return Err(Error::InvalidSettings);
+    }
     let report = comparison.judge_change()?;
     tell_mistakes(session, &comparison, &report);
     match report.has_errors() && options.going_live.force_invalid.is_none() {
@@ -122,7 +128,7 @@ fn check_all_parts(
     let checkout = &working_copy.checkouts[0];
     let mut remote = session.connect(working_copy, checkout, LoginAs::Caller)?;
     let newest = fetch_newest(session, &mut remote, working_copy)?;
-    let settings = working_copy.content_at(&newest, SETTINGS_FILE.as_bytes()).unwrap_or_default();
+    let settings = settings_in(working_copy, &newest);
     let mut needs_approval = false;
     for changes in parts {
         let number = changes[0].checkout;
@@ -130,13 +136,14 @@ fn check_all_parts(
         let base = checkout.files(Some(working_copy.head(checkout)?))?;
         let edits = store_edits(working_copy, changes)?;
         apply_edits(checkout, &base, &checkout.files(Some(newest[number]))?, &edits)?;
-        let rules = CommitRules::read(&settings, &checkout.subcluster);
+        let subcluster = &checkout.subcluster;
         let paths: Vec<String> =
             edits.keys().map(|path| String::from_utf8_lossy(path).into()).collect();
-        if let Some(reason) = rules.refuse_writer(session.author(), &paths) {
+        if let Err(reason) = writers::check(&settings, subcluster, session.author(), &paths) {
             return Err(Error::refused(format!("nothing was committed, because {reason}"), []));
         }
-        needs_approval |= paths.iter().any(|path| rules.approvals_for(path) > 0);
+        needs_approval |=
+            paths.iter().any(|path| approval::required(&settings, subcluster, path) > 0);
     }
     Ok(needs_approval)
 }

@@ -3,7 +3,7 @@
 use ecconfigd_base::package_switch::{self, SwitchStep};
 use ecconfigd_base::print::printable_beginning;
 use ecconfigd_momentum::{Address, GLOBAL, RepoSource, subversion_repositories};
-use ecconfigd_validation::SETTINGS_FILE;
+use ecconfigd_settings::SETTINGS_FILE;
 use ecconfigd_worktree::{
     Checkout, Judges, MergeStrategy, SVN, SvnCheckout, UpdateOutcome, WorkingCopy, WorkingCopyLock,
     WorkingCopyPaths, take_over,

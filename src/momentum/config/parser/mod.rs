@@ -14,6 +14,7 @@ mod value;
 
 use super::diagnostic::Diagnostic;
 use super::lexer::{LexerLayout, tokens};
+use super::span::Span;
 use super::token::{Kind, Token};
 use super::tree::Scope;
 
@@ -33,6 +34,14 @@ pub struct Syntax<'t> {
     pub scope: Scope<'t>,
     /// Where the file does not match the syntax, in the order of the file.
     pub diagnostics: Vec<Diagnostic>,
+}
+
+impl Syntax<'_> {
+    /// Whether this part of the file starts in a comment or in white space.
+    pub fn is_in_comment(&self, span: Span) -> bool {
+        let after = self.tokens.partition_point(|token| token.span.start <= span.start);
+        after.checked_sub(1).is_some_and(|token| self.tokens[token].kind == Kind::Blank)
+    }
 }
 
 /// Reads a configuration file.

@@ -1,9 +1,9 @@
 //! `GET NAME/info/refs?service=…`: the references of a subcluster, from memory.
 
-use ecconfigd_accounts::Role;
 use ecconfigd_control::{Caller, Error};
 use ecconfigd_git::protocol::{Service, Version, advertise, advertise_v2};
 use ecconfigd_http::response::{Body, full};
+use ecconfigd_policy::roles;
 use ecconfigd_repository::{BOOT, Subcluster};
 use hyper::Response;
 use hyper::header::HeaderMap;
@@ -40,8 +40,8 @@ pub(crate) fn get(
 /// # Errors
 /// [`Error::Forbidden`].
 pub(crate) fn may_push(caller: &Caller) -> Result<(), Error> {
-    match caller.role() {
-        Role::Administrator | Role::Service => Ok(()),
-        Role::Reader => Err(caller.forbidden("this account may only read")),
+    match roles::may_write(caller.role()) {
+        true => Ok(()),
+        false => Err(caller.forbidden("this account may only read")),
     }
 }

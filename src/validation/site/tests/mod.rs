@@ -1,7 +1,9 @@
 //! Mistakes that only several files together show.
 
+use ecconfigd_settings::ValidationSettings;
+
 use crate::tests::Written;
-use crate::{Format, Policy, examine, judge, judge_all, may_need_restart, restarts};
+use crate::{Format, examine, judge, judge_all, may_need_restart, restarts};
 
 const ROOT: &str = "default/ecelerity.conf";
 
@@ -74,8 +76,10 @@ fn includes_are_looked_up_as_the_mail_server_does() {
     );
     assert!(said[1].starts_with("warning missing-include default/ecelerity.conf, line 2"));
 
-    let policy =
-        Policy { node_local: vec!["none.d".into(), "sharde.conf".into()], ..Policy::default() };
+    let policy = ValidationSettings {
+        node_local: ["none.d".into(), "sharde.conf".into()].into(),
+        ..ValidationSettings::default()
+    };
     assert_eq!(judge_all(&wrong.site(), &policy).diagnostics, []);
 }
 
@@ -160,7 +164,7 @@ fn options_that_need_a_restart_are_listed() {
     assert_eq!(needed(&[("default/more.conf", "SpoolBase = /y")]), [""; 0]);
 
     let after = before.clone().with(&[(ROOT, &text.replace("/a", "/b"))]);
-    let report = judge(&before.site(), &after.site(), &Policy::default());
+    let report = judge(&before.site(), &after.site(), &ValidationSettings::default());
     let expected = "note needs-restart default/ecelerity.conf, line 1, column 1: \
                     needs a restart of the mail server: SpoolBase (default/ecelerity.conf:1)";
     assert_eq!(after.lines(report), [expected]);

@@ -4,7 +4,6 @@ mod revision_text;
 mod selection;
 
 use ecconfigd_base::print::printable_list;
-use ecconfigd_validation::{CommitRules, SETTINGS_FILE};
 use ecconfigd_worktree::Checkout;
 use serde_json::Value;
 
@@ -17,6 +16,7 @@ use crate::cli::selection::{split_revision, take_revisions};
 use crate::connection::best_effort::subcluster_at_server;
 use crate::history::History;
 use crate::session::Session;
+use crate::settings::checked_out_settings;
 
 pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
     let working_copy = session.working_copy()?;
@@ -68,9 +68,8 @@ pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
         at_server.map(|head| (head.revision, head.pushed_by, head.forced)).unwrap_or_default();
     let (options, pushed_by, forced) =
         (&options, &pushed_by.unwrap_or_default(), &forced.unwrap_or_default());
-    let settings = working_copy.committed(SETTINGS_FILE.as_bytes()).unwrap_or_default();
-    let rules = &CommitRules::read(&settings, &checkout.subcluster);
-    let text = RevisionText { checkout, session, options, pushed_by, forced, rules };
+    let settings = &checked_out_settings(&working_copy);
+    let text = RevisionText { checkout, session, options, pushed_by, forced, settings };
     if options.format == OutputFormat::Json {
         let revisions = selected.iter().map(|revision| text.json(&history, revision));
         session.output.print_json(&revisions.collect::<Result<Value, Error>>()?);

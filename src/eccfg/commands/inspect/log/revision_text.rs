@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use ecconfigd_base::print::printable;
 use ecconfigd_git::commit_signature::CommitSignature;
 use ecconfigd_git::protocol::Id;
-use ecconfigd_validation::CommitRules;
+use ecconfigd_policy::signatures;
+use ecconfigd_settings::Settings;
 use ecconfigd_worktree::Checkout;
 use git2::Commit;
 use serde_json::{Value, json};
@@ -32,7 +33,7 @@ pub struct RevisionText<'a> {
     /// By commit, why revisions went live although they were invalid.
     pub forced: &'a BTreeMap<Id, String>,
     /// Whose keys are known.
-    pub rules: &'a CommitRules,
+    pub settings: &'a Settings,
 }
 
 impl RevisionText<'_> {
@@ -82,7 +83,10 @@ impl RevisionText<'_> {
 
     /// Who has signed a commit, if anybody has.
     fn signature(&self, commit: &Commit<'_>) -> Option<String> {
-        self.rules.describe(&CommitSignature::of(&self.checkout.repository, commit.id()))
+        signatures::describe(
+            self.settings,
+            &CommitSignature::of(&self.checkout.repository, commit.id()),
+        )
     }
 
     /// One line for each changed file.

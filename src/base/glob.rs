@@ -1,0 +1,113 @@
+//! The patterns of the settings: fnmatch(3) without flags, so `*` and `?` match slashes too. Every pattern also
+//! matches with `?`, `[` and `\` taken literally, so that a rule for a file with such a name needs no escapes.
+//!
+//! Matching takes time proportional to the length of the pattern times the length of the text.
+
+/// Whether the pattern matches the whole text.
+pub fn matches(pattern: &str, text: &str) -> bool {
+    scan(pattern, text, literal, false) || scan(pattern, text, element, false)
+}
+
+/// Whether the pattern matches a relative path, or a directory that contains it.
+pub fn covers(pattern: &str, path: &str) -> bool {
+    let pattern = normalize(pattern);
+    scan(pattern, path, literal, true) || scan(pattern, path, element, true)
+}
+
+/// A pattern for paths without `./` and `/` at its start and `/` at its end, which have no meaning.
+pub fn normalize(pattern: &str) -> &str {
+    pattern.trim_start_matches("./").trim_matches('/')
+}
+
+/// Whether the pattern matches the whole text if only `*` is special, as in the mail server's includes.
+pub fn matches_stars(pattern: &str, text: &str) -> bool {
+    scan(pattern, text, literal, false)
+}
+
+/// Matches one byte against the start of a pattern, and returns the rest of the pattern.
+type Step = fn(&[u8], u8) -> Option<&[u8]>;
+
+fn scan(pattern: &str, text: &str, step: Step, may_end_at_slash: bool) -> bool {
+    let (mut pattern, mut text) = (pattern.as_bytes(), text.as_bytes());
+    // Only the last star is ever retried: it can match whatever an earlier one would have to.
+    let mut retry = None;
+    loop {
+        if let [b'*', rest @ ..] = pattern {
+            (pattern, retry) = (rest, Some((rest, text)));
+        } else if pattern.is_empty() && text.first().is_none_or(|&c| may_end_at_slash && c == b'/')
+        {
+            return true;
+        } else if let Some(rest) = text.first().and_then(|&byte| step(pattern, byte)) {
+            (pattern, text) = (rest, &text[1..]);
+        } else if let Some((after_star, [_, rest @ ..])) = retry {
+            (pattern, text, retry) = (after_star, rest, Some((after_star, rest)));
+        } else {
+            return false;
+        }
+    }
+}
+
+fn literal(pattern: &[u8], byte: u8) -> Option<&[u8]> {
+    pattern.strip_prefix(&[byte])
+}
+
+fn element(pattern: &[u8], byte: u8) -> Option<&[u8]> {
+    match pattern {
+        [b'?', rest @ ..] => Some(rest),
+        [b'[', b'!' | b'^', rest @ ..] => {
+            set(rest, byte).and_then(|(has, rest)| (!has).then_some(rest))
+        }
+        [b'[', rest @ ..] => set(rest, byte).and_then(|(has, rest)| has.then_some(rest)),
+        _ => unescape(pattern).and_then(|(wanted, rest)| (wanted == byte).then_some(rest)),
+    }
+}
+
+fn unescape(pattern: &[u8]) -> Option<(u8, &[u8])> {
+    let (&first, rest) = pattern.strip_prefix(b"\\").unwrap_or(pattern).split_first()?;
+    Some((first, rest))
+}
+
+/// Whether the set after a `[` contains the byte, and what follows its `]`. `None` if it is malformed.
+fn set(mut pattern: &[u8], byte: u8) -> Option<(bool, &[u8])> {
+    let mut has = false;
+    loop {
+        if let Some((name, rest)) = class_name(pattern) {
+            (has, pattern) = (has | class_has(name, byte)?, rest);
+        } else {
+            let (from, rest) = unescape(pattern)?;
+            let (to, rest) = match rest {
+                [b'-', end @ ..] if !end.starts_with(b"]") => unescape(end)?,
+                _ => (from, rest),
+            };
+            (has, pattern) = (has || byte == from || (from..=to).contains(&byte), rest);
+        }
+        if let [b']', rest @ ..] = pattern {
+            return Some((has, rest));
+        }
+    }
+}
+
+/// Splits `[:NAME:]` off a set.
+fn class_name(pattern: &[u8]) -> Option<(&[u8], &[u8])> {
+    let inner = pattern.strip_prefix(b"[:")?;
+    let (name, rest) = inner.split_at(inner.iter().take_while(|c| c.is_ascii_alphabetic()).count());
+    Some((name, rest.strip_prefix(b":]")?))
+}
+
+fn class_has(name: &[u8], byte: u8) -> Option<bool> {
+    Some(match name {
+        b"alnum" => byte.is_ascii_alphanumeric(),
+        b"alpha" => byte.is_ascii_alphabetic(),
+        b"blank" => matches!(byte, b' ' | b'\t'),
+        b"cntrl" => byte.is_ascii_control(),
+        b"digit" => byte.is_ascii_digit(),
+        b"graph" => byte.is_ascii_graphic(),
+        b"lower" => byte.is_ascii_lowercase(),
+        b"print" => byte.is_ascii_graphic() || byte == b' ',
+        b"punct" => byte.is_ascii_punctuation(),
+        b"space" => byte.is_ascii_whitespace(),
+        b"upper" => byte.is_ascii_uppercase(),
+        b"xdigit" => byte.is_ascii_hexdigit(),
+        _ => return None,
+    })
+}

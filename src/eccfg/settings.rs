@@ -1,0 +1,39 @@
+//! The settings as a working copy knows them. Uncommitted changes of the file have no effect.
+
+use ecconfigd_git::file_history;
+use ecconfigd_settings::{
+    ActiveSettings, MAX_SEARCHED_REVISIONS, MAX_SETTINGS_SIZE, NodeSettings, SETTINGS_NAME,
+    Settings,
+};
+use ecconfigd_worktree::{GLOBAL, WorkingCopy};
+use git2::{Oid, Repository};
+
+/// The settings that apply at a commit of `global`, selected as on the server. The defaults if its history cannot be
+/// read: the server enforces the rules in any case.
+pub fn settings_at(global: &Repository, commit: Oid) -> Settings {
+    let versions = file_history::versions(
+        global,
+        commit.into(),
+        SETTINGS_NAME,
+        MAX_SEARCHED_REVISIONS,
+        MAX_SETTINGS_SIZE,
+    );
+    ActiveSettings::select(versions).unwrap_or_default().settings
+}
+
+/// The settings at these commits, one for each checkout.
+pub fn settings_in(working_copy: &WorkingCopy, commits: &[Oid]) -> Settings {
+    let global = working_copy.checkouts.iter().zip(commits).find(|(it, _)| it.subcluster == GLOBAL);
+    global.map(|(global, commit)| settings_at(&global.repository, *commit)).unwrap_or_default()
+}
+
+/// The settings at the commits that are checked out.
+pub fn checked_out_settings(working_copy: &WorkingCopy) -> Settings {
+    let heads = working_copy.heads().unwrap_or_default().into_iter();
+    settings_in(working_copy, &heads.map_while(|head| head).collect::<Vec<_>>())
+}
+
+/// The stanza `nodes` for the subcluster of the working copy.
+pub fn node_settings(working_copy: &WorkingCopy) -> NodeSettings {
+    checked_out_settings(working_copy).nodes.of(&working_copy.checkouts[0].subcluster).clone()
+}

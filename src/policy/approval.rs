@@ -1,0 +1,151 @@
+//! Whether a change needs approval, and who may give it.
+
+use ecconfigd_git::protocol::{Id, RefCommand};
+use ecconfigd_settings::{SETTINGS_FILE, Settings};
+
+use crate::change::{can_match, rule_matches};
+use crate::{ChangeSource, ConfigChange, PolicyRejection};
+
+/// The prefix of the branches that hold proposals.
+pub const PROPOSALS: &str = "refs/heads/proposals/";
+
+/// These files hold the rules and the members of the cluster, so whoever changes one can change all others.
+const KEY_FILES: [&str; 3] = [SETTINGS_FILE, "global/msgc_server.conf", "global/mbus.conf"];
+
+/// Rejects a change that would go live with fewer approvals than one of its files needs.
+pub(crate) fn check(
+    settings: &Settings,
+    change: &ConfigChange<'_>,
+    paths: &[String],
+) -> Result<(), PolicyRejection> {
+    let approvals = match change.source {
+        _ if change.is_proposal => return Ok(()),
+        ChangeSource::Approved(proposal) => proposal.approved_by.len(),
+        ChangeSource::Push | ChangeSource::Server => 0,
+    };
+    match paths.iter().find(|path| required(settings, change.subcluster, path) > approvals) {
+        None => Ok(()),
+        Some(path) => Err(PolicyRejection::NeedsApproval {
+            path: path.clone(),
+            pushed: matches!(change.source, ChangeSource::Push).then_some(change.commit),
+        }),
+    }
+}
+
+/// How many other administrators must approve a change of the file at this path of the repository.
+pub fn required(settings: &Settings, subcluster: &str, path: &str) -> usize {
+    let matching =
+        rules(settings, subcluster).filter(|(pattern, _)| rule_matches(pattern, subcluster, path));
+    matching.map(|(_, required)| required as usize).max().unwrap_or_default()
+}
+
+/// How many approvals a proposal for these files needs: one, even if none of them is protected.
+pub fn required_for_proposal(settings: &Settings, subcluster: &str, paths: &[String]) -> usize {
+    paths.iter().map(|path| required(settings, subcluster, path)).fold(1, usize::max)
+}
+
+/// Whether the subcluster can have a file that needs approval.
+pub(crate) fn protects(settings: &Settings, subcluster: &str) -> bool {
+    rules(settings, subcluster).any(|(pattern, _)| can_match(pattern, subcluster))
+}
+
+/// The protected patterns, each with the approvals that it requires.
+fn rules<'a>(
+    settings: &'a Settings,
+    subcluster: &str,
+) -> impl Iterator<Item = (&'a str, u32)> + use<'a> {
+    let own = settings.approval.written_for(subcluster).into_iter().flat_map(|stanza| {
+        let patterns =
+            stanza.paths.iter().map(String::as_str).chain(stanza.paths.is_empty().then_some("*"));
+        patterns.map(|pattern| (pattern, stanza.required))
+    });
+    let most = settings.approval.written().map(|stanza| stanza.required).max().unwrap_or_default();
+    own.chain(KEY_FILES.map(|file| (file, most))).filter(|(_, required)| *required > 0)
+}
+
+/// A change that awaits approval.
+#[derive(Clone, Debug)]
+pub struct ChangeProposal {
+    /// The name of its branch, without [`PROPOSALS`].
+    pub name: String,
+    /// Its newest commit.
+    pub commit: Id,
+    /// The accounts that have pushed to it. Empty if no server has recorded who pushed the newest commit.
+    pub proposed_by: Vec<String>,
+    /// The other accounts that have approved the newest commit.
+    pub approved_by: Vec<String>,
+}
+
+impl ChangeProposal {
+    /// Authorizes an administrator's approval of the commit `reviewed`. `author` is the name in the newest commit,
+    /// and `files` the number of files that the proposal changes.
+    ///
+    /// # Errors
+    /// If the proposal is the account's own, has changed since the review, has no known proposer, or is empty.
+    pub fn authorize_approval(
+        &self,
+        account: &str,
+        reviewed: Id,
+        author: &str,
+        files: usize,
+    ) -> Result<(), PolicyRejection> {
+        let proposal = self.name.clone();
+        if self.commit != reviewed {
+            Err(PolicyRejection::ProposalMoved { proposal })
+        } else if self.proposed_by.is_empty() {
+            Err(PolicyRejection::UnknownProposer { proposal })
+        } else if self.proposed_by.iter().any(|it| it == account)
+            || author.eq_ignore_ascii_case(account)
+        {
+            Err(PolicyRejection::OwnProposal { proposal, account: account.to_owned() })
+        } else if files == 0 {
+            Err(PolicyRejection::EmptyProposal { proposal })
+        } else {
+            Ok(())
+        }
+    }
+
+    /// The command that deletes it, unless somebody has pushed to it meanwhile.
+    pub fn deletion(&self) -> RefCommand {
+        RefCommand { name: format!("{PROPOSALS}{}", self.name), old: self.commit, new: Id::ZERO }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn approvals(settings: &str, subcluster: &str, path: &str) -> usize {
+        required(&Settings::parse(settings.as_bytes()).unwrap(), subcluster, path)
+    }
+
+    #[test]
+    fn a_path_is_protected_however_it_is_written() {
+        for pattern in [
+            "west",
+            "west/",
+            "west/*",
+            "default/*.conf",
+            "west/default",
+            "./default",
+            "*",
+            "*/[a-c].con?",
+        ] {
+            let settings = format!("approval {{ paths = ( \"{pattern}\" ) }}");
+            assert_eq!(approvals(&settings, "west", "default/a.conf"), 1, "{pattern}");
+        }
+        assert_eq!(approvals("approval { paths = ( \"wes\" \"global/*\" ) }", "west", "a.conf"), 0);
+        assert_eq!(approvals("approval { paths = ( \"a/lua/*\" ) }", "west", "a/lua"), 1);
+        assert_eq!(approvals("approval { paths = ( \"a[1]/*\" ) }", "west", "a[1]/b"), 1);
+        assert_eq!(approvals("approval { }", "west", "a.conf"), 1);
+    }
+
+    #[test]
+    fn the_rules_and_the_members_need_as_many_approvals_as_any_file() {
+        let settings = "approval \"west\" { required = 2 }\napproval \"global\" { required = 0 }";
+        let files = ["ecconfigd.conf", "msgc_server.conf", "mbus.conf", "a.conf"];
+        assert_eq!(files.map(|file| approvals(settings, "global", file)), [2, 2, 2, 0]);
+        assert_eq!(approvals(settings, "east", "ecconfigd.conf"), 0);
+        assert_eq!(approvals("", "global", "ecconfigd.conf"), 0);
+    }
+}

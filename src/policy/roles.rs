@@ -1,0 +1,112 @@
+//! What accounts, nodes and anonymous clients may access.
+
+use std::net::IpAddr;
+
+use ecconfigd_accounts::Role;
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_settings::{ActiveSettings, Settings};
+
+use crate::PolicyRejection;
+
+/// Whether accounts of this role may write to a repository at all. [`PushRights`] has the details.
+pub fn may_write(role: Role) -> bool {
+    role != Role::Reader
+}
+
+/// Which references an account may write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PushRights<'a> {
+    /// All branches and tags.
+    All,
+    /// Only the branch `running`, without the directories of these nodes. Their names are sorted and in lower case.
+    RunningExcept(&'a [String]),
+    /// Only the files on the branch `running` that are in the directory of this node.
+    RunningOf(&'a str),
+}
+
+impl<'a> PushRights<'a> {
+    /// The rights of a caller who [may write](may_write). `node` is the node whose key the caller has presented, and
+    /// `keyed` are all nodes that have keys.
+    pub fn of(role: Role, node: Option<&'a str>, keyed: &'a [String]) -> Self {
+        match (role, node) {
+            (Role::Administrator, _) => Self::All,
+            (_, Some(node)) => Self::RunningOf(node),
+            (_, None) => Self::RunningExcept(keyed),
+        }
+    }
+
+    /// Authorizes writing the reference with this full name.
+    ///
+    /// # Errors
+    /// [`PolicyRejection::RunningOnly`].
+    pub fn check_reference(self, name: &str) -> Result<(), PolicyRejection> {
+        match self == Self::All || name == "refs/heads/running" {
+            true => Ok(()),
+            false => Err(PolicyRejection::RunningOnly),
+        }
+    }
+
+    /// Authorizes changing these files on the branch `running`.
+    ///
+    /// # Errors
+    /// If a file is in the directory of another node, or in the place of that directory.
+    pub fn check_paths(self, paths: &[String]) -> Result<(), PolicyRejection> {
+        let owner = |path: &str| path.split('/').next().unwrap_or_default().to_ascii_lowercase();
+        let rejection = match self {
+            Self::All => None,
+            Self::RunningExcept(keyed) => {
+                let node = paths
+                    .iter()
+                    .map(|path| owner(path))
+                    .find(|node| keyed.binary_search(node).is_ok());
+                node.map(|node| PolicyRejection::DirectoryOfOtherNode { node })
+            }
+            Self::RunningOf(node) => {
+                let path =
+                    paths.iter().find(|path| !owner(path).eq_ignore_ascii_case(node)).cloned();
+                path.map(|path| PolicyRejection::OutsideOwnDirectory {
+                    node: node.to_owned(),
+                    path,
+                })
+            }
+        };
+        rejection.map_or(Ok(()), Err)
+    }
+}
+
+/// Authorizes a login with the password that all nodes share.
+///
+/// # Errors
+/// If the settings switch it off, or are unknown.
+pub fn check_shared_password(active: &ActiveSettings) -> Result<(), PolicyRejection> {
+    match active.settings.cluster.allows_shared_password {
+        true => Ok(()),
+        false if active.is_locked() => Err(PolicyRejection::SharedPasswordLocked),
+        false => Err(PolicyRejection::SharedPasswordOff),
+    }
+}
+
+/// Authorizes the key of a node that is registered with the subcluster `own` to access the subcluster `wanted`.
+///
+/// # Errors
+/// [`PolicyRejection::OtherSubcluster`].
+pub fn check_node_access(
+    settings: &Settings,
+    node: &str,
+    own: &str,
+    wanted: &str,
+) -> Result<(), PolicyRejection> {
+    match settings.cluster.keys_open_all || [own, GLOBAL].contains(&wanted) {
+        true => Ok(()),
+        false => Err(PolicyRejection::OtherSubcluster {
+            node: node.into(),
+            own: own.into(),
+            wanted: wanted.into(),
+        }),
+    }
+}
+
+/// Whether this address may read the metrics without an account.
+pub fn may_scrape(settings: &Settings, client: IpAddr) -> bool {
+    settings.metrics.allow.iter().any(|network| network.contains(&client.to_canonical()))
+}

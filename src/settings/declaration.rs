@@ -1,0 +1,207 @@
+//! Declares a stanza once, for the type, the parser and the reference.
+
+use std::sync::Arc;
+
+use ecconfigd_momentum::config::{Assignment, Code, Diagnostic, Span, Value};
+
+/// Declares a struct whose fields are the options of a stanza, each as `"option" => field: Type = form`. The doc
+/// comments are also the text of the reference.
+macro_rules! stanza {
+    (
+        $(#[doc = $doc:literal])+
+        $keyword:literal => $name:ident {
+            $($(#[doc = $meaning:literal])+ $option:literal => $field:ident: $type:ty = $form:expr,)+
+        }
+    ) => {
+        $(#[doc = $doc])+
+        #[derive(Clone, Debug, PartialEq, Eq)]
+        pub struct $name {
+            $($(#[doc = $meaning])+ pub $field: $type,)+
+        }
+
+        impl Default for $name {
+            fn default() -> Self {
+                Self { $($field: $form.default_value(),)+ }
+            }
+        }
+
+        impl Declared for $name {
+            const DECLARATION: StanzaDeclaration = StanzaDeclaration {
+                keyword: $keyword,
+                doc: &[$($doc),+],
+                options: &[$(OptionDeclaration {
+                    name: $option,
+                    doc: &[$($meaning),+],
+                    describe: || $form.describe(),
+                }),+],
+            };
+
+            fn set(&mut self, option: &Assignment<'_>) -> Result<(), Diagnostic> {
+                $(if option.name.is($option) {
+                    self.$field = $form.read(option)?;
+                })+
+                Ok(())
+            }
+        }
+    };
+}
+pub(crate) use stanza;
+
+/// A type that [`stanza!`] has declared.
+pub(crate) trait Declared: Clone + Default {
+    const DECLARATION: StanzaDeclaration;
+
+    /// Stores the value of an option that the declaration lists.
+    fn set(&mut self, option: &Assignment<'_>) -> Result<(), Diagnostic>;
+}
+
+pub(crate) struct StanzaDeclaration {
+    /// Empty for the options outside of stanzas.
+    pub keyword: &'static str,
+    pub doc: &'static [&'static str],
+    pub options: &'static [OptionDeclaration],
+}
+
+impl StanzaDeclaration {
+    pub fn option(&self, name: &str) -> Option<&'static str> {
+        self.options.iter().map(|option| option.name).find(|it| it.eq_ignore_ascii_case(name))
+    }
+}
+
+pub(crate) struct OptionDeclaration {
+    pub name: &'static str,
+    pub doc: &'static [&'static str],
+    pub describe: fn() -> [String; 2],
+}
+
+/// The values that an option accepts, and its default.
+pub(crate) trait ValueForm {
+    type Value;
+
+    fn default_value(&self) -> Self::Value;
+
+    fn read(&self, option: &Assignment<'_>) -> Result<Self::Value, Diagnostic>;
+
+    /// The accepted values and the default, in Markdown.
+    fn describe(&self) -> [String; 2];
+}
+
+/// Words with their values, and the default.
+pub(crate) struct OneOf<T: 'static>(pub &'static [(&'static str, T)], pub T);
+
+impl<T: Copy + PartialEq> ValueForm for OneOf<T> {
+    type Value = T;
+
+    fn default_value(&self) -> T {
+        self.1
+    }
+
+    fn read(&self, option: &Assignment<'_>) -> Result<T, Diagnostic> {
+        let found = self.0.iter().find(|(word, _)| text(&option.value) == Some(*word));
+        found.map(|(_, value)| *value).ok_or_else(|| {
+            let words: Vec<&str> = self.0.iter().map(|(word, _)| *word).collect();
+            expected(option, &format!("one of {}", words.join(", ")))
+                .with_help(format!("write {} = {}", option.name.text, words[0]))
+        })
+    }
+
+    fn describe(&self) -> [String; 2] {
+        let quoted = |(word, _): &(&str, T)| format!("`{word}`");
+        let default = self.0.iter().filter(|(_, value)| *value == self.1).map(quoted).collect();
+        [self.0.iter().map(quoted).collect::<Vec<_>>().join(", "), default]
+    }
+}
+
+/// An integer in an inclusive range.
+pub(crate) struct Integer {
+    pub from: u32,
+    pub to: u32,
+    pub default: u32,
+}
+
+impl ValueForm for Integer {
+    type Value = u32;
+
+    fn default_value(&self) -> u32 {
+        self.default
+    }
+
+    fn read(&self, option: &Assignment<'_>) -> Result<u32, Diagnostic> {
+        let Self { from, to, default } = *self;
+        let number = text(&option.value).and_then(|text| text.parse().ok());
+        number.filter(|number| (from..=to).contains(number)).ok_or_else(|| {
+            expected(option, &format!("a number from {from} to {to}"))
+                .with_help(format!("write {} = {default}", option.name.text))
+        })
+    }
+
+    fn describe(&self) -> [String; 2] {
+        [format!("{} to {}", self.from, self.to), self.default.to_string()]
+    }
+}
+
+/// An optional text: its parser, and what the parser accepts.
+pub(crate) struct TextOf<T>(pub fn(&str) -> Option<T>, pub &'static str);
+
+impl<T> ValueForm for TextOf<T> {
+    type Value = Option<T>;
+
+    fn default_value(&self) -> Option<T> {
+        None
+    }
+
+    fn read(&self, option: &Assignment<'_>) -> Result<Option<T>, Diagnostic> {
+        text(&option.value).and_then(self.0).map(Some).ok_or_else(|| expected(option, self.1))
+    }
+
+    fn describe(&self) -> [String; 2] {
+        [self.1.to_owned(), "not set".to_owned()]
+    }
+}
+
+/// A list: the parser of its items, what the parser accepts, and the default, which is no item or every item.
+/// Lists are shared, because each stanza for a subcluster starts as a copy of the one for all.
+pub(crate) struct ListOf<T: 'static>(pub fn(&str) -> Option<T>, pub &'static str, pub &'static [T]);
+
+impl<T: Clone> ValueForm for ListOf<T> {
+    type Value = Arc<[T]>;
+
+    fn default_value(&self) -> Arc<[T]> {
+        self.2.into()
+    }
+
+    fn read(&self, option: &Assignment<'_>) -> Result<Arc<[T]>, Diagnostic> {
+        let name = option.name.text;
+        let Value::List(values, _) = &option.value else {
+            let help = format!("write {name} = ( \"ONE\" \"ANOTHER\" )");
+            return Err(expected(option, "a list of texts").with_help(help));
+        };
+        let item = |value: &Value<'_>| {
+            let wrong = || invalid(value.span(), format!("{name} is a list of {}", self.1));
+            text(value).and_then(self.0).ok_or_else(wrong)
+        };
+        values.iter().map(item).collect()
+    }
+
+    fn describe(&self) -> [String; 2] {
+        [
+            format!("a list of {}", self.1),
+            if self.2.is_empty() { "empty" } else { "all" }.to_owned(),
+        ]
+    }
+}
+
+pub(crate) fn text<'t>(value: &Value<'t>) -> Option<&'t str> {
+    match value {
+        Value::Text(word) => Some(word.text),
+        _ => None,
+    }
+}
+
+fn expected(option: &Assignment<'_>, what: &str) -> Diagnostic {
+    invalid(option.value.span(), format!("{} is {what}", option.name.text))
+}
+
+pub(crate) fn invalid(span: Span, message: impl Into<String>) -> Diagnostic {
+    Diagnostic::error(span, Code::InvalidSetting, message)
+}

@@ -1,0 +1,34 @@
+//! `global/ecconfigd.conf`, the settings of the whole cluster, as one type: [`Settings`].
+//!
+//! | file | content |
+//! |---|---|
+//! | `stanzas` | every stanza and option, declared once with its values, default and documentation |
+//! | `declaration` | what such a declaration consists of |
+//! | `parse` | the only parser of the file |
+//! | `active` | which version of the file applies if the newest one is invalid |
+//! | `reference` | `docs/settings.md`, generated from the declarations |
+//!
+//! Invariant: a version of the file is used as a whole or not at all, so an error never turns a rule into its default. The crate
+//! does no I/O and reads no clock.
+
+#![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
+
+mod active;
+mod declaration;
+mod parse;
+mod reference;
+mod stanzas;
+
+pub use active::{ActiveSettings, MAX_SEARCHED_REVISIONS, SettingsProblem};
+pub use parse::{InvalidSettings, MAX_SETTINGS_SIZE};
+pub use reference::reference;
+pub use stanzas::{
+    Action, ApprovalSettings, ClusterSettings, EventChannel, EventKind, EventReceiver, MAX_BAKE,
+    Mail, MetricsSettings, NodeGroup, NodeSettings, PerSubcluster, RolloutSettings, Settings,
+    SignerSettings, ValidationSettings, Webhook, WriterSettings, wave_share,
+};
+
+/// The path of the file in a working copy.
+pub const SETTINGS_FILE: &str = "global/ecconfigd.conf";
+/// The path of the file in the repository of `global`.
+pub const SETTINGS_NAME: &str = "ecconfigd.conf";

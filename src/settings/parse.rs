@@ -1,0 +1,448 @@
+//! Parses and validates the settings file. The syntax is that of the mail server's configuration.
+
+use std::collections::HashSet;
+
+use ecconfigd_git::file_history::CommittedFile;
+use ecconfigd_momentum::config::{
+    Diagnostic, ParseError, Scope, Span, Stanza, Statement, Value, Word, decode, parse,
+};
+
+use crate::declaration::{Declared, invalid, text};
+use crate::stanzas::STANZAS;
+use crate::{
+    ClusterSettings, EventChannel, EventReceiver, NodeGroup, NodeSettings, PerSubcluster, Settings,
+    SignerSettings, WriterSettings, wave_share,
+};
+
+/// Maximum size of the file, in bytes.
+pub const MAX_SETTINGS_SIZE: usize = 1 << 20;
+/// Maximum number of receivers: each has a copy of an event in the log.
+const MAX_RECEIVERS: usize = 16;
+/// Maximum number of characters that a message quotes of a name.
+const MAX_QUOTED: usize = 40;
+
+/// Why a version of the file cannot be used. Displays the first error with its line.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{first}")]
+pub struct InvalidSettings {
+    /// All errors, in the order of the file. Never empty.
+    pub errors: Vec<Diagnostic>,
+    first: String,
+}
+
+impl InvalidSettings {
+    /// The error of a file with more than [`MAX_SETTINGS_SIZE`] bytes.
+    pub fn too_large() -> Self {
+        Self::whole_file(format!(
+            "the settings file is larger than {} MiB",
+            MAX_SETTINGS_SIZE >> 20
+        ))
+    }
+
+    fn whole_file(message: String) -> Self {
+        Self { errors: vec![invalid(Span::default(), &message)], first: message }
+    }
+}
+
+impl Settings {
+    /// Parses what a commit has at the path of the file. No file is the same as an empty one.
+    ///
+    /// # Errors
+    /// Those of [`Self::parse`], and if it is not a regular file.
+    pub fn from_file(file: &CommittedFile) -> Result<Self, InvalidSettings> {
+        match file {
+            CommittedFile::Missing => Ok(Self::default()),
+            CommittedFile::Content(content) => Self::parse(content),
+            CommittedFile::TooLarge => Err(InvalidSettings::too_large()),
+            CommittedFile::NotRegular => {
+                Err(InvalidSettings::whole_file("the settings must be a regular file".to_owned()))
+            }
+        }
+    }
+
+    /// Parses the content of the file.
+    ///
+    /// # Errors
+    /// If the file is too large, or has any error in its syntax, names or values.
+    pub fn parse(content: &[u8]) -> Result<Self, InvalidSettings> {
+        if content.len() > MAX_SETTINGS_SIZE {
+            return Err(InvalidSettings::too_large());
+        }
+        let (text, mut errors) = decode(content);
+        let syntax = parse(&text);
+        errors.retain(|error| !syntax.is_in_comment(error.span));
+        errors.extend_from_slice(&syntax.diagnostics);
+        let mut reader = Reader { file: &syntax.scope, errors };
+        let settings = if reader.errors.is_empty() { reader.settings() } else { Self::default() };
+        let mut errors = reader.errors;
+        errors.sort_by_key(|error| error.span);
+        match errors.first().map(|first| ParseError::new(first, &text).to_string()) {
+            None => Ok(settings),
+            Some(first) => Err(InvalidSettings { errors, first }),
+        }
+    }
+}
+
+struct Reader<'a> {
+    file: &'a Scope<'a>,
+    errors: Vec<Diagnostic>,
+}
+
+impl Reader<'_> {
+    fn settings(&mut self) -> Settings {
+        let cluster = self.top_level();
+        let nodes = NodeSettings { restores_drift: cluster.restores_drift, ..Default::default() };
+        let settings = Settings {
+            cluster,
+            validation: self.per_subcluster(Default::default()),
+            nodes: self.per_subcluster(nodes),
+            rollout: self.per_subcluster(Default::default()),
+            groups: self.named::<NodeGroup>(),
+            approval: self.per_subcluster(Default::default()),
+            writers: self.named::<WriterSettings>(),
+            signers: self.named::<SignerSettings>(),
+            receivers: self.receivers(),
+            metrics: self.per_subcluster(Default::default()).all,
+        };
+        self.require_name_and_list("writers", "PATTERN", "accounts", "ACCOUNT");
+        self.require_name_and_list("signer", "NAME", "keys", "ssh-ed25519 AAAA...");
+        self.require_groups(&settings);
+        self.require_signer();
+        settings
+    }
+
+    /// Reads the options outside of stanzas, and checks the names of the stanzas.
+    fn top_level(&mut self) -> ClusterSettings {
+        let (mut cluster, mut seen) = (ClusterSettings::default(), HashSet::new());
+        for statement in &self.file.statements {
+            let name = statement.name();
+            let keyword = STANZAS.iter().map(|it| it.keyword).find(|keyword| name.is(keyword));
+            let error = match (statement, keyword) {
+                (Statement::Stanza(stanza), Some(keyword)) => {
+                    let argument = stanza.argument.map(|word| word.text);
+                    (!seen.insert((keyword, argument))).then(|| {
+                        let argument = argument.map(|it| format!(" {it:?}")).unwrap_or_default();
+                        invalid(
+                            name.span,
+                            format!("there is another {}{argument} above", name.text),
+                        )
+                    })
+                }
+                (_, Some(keyword)) => Some(
+                    invalid(name.span, format!("{keyword} is a stanza"))
+                        .with_help(format!("write {keyword} {{ ... }}")),
+                ),
+                (Statement::Option(option), None)
+                    if ClusterSettings::DECLARATION.option(name.text).is_some() =>
+                {
+                    // Such an option may be repeated, and a line with its default does not undo another line.
+                    let mut alone = ClusterSettings::default();
+                    match alone.set(option) {
+                        Ok(()) if alone != ClusterSettings::default() => cluster.set(option).err(),
+                        result => result.err(),
+                    }
+                }
+                (_, None) => Some(unknown_at_top_level(name)),
+            };
+            self.errors.extend(error);
+        }
+        cluster
+    }
+
+    /// Overrides `options` with those of a stanza.
+    fn stanza<T: Declared>(&mut self, stanza: &Stanza<'_>, mut options: T) -> T {
+        let (declaration, mut seen) = (T::DECLARATION, HashSet::new());
+        for statement in &stanza.body.statements {
+            let name = statement.name();
+            let (Statement::Option(option), Some(known)) =
+                (statement, declaration.option(name.text))
+            else {
+                let names = declaration.options.iter().map(|option| option.name);
+                self.errors.push(unknown(name, names.collect(), declaration.keyword));
+                continue;
+            };
+            if !seen.insert(known) {
+                self.errors.push(invalid(name.span, format!("{known} is set twice")));
+            }
+            self.errors.extend(options.set(option).err());
+        }
+        options
+    }
+
+    fn per_subcluster<T: Declared>(&mut self, mut all: T) -> PerSubcluster<T> {
+        let stanzas = self.file.stanzas(T::DECLARATION.keyword);
+        let (for_all, named): (Vec<_>, Vec<_>) = stanzas.partition(|it| it.argument.is_none());
+        for stanza in &for_all {
+            all = self.stanza(stanza, all);
+        }
+        let named = named.iter().map(|it| (name_of(it), self.stanza(it, all.clone()))).collect();
+        PerSubcluster { all, is_written_for_all: !for_all.is_empty(), named }
+    }
+
+    fn named<T: Declared>(&mut self) -> Vec<(String, T)> {
+        let stanzas = self.file.stanzas(T::DECLARATION.keyword);
+        let read = stanzas.map(|stanza| (stanza.argument, self.stanza(stanza, T::default())));
+        read.filter_map(|(name, options)| Some((name?.text.to_owned(), options))).collect()
+    }
+
+    fn receivers(&mut self) -> Vec<EventReceiver> {
+        let mut receivers: Vec<EventReceiver> = Vec::new();
+        for stanza in self.file.stanzas("webhook").chain(self.file.stanzas("mail")) {
+            let (name, span) = (name_of(stanza), stanza.name.span);
+            if receivers.len() == MAX_RECEIVERS {
+                self.errors
+                    .push(invalid(span, format!("there can be {MAX_RECEIVERS} receivers at most")));
+                break;
+            }
+            let channel = match stanza.name.is("mail") {
+                true => EventChannel::Mail(self.stanza(stanza, Default::default())),
+                false => EventChannel::Webhook(self.stanza(stanza, Default::default())),
+            };
+            let has = |option| stanza.body.options(option).next().is_some();
+            let error = match channel {
+                _ if receivers.iter().any(|it| it.name == name) => {
+                    Some("another receiver has this name")
+                }
+                EventChannel::Mail(_) if items(stanza, "to").is_empty() => {
+                    Some("a mail needs to = ( \"ADDRESS\" )")
+                }
+                EventChannel::Webhook(_) if has("url") == has("url_file") => {
+                    Some("a webhook needs either url or url_file")
+                }
+                _ => None,
+            };
+            self.errors.extend(error.map(|message| invalid(span, message)));
+            receivers.push(EventReceiver { name, channel });
+        }
+        receivers
+    }
+
+    /// Without its name the stanza would have no effect, and with an empty list it would lock everybody out.
+    fn require_name_and_list(&mut self, keyword: &str, name: &str, option: &str, item: &str) {
+        let stanzas = self.file.stanzas(keyword);
+        for stanza in stanzas.filter(|it| it.argument.is_none() || items(it, option).is_empty()) {
+            let message = format!("{keyword} needs a {} and {option}", name.to_lowercase());
+            let help = format!("write {keyword} {name:?} {{ {option} = ( {item:?} ) }}");
+            self.errors.push(invalid(stanza.name.span, message).with_help(help));
+        }
+    }
+
+    /// A wave that is neither a share nor a group would be empty, and the next wave would start at once.
+    fn require_groups(&mut self, settings: &Settings) {
+        let groups: HashSet<&str> = settings.groups.iter().map(|(name, _)| name.as_str()).collect();
+        for wave in self.file.stanzas("rollout").flat_map(|rollout| items(rollout, "waves")) {
+            if let Some(word) =
+                text(wave).filter(|it| wave_share(it).is_none() && !groups.contains(it))
+            {
+                let word = format!("{word:.MAX_QUOTED$}");
+                let help = format!(
+                    "write a share of the nodes, such as \"10%\", or add group {word:?} {{ nodes = ( \"NAME\" ) }}"
+                );
+                self.errors.push(
+                    invalid(wave.span(), format!("there is no group {word:?}")).with_help(help),
+                );
+            }
+        }
+    }
+
+    fn require_signer(&mut self) {
+        let required =
+            self.file.options("signatures").find(|it| text(&it.value) == Some("required"));
+        if let Some(option) = required.filter(|_| self.file.stanzas("signer").next().is_none()) {
+            self.errors.push(
+                invalid(
+                    option.name.span,
+                    "nobody could commit any more, because there is no signer",
+                )
+                .with_help("add signer \"NAME\" { keys = ( \"ssh-ed25519 AAAA...\" ) }"),
+            );
+        }
+    }
+}
+
+fn name_of(stanza: &Stanza<'_>) -> String {
+    stanza.argument.unwrap_or(stanza.name).text.to_owned()
+}
+
+/// The items of a list option; none if it is missing or not a list.
+fn items<'a>(stanza: &'a Stanza<'a>, option: &str) -> &'a [Value<'a>] {
+    match stanza.body.options(option).next().map(|option| &option.value) {
+        Some(Value::List(values, _)) => values,
+        _ => &[],
+    }
+}
+
+fn unknown_at_top_level(name: Word<'_>) -> Diagnostic {
+    let options = ClusterSettings::DECLARATION.options.iter().map(|option| option.name);
+    let error =
+        unknown(name, STANZAS.iter().map(|it| it.keyword).chain(options).collect(), "this file");
+    match STANZAS.iter().find(|stanza| stanza.option(name.text).is_some()) {
+        Some(stanza) => {
+            error.with_help(format!("write {} {{ {} = ... }}", stanza.keyword, name.text))
+        }
+        None => error,
+    }
+}
+
+fn unknown(name: Word<'_>, known: Vec<&str>, place: &str) -> Diagnostic {
+    let written = format!("{:.MAX_QUOTED$}", name.text);
+    let lower = written.to_ascii_lowercase();
+    let help = match known.iter().map(|it| (strsim::osa_distance(&lower, it), it)).min() {
+        Some((distance, meant)) if distance <= (lower.len() / 4).min(2) => {
+            format!("did you mean {meant}?")
+        }
+        _ => format!("there is {}", known.join(", ")),
+    };
+    invalid(name.span, format!("{place} has no {written:?}")).with_help(help)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Action, EventKind, ValidationSettings};
+
+    fn valid(text: &str) -> Settings {
+        Settings::parse(text.as_bytes()).unwrap()
+    }
+
+    fn error(text: &str) -> String {
+        Settings::parse(text.as_bytes()).unwrap_err().to_string()
+    }
+
+    #[test]
+    fn a_subcluster_has_its_own_options_and_otherwise_those_for_all() {
+        let settings = valid(
+            r#"validation "west" { errors = off warnings = refuse }
+            validation { errors = warn  ignore = ( "west/scripts/*" )  allow_unknown = ( my_module ) }
+            nodes { confirm = 30 } nodes "west" { confirm = 5 }"#,
+        );
+        let (west, east) = (settings.validation.of("west"), settings.validation.of("east"));
+        assert_eq!((west.errors, west.warnings), (Action::Off, Action::Refuse));
+        assert_eq!(*west.ignore, ["west/scripts/*"]);
+        assert_eq!((east.errors, east.warnings), (Action::Warn, Action::Warn));
+        assert_eq!(*east.allow_unknown, ["my_module"]);
+        assert_eq!(["west", "east"].map(|name| settings.nodes.of(name).confirm), [5, 30]);
+        assert_eq!(*valid("").validation.of("west"), ValidationSettings::default());
+        assert_eq!(valid("").nodes.of("east").confirm, 60);
+    }
+
+    #[test]
+    fn local_changes_are_restored_only_on_request() {
+        let after =
+            |text: &str| valid(text).nodes.of("west").restore_delay().map(|it| it.as_secs());
+        assert_eq!(after("nodes { restore_after = 5 }"), None);
+        assert_eq!(after("nodes { drift = report }"), None);
+        assert_eq!(after("nodes { drift = restore }"), Some(300));
+        assert_eq!(after("nodes { drift = restore restore_after = 0 }"), Some(0));
+        assert_eq!(after("nodes \"west\" { confirm = 1 } drift = restore"), Some(300));
+        assert_eq!(after("nodes \"west\" { drift = report } drift = restore"), None);
+    }
+
+    #[test]
+    fn a_repeated_option_does_not_allow_the_shared_password_again() {
+        let allows = |text: &str| valid(text).cluster.allows_shared_password;
+        assert!(allows("") && allows("shared_node_password = on"));
+        assert!(!allows("shared_node_password = off"));
+        assert!(!allows("shared_node_password = off\nshared_node_password = on"));
+        assert!(!allows("shared_node_password = on\nshared_node_password = off"));
+    }
+
+    #[test]
+    fn an_error_has_its_position_and_a_fix() {
+        for (text, expected) in [
+            (
+                "validaton { }",
+                "line 1, column 1: this file has no \"validaton\"; did you mean validation?",
+            ),
+            (
+                "validation = off",
+                "line 1, column 1: validation is a stanza; write validation { ... }",
+            ),
+            (
+                "validation {\n error = off }",
+                "line 2, column 2: validation has no \"error\"; did you mean errors?",
+            ),
+            (
+                "validation { errors = no }",
+                "line 1, column 23: errors is one of refuse, warn, off; write errors = refuse",
+            ),
+            (
+                "validation { ignore = a }",
+                "line 1, column 23: ignore is a list of texts; write ignore = ( \"ONE\" \"ANOTHER\" )",
+            ),
+            ("validation { errors = off errors = warn }", "line 1, column 27: errors is set twice"),
+            (
+                "validation \"a\" { } validation \"a\" { }",
+                "line 1, column 20: there is another validation \"a\" above",
+            ),
+            (
+                "freeze = yes",
+                "line 1, column 1: this file has no \"freeze\"; write rollout { freeze = ... }",
+            ),
+        ] {
+            assert_eq!(error(text), expected);
+        }
+        assert!(error("validation {").starts_with("line 1, column 12: "));
+        for value in ["0", "601", "soon", "( 1 )", "99999999999999999999999"] {
+            assert_eq!(
+                error(&format!("nodes {{ confirm = {value} }}")),
+                "line 1, column 19: confirm is a number from 1 to 600; write confirm = 60"
+            );
+        }
+    }
+
+    #[test]
+    fn a_rule_that_has_no_effect_or_locks_everybody_out_is_an_error() {
+        for (text, expected) in [
+            ("shared_node_password = no", "is one of on, off"),
+            ("signatures = required", "there is no signer"),
+            ("signer \"a\" { keys = ( \"ssh-ed25519 x\" ) }", "SSH public keys"),
+            ("writers \"*\" { }", "needs a pattern and accounts"),
+            ("writers { accounts = ( admin ) }", "needs a pattern and accounts"),
+            ("mail { }", "a mail needs to"),
+            ("webhook { }", "either url or url_file"),
+            ("webhook { url = \"http://example.com\" }", "https://HOST/PATH"),
+            ("webhook { url = \"https://a:b@example.com\" }", "without a password"),
+            (
+                "webhook \"a\" { url_file = \"/a\" } mail \"a\" { to = ( \"a@b.c\" ) }",
+                "has this name",
+            ),
+            ("include \"more.conf\"", "has no \"include\""),
+        ] {
+            assert!(error(text).contains(expected), "{text}: {}", error(text));
+        }
+        for wave in ["canary", "0%", "101%", "x%"] {
+            let error = error(&format!("rollout {{ waves = ( \"{wave}\" ) }}"));
+            assert!(error.contains(&format!("there is no group \"{wave}\"")), "{error}");
+        }
+    }
+
+    #[test]
+    fn every_declared_option_is_read() {
+        for stanza in STANZAS {
+            for option in stanza.options {
+                let text = format!("{} \"a\" {{ {} = [ a = b ] }}", stanza.keyword, option.name);
+                let errors = Settings::parse(text.as_bytes()).unwrap_err().errors;
+                let start = format!("{} is ", option.name);
+                assert!(errors.iter().any(|it| it.message.starts_with(&start)), "{text}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_receiver_gets_all_events_unless_it_lists_some() {
+        let text = "mail { to = ( \"a@b.c\" ) events = ( commit ) } webhook \"chat\" { url = \"https://b.c/a@b\" }";
+        let receivers = valid(text).receivers;
+        let wanted = receivers.iter().map(|it| (it.name.as_str(), it.wants(EventKind::NoLeader)));
+        assert_eq!(wanted.collect::<Vec<_>>(), [("chat", true), ("mail", false)]);
+    }
+
+    #[test]
+    fn only_a_comment_may_be_in_another_encoding() {
+        let settings = Settings::parse(b"# M\xfcller\nrollout { freeze = yes }").unwrap();
+        assert!(settings.rollout.of("west").is_frozen);
+        assert!(Settings::parse(b"# M\xfcller\nrollout { freez = yes }").is_err());
+        assert!(Settings::parse(b"approval { paths = ( \"M\xfcller\" ) }").is_err());
+        assert!(Settings::parse(b"\xff\xfea\0").is_err());
+    }
+}

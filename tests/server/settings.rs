@@ -1,0 +1,146 @@
+//! An error in `global/ecconfigd.conf` never ends a rule in it.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+
+use serde_json::json;
+
+use crate::fixture::{Clone, Server, eventually, fails, succeeds, text};
+
+const FILE: &str = "ecconfigd.conf";
+const TYPO: &str = "metrics { alow = ( \"192.0.2.0/24\" ) }\n";
+const FORCE: [&str; 3] = ["push", "-o", "force-invalid=urgent"];
+
+/// Commits a file, and returns the rejection of its push.
+#[track_caller]
+fn rejected(clone: &Clone, path: &str, content: &str) -> String {
+    clone.write(path, content);
+    clone.commit("A change");
+    let told = fails(clone.git(&FORCE));
+    succeeds(clone.git(&["reset", "--hard", "HEAD~"]));
+    told
+}
+
+#[test]
+fn no_push_makes_the_settings_invalid() {
+    let server = Server::start();
+    let global = server.git().clone_of("global");
+    let file = global.path.join(FILE);
+    let reject = |expected: &str, replace: &dyn Fn()| {
+        fs::remove_file(&file).unwrap();
+        replace();
+        global.commit("Break the settings");
+        for target in ["HEAD:boot", "HEAD:refs/heads/proposals/a"] {
+            let told = fails(global.git(&[&FORCE[..], &["origin", target]].concat()));
+            assert!(told.contains(expected) && told.contains("does not override"), "{told}");
+        }
+        succeeds(global.git(&["reset", "--hard", "HEAD~"]));
+    };
+    reject("did you mean allow?", &|| global.write(FILE, TYPO));
+    reject("did you mean allow?", &|| global.write(FILE, [b"# \xfc\n", TYPO.as_bytes()].concat()));
+    reject("unclosed-bracket", &|| global.write(FILE, "rollout {\n"));
+    reject("larger than 1 MiB", &|| global.write(FILE, "# padding\n".repeat(110_000)));
+    reject("regular file", &|| global.write("ecconfigd.conf/a", "\n"));
+    reject("regular file", &|| symlink("msgc_server.conf", &file).unwrap());
+
+    assert_eq!(server.curl("/subclusters/west").method("PUT").status, 201);
+    server.git().clone_of("west").push_file(FILE, TYPO);
+    let copy = json!({ "to": "global", "history": false });
+    let reply = server.curl("/subclusters/west/copy").json("POST", copy);
+    assert!(reply.text().contains("alow"), "{reply:?}");
+    assert_eq!(server.revision("global"), 1);
+}
+
+#[test]
+fn the_last_valid_version_applies_and_that_is_reported_until_the_file_is_fixed() {
+    let mut server = Server::start();
+    let global = server.git().clone_of("global");
+    let rules = "approval \"default\" { paths = ( \"relay.conf\" ) }\n\
+                 writers \"default/lists\" { accounts = ( postmaster ) }\n\
+                 shared_node_password = off\nmetrics { allow = ( 127.0.0.1 ) }\nvalidation { errors = off }\n";
+    let valid = global.push_file(FILE, rules);
+    global.write(FILE, TYPO);
+    server.commit_by_hand("global", &global);
+    global.write(FILE, "rollout {\n");
+    server.commit_by_hand("global", &global);
+    let report = format!(
+        "its last valid version (commit {valid:.7}) applies until it is fixed: line 1, column 9"
+    );
+    for round in 0..2 {
+        let clone = server.git().clone_of("default");
+        assert!(rejected(&clone, "relay.conf", "\n").contains("relay.conf; propose"));
+        assert!(rejected(&clone, "lists/a", "\n").contains("admin may not change lists/a"));
+        clone.write(&format!("{round}.conf"), "Domain a {\n");
+        clone.commit("Not checked");
+        let pushed = clone.git(&["push"]);
+        assert!(pushed.status.success() && text(&pushed).contains(&report), "{}", text(&pushed));
+        server.git().clone_of("global").push_file(&format!("{round}.conf"), "\n");
+        assert_eq!(server.curl_as("ecuser", "/subclusters?name=default").send().status, 403);
+        assert_eq!(server.curl_anonymous("/metrics").send().status, 200);
+        assert_eq!(
+            server.curl_anonymous("/readyz").send().text(),
+            "ok, but global/ecconfigd.conf is invalid\n"
+        );
+        assert!(fails(server.ecconfigd(&["check", "default"], "")).contains(&report));
+        if round == 0 {
+            assert_eq!(server.log().matches(&report).count(), 1);
+            server = server.restart();
+        }
+    }
+    let global = server.git().clone_of("global");
+    assert!(
+        rejected(&global, FILE, rules).contains("ecconfigd.conf; propose"),
+        "the repair needs approval too"
+    );
+    global.write(FILE, rules);
+    server.commit_by_hand("global", &global);
+    server.wait_for_log("global/ecconfigd.conf is valid again");
+    eventually("it is ready", || server.curl_anonymous("/readyz").send().text() == "ok\n");
+}
+
+#[test]
+fn an_invalid_version_can_be_neither_extended_nor_restored_nor_given_another_fallback() {
+    let server = Server::start();
+    let global = server.git().clone_of("global");
+    global.write(FILE, TYPO);
+    server.commit_by_hand("global", &global);
+    assert!(rejected(&global, FILE, &format!("{TYPO}# More\n")).contains("alow"));
+
+    global.write(FILE, "node_access = all\n");
+    global.commit("Valid");
+    assert!(rejected(&global, FILE, TYPO).contains("alow"), "the commit in between would apply");
+    succeeds(global.git(&["push"]));
+    assert!(
+        rejected(&global, FILE, TYPO).contains("alow"),
+        "although these files were live before"
+    );
+}
+
+#[test]
+fn without_a_valid_version_only_a_repair_is_accepted() {
+    let server = Server::start_with_checks();
+    let (global, clone) = (server.git().clone_of("global"), server.git().clone_of("default"));
+    global.write(FILE, format!("rollout {{ freeze = yes }}\n{TYPO}"));
+    server.commit_by_hand("global", &global);
+    for clone in [&global, &clone] {
+        let told = rejected(clone, "a.conf", "\n");
+        assert!(told.contains("has no earlier valid version"), "{told}");
+    }
+    let shared = || server.curl_as("ecuser", "/subclusters?name=default").send().status;
+    eventually("the shared password is rejected", || shared() == 403);
+    global.push_file(FILE, "rollout { freeze = yes }\n");
+    clone.push_file("a.conf", "\n");
+    eventually("the shared password is accepted", || shared() == 200);
+}
+
+#[test]
+fn removing_the_file_is_reported() {
+    let server = Server::start();
+    let global = server.git().clone_of("global");
+    succeeds(global.git(&["mv", FILE, "ecconfigd.conf.old"]));
+    global.commit("Rename");
+    let (pushed, warning) =
+        (global.git(&["push"]), "removing global/ecconfigd.conf ends all rules");
+    assert!(pushed.status.success() && text(&pushed).contains(warning), "{}", text(&pushed));
+    server.wait_for_log(warning);
+}
