@@ -164,6 +164,22 @@ fn pages() -> Vec<PathBuf> {
 }
 
 #[test]
+fn the_reference_of_settings_is_up_to_date() {
+    const MARK: &str =
+        "<!-- The rest of this page is generated from src/settings/stanzas.rs. -->\n";
+    let page = fs::read_to_string("docs/settings.md").unwrap();
+    let (introduction, _) = page.split_once(MARK).unwrap();
+    let expected = format!("{introduction}{MARK}{}", ecconfigd_settings::reference());
+    match std::env::var_os("UPDATE") {
+        Some(_) => fs::write("docs/settings.md", expected).unwrap(),
+        None => assert!(
+            page == expected,
+            "docs/settings.md is stale: UPDATE=1 cargo test --test documents"
+        ),
+    }
+}
+
+#[test]
 fn the_index_lists_every_page() {
     let index = include_str!("../docs/index.md");
     for page in pages().iter().filter_map(|page| page.strip_prefix("docs").ok()) {
