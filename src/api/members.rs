@@ -62,8 +62,10 @@ pub struct OwnStatus {
     /// The index of the last entry that it has applied.
     pub applied: u64,
     /// Whether it votes and serves no clients.
+    #[serde(alias = "only_votes")]
     pub witness: bool,
     /// Whether it serves clients and never votes.
+    #[serde(alias = "only_follows")]
     pub read_replica: bool,
     /// What keeps it from serving its clients as it should.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -116,6 +118,7 @@ pub struct Admitted {
     /// `sha256//BASE64`.
     pub key: String,
     /// Whether it has contacted the cluster.
+    #[serde(alias = "came")]
     pub announced: bool,
     /// Its address in `msgc_server.conf`, if it is there.
     pub listed: Option<String>,

@@ -3,10 +3,10 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use ecconfigd_api::MemberStatus;
 use ecconfigd_control::fleet::{self, FleetRow};
 use ecconfigd_control::node_reports::{AllReports, RevisionDelivery};
 use ecconfigd_control::{App, Error};
-use ecconfigd_replication::MemberStatus;
 use ecconfigd_repository::Subcluster;
 use hyper::Request;
 use hyper::header::HOST;

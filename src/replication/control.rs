@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ecconfigd_api::{Admitted, MemberStatus};
 use ecconfigd_base::audit::AuditRecord;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_repository::ImportedHistory;
@@ -13,9 +14,7 @@ use ecconfigd_tls::{Pair, ServerTls};
 use serde::de::DeserializeOwned;
 use tokio::runtime::Runtime;
 
-use super::membership::Admitted;
 use super::raft::MemberInfo;
-use super::status::MemberStatus;
 use super::transport::{
     ADMITTED, AUDIT, IMPORT, MEMBERS, NODE_KEY, PeerError, PeerLink, REVOKE, TRY_ADDRESS,
 };

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ecconfigd_accounts::ClusterAccounts;
+use ecconfigd_api::{Admitted, Impairment, MemberStatus};
 use ecconfigd_base::audit::{AuditNotes, AuditRecord};
 use ecconfigd_base::supervisor;
 use ecconfigd_git::protocol::{Id, member_list};
@@ -20,13 +21,12 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{Notify, broadcast, watch};
 use tokio::time::timeout;
 
-use super::impairment::Impairment;
 use super::member::Member;
-use super::membership::{Admitted, Introduction};
+use super::membership::Introduction;
 use super::node_reports;
 use super::proposal::submit::{self, submit};
 use super::start::Setting;
-use super::status::{LogStatus, MemberStatus, warning};
+use super::status::{LogStatus, warning};
 use super::sync::{accounts, audit, node_keys, standalone};
 use crate::membership::{admit, bootstrap};
 use crate::repair::compare;
@@ -435,8 +435,8 @@ impl Log {
     /// lacks.
     pub async fn slaves(&self, master: &str) -> Vec<(String, u64)> {
         let members = self.members_now().await;
-        let slaves = members.iter().filter(|member| !is_same_node(member.name(), master));
-        slaves.filter_map(|member| Some((member.name().to_owned(), member.behind()?))).collect()
+        let slaves = members.iter().filter(|member| !is_same_node(&member.name, master));
+        slaves.filter_map(|member| Some((member.name.clone(), member.behind?))).collect()
     }
 
     /// The number of repositories that a check has found damaged, and that could not be repaired.

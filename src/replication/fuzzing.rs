@@ -1,13 +1,14 @@
 //! The fuzz target of this folder: see [`crate::fuzzing`].
 
+use ecconfigd_api::OwnStatus;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::raft::{MemberInfo, Types};
 use super::transport::wire::{
-    ANNOUNCE, APPEND, FORWARD, LOG_POSITION, LogPosition, MissingObjects, OBJECTS, OwnStatus,
-    PROPOSE, Propose, Proposed, READ, ReadIndex, SNAPSHOT, STATUS, SnapshotSent, TRY_ADDRESS, VOTE,
+    ANNOUNCE, APPEND, FORWARD, LOG_POSITION, LogPosition, MissingObjects, OBJECTS, PROPOSE,
+    Propose, Proposed, READ, ReadIndex, SNAPSHOT, STATUS, SnapshotSent, TRY_ADDRESS, VOTE,
 };
 
 /// What members send each other: the address of a question in the first line, and below it the JSON of

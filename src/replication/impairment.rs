@@ -2,13 +2,12 @@
 //! take changes. Every statement about a server rests on this: its status line, `/readyz`, and the lists of
 //! members.
 
-use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
+use ecconfigd_api::Impairment;
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 use tokio::task;
 use tokio::time::sleep;
 
@@ -18,50 +17,6 @@ use super::member::Member;
 const BEHIND_AFTER: Duration = Duration::from_secs(5);
 /// Time between two checks whether the disk has room.
 const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-
-/// What is wrong with a server. The word of each, before the colon, stays the same: monitoring looks for it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Impairment {
-    /// It has been admitted and has no repositories yet.
-    Joining,
-    /// The other members say that it is none any more.
-    Removed,
-    /// Its key is another one than the members know.
-    UnknownKey,
-    /// A committed entry cannot be applied on its host.
-    Stuck,
-    /// Its disk has no room for a change.
-    DiskFull,
-    /// It knows no leader, or leads and no majority answers.
-    NoLeader,
-    /// It lacks changes that were committed some time ago.
-    Behind,
-    /// One that a later version has added.
-    #[serde(other)]
-    Other,
-}
-
-impl fmt::Display for Impairment {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Joining => "joining: this server waits to become a member of the cluster",
-            Self::Removed => {
-                "removed: this server is no member of the cluster any more, and what it has is old"
-            }
-            Self::UnknownKey => {
-                "unknown-key: the members do not know this server's key; let it in again (eccfg join HOST)"
-            }
-            Self::Stuck => {
-                "stuck: a committed change cannot be applied on this server, its log says why"
-            }
-            Self::DiskFull => "disk-full: this server's disk has no room for a change",
-            Self::NoLeader => "no-leader: fewer than half of the cluster's servers can be reached",
-            Self::Behind => "behind: this server lacks changes that the cluster has",
-            Self::Other => "impaired: a later version of ecconfigd says why",
-        })
-    }
-}
 
 /// What a member observes of itself, beside its log.
 #[derive(Default)]

@@ -66,10 +66,9 @@ pub use ecconfigd_state::{
     PUSHER_BYTES,
 };
 pub use facade::Log;
-pub use impairment::Impairment;
-pub use membership::{Admitted, Introduction};
+pub use membership::Introduction;
 pub use node_reports::{NodeReportAnswers, NodeReportSource};
 pub use recover::recover;
 pub use start::{LogFormatError, Setting, known_members, put_aside, restore_membership};
-pub use status::{LogStatus, MemberStatus};
+pub use status::LogStatus;
 pub use transport::MAX_ANSWER;

@@ -1,110 +1,17 @@
 //! The status of this member and of the others, for people and for those who wait for a change.
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ecconfigd_api::{Impairment, MemberRole, MemberStatus, OwnStatus};
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_repository::Error;
 use openraft::RaftMetrics;
-use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
-use super::impairment::Impairment;
 use super::member::Member;
 use super::raft::MemberInfo;
-use super::transport::{LinkPurpose, OwnStatus, STATUS};
-
-/// The status of a member, for people.
-#[derive(Serialize, Deserialize)]
-pub struct MemberStatus {
-    name: String,
-    address: String,
-    /// The text of its key.
-    key: String,
-    role: String,
-    /// Its address in the list of members, if it is another one and the member has not answered there.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    listed: Option<String>,
-    /// What the member says itself; none if it does not answer.
-    #[serde(rename = "standing")]
-    own: Option<OwnStatus>,
-    /// How many committed entries it lacks, if it answers.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    behind: Option<u64>,
-}
-
-impl MemberStatus {
-    /// Whether it answers.
-    pub fn is_there(&self) -> bool {
-        self.own.is_some()
-    }
-
-    /// What keeps it from serving its clients as it should, if it answers.
-    pub fn impairment(&self) -> Option<Impairment> {
-        self.own.as_ref()?.impairment
-    }
-
-    /// How many committed entries it lacks, if it answers.
-    pub fn behind(&self) -> Option<u64> {
-        self.behind
-    }
-
-    /// `leader`, `follower` or `learner`.
-    pub fn role(&self) -> &str {
-        &self.role
-    }
-
-    /// Where the others reach it.
-    pub fn address(&self) -> &str {
-        &self.address
-    }
-
-    /// The version of its program, if it answers.
-    pub fn version(&self) -> Option<&str> {
-        Some(&self.own.as_ref()?.version)
-    }
-
-    /// What is wrong with it, if anything is.
-    pub fn trouble(&self) -> Option<String> {
-        match self.is_there() {
-            true => self.impairment().map(|impairment| impairment.to_string()),
-            false => Some("does not answer".to_owned()),
-        }
-    }
-
-    /// Its host name.
-    pub fn name(&self) -> &str {
-        &self.name
-    }
-}
-
-impl fmt::Display for MemberStatus {
-    /// One line of a list.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { name, address, role, listed, own, .. } = self;
-        let behind = self.behind().unwrap_or_default();
-        write!(f, "{name:<24} {address:<24} {role:<9} ")?;
-        match own {
-            Some(OwnStatus { version, log, only_votes, only_follows, impairment, .. }) => {
-                let only_votes = if *only_votes { ", serves nobody" } else { "" };
-                let only_follows = if *only_follows { ", follows only" } else { "" };
-                write!(
-                    f,
-                    "log at {log}, {behind} behind, ecconfigd {version}{only_votes}{only_follows}"
-                )?;
-                if let Some(impairment) = impairment {
-                    write!(f, "; {impairment}")?;
-                }
-            }
-            None => f.write_str("DOES NOT ANSWER")?,
-        }
-        match listed {
-            Some(listed) => write!(f, "; LISTED AT {listed}, where it has not answered"),
-            None => Ok(()),
-        }
-    }
-}
+use super::transport::{LinkPurpose, STATUS};
 
 /// How far the log of this server is.
 pub struct LogStatus {
@@ -133,9 +40,9 @@ impl Member {
         known.entry(self.id).or_insert_with(|| (self.unlisted_info(), false));
         for (id, (member, votes)) in known {
             let role = match votes {
-                _ if Some(id) == leader => "leader",
-                true => "follower",
-                false => "learner",
+                _ if Some(id) == leader => MemberRole::Leader,
+                true => MemberRole::Follower,
+                false => MemberRole::Learner,
             };
             let request = (id != self.id).then(|| {
                 let link = self.machine.peers.link(&member, LinkPurpose::Control);
@@ -154,7 +61,6 @@ impl Member {
             };
             let listed = self.machine.peers.addresses.listed(&key);
             let listed = listed.filter(|listed| *listed != address);
-            let role = role.into();
             members.push(MemberStatus { name, address, key, role, listed, own, behind: None });
         }
         // By the longest log: a member that is cut off, or filled, does not know what it lacks.
@@ -174,8 +80,8 @@ impl Member {
             version: ecconfigd_base::version::full().into(),
             log: metrics.last_log_index.unwrap_or_default(),
             applied: metrics.last_applied.map_or(0, |id| id.index),
-            only_votes: self.leadership.only_votes(),
-            only_follows: self.leadership.only_follows(),
+            witness: self.leadership.only_votes(),
+            read_replica: self.leadership.only_follows(),
             impairment: self.impairment(),
         }
     }

@@ -134,7 +134,7 @@ fn one_that_was_let_in_and_is_not_listed_may_only_announce_itself() {
     assert_is_out(&machines, 1, 0);
     let reply = machines.curl(0, "/members").send().json();
     assert_eq!(reply["admitted"][0]["name"], "m1", "{reply}");
-    assert_eq!(reply["admitted"][0]["came"], true, "{reply}");
+    assert_eq!(reply["admitted"][0]["announced"], true, "{reply}");
     assert_eq!(machines.ecconfigd(0, &["members"]).status.code(), Some(0));
 }
 

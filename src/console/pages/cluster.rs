@@ -1,9 +1,10 @@
 //! The pages about the servers themselves: members, accounts, records, notifications, and what to type.
 
+use ecconfigd_api::{MemberRole, MemberStatus};
 use ecconfigd_base::audit::AuditRecord;
 use ecconfigd_base::time::utc;
 use ecconfigd_control::Error;
-use ecconfigd_replication::{MemberStatus, Notification};
+use ecconfigd_replication::Notification;
 
 use super::phrases::ago;
 use crate::html::{HtmlTable, Page, Paragraph, Phrase, Preformatted};
@@ -33,19 +34,19 @@ pub(super) fn member_table(visit: &Visit) -> HtmlTable {
         return HtmlTable::new(["Server", "Role", "State"], [row]);
     }
     let row = |member: &MemberStatus| {
-        let role = match member.role() {
-            "leader" => "MASTER",
-            "follower" => "SLAVE",
+        let role = match member.role {
+            MemberRole::Leader => "MASTER",
+            MemberRole::Follower => "SLAVE",
             _ => "SLAVE, no vote",
         };
-        let behind = member.behind().map(|entries| entries.to_string()).unwrap_or_default();
+        let behind = member.behind.map(|entries| entries.to_string()).unwrap_or_default();
         [
-            member.name().into(),
+            member.name.as_str().into(),
             role.into(),
             state(member.trouble()),
             behind.into(),
-            member.address().into(),
-            member.version().unwrap_or_default().into(),
+            member.address.as_str().into(),
+            member.own.as_ref().map_or("", |own| &own.version).into(),
         ]
     };
     HtmlTable::new(

@@ -91,7 +91,7 @@ fn troubles_of_servers(visit: &Visit) -> Vec<Trouble> {
         .impairment()
         .filter(|_| visit.members.is_empty())
         .map(|it| (log.own_name(), it.to_string()));
-    let members = visit.members.iter().filter_map(|it| Some((it.name(), it.trouble()?))).chain(own);
+    let members = visit.members.iter().filter_map(|it| Some((&*it.name, it.trouble()?))).chain(own);
     let mut troubles: Vec<Trouble> = members
         .map(|(name, what)| [name.into(), what.into(), typed("systemctl status ecconfigd")])
         .collect();

@@ -4,9 +4,10 @@ use std::io;
 use std::net::SocketAddr;
 use std::process::ExitCode;
 
+use ecconfigd_api::{Impairment, MemberList, MemberStatus};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print::{self, OutputFormat};
-use ecconfigd_replication::{self as replication, Admitted, Impairment, MemberStatus};
+use ecconfigd_replication::{self as replication};
 use serde_json::json;
 
 use super::audit;
@@ -24,7 +25,7 @@ pub(crate) fn members(args: &Args, format: OutputFormat) -> Result<ExitCode, Fai
     if !layout.introduction().exists() {
         match format {
             OutputFormat::Text => print::line("This server stands alone."),
-            OutputFormat::Json => print_json(&[], &[]),
+            OutputFormat::Json => print_json(&MemberList::default()),
         }
         return Ok(ExitCode::SUCCESS);
     }
@@ -40,22 +41,22 @@ pub(crate) fn members(args: &Args, format: OutputFormat) -> Result<ExitCode, Fai
         return Ok(ExitCode::FAILURE);
     }
     let admitted = replication::ask_admitted(&layout, address).map_err(no_answer)?;
+    let all_are_well = members.iter().all(|member| member.trouble().is_none());
     match format {
-        OutputFormat::Json => print_json(&members, &admitted),
+        OutputFormat::Json => print_json(&MemberList { members, admitted }),
         OutputFormat::Text => {
             members.iter().for_each(print::line);
             admitted.iter().for_each(print::line);
         }
     }
-    let is_well = |member: &MemberStatus| member.is_there() && member.impairment().is_none();
-    Ok(match members.iter().all(is_well) {
+    Ok(match all_are_well {
         true => ExitCode::SUCCESS,
         false => ExitCode::FAILURE,
     })
 }
 
-fn print_json(members: &[MemberStatus], admitted: &[Admitted]) {
-    print::line(format_args!("{:#}", json!({ "members": members, "admitted": admitted })));
+fn print_json(list: &MemberList) {
+    print::line(format_args!("{:#}", json!(list)));
 }
 
 /// Puts a server out of the cluster.

@@ -3,8 +3,9 @@
 use std::process::ExitCode;
 use std::time::Instant;
 
+use ecconfigd_api::MemberRole;
 use ecconfigd_base::print;
-use ecconfigd_replication::{self as replication, MemberStatus};
+use ecconfigd_replication::{self as replication};
 
 use super::local_server;
 use super::members::no_answer;
@@ -52,17 +53,17 @@ pub(crate) fn members(args: &Args) -> Checked {
     let address = local_server::address(args);
     let members = replication::ask_members(&args.layout(), address)
         .map_err(|error| no_answer(address, &error))?;
-    let troubles =
-        members.iter().filter_map(|it| Some(format!("; {} {}", it.name(), it.trouble()?)));
+    let troubles = members.iter().filter_map(|it| Some(format!("; {} {}", it.name, it.trouble()?)));
     let troubles: Vec<String> = troubles.collect();
-    let has_leader = members.iter().any(|it| it.role() == "leader" && it.trouble().is_none());
+    let has_leader =
+        members.iter().any(|it| it.role == MemberRole::Leader && it.trouble().is_none());
     let state = match (has_leader, troubles.len()) {
         (true, 0) => ServiceState::Ok,
         (true, _) => ServiceState::Warning,
         (false, _) => ServiceState::Critical,
     };
     let (all, well, troubles) = (members.len(), members.len() - troubles.len(), troubles.concat());
-    let behind = members.iter().filter_map(MemberStatus::behind).max().unwrap_or_default();
+    let behind = members.iter().filter_map(|it| it.behind).max().unwrap_or_default();
     Ok((
         state,
         format!(

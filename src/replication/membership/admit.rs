@@ -1,12 +1,11 @@
 //! What administrators decide about servers: they admit them, revoke that, and say where one is.
 
-use std::fmt;
 use std::time::Duration;
 
+use ecconfigd_api::Admitted;
 use ecconfigd_momentum::{Address, AddressError, is_same_node};
 use ecconfigd_repository::Error;
 use ecconfigd_state::Command;
-use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::introduction::Introduction;
@@ -22,31 +21,6 @@ const REMOVAL_TIME: Duration = Duration::from_secs(15);
 const NEW_KEY_TIME: Duration = Duration::from_secs(3);
 /// Time between two such questions.
 const ASK_INTERVAL: Duration = Duration::from_millis(200);
-
-/// A server that has been admitted and is no member.
-#[derive(Serialize, Deserialize)]
-pub struct Admitted {
-    name: String,
-    /// By which the members know it when it announces itself.
-    key: String,
-    /// Whether it has announced itself.
-    came: bool,
-    /// Its address in the list of members, if it is there.
-    listed: Option<String>,
-}
-
-impl fmt::Display for Admitted {
-    /// One line of a list.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { name, came, listed, .. } = self;
-        let why = match (came, listed) {
-            (_, None) => "not listed".to_owned(),
-            (false, _) => "has not come".to_owned(),
-            (true, Some(listed)) => format!("has not answered at {listed}, where it is listed"),
-        };
-        write!(f, "{name:<24} ADMITTED, NO MEMBER: {why} (to end that: --put-out {name})")
-    }
-}
 
 /// Admits a server, and returns what it needs to join.
 ///
@@ -118,7 +92,7 @@ pub fn waiting(local: &Member) -> Vec<Admitted> {
     let admitted = waiting.map(|(name, admission)| Admitted {
         name: name.clone(),
         key: admission.key.clone(),
-        came: admission.id.is_some(),
+        announced: admission.id.is_some(),
         listed: local.machine.peers.addresses.listed(&admission.key),
     });
     admitted.collect()

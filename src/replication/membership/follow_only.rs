@@ -4,13 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
+use ecconfigd_api::{Impairment, OwnStatus};
 use ecconfigd_base::time;
 use tokio::task::JoinSet;
 
 use super::plan::MembershipView;
+use crate::Log;
 use crate::member::Member;
-use crate::transport::{LinkPurpose, OwnStatus, STATUS};
-use crate::{Impairment, Log};
+use crate::transport::{LinkPurpose, STATUS};
 
 /// Time after which a member is asked again: it may have been started with other arguments.
 const ASK_INTERVAL: Duration = Duration::from_secs(10);
@@ -51,7 +52,7 @@ impl FollowOnlyAnswers {
         self.silent.clear();
         for (id, answer) in asking.join_all().await {
             match answer.and_then(|answer| serde_json::from_slice::<OwnStatus>(&answer).ok()) {
-                Some(said) => _ = self.only_follows.insert(id, said.only_follows),
+                Some(said) => _ = self.only_follows.insert(id, said.read_replica),
                 None => _ = self.silent.insert(id),
             }
         }

@@ -22,7 +22,6 @@ pub(crate) mod reconcile;
 
 pub(super) use access::{KeyRight, KeyRights};
 pub(super) use addresses::Addresses;
-pub use admit::Admitted;
 pub use introduction::Introduction;
 pub(super) use local::LocalMembership;
 pub(super) use plan::MembershipView;

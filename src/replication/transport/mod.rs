@@ -23,6 +23,6 @@ pub(super) use server::{ErrorResponse, unavailable};
 pub use wire::MAX_ANSWER;
 pub(super) use wire::{
     ADMITTED, ANNOUNCE, APPEND, AUDIT, COMPARE, FORGET_NODE, FORWARD, HAND_OVER, IMPORT, LEAD,
-    LOG_POSITION, LogPosition, MEMBERS, NODE_KEY, NODE_REPORTS, OwnStatus, PROPOSE, Propose,
-    Proposed, READ, REVOKE, ReadIndex, STATUS, TRY_ADDRESS,
+    LOG_POSITION, LogPosition, MEMBERS, NODE_KEY, NODE_REPORTS, PROPOSE, Propose, Proposed, READ,
+    REVOKE, ReadIndex, STATUS, TRY_ADDRESS,
 };

@@ -12,7 +12,6 @@ use http_body_util::combinators::UnsyncBoxBody;
 use openraft::{SnapshotMeta, Vote};
 use serde::{Deserialize, Serialize};
 
-use crate::impairment::Impairment;
 use crate::proposal::entry::{CommandResult, Proposal};
 use crate::raft::{LogId, MemberInfo};
 use crate::state_machine::state::SnapshotManifest;
@@ -95,23 +94,6 @@ pub enum Proposed {
     Decided { outcome: CommandResult, index: u64 },
     /// The member does not lead; the number of the leader, if it knows one.
     NotLeader(Option<u64>),
-}
-
-/// The status of a member, as it says itself.
-#[derive(Serialize, Deserialize)]
-pub struct OwnStatus {
-    pub version: String,
-    /// The index of the last entry of its log.
-    pub log: u64,
-    /// The index of the last entry that it has applied.
-    pub applied: u64,
-    /// Whether it serves no clients.
-    pub only_votes: bool,
-    /// Whether it is to have no vote.
-    pub only_follows: bool,
-    /// What keeps it from serving its clients as it should.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub impairment: Option<Impairment>,
 }
 
 /// What a member has in its log and has promised.

@@ -2,12 +2,12 @@
 
 use std::time::UNIX_EPOCH;
 
-use ecconfigd_api::{NodeState, RolloutPhase};
+use ecconfigd_api::{MemberStatus, NodeState, RolloutPhase};
 use ecconfigd_control::App;
 use ecconfigd_control::fleet::{self};
 use ecconfigd_control::node_reports::AllReports;
 use ecconfigd_control::rollouts::status;
-use ecconfigd_replication::{LogStatus, MemberStatus};
+use ecconfigd_replication::LogStatus;
 use nix::sys::statvfs::statvfs;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::family::Family;
@@ -44,8 +44,8 @@ pub(super) fn of_log(
     let behind =
         labelled(registry, "member_behind_entries", "Entries that a member lacks", ["member"]);
     for member in members {
-        up([member.name()], member.is_there().into());
-        member.behind().into_iter().for_each(|entries| behind([member.name()], entries));
+        up([&member.name], member.own.is_some().into());
+        member.behind.into_iter().for_each(|entries| behind([&member.name], entries));
     }
 }
 

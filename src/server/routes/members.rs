@@ -2,25 +2,16 @@
 
 use std::sync::Arc;
 
-use ecconfigd_api::AdmitRequest;
+use ecconfigd_api::{AdmitRequest, MemberList};
 use ecconfigd_control::{App, Caller, Error};
 use ecconfigd_git::protocol::KNOWN_MEMBERS_HEADER;
 use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::Body;
 use ecconfigd_momentum::is_node_name;
-use ecconfigd_replication::{Admitted, MemberStatus};
 use ecconfigd_tls::KeyId;
 use hyper::{HeaderMap, Method, Request, Response, StatusCode};
-use serde::Serialize;
 
 use crate::request::json;
-
-#[derive(Serialize)]
-struct Members {
-    members: Vec<MemberStatus>,
-    /// The servers that have been admitted and are not members yet.
-    admitted: Vec<Admitted>,
-}
 
 /// Lists the members, or admits a server.
 ///
@@ -36,7 +27,7 @@ pub(crate) async fn answer(
         Method::GET | Method::HEAD => {
             let members = app.log.members_now().await;
             let admitted = app.log.admitted();
-            Ok(json::respond(StatusCode::OK, &Members { members, admitted }))
+            Ok(json::respond(StatusCode::OK, &MemberList { members, admitted }))
         }
         Method::POST => admit(app, caller, request).await,
         _ => Err(Error::BadMethod("GET, HEAD, POST")),
