@@ -66,7 +66,7 @@ impl Visit {
         let wants = |need| needs.contains(&need);
         let name = self.parameters.get("s").to_owned();
         let reports = wants(Need::Nodes).then(|| nodes.recent());
-        let members = wants(Need::Members).then(|| log.members_now());
+        let members = wants(Need::Members).then(|| log.members().statuses());
         let deliveries = wants(Need::Deliveries).then(|| nodes.deliveries(name));
         let (reports, members, deliveries) =
             tokio::join!(async { Some(reports?.await) }, async { Some(members?.await) }, async {

@@ -217,8 +217,12 @@ impl App {
 
     /// The author of a revision, with the account that pushed it if that is another.
     pub fn author(&self, subcluster: &str, facts: &RevisionFacts) -> String {
-        let by =
-            self.log.pusher(subcluster, facts.commit).map(|account| format!(" (by {account})"));
+        let by = self
+            .log
+            .state()
+            .pushers
+            .get(subcluster, facts.commit)
+            .map(|account| format!(" (by {account})"));
         format!("{}{}", facts.author, by.unwrap_or_default())
     }
 

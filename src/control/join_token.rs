@@ -47,7 +47,8 @@ pub async fn register(
 ) -> Result<(), Error> {
     let (digest, hash) = (Sha256::digest(token).into(), hash(token));
     let change = wanted.registration(key, "", Some(hash.clone()))?;
-    let is_valid = || key.is_some_and(|key| app.log.allows_token(&hash, key, unix_now()));
+    let is_valid =
+        || key.is_some_and(|key| app.log.state().node_keys.allows(&hash, key, unix_now()));
     // Another member may have created it a moment ago.
     let throttle = &app.logins.throttle;
     if !is_valid() && !throttle.was_refused(client, &digest) && !throttle.is_slowed(client) {

@@ -23,7 +23,7 @@ impl MemberListWatch {
 
     /// The current list, unless it has the tag `known`.
     pub fn update(&self, known: u64) -> Option<String> {
-        self.log.member_list().filter(|list| member_list_tag(list) != known)
+        self.log.members().for_nodes().filter(|list| member_list_tag(list) != known)
     }
 
     /// Returns when the list has another tag than `known`. Never returns for a client that wants no list.
@@ -40,10 +40,10 @@ impl MemberListWatch {
     pub(crate) fn follow(&self) -> impl Future<Output = ()> + use<> {
         let (log, changed) = (self.log.clone(), self.changed.clone());
         async move {
-            let mut last = log.member_list();
+            let mut last = log.members().for_nodes();
             loop {
                 tokio::time::sleep(CHECK_INTERVAL).await;
-                let list = log.member_list();
+                let list = log.members().for_nodes();
                 if list != last {
                     last = list;
                     changed.notify_waiters();

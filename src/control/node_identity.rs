@@ -46,7 +46,7 @@ impl ProvenNode {
 }
 
 fn known(app: &App, key: &str) -> Result<NodeKey, Error> {
-    match app.log.node_key(key) {
+    match app.log.state().node_keys.get(key).cloned() {
         Some(known) if known.revoked.is_none() => Ok(known),
         Some(NodeKey { node, .. }) => Err(Error::Forbidden(
             format!("the key of the node {node} was revoked: an administrator gives it another one with eccfg register").into(),
@@ -98,7 +98,7 @@ pub fn may_report(
         Some(ProvenNode { name, .. }) => Err(Error::Forbidden(
             format!("this is the key of {name}, which cannot report for {node}").into(),
         )),
-        None => Ok(caller.is_administrator() || !app.log.has_node_key(node)),
+        None => Ok(caller.is_administrator() || !app.log.state().node_keys.is_registered(node)),
     }
 }
 
@@ -110,7 +110,9 @@ pub fn may_report(
 /// one of a node with a key.
 pub fn saver(app: &App, caller: &Caller, node: &str) -> Result<Caller, Error> {
     match &caller.node {
-        None if !caller.is_administrator() && app.log.has_node_key(&node.to_ascii_lowercase()) => {
+        None if !caller.is_administrator()
+            && app.log.state().node_keys.is_registered(&node.to_ascii_lowercase()) =>
+        {
             Err(PolicyRejection::DirectoryOfOtherNode { node: node.to_owned() }.into())
         }
         None => Ok(caller.clone()),

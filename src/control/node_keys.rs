@@ -76,7 +76,7 @@ pub async fn register(
 /// If the change could not be committed.
 pub async fn revoke(app: &Arc<App>, node: &str, caller: &Caller) -> Result<bool, Error> {
     let node = node.to_ascii_lowercase();
-    let has_key = app.log.has_node_key(&node);
+    let has_key = app.log.state().node_keys.is_registered(&node);
     if has_key {
         run(app, caller.client, NodeKeyChange::Revoke { node, when: unix_now() }).await?;
     }

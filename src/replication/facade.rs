@@ -1,19 +1,17 @@
 //! The one way to change anything.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::net::IpAddr;
+use std::ops::Deref;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ecconfigd_accounts::ClusterAccounts;
-use ecconfigd_api::{Admitted, Impairment, MemberStatus};
+use ecconfigd_api::Impairment;
 use ecconfigd_base::audit::{AuditNotes, AuditRecord};
 use ecconfigd_base::supervisor;
-use ecconfigd_git::protocol::{Id, member_list};
-use ecconfigd_momentum::is_same_node;
-use ecconfigd_repository::{Applied, Error, ImportedHistory, InlinePack, Quarantine};
-use ecconfigd_state::{Command, NodeKey, NodeKeyChange, Outbox, OutboxChange, SubclusterChange};
+use ecconfigd_repository::{Applied, Error, ImportedHistory, Quarantine};
+use ecconfigd_state::{Command, NodeKeyChange, OutboxChange, State, SubclusterChange};
 use ecconfigd_tls::KeyId;
 use parking_lot::Mutex;
 use rustls::ServerConfig;
@@ -22,14 +20,14 @@ use tokio::sync::{Notify, broadcast, watch};
 use tokio::time::timeout;
 
 use super::member::Member;
-use super::membership::Introduction;
+use super::membership::{ClusterMembers, Introduction, admit, bootstrap};
 use super::node_reports;
 use super::proposal::submit::{self, submit};
 use super::start::Setting;
 use super::status::{LogStatus, warning};
 use super::sync::{accounts, audit, node_keys, standalone};
-use crate::membership::{admit, bootstrap};
 use crate::repair::compare;
+use crate::state_machine::AppliedState;
 use crate::transport::server;
 
 /// Whoever has the repositories read again waits for so long.
@@ -48,6 +46,16 @@ pub struct Log {
     opening: Mutex<()>,
     /// Told when that has been done.
     opened: Notify,
+}
+
+struct SharedState(Arc<AppliedState>);
+
+impl Deref for SharedState {
+    type Target = State;
+
+    fn deref(&self) -> &State {
+        &self.0.state
+    }
 }
 
 impl Log {
@@ -91,18 +99,23 @@ impl Log {
     }
 
     /// This member, if its cluster is open to others.
-    fn cluster(&self) -> Option<Arc<Member>> {
+    pub(super) fn cluster(&self) -> Option<Arc<Member>> {
         (!self.member.is_standalone()).then(|| self.member.clone())
+    }
+
+    /// The replicated state as this member has applied it.
+    pub fn state(&self) -> impl Deref<Target = State> + Send + use<> {
+        SharedState(self.member.machine.state.now())
+    }
+
+    /// The servers of the cluster.
+    pub fn members(&self) -> ClusterMembers<'_> {
+        ClusterMembers(self)
     }
 
     /// Whether this server is one of several.
     pub fn is_member(&self) -> bool {
         !self.member.is_standalone()
-    }
-
-    /// Whether the log itself keeps what is in this quarantine: it need not be synced then.
-    pub fn keeps(&self, quarantine: &Quarantine) -> bool {
-        InlinePack::fits(quarantine)
     }
 
     /// Proposes a change and returns when it is durable and visible, or refused. There is no other
@@ -146,27 +159,6 @@ impl Log {
         submit::import(&self.member, history)
     }
 
-    /// Whose key this is, even if it was revoked.
-    pub fn node_key(&self, key: &str) -> Option<NodeKey> {
-        self.member.machine.state.now().node_keys.get(key).cloned()
-    }
-
-    /// Whether a token with this hash may be used now to register a node with this key.
-    pub fn allows_token(&self, hash: &str, key: &str, now: i64) -> bool {
-        self.member.machine.state.now().node_keys.allows(hash, key, now)
-    }
-
-    /// Whether the node of this name has a key that is not revoked.
-    pub fn has_node_key(&self, node: &str) -> bool {
-        self.member.machine.state.now().node_keys.is_registered(node)
-    }
-
-    /// The keys of all nodes that are not revoked, with their ids.
-    pub fn node_keys(&self) -> Vec<(String, NodeKey)> {
-        let state = self.member.machine.state.now();
-        state.node_keys.valid().map(|(id, key)| (id.clone(), key.clone())).collect()
-    }
-
     /// Changes the nodes' keys, at all members. Blocks.
     ///
     /// # Errors
@@ -181,22 +173,12 @@ impl Log {
         self.member.machine.state.watch_node_keys()
     }
 
-    /// The outbox as this member has applied it.
-    pub fn outbox(&self) -> Outbox {
-        self.member.machine.state.now().outbox.clone()
-    }
-
     /// Changes the outbox, and returns when this member has applied that.
     ///
     /// # Errors
     /// If no majority answers.
     pub async fn change_outbox(&self, change: OutboxChange) -> Result<(), Error> {
         self.member.until_stopped(submit(&self.member, Command::ChangeNotifications(change))).await
-    }
-
-    /// The host name of this server in the cluster.
-    pub fn own_name(&self) -> &str {
-        &self.member.name
     }
 
     /// Has every member take a subcluster out of service and keep its repository for a while. Blocks.
@@ -231,25 +213,6 @@ impl Log {
         self.setting.runtime.block_on(self.member.until_stopped(admitted))
     }
 
-    /// Lets the server of this name in no more, and returns when it is no member either. Blocks.
-    ///
-    /// # Errors
-    /// [`Error::NotFound`] if nobody has let it in, [`Error::Unreplicated`] if the others do not answer.
-    pub fn revoke_admission(&self, name: &str) -> Result<(), Error> {
-        match self.cluster() {
-            Some(cluster) => {
-                let revoked = admit::revoke(&cluster, name);
-                self.setting.runtime.block_on(cluster.until_stopped(revoked))
-            }
-            None => Err(Error::NotFound("this server stands alone".into())),
-        }
-    }
-
-    /// Those who have been admitted and are no members.
-    pub fn admitted(&self) -> Vec<Admitted> {
-        self.cluster().map(|cluster| admit::waiting(&cluster)).unwrap_or_default()
-    }
-
     /// Takes up what somebody may have changed in the repositories by hand: a server that stands alone
     /// serves it, one of a cluster sets it back. What takes longer goes on in the background. Blocks.
     pub fn reread_repositories(&self) {
@@ -273,16 +236,6 @@ impl Log {
     /// Whether this server decides what the log gets; always if it stands alone.
     pub fn is_leader(&self) -> bool {
         self.member.is_leader()
-    }
-
-    /// The account that pushed this revision of a subcluster, if the revision names another author.
-    pub fn pusher(&self, subcluster: &str, commit: Id) -> Option<String> {
-        self.member.machine.state.now().pushers.get(subcluster, commit).map(str::to_owned)
-    }
-
-    /// Why administrators have had these revisions of a subcluster go live although they were invalid.
-    pub fn forced(&self, subcluster: &str, commits: &[Id]) -> BTreeMap<Id, String> {
-        self.member.machine.state.now().audit.forced(subcluster, commits)
     }
 
     /// The accounts that the cluster has, and what has been changed here since; none while this server
@@ -323,11 +276,6 @@ impl Log {
         let member = self.member.clone();
         // Not supervised: it belongs to one request.
         self.setting.runtime.spawn(async move { audit::record(&member, record).await });
-    }
-
-    /// The replicated records, the oldest first.
-    pub fn audit_records(&self) -> Vec<AuditRecord> {
-        self.member.machine.state.now().audit.records()
     }
 
     /// TLS for members, and for commands on this host.
@@ -383,62 +331,6 @@ impl Log {
         self.member.membership.is_removed()
     }
 
-    /// The members with their roles. One that does not answer at once counts as away.
-    pub async fn members_now(&self) -> Vec<MemberStatus> {
-        match self.cluster() {
-            Some(cluster) => cluster.members_now().await,
-            None => Vec::new(),
-        }
-    }
-
-    /// Has this member lead, if it can.
-    pub async fn lead(&self, name: &str) {
-        if let Some(cluster) = self.cluster() {
-            cluster.leadership.transfer_to(name).await;
-        }
-    }
-
-    /// The host names of the servers that make up the cluster.
-    pub fn members(&self) -> Vec<String> {
-        match &self.cluster() {
-            None => vec![this_host()],
-            Some(cluster) => cluster.members().into_values().map(|(m, _)| m.name).collect(),
-        }
-    }
-
-    /// The [`member_list`] for nodes, voters first, because the others may be far away. `None` if this server's
-    /// view may be outdated.
-    pub fn member_list(&self) -> Option<String> {
-        let Some(cluster) = self.cluster() else { return Some(String::new()) };
-        if cluster.impairment().is_some() {
-            return None;
-        }
-        let mut members: Vec<_> = cluster.members().into_values().collect();
-        members.sort_by_key(|(_, votes)| !votes);
-        Some(member_list(members.iter().map(|(it, _)| (it.key.as_str(), it.address.as_str()))))
-    }
-
-    /// The member that a host name means, in its short form or in full.
-    pub fn member(&self, name: &str) -> Option<String> {
-        let name = name.trim_end_matches('.').to_ascii_lowercase();
-        self.members().into_iter().find(|member| is_same_node(member, &name))
-    }
-
-    /// The member that has been elected MASTER; this one, while there is none.
-    pub fn master(&self) -> String {
-        let cluster = self.cluster();
-        let leader = cluster.as_ref().and_then(|cluster| cluster.leader());
-        leader.map_or_else(this_host, |(_, member)| member.name)
-    }
-
-    /// The members other than `master` that can be reached, and how many entries of the log each
-    /// lacks.
-    pub async fn slaves(&self, master: &str) -> Vec<(String, u64)> {
-        let members = self.members_now().await;
-        let slaves = members.iter().filter(|member| !is_same_node(&member.name, master));
-        slaves.filter_map(|member| Some((member.name.clone(), member.behind?))).collect()
-    }
-
     /// The number of repositories that a check has found damaged, and that could not be repaired.
     pub fn count_damaged(&self) -> usize {
         self.member.repairer.count_failures()
@@ -487,14 +379,5 @@ impl Log {
     /// Closes the log.
     pub async fn stop(&self) {
         self.member.stop().await;
-    }
-}
-
-/// This server's host name, as the system has it now.
-fn this_host() -> String {
-    let name = nix::unistd::gethostname().unwrap_or_default();
-    match name.to_string_lossy().trim_end_matches('.') {
-        "" => "localhost".into(),
-        name => name.to_ascii_lowercase(),
     }
 }

@@ -1,26 +1,20 @@
 //! The log through which every change goes, on one server or on all of a cluster.
 //!
-//! Every server has one: a server that stands alone is its only member (`standalone`), and admitting a
-//! second server is a change of the membership. openraft replicates the log. Each wing knows one thing:
+//! Every server has one: a standalone server is its only member, and admitting a second server is a change of the
+//! membership. openraft replicates the log, and `ecconfigd_state` decides what each command does.
 //!
-//! - `log`: the entries and the vote on this disk, and the thread on which a leader's disk gets entries
-//!   while the others do.
-//! - `proposal`: what an entry says, its way to the leader, and who waits for its outcome.
-//! - `state_machine`: what an entry does to repositories, accounts and members here, and the snapshot
-//!   for a member that is too far behind.
-//! - `membership`: who has been admitted, who is a member and votes, where members are, and what a key
-//!   may request.
-//! - `leadership`: who leads, who may be elected, and how a leader hands over.
-//! - `transport`: requests between members, HTTP/2 over mutual TLS.
-//! - `repair`: repositories that differ from the log, because somebody changed them by hand or the disk
-//!   is damaged.
-//!
-//! `member` puts the wings together, `start` makes them from what is on the disk, and [`Log`] is the
-//! door for the rest of the program. Small and apart are `account_sync` (the file of accounts follows the
-//! log), `node_keys` (by which the server knows nodes), `audit_log` (who changed what), `notifications` (who is to be told),
-//! `node_reports` (what nodes have told the members), `stale_log` (a restored or damaged log does not vote), `impairment`
-//! (why a server cannot do what it should) and `status`, `shutdown`, `control` (commands on the same
-//! machine), `import` (a history from Subversion) and `recover` (one survivor goes on alone).
+//! | module | content |
+//! |---|---|
+//! | `facade` | [`Log`], the API for the rest of the program |
+//! | `member`, `start`, `shutdown` | a running member, made from what is on disk; `start` checks the format of the log |
+//! | `log` | the entries, the vote and the rows of the state on this disk, with their write-ahead log |
+//! | `proposal` | an entry, its way to the leader, and who waits for its result; `v1` reads those of version 4.2 |
+//! | `state_machine` | carries out the effects of commands in the repositories; checkpoints and snapshots |
+//! | `sync` | files beside the log: accounts, audit notes, node keys, and repositories changed by hand |
+//! | `membership`, `leadership` | who is a member and where, what a key may request, and who leads |
+//! | `transport`, `control` | requests between members, and from commands on this host: HTTP/2 over mutual TLS |
+//! | `repair`, `stale_log`, `recover` | repositories that differ from the log; a log that may be old; one survivor goes on alone |
+//! | `status`, `impairment`, `node_reports` | how the members are, and what nodes have reported to them |
 //!
 //! The life of a change:
 //!
@@ -28,8 +22,11 @@
 //! 2. The entry goes to the leader, which appends it and sends it to the others at the same time.
 //! 3. A majority has it on disk: it is committed.
 //! 4. Every member applies it in the order of the log, without waiting for its disk again, and readers
-//!    there see it. A checkpoint syncs the repositories from time to time (`state_machine/checkpoint`).
-//! 5. Whoever waits at the member that proposed it is told the outcome.
+//!    there see it. A checkpoint syncs the repositories from time to time.
+//! 5. Whoever waits at the member that proposed it gets the result.
+//!
+//! Invariant: an acknowledged command is on the disks of a majority, and every member carries out all of its effects,
+//! after a restart if need be. A member's own disk never decides what comes of a command, unless it is the only one.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
@@ -66,7 +63,7 @@ pub use ecconfigd_state::{
     PUSHER_BYTES,
 };
 pub use facade::Log;
-pub use membership::Introduction;
+pub use membership::{ClusterMembers, Introduction};
 pub use node_reports::{NodeReportAnswers, NodeReportSource};
 pub use recover::recover;
 pub use start::{LogFormatError, Setting, known_members, put_aside, restore_membership};

@@ -27,8 +27,8 @@ pub(crate) struct Pushed {
 
 impl Pushers {
     /// The account that pushed a revision, if it is not the author.
-    pub fn get(&self, subcluster: &str, commit: Id) -> Option<&str> {
-        self.0.get(&format!("{subcluster}/{commit}")).map(|pushed| pushed.who.as_str())
+    pub fn get(&self, subcluster: &str, commit: Id) -> Option<String> {
+        self.0.get(&format!("{subcluster}/{commit}")).map(|pushed| pushed.who.clone())
     }
 
     /// Keeps who pushed the revisions that the entry with this index has brought.
@@ -100,9 +100,9 @@ mod tests {
         record(&mut pushers, 1, "default", &Origin::Pushed(vec![id(1), id(2)]));
         record(&mut pushers, 2, "default-2", &Origin::Pushed(vec![id(1)]));
         record(&mut pushers, 3, "west", &Origin::CopiedFrom("default".into()));
-        assert_eq!(pushers.get("west", id(1)), Some("admin1"));
-        assert_eq!(pushers.get("default-2", id(1)), Some("admin2"));
-        assert_eq!(pushers.get("west", id(2)), Some("admin1"));
+        assert_eq!(pushers.get("west", id(1)).as_deref(), Some("admin1"));
+        assert_eq!(pushers.get("default-2", id(1)).as_deref(), Some("admin2"));
+        assert_eq!(pushers.get("west", id(2)).as_deref(), Some("admin1"));
     }
 
     #[test]

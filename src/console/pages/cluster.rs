@@ -16,7 +16,13 @@ const ROWS: usize = 100;
 pub(super) fn members(visit: &Visit) -> Result<Page, Error> {
     let mut page = Page::live("Members");
     page.add(member_table(visit));
-    visit.app.log.admitted().iter().for_each(|server| page.add(Paragraph::of(&server.to_string())));
+    visit
+        .app
+        .log
+        .members()
+        .admitted()
+        .iter()
+        .for_each(|server| page.add(Paragraph::of(&server.to_string())));
     Ok(page)
 }
 
@@ -27,7 +33,7 @@ pub(super) fn member_table(visit: &Visit) -> HtmlTable {
     let log = &visit.app.log;
     if visit.members.is_empty() {
         let row = [
-            log.own_name().into(),
+            log.members().own_name().into(),
             "stands alone".into(),
             state(log.impairment().map(|it| it.to_string())),
         ];
@@ -80,7 +86,7 @@ pub(super) fn accounts(visit: &Visit) -> Result<Page, Error> {
 
 pub(super) fn audit(visit: &Visit) -> Result<Page, Error> {
     visit.visitor.caller.require_administrator("only administrators may see the records")?;
-    let mut records = visit.app.log.audit_records();
+    let mut records = visit.app.log.state().audit.records();
     records.extend(visit.app.logins.refused());
     records.sort_by_key(|record| record.when);
     records.reverse();
@@ -94,7 +100,7 @@ pub(super) fn audit(visit: &Visit) -> Result<Page, Error> {
 }
 
 pub(super) fn notifications(visit: &Visit) -> Result<Page, Error> {
-    let outbox = visit.app.log.outbox();
+    let outbox = visit.app.log.state().outbox.clone();
     let mut all: Vec<&Notification> = outbox.notifications().map(|(_, it)| it).collect();
     all.reverse();
     let (shown, links) = visit.paged(all.len(), ROWS);

@@ -45,7 +45,12 @@ fn add_machine(visit: &Visit, rows: &[FleetRow<'_>], page: &mut Page) {
         ("From", text(&own.received.from.map(|from| from.to_string()))),
         (
             "Known by",
-            if visit.app.log.has_node_key(&report.node) { "its key" } else { "a password" }.into(),
+            if visit.app.log.state().node_keys.is_registered(&report.node) {
+                "its key"
+            } else {
+                "a password"
+            }
+            .into(),
         ),
         ("Version", text(&report.version)),
         ("Restart needed", text(&report.restart)),

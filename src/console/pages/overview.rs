@@ -90,7 +90,7 @@ fn troubles_of_servers(visit: &Visit) -> Vec<Trouble> {
     let own = log
         .impairment()
         .filter(|_| visit.members.is_empty())
-        .map(|it| (log.own_name(), it.to_string()));
+        .map(|it| (log.members().own_name(), it.to_string()));
     let members = visit.members.iter().filter_map(|it| Some((&*it.name, it.trouble()?))).chain(own);
     let mut troubles: Vec<Trouble> = members
         .map(|(name, what)| [name.into(), what.into(), typed("systemctl status ecconfigd")])
@@ -98,12 +98,12 @@ fn troubles_of_servers(visit: &Visit) -> Vec<Trouble> {
     if pair.days_left(SystemTime::now()) <= CERTIFICATE_DAYS {
         let what = format!("The certificate ends on {}.", pair.last_day());
         troubles.push([
-            log.own_name().into(),
+            log.members().own_name().into(),
             what.into(),
             "Put a new one into /var/ecconfigd/apache.".into(),
         ]);
     }
-    let outbox = log.outbox();
+    let outbox = log.state().outbox.clone();
     let tried = outbox.notifications().filter(|(_, it)| it.is_over || it.failure.is_some());
     let last: BTreeMap<_, _> = tried.map(|(_, it)| (&it.receiver, it)).collect();
     let active = visit.app.settings();

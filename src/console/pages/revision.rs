@@ -47,7 +47,7 @@ fn origin(
         &visit.app.settings().settings,
         &at.subcluster.signature(facts.commit)?,
     );
-    let forced = visit.app.log.forced(at.name, &[facts.commit]).remove(&facts.commit);
+    let forced = visit.app.log.state().audit.forced(at.name, &[facts.commit]).remove(&facts.commit);
     Ok([
         ("Author", visit.app.author(at.name, facts).into()),
         ("When", utc(facts.time).into()),

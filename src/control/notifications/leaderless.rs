@@ -26,7 +26,7 @@ pub(crate) async fn watch(app: Arc<App>) {
         let (since, mut attempts) = (Instant::now(), JoinSet::new());
         while !app.log.log_status().await.has_leader && !app.log.is_removed() {
             if since.elapsed() > PATIENCE && attempts.is_empty() {
-                let name = app.log.own_name();
+                let name = app.log.members().own_name();
                 let text = format!(
                     "{name} knows no leader, so nothing can be changed there: ecconfigd members tells which servers are away"
                 );

@@ -31,7 +31,7 @@ pub(crate) async fn run(app: Arc<App>) {
     loop {
         let active = settings.borrow_and_update().clone();
         let receivers = &active.settings.receivers;
-        let outbox = app.log.outbox();
+        let outbox = app.log.state().outbox.clone();
         let is_needed = !receivers.is_empty()
             || outbox.noticed("").next().is_some()
             || outbox.notifications().any(|(_, it)| !it.is_over);
@@ -60,8 +60,11 @@ async fn observe(
     leads: bool,
     nodes_due: &mut Instant,
 ) {
-    let observer =
-        Observer { app: app.clone(), outbox: app.log.outbox(), receivers: receivers.to_vec() };
+    let observer = Observer {
+        app: app.clone(),
+        outbox: app.log.state().outbox.clone(),
+        receivers: receivers.to_vec(),
+    };
     let mut reports = None;
     if leads && observer.is_wanted(EventKind::NodeFailed) && Instant::now() >= *nodes_due {
         reports = Some(app.nodes.recent().await);

@@ -175,7 +175,7 @@ impl Observer {
 
     fn certificate(&self) -> Option<OutboxChange> {
         let (kind, name, pair) =
-            (EventKind::Certificate, self.app.log.own_name(), self.app.tls.pair());
+            (EventKind::Certificate, self.app.log.members().own_name(), self.app.tls.pair());
         let days =
             CERTIFICATE_DAYS.into_iter().find(|days| pair.days_left(SystemTime::now()) <= *days)?;
         let observation = self.observe(kind, name, Some(format!("{} {days}", pair.last_day())))?;
@@ -215,7 +215,7 @@ impl Observer {
     }
 
     fn event(&self, kind: EventKind, text: &str, about: Option<(&str, RevisionFacts)>) -> Event {
-        let event = new_event(kind, self.app.log.own_name(), text);
+        let event = new_event(kind, self.app.log.members().own_name(), text);
         let Some((name, facts)) = about else { return event };
         Event {
             subcluster: Some(name.to_owned()),

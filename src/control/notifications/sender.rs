@@ -29,7 +29,7 @@ pub(super) struct NotificationSender {
 impl NotificationSender {
     /// Starts an attempt for each receiver that has none running and something due.
     pub(super) fn start_due(&mut self, app: &Arc<App>, receivers: &[EventReceiver]) {
-        let outbox = app.log.outbox();
+        let outbox = app.log.state().outbox.clone();
         let mut waiting: Vec<_> = outbox.notifications().filter(|(_, it)| !it.is_over).collect();
         self.tried.retain(|key, _| waiting.binary_search_by_key(&key, |(key, _)| key).is_ok());
         // One that a receiver never takes must not keep the later ones from being tried.

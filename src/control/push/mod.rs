@@ -15,9 +15,9 @@ use ecconfigd_git::protocol::{PushRequest, RefCommand, Reporting, report};
 use ecconfigd_policy::ChangeSource;
 use ecconfigd_policy::roles::PushRights;
 use ecconfigd_repository::{
-    self as repository, Applied, BOOT, Judgement, Operation, Origin, OthersRevisions, PackLimits,
-    Pusher, Quarantine, ReceiveOptions, RefTransaction, RefUpdate, Subcluster, SubclusterChange,
-    Verdict, judge,
+    self as repository, Applied, BOOT, InlinePack, Judgement, Operation, Origin, OthersRevisions,
+    PackLimits, Pusher, Quarantine, ReceiveOptions, RefTransaction, RefUpdate, Subcluster,
+    SubclusterChange, Verdict, judge,
 };
 
 use self::report::{CommandOutcome, of_others, result};
@@ -107,7 +107,7 @@ impl Push<'_> {
                 Err(error) => return Ok(self.unpack_failed(&request, error.into())),
             },
         };
-        if let Some(quarantine) = quarantine.iter().find(|q| !self.app.log.keeps(q)) {
+        if let Some(quarantine) = quarantine.iter().find(|q| !InlinePack::fits(q)) {
             quarantine.start_sync();
         }
         let keyed = self.nodes_with_keys();
@@ -130,7 +130,7 @@ impl Push<'_> {
         }
         if !may_rebase
             && request.commands.len() == 1
-            && quarantine.iter().all(|q| self.app.log.keeps(q))
+            && quarantine.iter().all(|q| InlinePack::fits(q))
         {
             only_waits();
         }
@@ -200,8 +200,9 @@ impl Push<'_> {
         if self.caller.is_administrator() || self.caller.node.is_some() {
             return Vec::new();
         }
-        let keys = self.app.log.node_keys();
-        let mut nodes: Vec<String> = keys.into_iter().map(|(_, key)| key.node).collect();
+        let state = self.app.log.state();
+        let mut nodes: Vec<String> =
+            state.node_keys.valid().map(|(_, key)| key.node.clone()).collect();
         nodes.sort_unstable();
         nodes
     }

@@ -128,7 +128,8 @@ fn trusted_reports<'a>(
     reports: &'a AllReports,
     rollouts: &Rollouts,
 ) -> Vec<(&'a NodeReport, Timestamp)> {
-    let keys: HashSet<String> = app.log.node_keys().into_iter().map(|(_, key)| key.node).collect();
+    let keys: HashSet<String> =
+        app.log.state().node_keys.valid().map(|(_, key)| key.node.clone()).collect();
     let is_trusted = |name: &String| keys.is_empty() || keys.contains(name);
     let reports = reports.reports.iter();
     let trusted = reports.filter(|received| is_trusted(&received.report.node));
@@ -140,5 +141,6 @@ fn trusted_reports<'a>(
 fn has_registered_node(app: &App, subcluster: &Subcluster, rollouts: &Rollouts) -> bool {
     let is_of =
         |key: &NodeKey| [key.own_subcluster(), GLOBAL].contains(&subcluster.name().as_str());
-    app.log.node_keys().iter().any(|(_, key)| is_of(key) && !rollouts.held.contains_key(&key.node))
+    let state = app.log.state();
+    state.node_keys.valid().any(|(_, key)| is_of(key) && !rollouts.held.contains_key(&key.node))
 }

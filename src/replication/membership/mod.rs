@@ -12,6 +12,7 @@ mod addresses;
 pub(crate) mod admit;
 pub(crate) mod announce;
 pub(crate) mod bootstrap;
+mod cluster_members;
 mod confirm_address;
 mod follow_only;
 mod introduction;
@@ -22,6 +23,7 @@ pub(crate) mod reconcile;
 
 pub(super) use access::{KeyRight, KeyRights};
 pub(super) use addresses::Addresses;
+pub use cluster_members::ClusterMembers;
 pub use introduction::Introduction;
 pub(super) use local::LocalMembership;
 pub(super) use plan::MembershipView;

@@ -93,7 +93,7 @@ pub(super) fn of_server(registry: &mut Registry, app: &App) {
         "Requests that wait for a change",
         app.quotas.long_polls.taken() as u64,
     );
-    let waiting = app.log.outbox().notifications().filter(|(_, it)| !it.is_over).count();
+    let waiting = app.log.state().outbox.notifications().filter(|(_, it)| !it.is_over).count();
     gauge(registry, "notifications_pending", "Notifications that are not sent yet", waiting as u64);
     let end = app.tls.pair().expires().duration_since(UNIX_EPOCH).unwrap_or_default();
     gauge(registry, "certificate_not_after_seconds", "The end of the certificate", end.as_secs());

@@ -31,7 +31,7 @@ pub(crate) async fn get(
     require_get(&request)?;
     let _share = app.quotas.requests.take(client, request_bytes(&request))?;
     let (log, members, reports) =
-        tokio::join!(app.log.log_status(), app.log.members_now(), app.nodes.recent());
+        tokio::join!(app.log.log_status(), app.log.members().statuses(), app.nodes.recent());
     let worker = app.clone();
     let write = move || {
         let mut registry = Registry::default();

@@ -25,8 +25,8 @@ pub(crate) async fn answer(
 ) -> Result<Response<Body>, Error> {
     match *request.method() {
         Method::GET | Method::HEAD => {
-            let members = app.log.members_now().await;
-            let admitted = app.log.admitted();
+            let members = app.log.members().statuses().await;
+            let admitted = app.log.members().admitted();
             Ok(json::respond(StatusCode::OK, &MemberList { members, admitted }))
         }
         Method::POST => admit(app, caller, request).await,
@@ -71,7 +71,10 @@ pub(crate) async fn answer_for_one(
     }
     caller.require_administrator("only administrators may put servers out of the cluster")?;
     let (worker, server) = (app.clone(), name.clone());
-    app.pools.pushes.run_for(caller, move || worker.log.revoke_admission(&server)).await??;
+    app.pools
+        .pushes
+        .run_for(caller, move || worker.log.members().revoke_admission(&server))
+        .await??;
     let what = format!("put the server {name} out of the cluster");
     app.log.audit(caller.audit_record(what));
     Ok(json::respond(StatusCode::OK, &()))

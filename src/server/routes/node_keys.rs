@@ -19,13 +19,10 @@ use crate::request::json;
 
 /// Lists the nodes that have a key.
 pub(crate) fn list(app: &App) -> Response<Body> {
-    let keys = app.log.node_keys().into_iter();
-    let listed = |(_, NodeKey { node, subcluster, by, when, .. })| RegisteredKey {
-        node,
-        subcluster,
-        by,
-        when,
-    };
+    let state = app.log.state();
+    let keys = state.node_keys.valid().map(|(_, key)| key.clone());
+    let listed =
+        |NodeKey { node, subcluster, by, when, .. }| RegisteredKey { node, subcluster, by, when };
     let mut keys: Vec<_> = keys.map(listed).collect();
     keys.sort_by(|a, b| a.node.cmp(&b.node));
     json::respond(StatusCode::OK, &keys)

@@ -78,5 +78,9 @@ fn revision(app: &App, name: &str, commit: Id) -> Option<Revision> {
     let subcluster = app.store.get_if_open(name)?.ok()?;
     let newest = subcluster.snapshot().head.filter(|head| head.commit == commit);
     let number = newest.map(|head| head.revision).or_else(|| subcluster.revision_of(commit))?;
-    Some((Some(number), subcluster.author_of(commit).ok(), app.log.pusher(name, commit)))
+    Some((
+        Some(number),
+        subcluster.author_of(commit).ok(),
+        app.log.state().pushers.get(name, commit),
+    ))
 }

@@ -140,7 +140,7 @@ fn heading(app: &App, subcluster: &Subcluster, place: &ResolvedRevision, author:
         Some(number) => format!("Revision {number}"),
         None => format!("Commit {:.7}", place.commit.to_string()),
     };
-    let account = app.log.pusher(subcluster.name().as_str(), place.commit);
+    let account = app.log.state().pushers.get(subcluster.name().as_str(), place.commit);
     let account = account.map(|account| format!(" (by {account})")).unwrap_or_default();
     format!("{revision}: {author}{account}")
 }

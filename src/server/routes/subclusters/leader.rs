@@ -28,9 +28,9 @@ pub(super) async fn leader(
 async fn leader_of(app: &Arc<App>, caller: &Caller, name: String) -> Result<Leader, Error> {
     let subcluster = app.subcluster(caller, name).await?;
     let pinned = subcluster.snapshot().overrides.master.clone();
-    let pinned = pinned.and_then(|node| app.log.member(&node));
+    let pinned = pinned.and_then(|node| app.log.members().find(&node));
     let is_pinned = pinned.is_some();
-    let leader = pinned.unwrap_or_else(|| app.log.master());
+    let leader = pinned.unwrap_or_else(|| app.log.members().master());
     Ok(Leader { leader, r#override: is_pinned })
 }
 
@@ -44,7 +44,8 @@ pub(super) async fn followers(
     name: String,
 ) -> Result<Response<Body>, Error> {
     let Leader { leader, .. } = leader_of(app, caller, name).await?;
-    let behind: BTreeMap<String, u64> = app.log.slaves(&leader).await.into_iter().collect();
+    let behind: BTreeMap<String, u64> =
+        app.log.members().slaves(&leader).await.into_iter().collect();
     let followers = behind.keys().cloned().collect();
     Ok(json::respond(StatusCode::OK, &Followers { followers, behind }))
 }
@@ -81,7 +82,7 @@ async fn change(
 ) -> Result<Response<Body>, Error> {
     let (app, caller) = (administrator.app.clone(), administrator.caller.clone());
     let OverrideRequest { node } = json::read(&app, &caller, request).await?;
-    let node = app.log.member(&node).ok_or_else(|| no_member(&app, &node))?;
+    let node = app.log.members().find(&node).ok_or_else(|| no_member(&app, &node))?;
     let change = change(node);
     let next_leader = match &change {
         Operation::Resume { node } => Some(node.clone()),
@@ -90,13 +91,13 @@ async fn change(
     let subcluster = name.clone();
     administrator.run(move |administrator| propose(administrator, &subcluster, change)).await?;
     if let Some(node) = next_leader {
-        app.log.lead(&node).await;
+        app.log.members().transfer_lead(&node).await;
     }
     leader(&app, &caller, name).await
 }
 
 fn no_member(app: &App, node: &str) -> Error {
-    let (node, members) = (node.escape_default(), app.log.members().join(", "));
+    let (node, members) = (node.escape_default(), app.log.members().names().join(", "));
     Error::NoMember(format!("{node} is no member of the cluster: the members are {members}"))
 }
 

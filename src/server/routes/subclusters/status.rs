@@ -62,9 +62,10 @@ pub(super) fn get<B>(app: &App, name: &str, request: &Request<B>) -> Result<Resp
     let commits = parameters(request.uri().query(), "commit");
     let commits = commits.map(|text| Id::from_hex(text?.as_bytes()).ok_or_else(invalid));
     let commits: Vec<Id> = commits.collect::<Result<_, _>>()?;
-    let pushers = commits.iter().filter_map(|&id| Some((id, app.log.pusher(name, id)?)));
+    let pushers =
+        commits.iter().filter_map(|&id| Some((id, app.log.state().pushers.get(name, id)?)));
     let pushed_by = (!commits.is_empty()).then(|| pushers.collect());
-    let forced = (!commits.is_empty()).then(|| app.log.forced(name, &commits));
+    let forced = (!commits.is_empty()).then(|| app.log.state().audit.forced(name, &commits));
     let status = SubclusterHead { pushed_by, forced, ..load(app, name)? };
     Ok(json::respond(StatusCode::OK, &status))
 }
