@@ -62,13 +62,16 @@ fn assert_content(server: &Server, content: &str, nodes: usize) {
     let read = |path: &str| server.curl_as("auditor", path).send();
     assert_eq!(read("/config/default/boot/default/a.conf").text(), content, "{}", server.log());
     assert_eq!(read("/config/default/boot/default/a.conf?r=2").text(), "# one\n");
-    assert_eq!(read("/config/west/boot/").status, 409, "it is in CONFLICT");
+    let overrides = |subcluster| {
+        let file = server.repository(subcluster).join("ecconfigd-orders.json");
+        serde_json::from_slice::<Value>(&fs::read(file).unwrap()).unwrap()
+    };
+    assert_eq!(overrides("west")["conflict"]["who"], "admin");
     let names: Vec<String> = (1..=nodes).map(|number| format!("mta{number}")).collect();
     let keys = server.curl("/node-keys").send().json();
     let keys: Vec<_> = keys.as_array().unwrap().iter().map(|key| key["node"].clone()).collect();
     assert_eq!(keys, names);
-    let overrides = fs::read(server.repository("default").join("ecconfigd-orders.json")).unwrap();
-    let rollouts = &serde_json::from_slice::<Value>(&overrides).unwrap()["rollouts"];
+    let rollouts = &overrides("default")["rollouts"];
     assert!(rollouts["held"].as_object().unwrap().keys().eq(&names), "{rollouts}");
     assert_eq!(rollouts["held"]["mta1"]["revision"], 2);
     // It is null if the server has forgotten the rollouts.
