@@ -1,12 +1,12 @@
 //! When the majority is lost for good: one survivor goes on alone.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 
 use ecconfigd_accounts as accounts;
-use ecconfigd_base::files::sync_dir;
+use ecconfigd_base::files::{remove_durably, rename_aside, sync_dir};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_repository::{Inbox, Store};
 use ecconfigd_state::State;
@@ -63,8 +63,8 @@ pub fn recover(layout: &Layout) -> io::Result<Option<Recovered>> {
         Some(Err(error)) => return Err(error),
     };
     // With it the next start would take this server for a member that has lost its log.
-    remove(&layout.cluster_members())?;
-    let kept = put_log_aside(layout)?;
+    remove_durably(&layout.cluster_members())?;
+    let kept = rename_aside(&layout.cluster(), "before-recovery")?;
     if let Some(new_log) = new_log {
         fs::rename(new_log, layout.cluster())?;
     }
@@ -82,24 +82,6 @@ fn prepare_new_log(layout: &Layout, state: State) -> io::Result<PathBuf> {
     let log = directory.join(layout.cluster_log().file_name().unwrap_or_default());
     StateStore::open(Arc::new(Database::open(&log)?), 0, Vec::new())?.put(state.into())?;
     Ok(directory)
-}
-
-fn remove(path: &Path) -> io::Result<()> {
-    match fs::remove_file(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
-    }
-}
-
-fn put_log_aside(layout: &Layout) -> io::Result<Option<PathBuf>> {
-    if !layout.cluster().exists() {
-        return Ok(None);
-    }
-    let name = |n: u32| layout.cluster().with_added_extension(format!("before-recovery-{n}"));
-    let aside = (1..).map(name).find(|path| !path.exists());
-    let aside = aside.ok_or_else(|| io::Error::other("there is no name left"))?;
-    fs::rename(layout.cluster(), &aside)?;
-    Ok(Some(aside))
 }
 
 /// Applies the entries that the log has and the repositories lack: any of them may have been

@@ -235,19 +235,11 @@ pub fn known_members(layout: &Layout) -> io::Result<Option<(String, Vec<String>)
 /// # Errors
 /// If something cannot be read or moved.
 pub fn put_aside(layout: &Layout) -> io::Result<Option<PathBuf>> {
-    let repositories = layout.repositories();
     let log = layout.cluster_log();
     // One that has lost its log goes on with what it has.
     let was_member = log.exists() || journal::JournalContent::read(&log)?.is_valid();
     let is_new = layout.introduction().exists() && !was_member;
-    if !is_new || !repositories.exists() {
-        return Ok(None);
-    }
-    let name = |n: u32| repositories.with_added_extension(format!("before-joining-{n}"));
-    let aside = (1..).map(name).find(|path| !path.exists());
-    let aside = aside.ok_or_else(|| io::Error::other("there is no name left"))?;
-    fs::rename(&repositories, &aside)?;
-    Ok(Some(aside))
+    if is_new { files::rename_aside(&layout.repositories(), "before-joining") } else { Ok(None) }
 }
 
 /// A member whose directory `cluster` is gone still knows the others: it comes to them as one that has

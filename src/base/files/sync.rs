@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// Syncs a directory: the names in it are on the disk when this returns.
 ///
@@ -38,4 +38,18 @@ pub fn remove_durably(path: &Path) -> io::Result<()> {
         Err(error) => Err(error),
         Ok(()) => sync_dir(path.parent().expect("a file that was removed lay in a directory")),
     }
+}
+
+/// Renames a file or directory to `NAME.LABEL-N`, with the lowest free number. Returns that path, or `None` if
+/// there was nothing to rename.
+///
+/// # Errors
+/// If it cannot be renamed.
+pub fn rename_aside(path: &Path, label: &str) -> io::Result<Option<PathBuf>> {
+    let mut names = (1..).map(|n: u32| path.with_added_extension(format!("{label}-{n}")));
+    let Some(aside) = names.find(|it| !it.exists()).filter(|_| path.exists()) else {
+        return Ok(None);
+    };
+    fs::rename(path, &aside)?;
+    Ok(Some(aside))
 }

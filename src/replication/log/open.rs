@@ -1,9 +1,10 @@
 //! Opening the log at the start of the server. What the database has lost is taken from the journal
 //! beside it; what neither has is fetched from the other members, if there are any.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::{fs, io};
 
+use ecconfigd_base::files::rename_aside;
 use redb::Error;
 
 use super::database::{Database, is_disk_full};
@@ -164,7 +165,7 @@ fn replay_journal(
 /// and how far it had come, if the journal tells; otherwise it is that of another member, which has never
 /// voted.
 fn start_over(path: &Path, found: &JournalContent, why: &str) -> io::Result<Database> {
-    let aside = put_aside(path)?;
+    let aside = rename_aside(path, "damaged")?;
     let kept = aside.map(|aside| format!(" and is kept in {}", aside.display()));
     let kept = kept.unwrap_or_default();
     let database = create(path)?;
@@ -181,7 +182,7 @@ fn start_over(path: &Path, found: &JournalContent, why: &str) -> io::Result<Data
         path.display(),
     );
     for path in journal::paths(path) {
-        put_aside(&path)?;
+        rename_aside(&path, "damaged")?;
     }
     Database::new(path, database, &JournalContent::default())
 }
@@ -191,20 +192,8 @@ fn start_over(path: &Path, found: &JournalContent, why: &str) -> io::Result<Data
 /// # Errors
 /// If a file cannot be renamed.
 pub(crate) fn discard(path: &Path) -> io::Result<()> {
-    put_aside(path)?;
-    journal::paths(path).iter().try_for_each(|path| put_aside(path).map(drop))
-}
-
-/// Renames a damaged file, and returns its new name, if it was there.
-fn put_aside(path: &Path) -> io::Result<Option<PathBuf>> {
-    if !path.exists() {
-        return Ok(None);
-    }
-    let name = |n: u32| path.with_added_extension(format!("damaged-{n}"));
-    let aside = (1..).map(name).find(|path| !path.exists());
-    let aside = aside.ok_or_else(|| io::Error::other("there is no name left"))?;
-    fs::rename(path, &aside)?;
-    Ok(Some(aside))
+    rename_aside(path, "damaged")?;
+    journal::paths(path).iter().try_for_each(|path| rename_aside(path, "damaged").map(drop))
 }
 
 fn create(path: &Path) -> io::Result<redb::Database> {
@@ -216,6 +205,7 @@ fn create(path: &Path) -> io::Result<redb::Database> {
 
 #[cfg(test)]
 mod tests {
+    use std::path::PathBuf;
     use std::thread;
     use std::time::Duration;
 

@@ -1,9 +1,7 @@
 //! `eccfg join`: makes the ecconfigd of this machine a member of a server's cluster.
 
 use std::fs::{self, DirBuilder};
-use std::io;
 use std::os::unix::fs::DirBuilderExt;
-use std::path::Path;
 
 use ecconfigd_api::{AdmitRequest, MemberList};
 use ecconfigd_base::files;
@@ -129,22 +127,12 @@ fn join(session: &Session, remote: &mut Remote, key: KeyId) -> Result<(), Error>
     // Only the server reads it.
     let introduction: Value = remote.send(Method::POST, "/members", &body)?;
     let (directory, file) = (session.layout.cluster(), session.layout.introduction());
-    rename_old_directory(&directory).map_err(Error::file(&directory))?;
+    // The log of an earlier membership does not count any more.
+    files::rename_aside(&directory, "before-joining").map_err(Error::file(&directory))?;
     DirBuilder::new().mode(0o700).create(&directory).map_err(Error::file(&directory))?;
     for file in [file, session.layout.cluster_members()] {
         files::replace_private(&file, &introduction.to_string()).map_err(Error::file(&file))?;
     }
     session.output.info(RESTART_HINT);
     Ok(())
-}
-
-/// Renames the directory of an earlier membership, if there is one: it does not count any more.
-fn rename_old_directory(directory: &Path) -> io::Result<()> {
-    let name = |n: u32| directory.with_added_extension(format!("before-joining-{n}"));
-    let free_name = (1..).map(name).find(|path| !path.exists());
-    let free_name = free_name.ok_or_else(|| io::Error::other("there is no name left"))?;
-    match fs::rename(directory, free_name) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        renamed => renamed,
-    }
 }
