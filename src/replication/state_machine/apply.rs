@@ -93,7 +93,7 @@ impl StateMachine {
             }
             Outcome::AlreadyApplied(_) => {}
             Outcome::Rejected(rejection @ Rejection::StaleRef { .. }) => {
-                for change in changes.iter().filter(|it| matches!(it.change, Operation::Move(_))) {
+                for change in changes {
                     let (name, change) = (&change.subcluster, change.clone());
                     if !self.state.now().has_subcluster(name) {
                         return Ok(CommandResult::Rejected(rejection));
