@@ -1,14 +1,14 @@
 //! Which untracked files git ignores, as gitignore(5) says. libgit2 judges some patterns otherwise.
 
-mod pattern;
-mod wildmatch;
-
 use std::collections::HashMap;
 use std::path::Path;
 use std::{fs, io};
 
-use self::pattern::{Pattern, parse};
-use crate::tree_files::parent_directories;
+use gix_ignore::glob::Pattern;
+use gix_ignore::glob::pattern::Case;
+use gix_ignore::glob::wildmatch::Mode;
+
+use crate::tree_files::{parent_directories, split_name};
 use crate::{Error, disk};
 
 /// The name of the files that hold the patterns of their directories.
@@ -80,8 +80,21 @@ impl<'a> IgnoreRules<'a> {
 }
 
 fn last_match(patterns: &[Pattern], path: &[u8], is_directory: bool) -> Option<bool> {
-    let last = patterns.iter().rev().find(|pattern| pattern.matches(path, is_directory));
-    last.map(|pattern| !pattern.is_exception)
+    let name = Some(path.len() - split_name(path).1.len()).filter(|&start| start > 0);
+    let last = patterns.iter().rev().find(|pattern| {
+        pattern.matches_repo_relative_path(
+            path.into(),
+            name,
+            Some(is_directory),
+            Case::Sensitive,
+            Mode::NO_MATCH_SLASH_LITERAL,
+        )
+    });
+    last.map(|pattern| !pattern.is_negative())
+}
+
+fn parse(content: &[u8]) -> Vec<Pattern> {
+    gix_ignore::parse(content, false).map(|(pattern, ..)| pattern).collect()
 }
 
 /// The patterns in a file. Git does not follow links to such files.
@@ -93,5 +106,16 @@ fn read(file: &Path) -> Result<Vec<Pattern>, Error> {
         Ok(content) => Ok(parse(&content)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
         Err(error) => Err(Error::file(file)(error)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stars_take_no_years() {
+        let (pattern, text) = ("*a".repeat(40) + "b", "a".repeat(200));
+        assert_eq!(last_match(&parse(pattern.as_bytes()), text.as_bytes(), false), None);
     }
 }
