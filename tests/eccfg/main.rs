@@ -44,4 +44,5 @@ mod trial;
 mod trust;
 mod unusual_places;
 mod update_stages;
+mod upgrade;
 mod version;
