@@ -38,6 +38,7 @@ mod signatures;
 mod single_directory;
 mod single_file;
 mod small_packs;
+mod snapshots;
 mod subclusters;
 mod tree_check;
 mod trial;

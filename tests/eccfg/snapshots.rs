@@ -1,0 +1,114 @@
+//! What the commands print on their main paths: standard output, standard error and exit code.
+//!
+//! After an intended change, run these tests with `INSTA_UPDATE=always` and review the diff of `snapshots/`.
+
+use std::fmt::Write;
+
+use crate::fixture::Server;
+use crate::machine::Machine;
+
+/// Commands on one machine, with what they print.
+struct Transcript<'a> {
+    machine: &'a Machine,
+    text: String,
+}
+
+impl<'a> Transcript<'a> {
+    fn of(machine: &'a Machine) -> Self {
+        Self { machine, text: String::new() }
+    }
+
+    fn run(&mut self, lines: &[&str]) {
+        for line in lines {
+            let output = self.machine.run(line);
+            writeln!(self.text, "$ eccfg {line}").unwrap();
+            for (mark, stream) in [("out", &output.stdout), ("err", &output.stderr)] {
+                for line in String::from_utf8_lossy(stream).lines() {
+                    writeln!(self.text, "{}", format!("{mark}| {line}").trim_end()).unwrap();
+                }
+            }
+            writeln!(self.text, "exit {}\n", output.status.code().unwrap()).unwrap();
+        }
+    }
+
+    /// The commands since the last call, with placeholders for what differs from run to run.
+    fn take(&mut self) -> String {
+        let Machine { root, server, fingerprint, .. } = self.machine;
+        let text = std::mem::take(&mut self.text).replace(root.to_str().unwrap(), "");
+        let text = text.replace(fingerprint, "[FINGERPRINT]").replace(server, "[SERVER]");
+        let placeholder = |word: &str| {
+            let shape = word.replace(|c: char| c.is_ascii_digit(), "0");
+            let is_id =
+                [7, 12, 40].contains(&word.len()) && word.chars().all(|c| c.is_ascii_hexdigit());
+            match &*shape {
+                "0000-00-00" => Some("[DATE]"),
+                "00:00:00" => Some("[TIME]"),
+                "+0000" | "-0000" => Some("[ZONE]"),
+                _ => is_id.then_some("[ID]"),
+            }
+        };
+        let separators = [' ', '\n', '.'];
+        let replace = |part: &str| {
+            let word = part.trim_end_matches(separators);
+            [placeholder(word).unwrap_or(word), &part[word.len()..]].concat()
+        };
+        text.split_inclusive(separators).map(replace).collect()
+    }
+}
+
+#[test]
+fn a_node_is_set_up_and_its_files_are_changed() {
+    let server = Server::start_with_checks();
+    let machine = Machine::new(&server);
+    machine.write_etc("cluster.boot", "cluster_name=default\nnode_name=mta1\n");
+    let mut transcript = Transcript::of(&machine);
+    let unverified = format!("bootstrap {}", machine.server);
+    let verified = format!("{unverified} --fingerprint {}", machine.fingerprint);
+    transcript.run(&["status", &unverified, &verified, &verified, "info", "pull"]);
+    transcript.run(&["--password wrong subcluster create west", "subcluster clusters"]);
+    insta::assert_snapshot!("setup", transcript.take());
+
+    machine.write("default/a.conf", "# one\n");
+    transcript.run(&["status", "commit -m Add", "add default/a.conf", "commit -m Add", "commit"]);
+    machine.write("default/a.conf", "# two\n");
+    transcript.run(&["diff", "check", "commit -m Change", "mv default/a.conf default/b.conf"]);
+    transcript.run(&["status --format json", "revert default", "revert 3"]);
+    machine.remove("default/b.conf");
+    machine.write("default/a.conf", "Domain \"example.com\" {\n");
+    transcript.run(&["check", "commit -m Break", "restore default/a.conf"]);
+    insta::assert_snapshot!("changes", transcript.take());
+
+    transcript.run(&["log -n 1", "log --oneline default/a.conf", "blame default/a.conf"]);
+    transcript.run(&["cat -r 2 default/a.conf", "cat -r 9 default/a.conf", "ls", "pull -r 2"]);
+    transcript.run(&["rollback 2", "rollback --yes 2"]);
+    insta::assert_snapshot!("history", transcript.take());
+}
+
+#[test]
+fn a_node_pulls_rejects_and_loses_its_server() {
+    let mut server = Server::start();
+    let clone = server.git().clone_of("default");
+    let machine = Machine::named(&server, "mta1");
+    let mut transcript = Transcript::of(&machine);
+    clone.push_file("a.conf", "one\n");
+    transcript.run(&["pull --dry-run", "pull", "pull --auto"]);
+    clone.push_file("a.conf", "theirs\n");
+    machine.write("a.conf", "mine\n");
+    transcript.run(&["pull", "pull --manual", "commit -m Mine", "resolve a.conf"]);
+    transcript.run(&["resolve --theirs a.conf", "pull"]);
+    insta::assert_snapshot!("pull", transcript.take());
+
+    machine.write_etc("environment", "ECCFG_CHECK='echo cannot parse a.conf; false'\n");
+    clone.push_file("a.conf", "broken\n");
+    transcript.run(&["pull --dry-run", "pull", "pull --auto", "pull"]);
+    machine.write_etc("environment", "ECCFG_HOOK=false\n");
+    transcript.run(&["pull --retry"]);
+    machine.write_etc("environment", "");
+    let reloads = machine.reloads();
+    machine.write_etc(".eccfg/conf/state.json", "");
+    transcript.run(&["pull", "pull"]);
+    assert_eq!(machine.reloads(), reloads + 1, "a damaged record may have had a reload pending");
+    assert!(server.stop().success());
+    transcript.run(&["pull"]);
+    insta::assert_snapshot!("failures", transcript.take());
+}
