@@ -40,7 +40,7 @@ fn a_working_copy_of_an_image_is_refused_with_a_way_out() {
         mount -t overlay -o "$layers" none "$1" || exit 99
         said=$("$2" --root "$1" pull -u admin 2>&1) && exit 98
         echo "$said"
-        eval "$(echo "$said" | sed 's/.*once: //')" && "$2" --root "$1" pull -u admin"#;
+        eval "$(echo "$said" | sed -n 's/.*once: //p')" && "$2" --root "$1" pull -u admin"#;
     let output = Command::new(&wrapper[0])
         .args(&wrapper[1..])
         .args(["sh", "-c", script, "sh"])

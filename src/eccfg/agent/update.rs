@@ -297,7 +297,7 @@ impl<'a> Update<'a> {
                 let revisions = changes::revisions(&targets.heads);
                 let error = Error::Rejected { revisions, why, is_repeat: false };
                 // The timer does not meet it again.
-                tell_journal(&error.with_hints());
+                tell_journal(&format!("{error}: {}", error.hints().join("; ")));
                 recorded.and(Err(error))
             }
             UpdateOutcome::Refused(conflicts) => {

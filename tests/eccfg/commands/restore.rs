@@ -67,7 +67,9 @@ fn each_file_of_a_name_can_be_reached() {
     // The log shows revision 3 as the one that deleted it.
     let printed = machine.fails(1, "restore -r 3 n1/new.conf");
     assert!(
-        printed.contains("the last one before it that has it is 2: eccfg restore -r 2 n1/new.conf"),
+        printed.contains(
+            "the last one before it that has it is 2\nhint: eccfg restore -r 2 n1/new.conf"
+        ),
         "{printed}"
     );
     machine.ok("commit -m Back");
