@@ -7,7 +7,6 @@ use ecconfigd_momentum::IncludeTarget;
 use git2::Oid;
 use hyper::{Method, StatusCode};
 
-use crate::git::to_oid;
 use crate::http::request::{HttpRequest, RequestContent, percent_encode};
 use crate::http::response::interrupted;
 use crate::limits::{MAX_JSON_BYTES, SLOW_RESPONSE_TIMEOUT};
@@ -38,7 +37,7 @@ impl Remote {
         let path = parts.collect::<Vec<_>>().join("/");
         let path = format!("/config/{}/{path}", percent_encode(subcluster));
         let id = Oid::hash_object(git2::ObjectType::Blob, content)
-            .map_err(|error| Error::Local(error.message().to_owned()))?;
+            .map_err(|error| Error::git("hashing the file", error))?;
         let question = HttpRequest {
             method: Method::HEAD,
             if_none_match: Some(format!("\"{id}\"")),
@@ -56,7 +55,7 @@ impl Remote {
         };
         let response = self.client.execute(&request, &mut |_| {})?;
         let SavedCommit { commit } = read_json(response)?;
-        Ok(commit.map_or(SaveResult::Unchanged, |id| SaveResult::Committed(to_oid(id))))
+        Ok(commit.map_or(SaveResult::Unchanged, |id| SaveResult::Committed(Oid::from(id))))
     }
 }
 

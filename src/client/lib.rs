@@ -27,13 +27,15 @@ pub mod trust;
 
 pub use credentials::{Credentials, PasswordSource};
 pub use ecconfigd_api::SubclusterHead;
-pub use error::Error;
+pub use error::{ConnectionError, Error, LocalError};
 pub use files::SaveResult;
 pub use git::TransferProgress;
 pub use git::push_report::PushResult;
 pub use git::small_packs::combine_small_packs;
 pub use heads::{HeadsAnswer, HeadsQuery};
 pub use http::dial::probe_certificate;
+pub use http::problem::{ServerRefusal, ServerRefusalKind};
 pub use http::request::percent_encode;
 pub use remote::{NodeList, Remote};
 pub use sanitize::sanitize;
+pub use trust::TrustError;

@@ -11,12 +11,15 @@ use ecconfigd_base::layout::Layout;
 use nix::libc::{O_DIRECTORY, O_NOFOLLOW};
 use nix::unistd::{User, geteuid};
 
-use crate::Error;
+use crate::{Error, LocalError};
 
 /// Creates the directory if it is missing, and gives it to the owner of its files.
+///
+/// # Errors
+/// [`Error::Local`] if it cannot be created.
 pub fn create(layout: &Layout) -> Result<(), Error> {
     let path = layout.eccfg();
-    create_directory(&path).map_err(|error| not_written(&path, &error))
+    create_directory(&path).map_err(|error| not_written(&path, error))
 }
 
 fn create_directory(path: &Path) -> io::Result<()> {
@@ -32,11 +35,8 @@ fn create_directory(path: &Path) -> io::Result<()> {
 }
 
 /// The error for a file in this directory, or the directory itself, that cannot be written.
-pub fn not_written(path: &Path, error: &io::Error) -> Error {
-    Error::Local(format!(
-        "{} cannot be written ({error}): check the owner, mode and free space of its directory",
-        path.display()
-    ))
+pub(crate) fn not_written(path: &Path, source: io::Error) -> Error {
+    LocalError::Unwritable { path: path.to_owned(), source }.into()
 }
 
 /// The service's user, if this process is root's and there is such a user; else nobody is named,

@@ -3,6 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use ecconfigd_accounts::SERVICE;
 use ecconfigd_base::print::{printable, printable_beginning};
 use ecconfigd_base::system_error::with_advice;
 use ecconfigd_client as client;
@@ -11,6 +12,7 @@ use ecconfigd_settings::SETTINGS_FILE;
 use ecconfigd_worktree::{self as worktree, RejectedBy, TakeoverError, TreeRejection};
 
 use crate::agent::reload::ReloadError;
+use crate::password::PASSWORD_VARIABLE;
 
 /// A failed command. Its `Display` is the message without the hints.
 #[derive(Debug, thiserror::Error)]
@@ -34,6 +36,10 @@ pub enum Error {
         "{server} has an older revision of {subcluster} than this node, or another history: the node keeps what it has"
     )]
     Older { server: Address, subcluster: String },
+    #[error("this node does not have the password of {SERVICE}")]
+    NoStoredPassword(PathBuf),
+    #[error("the server wants the password of {account}, and {}", if *.has_terminal { "none was entered" } else { "there is no terminal to ask on" })]
+    NoPassword { account: String, has_terminal: bool },
     #[error(transparent)]
     Remote(#[from] client::Error),
     #[error(transparent)]
@@ -92,7 +98,7 @@ impl Error {
     }
 
     /// The message, and a line for each hint.
-    pub(crate) fn with_hints(&self) -> String {
+    pub fn with_hints(&self) -> String {
         self.hints().iter().fold(self.to_string(), |text, hint| format!("{text}\nhint: {hint}"))
     }
 
@@ -111,6 +117,12 @@ impl Error {
                     .iter()
                     .map(|it| format!("to undo that revision: eccfg revert-revision {it}"));
                 [restore].into_iter().chain(undo).collect()
+            }
+            Self::NoStoredPassword(path) => {
+                vec![format!("run `eccfg store-password`, which keeps it in {}", path.display())]
+            }
+            Self::NoPassword { .. } => {
+                vec![format!("give --password-file FILE, or set {PASSWORD_VARIABLE}")]
             }
             Self::InvalidNodeName(_) => at_most_two(["give another one with --node-name"]),
             Self::Older { .. } => at_most_two([
@@ -142,6 +154,7 @@ impl Error {
         use worktree::Error::{File, Git, NoParent, Rejected};
         match self {
             Self::Usage { .. } | Self::Worktree(NoParent(_)) => 2,
+            Self::NoStoredPassword(_) | Self::NoPassword { .. } => 3,
             Self::Remote(error) => error.exit_code(),
             Self::File { .. } | Self::Worktree(File { .. } | Git(_)) => 6,
             Self::Reload(_) => 7,

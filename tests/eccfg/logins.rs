@@ -121,5 +121,5 @@ fn a_stored_password_that_is_refused_is_named_with_its_file() {
     let dir = installation(&fake);
     store_service_password(&Layout::new(dir.path()), "stored").unwrap();
     let printed = fails(unattended(&dir, &["subcluster", "clusters"]).output().unwrap());
-    assert!(printed.contains(".eccfg/password: run `eccfg store-password`"), "{printed}");
+    assert!(printed.contains(".eccfg/password\nhint: run `eccfg store-password`"), "{printed}");
 }

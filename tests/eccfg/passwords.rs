@@ -160,7 +160,7 @@ fn the_services_password_is_kept_for_its_owner_alone() {
     let dir = tempfile::tempdir().unwrap();
     let layout = Layout::new(dir.path());
     fs::create_dir_all(layout.etc()).unwrap();
-    let error = load_service_credentials(&layout).unwrap_err().to_string();
+    let error = load_service_credentials(&layout).unwrap_err().with_hints();
     assert!(error.contains("run `eccfg store-password`"), "{error}");
     for password in ["first", " second "] {
         store_service_password(&layout, password).unwrap();
@@ -178,7 +178,7 @@ fn a_link_in_place_of_the_services_password_is_not_followed() {
     let layout = Layout::new(dir.path());
     fs::create_dir_all(layout.eccfg()).unwrap();
     symlink("/etc/passwd", layout.eccfg().join("password")).unwrap();
-    let error = load_service_credentials(&layout).unwrap_err().to_string();
+    let error = load_service_credentials(&layout).unwrap_err().with_hints();
     assert!(error.contains(".eccfg/password"), "{error}");
     // The new password replaces the link, and not the file that it leads to.
     store_service_password(&layout, "s3cret").unwrap();

@@ -91,7 +91,10 @@ fn only_a_subcluster_in_conflict_is_taken_for_one() {
         remote.push("default", &node.repository, "boot", Some(old), new, &mut quiet).unwrap_err()
     };
     let error = push("default/CONFLICT/.gitattributes", "*.conf text eol=crlf\n");
-    assert!(matches!(&error, Error::Refused(why) if why.contains("CONFLICT")), "{error:?}");
+    assert!(
+        matches!(&error, Error::Refused(why) if why.to_string().contains("CONFLICT")),
+        "{error:?}"
+    );
     server.curl("/subclusters/default/conflict").method("PUT");
     let error = push("default/a.conf", "mine\n");
     assert!(matches!(&error, Error::Conflict(_)), "{error:?}");

@@ -108,7 +108,7 @@ fn another_key_is_refused_with_what_it_may_mean_and_how_to_accept_it() {
     let node = Node::of(&known);
     let error = node.try_connect(&stranger).err().unwrap();
     assert!(matches!(&error, Error::Certificate(_)), "{error}");
-    let error = error.to_string();
+    let error = error.with_hint();
     for part in ["newly installed", "somebody stands between", &shown(&stranger).to_string()] {
         assert!(error.contains(part), "{part}: {error}");
     }
@@ -245,7 +245,7 @@ fn an_authority_vouches_for_its_servers_and_for_no_others() {
     ] {
         let error = connect(&server.address, &trust).err().unwrap();
         assert!(matches!(&error, Error::Certificate(_)), "{part}: {error}");
-        assert!(error.to_string().contains(part), "{part}: {error}");
+        assert!(error.with_hint().contains(part), "{part}: {error}");
         assert_eq!(server.requests(), [""; 0]);
     }
 }

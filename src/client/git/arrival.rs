@@ -42,10 +42,10 @@ impl<'a> Arrival<'a> {
             // The next fetch tries again.
             tracing::debug!("cannot remove what an interrupted fetch left: {error}");
         }
-        let dir = create_incoming_dir(&objects).map_err(|e| Error::io(DOING, &e))?;
+        let dir = create_incoming_dir(&objects).map_err(|e| Error::io(DOING, e))?;
         let mut tell = tell;
         let indexer = Indexer::new(known, dir.path(), 0o444, true);
-        let mut indexer = indexer.map_err(|e| Error::git(DOING, &e))?;
+        let mut indexer = indexer.map_err(|e| Error::git(DOING, e))?;
         indexer.progress(move |progress| {
             tell(progress);
             true
@@ -55,11 +55,9 @@ impl<'a> Arrival<'a> {
 
     pub(crate) fn write(&mut self, content: &[u8]) -> Result<(), Misfit> {
         self.bytes += content.len();
-        self.indexer.write_all(content).map_err(|error| {
-            match error.get_ref().and_then(|inner| inner.downcast_ref::<git2::Error>()) {
-                Some(error) => misfit(error),
-                None => Misfit::Failed(Error::io(DOING, &error)),
-            }
+        self.indexer.write_all(content).map_err(|error| match error.downcast() {
+            Ok(error) => misfit(error),
+            Err(error) => Misfit::Failed(Error::io(DOING, error)),
         })
     }
 
@@ -68,9 +66,9 @@ impl<'a> Arrival<'a> {
         if self.bytes == EMPTY {
             return Ok(());
         }
-        let name = self.indexer.commit().map_err(|error| misfit(&error))?;
+        let name = self.indexer.commit().map_err(misfit)?;
         publish(self.dir.path(), &self.objects, &name)
-            .map_err(|error| Misfit::Failed(Error::io(DOING, &error)))
+            .map_err(|error| Misfit::Failed(Error::io(DOING, error)))
     }
 }
 
@@ -82,7 +80,7 @@ pub(crate) enum Misfit {
     Failed(Error),
 }
 
-fn misfit(error: &git2::Error) -> Misfit {
+fn misfit(error: git2::Error) -> Misfit {
     let message = error.message();
     match error.class() {
         ErrorClass::Indexer | ErrorClass::Zlib | ErrorClass::Odb | ErrorClass::Object

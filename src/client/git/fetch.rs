@@ -9,12 +9,11 @@ use git2::{Odb, Oid, Repository};
 use hyper::Method;
 
 use super::arrival::{Arrival, Misfit};
-use super::{to_id, to_oid};
 use crate::http::request::{HttpRequest, RequestContent, StaticHeaders, percent_encode};
 use crate::http::response::protocol_error;
 use crate::limits::{MAX_REPORT_BYTES, QUICK_RESPONSE_TIMEOUT, SLOW_RESPONSE_TIMEOUT};
 use crate::sanitize::sanitize;
-use crate::{Error, Remote, TransferProgress};
+use crate::{ConnectionError, Error, Remote, ServerRefusalKind, TransferProgress};
 
 /// The function that is told about progress. The pack's indexer and the reader of the answer both
 /// call it.
@@ -38,9 +37,9 @@ impl Remote {
         progress: &mut dyn FnMut(TransferProgress<'_>),
     ) -> Result<(), Error> {
         let start = Instant::now();
-        let odb = repository.odb().map_err(|e| Error::git("reading the working copy", &e))?;
+        let odb = repository.odb().map_err(|e| Error::git("reading the working copy", e))?;
         let have: Vec<Id> =
-            have.iter().filter(|oid| odb.exists(**oid)).map(|&oid| to_id(oid)).collect();
+            have.iter().filter(|oid| odb.exists(**oid)).map(|&oid| Id::from(oid)).collect();
         let progress = RefCell::new(progress);
         let mut taken = self.fetch_pack(subcluster, repository, &odb, want, &have, &progress)?;
         if let (Err(why), false) = (&taken, have.is_empty()) {
@@ -50,13 +49,11 @@ impl Remote {
             taken = self.fetch_pack(subcluster, repository, &odb, want, &[], &progress)?;
         }
         let damaged = |why| {
-            let address = self.address();
-            Error::Connection(format!(
-                "what {address} sent for {subcluster} is damaged ({why}): look at its log, and try again"
-            ))
+            let (server, subcluster) = (self.address().clone(), subcluster.to_owned());
+            Error::from(ConnectionError::DamagedPack { server, subcluster, why })
         };
         taken.map_err(damaged)?;
-        odb.refresh().map_err(|e| Error::git("reading the working copy", &e))?;
+        odb.refresh().map_err(|e| Error::git("reading the working copy", e))?;
         tracing::debug!(subcluster, %want, time = ?start.elapsed(), "fetched");
         match odb.exists(want) {
             true => Ok(()),
@@ -74,7 +71,8 @@ impl Remote {
         have: &[Id],
         progress: &ProgressCallback<'_>,
     ) -> Result<Result<(), String>, Error> {
-        let content = RequestContent::Memory(protocol::encode_fetch(&[to_id(want)], have).into());
+        let content =
+            RequestContent::Memory(protocol::encode_fetch(&[Id::from(want)], have).into());
         let request = upload_pack_request(subcluster, content, SLOW_RESPONSE_TIMEOUT);
         let response = self.client.execute(&request, &mut |_| {})?;
         let address = response.address().clone();
@@ -93,7 +91,9 @@ impl Remote {
         let written =
             write_pack(&mut bands, &mut arrival, progress).map_err(|error| match error {
                 StreamError::Protocol(error) => protocol_error(&address, error),
-                StreamError::Fatal(why) => Error::Connection(format!("{address} failed: {why}")),
+                StreamError::Fatal(why) => {
+                    ServerRefusalKind::Failed { status: None }.failure_of(&address, why)
+                }
             })?;
         match written.and_then(|()| arrival.take_in()) {
             Ok(()) => Ok(Ok(())),
@@ -155,7 +155,8 @@ impl Remote {
         let reader = response.body_of_type(UPLOAD_PACK_RESULT)?;
         let refs = protocol::read_refs(reader.take(MAX_REPORT_BYTES))
             .map_err(|error| protocol_error(&address, error))?;
-        let commit = refs.into_iter().find(|(found, _)| *found == name).map(|(_, id)| to_oid(id));
+        let commit =
+            refs.into_iter().find(|(found, _)| *found == name).map(|(_, id)| Oid::from(id));
         Ok((commit, revision))
     }
 }

@@ -6,9 +6,6 @@ mod push;
 pub mod push_report;
 pub mod small_packs;
 
-use ecconfigd_git::protocol::Id;
-use git2::Oid;
-
 /// How far a transfer has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransferProgress<'a> {
@@ -37,13 +34,4 @@ pub enum TransferProgress<'a> {
     },
     /// A message of the server, safe to print on a terminal.
     Server(&'a str),
-}
-
-pub(crate) fn to_id(oid: Oid) -> Id {
-    let bytes = oid.as_bytes().try_into().expect("ids of SHA-1 repositories have 20 bytes");
-    Id::from_bytes(bytes)
-}
-
-pub(crate) fn to_oid(id: Id) -> Oid {
-    Oid::from_bytes(id.as_bytes()).expect("20 bytes are an id")
 }

@@ -9,14 +9,13 @@ use hyper::Method;
 use tempfile::{SpooledData, spooled_tempfile_in};
 
 use super::push_report::{BranchUpdate, PushResult, read_report};
-use super::to_id;
 use crate::http::request::{
     HttpRequest, RequestContent, RequestError, StaticHeaders, percent_encode,
 };
 use crate::limits::{
     MAX_IN_MEMORY, MAX_REPORT_BYTES, QUICK_RESPONSE_TIMEOUT, SLOW_RESPONSE_TIMEOUT,
 };
-use crate::{Error, Remote, TransferProgress};
+use crate::{ConnectionError, Error, Remote, TransferProgress};
 
 const RECEIVE_PACK_RESULT: &str = "application/x-git-receive-pack-result";
 const HEADERS: StaticHeaders = &[("content-type", "application/x-git-receive-pack-request")];
@@ -40,7 +39,7 @@ impl Remote {
         progress: &mut dyn FnMut(TransferProgress<'_>),
     ) -> Result<PushResult, Error> {
         let name = format!("refs/heads/{branch}");
-        let command = RefCommand { old: old.map_or(Id::ZERO, to_id), new: to_id(new), name };
+        let command = RefCommand { old: old.map_or(Id::ZERO, Id::from), new: Id::from(new), name };
         let known = match branch.starts_with("proposals/") {
             // A proposal is one commit upon a revision.
             true => repository.find_commit(new).and_then(|commit| commit.parent_id(0)).ok(),
@@ -128,10 +127,7 @@ impl Remote {
     }
 
     fn outcome_unknown(&self) -> Error {
-        Error::Connection(format!(
-            "{} has ended the connection before it told what became of the commit, and cannot be asked now: when it is back, run `eccfg pull`; what has arrived is then no local change any more",
-            self.address()
-        ))
+        ConnectionError::OutcomeUnknown(self.address().clone()).into()
     }
 }
 
@@ -158,7 +154,7 @@ pub(crate) fn pack(
     progress: &mut dyn FnMut(TransferProgress<'_>),
 ) -> Result<RequestContent, Error> {
     let mut spool = spooled_tempfile_in(MAX_IN_MEMORY, repository.path());
-    spool.write_all(head).map_err(|e| Error::io(DOING, &e))?;
+    spool.write_all(head).map_err(|e| Error::io(DOING, e))?;
     let mut failure = None;
     let packed = write(repository, old, new, progress, &mut |chunk| {
         let written = spool.write_all(chunk);
@@ -166,13 +162,13 @@ pub(crate) fn pack(
         failure.is_none()
     });
     if let Some(error) = failure {
-        return Err(Error::io(DOING, &error));
+        return Err(Error::io(DOING, error));
     }
-    packed.map_err(|e| Error::git(DOING, &e))?;
+    packed.map_err(|e| Error::git(DOING, e))?;
     match spool.into_inner() {
         SpooledData::InMemory(content) => Ok(RequestContent::Memory(content.into_inner().into())),
         SpooledData::OnDisk(mut file) => {
-            let length = file.seek(SeekFrom::End(0)).map_err(|e| Error::io(DOING, &e))?;
+            let length = file.seek(SeekFrom::End(0)).map_err(|e| Error::io(DOING, e))?;
             Ok(RequestContent::File(Arc::new(file), length))
         }
     }

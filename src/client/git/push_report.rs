@@ -10,8 +10,8 @@ use git2::Oid;
 use crate::http::problem::not_an_ecconfigd;
 use crate::http::request::{RequestContent, RequestError};
 use crate::http::response::protocol_error;
-use crate::sanitize::{sanitize, sanitize_line};
-use crate::{Error, TransferProgress};
+use crate::sanitize::sanitize_line;
+use crate::{Error, ServerRefusalKind, TransferProgress};
 
 /// The branch whose commits have revision numbers.
 const BOOT: &str = "boot";
@@ -55,7 +55,7 @@ pub(crate) fn read_report(
         match band {
             Band::Data => report.extend_from_slice(content),
             Band::Fatal => {
-                let error = Error::Connection(format!("{address} failed: {}", sanitize(content)));
+                let error = ServerRefusalKind::Failed { status: None }.failure_of(address, content);
                 return Err(RequestError::ConnectionLost(error));
             }
             Band::Progress => {
@@ -83,21 +83,19 @@ impl BranchUpdate<'_> {
     pub(crate) fn check(&self, report: &ServerReport, address: &Address) -> Result<(), Error> {
         let report = &report.report;
         if let Err(why) = &report.unpack {
-            let why = sanitize(why.as_bytes());
-            return Err(Error::Connection(format!("{address} could not take the commit: {why}")));
+            return Err(ServerRefusalKind::Unpack.failure_of(address, why));
         }
         let refused = report.results.iter().find_map(|result| result.refused.as_deref());
         let Some(Problem { code, detail, .. }) = refused.map(Problem::from_git_reason) else {
             return if report.results.is_empty() { Err(not_an_ecconfigd(address)) } else { Ok(()) };
         };
-        let (why, name) = (sanitize(detail.as_bytes()), self.subcluster);
-        let text = format!("{address} refuses the commit to {name}: {why}");
+        let kind = ServerRefusalKind::Commit { subcluster: self.subcluster.to_owned() };
         Err(match code {
             ErrorCode::Stale => self.stale(),
-            ErrorCode::ApprovalRequired => Error::NeedsApproval(text),
-            ErrorCode::SubclusterInConflict => Error::Conflict(text),
-            ErrorCode::OutcomeUnknown => Error::Connection(text),
-            _ => Error::Refused(text),
+            ErrorCode::ApprovalRequired => Error::NeedsApproval(kind.by(address, detail)),
+            ErrorCode::SubclusterInConflict => Error::Conflict(kind.by(address, detail)),
+            ErrorCode::OutcomeUnknown => kind.failure_of(address, detail),
+            _ => Error::Refused(kind.by(address, detail)),
         })
     }
 

@@ -12,8 +12,8 @@ use tokio::time::timeout;
 
 use super::dial::TlsConnection;
 use super::request::{RequestStream, SendError};
-use crate::Error;
 use crate::limits::{CLOSE_TIMEOUT, HANDSHAKE_TIMEOUT, IDLE_TIMEOUT};
+use crate::{ConnectionError, Error};
 
 /// How often the progress of a request is checked while it is being sent.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
@@ -27,8 +27,7 @@ pub(crate) struct HttpConnection {
 impl HttpConnection {
     /// Starts HTTP on a TLS connection.
     pub(crate) async fn open(address: &Address, tls: TlsConnection) -> Result<Self, Error> {
-        let failed =
-            || Error::Connection(format!("{address} has ended the connection at once: try again"));
+        let failed = || ConnectionError::ClosedAtOnce(address.clone());
         let handshake = http1::handshake(TokioIo::new(tls.stream));
         let (sender, connection) = timeout(HANDSHAKE_TIMEOUT, handshake)
             .await

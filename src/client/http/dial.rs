@@ -17,9 +17,8 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use super::tls_error;
-use crate::Error;
 use crate::limits::{CONNECT_TIMEOUT, HANDSHAKE_TIMEOUT, RESOLVE_TIMEOUT, RESTART_RETRY_DELAYS};
+use crate::{ConnectionError, Error, TrustError};
 
 /// A connection, and the certificate that the server has presented.
 pub(crate) struct TlsConnection {
@@ -48,7 +47,7 @@ pub(crate) async fn dial_any<'a>(
             }
         }
         match delays.next() {
-            Some(delay) if failures.iter().any(|failure| failure.is_transient) => {
+            Some(delay) if failures.iter().any(Error::suggests_restart) => {
                 tracing::debug!(?delay, "a server may be restarting");
                 tokio::time::sleep(*delay).await;
             }
@@ -59,31 +58,29 @@ pub(crate) async fn dial_any<'a>(
 
 /// Logs the servers that were skipped. One that is not trusted deserves a warning even if another
 /// can be used: somebody may be pretending to be the server.
-fn log_skipped(failures: &[DialError]) {
-    for DialError { error, .. } in failures {
+fn log_skipped(failures: &[Error]) {
+    for error in failures {
         match error {
-            Error::Certificate(_) => tracing::warn!("{error}"),
+            Error::Certificate(_) => tracing::warn!("{}", error.with_hint()),
             _ => tracing::debug!("{error}"),
         }
     }
 }
 
 /// One error for all servers: the first that is about trust, if there is one.
-fn combined(failures: Vec<DialError>) -> Error {
-    let mut errors: Vec<Error> = failures.into_iter().map(|failure| failure.error).collect();
+fn combined(mut errors: Vec<Error>) -> Error {
     if errors.is_empty() {
-        return Error::Connection("no server is named: see repo= in cluster.boot".into());
+        return ConnectionError::NoServer.into();
     }
     let untrusted = errors.iter().position(|error| matches!(error, Error::Certificate(_)));
     if let Some(index) = untrusted.or((errors.len() == 1).then_some(0)) {
         return errors.swap_remove(index);
     }
-    let sentences: Vec<String> = errors.iter().map(ToString::to_string).collect();
-    Error::Connection(format!("no configuration server can be reached: {}", sentences.join("; ")))
+    ConnectionError::NoneReachable(errors).into()
 }
 
 /// Connects to the first IP address of this server that works.
-async fn dial(address: &Address, tls: &Arc<ClientConfig>) -> Result<TlsConnection, DialError> {
+async fn dial(address: &Address, tls: &Arc<ClientConfig>) -> Result<TlsConnection, Error> {
     let start = Instant::now();
     let candidates = resolve(address).await?;
     tracing::debug!(%address, ?candidates, time = ?start.elapsed(), "resolved");
@@ -94,12 +91,10 @@ async fn dial(address: &Address, tls: &Arc<ClientConfig>) -> Result<TlsConnectio
             Err(failure) => last_failure = Some(failure),
         }
     }
-    Err(last_failure.unwrap_or_else(|| {
-        DialError::permanent(format!("the host name {} has no address", address.host))
-    }))
+    Err(last_failure.unwrap_or_else(|| ConnectionError::NoAddress(address.host.clone()).into()))
 }
 
-async fn resolve(address: &Address) -> Result<Vec<SocketAddr>, DialError> {
+async fn resolve(address: &Address) -> Result<Vec<SocketAddr>, Error> {
     let (host, port) = (address.host.as_str(), address.port.unwrap_or(DEFAULT_PORT));
     if let Ok(ip) = host.parse::<IpAddr>() {
         return Ok(vec![(ip, port).into()]);
@@ -110,13 +105,8 @@ async fn resolve(address: &Address) -> Result<Vec<SocketAddr>, DialError> {
     }
     match timeout(RESOLVE_TIMEOUT, look_up(host.to_owned(), port)).await {
         Ok(Ok(found)) => Ok(found),
-        Ok(Err(error)) => Err(DialError::permanent(format!(
-            "the host name {host} cannot be resolved ({error}): check how it is written, and DNS or /etc/hosts"
-        ))),
-        Err(_) => Err(DialError::permanent(format!(
-            "the host name {host} cannot be resolved: the name server has not answered within {} seconds",
-            RESOLVE_TIMEOUT.as_secs()
-        ))),
+        Ok(Err(error)) => Err(ConnectionError::Unresolved(host.to_owned(), error).into()),
+        Err(_) => Err(ConnectionError::ResolveTimeout(host.to_owned()).into()),
     }
 }
 
@@ -131,15 +121,12 @@ async fn connect(
     address: &Address,
     candidate: SocketAddr,
     tls: &Arc<ClientConfig>,
-) -> Result<TlsConnection, DialError> {
+) -> Result<TlsConnection, Error> {
     let start = Instant::now();
     let stream = match timeout(CONNECT_TIMEOUT, TcpStream::connect(candidate)).await {
-        Ok(stream) => stream.map_err(|error| connect_error(address, &error))?,
+        Ok(stream) => stream.map_err(|error| connect_error(address.clone(), error))?,
         Err(_) => {
-            return Err(DialError::permanent(format!(
-                "{address} does not answer: no connection within {} seconds; check the network and the firewalls on the way",
-                CONNECT_TIMEOUT.as_secs()
-            )));
+            return Err(ConnectionError::ConnectTimeout(address.clone()).into());
         }
     };
     tracing::debug!(%address, %candidate, time = ?start.elapsed(), "connected");
@@ -152,8 +139,7 @@ async fn connect(
     let shows_key = session.alpn_protocol() == Some(NODE_PROTOCOL);
     let certificate = session.peer_certificates().and_then(|chain| chain.first()).cloned();
     tracing::debug!(%address, ?version, time = ?start.elapsed(), "TLS is agreed on");
-    let certificate =
-        certificate.ok_or_else(|| DialError::permanent(format!("{address} has no certificate")))?;
+    let certificate = certificate.ok_or_else(|| ConnectionError::NoCertificate(address.clone()))?;
     Ok(TlsConnection { stream, certificate: certificate.into_owned(), shows_key })
 }
 
@@ -162,7 +148,7 @@ async fn start_tls(
     candidate: SocketAddr,
     stream: TcpStream,
     tls: &Arc<ClientConfig>,
-) -> Result<TlsStream<TcpStream>, DialError> {
+) -> Result<TlsStream<TcpStream>, Error> {
     // TLS does not allow every host name, such as one with an underscore at its end. The key of
     // such a server can be checked all the same.
     let name = ServerName::try_from(address.host.clone())
@@ -170,45 +156,34 @@ async fn start_tls(
     let handshake = TlsConnector::from(tls.clone()).connect(name, stream);
     match timeout(HANDSHAKE_TIMEOUT, handshake).await {
         Ok(Ok(stream)) => Ok(stream),
-        Ok(Err(error)) => Err(tls_error::dial_error(address, &error)),
-        Err(_) => Err(DialError::permanent(format!(
-            "{address} took the connection and has said nothing for {} seconds: it is overloaded, or no ecconfigd",
-            HANDSHAKE_TIMEOUT.as_secs()
-        ))),
+        Ok(Err(error)) => Err(handshake_error(address.clone(), error)),
+        Err(_) => Err(ConnectionError::HandshakeTimeout(address.clone()).into()),
     }
 }
 
-fn connect_error(address: &Address, error: &io::Error) -> DialError {
+fn connect_error(server: Address, error: io::Error) -> ConnectionError {
     match error.kind() {
-        ErrorKind::ConnectionRefused => DialError::transient(format!(
-            "{address} refuses the connection: is ecconfigd running there, and is this its port?"
-        )),
-        ErrorKind::ConnectionReset => {
-            DialError::transient(format!("{address} resets the connection"))
-        }
-        _ => DialError::permanent(format!(
-            "{address} cannot be reached ({error}): check the network"
-        )),
+        ErrorKind::ConnectionRefused => ConnectionError::NotListening(server),
+        ErrorKind::ConnectionReset => ConnectionError::Reset(server),
+        _ => ConnectionError::Network(server, error),
     }
 }
 
-/// A failed attempt to connect.
-pub(crate) struct DialError {
-    pub(crate) error: Error,
-    /// Whether a server that is being restarted fails in this way for a moment.
-    pub(crate) is_transient: bool,
-}
-
-impl DialError {
-    /// An error that may go away within seconds.
-    pub(crate) fn transient(text: String) -> Self {
-        Self { error: Error::Connection(text), is_transient: true }
-    }
-
-    /// An error that another attempt does not change.
-    pub(crate) fn permanent(text: String) -> Self {
-        Self { error: Error::Connection(text), is_transient: false }
-    }
+fn handshake_error(server: Address, error: io::Error) -> Error {
+    let failure =
+        match (error.get_ref().and_then(|inner| inner.downcast_ref()).cloned(), error.kind()) {
+            (Some(rustls::Error::InvalidCertificate(why)), _) => {
+                return TrustError::Rejected { server, why }.into();
+            }
+            (Some(rustls::Error::InvalidMessage(_)), _) => ConnectionError::NotTls(server),
+            (Some(why), _) => ConnectionError::Tls(server, why),
+            (
+                None,
+                ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe,
+            ) => ConnectionError::ClosedInHandshake(server),
+            (None, _) => ConnectionError::Network(server, error),
+        };
+    failure.into()
 }
 
 /// The certificate that a server presents, after it has proved that it holds the key. No request is
@@ -217,11 +192,11 @@ impl DialError {
 /// # Errors
 /// [`Error::Connection`] if the server cannot be reached.
 pub fn probe_certificate(address: &Address) -> Result<CertificateDer<'static>, Error> {
-    let config = tls::trust_any_for_inspection().map_err(|e| Error::Certificate(e.to_string()))?;
+    let config = tls::trust_any_for_inspection().map_err(TrustError::Tls)?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|e| Error::io("setting up the connection", &e))?;
+        .map_err(|e| Error::io("setting up the connection", e))?;
     let config = Arc::new(config);
     let connection = runtime.block_on(dial_any(std::slice::from_ref(address), &config));
     let certificate = connection.map(|(_, connection)| connection.certificate);

@@ -6,7 +6,6 @@ pub mod dial;
 pub mod problem;
 pub mod request;
 pub mod response;
-mod tls_error;
 
 use std::fs;
 use std::sync::Arc;
@@ -62,7 +61,7 @@ impl HttpClient {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
-            .map_err(|e| Error::io("setting up the connection", &e))?;
+            .map_err(|e| Error::io("setting up the connection", e))?;
         let tls = Arc::new(tls);
         let (address, dialled) = runtime.block_on(dial_any(addresses, &tls))?;
         let address = address.clone();

@@ -15,8 +15,8 @@ use ecconfigd_momentum::Address;
 use hyper::Method;
 use hyper::body::{Body, Frame, SizeHint};
 
-use crate::Error;
 use crate::limits::QUICK_RESPONSE_TIMEOUT;
+use crate::{ConnectionError, Error};
 
 /// Names in lower case, and values.
 pub(crate) type StaticHeaders = &'static [(&'static str, &'static str)];
@@ -82,32 +82,25 @@ pub(crate) enum SendError {
 }
 
 impl SendError {
-    /// Puts the error into a sentence about the server at this address.
     pub(crate) fn into_request_error(
         self,
         address: &Address,
         response_timeout: Duration,
     ) -> RequestError {
-        let error = self.sentence(address, response_timeout);
+        let server = address.clone();
+        let error = Error::from(match &self {
+            Self::TimedOut => {
+                ConnectionError::ResponseTimeout { server, timeout: response_timeout }
+            }
+            Self::NotSent(why) | Self::ConnectionLost(why) if why.is_parse() => {
+                ConnectionError::NotHttp(server)
+            }
+            Self::NotSent(_) | Self::ConnectionLost(_) => ConnectionError::Closed(server),
+        });
         match self {
             Self::NotSent(_) => RequestError::NotExecuted(error),
             Self::ConnectionLost(_) => RequestError::ConnectionLost(error),
             Self::TimedOut => RequestError::TimedOut(error),
-        }
-    }
-
-    fn sentence(&self, address: &Address, response_timeout: Duration) -> Error {
-        match self {
-            Self::TimedOut => Error::Connection(format!(
-                "{address} has not answered within {} seconds: it is overloaded or hangs; try again later, and look at its log",
-                response_timeout.as_secs()
-            )),
-            Self::NotSent(why) | Self::ConnectionLost(why) if why.is_parse() => Error::Connection(
-                format!("what answers on {address} is no ecconfigd: it does not speak HTTP"),
-            ),
-            Self::NotSent(_) | Self::ConnectionLost(_) => Error::Connection(format!(
-                "{address} has ended the connection without an answer: it was stopped, or the network failed; try again"
-            )),
         }
     }
 }

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use super::problem;
 use crate::limits::IDLE_TIMEOUT;
-use crate::{Credentials, Error};
+use crate::{ConnectionError, Credentials, Error};
 
 /// A response whose body has not been read yet.
 pub(crate) struct HttpResponse<'a> {
@@ -149,13 +149,8 @@ pub(crate) fn protocol_error(address: &Address, error: protocol::Error) -> Error
 
 /// The error for a response whose body ends too early.
 pub(crate) fn interrupted(address: &Address, kind: ErrorKind) -> Error {
-    Error::Connection(match kind {
-        ErrorKind::TimedOut => format!(
-            "{address} has stopped in the middle of its answer and said nothing for {} seconds: try again, and look at its log",
-            IDLE_TIMEOUT.as_secs()
-        ),
-        _ => format!(
-            "the answer of {address} was cut off in the middle: it was stopped, or the network failed; try again"
-        ),
+    Error::from(match kind {
+        ErrorKind::TimedOut => ConnectionError::Stalled(address.clone()),
+        _ => ConnectionError::CutOff(address.clone()),
     })
 }

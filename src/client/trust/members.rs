@@ -49,7 +49,7 @@ impl KnownMembers {
         let path = Self::path(layout);
         let text = serde_json::to_string_pretty(self).map_err(std::io::Error::from);
         let saved = text.and_then(|text| files::replace(&path, &text, 0o644, file_owner()));
-        saved.map_err(|error| not_written(&path, &error))
+        saved.map_err(|error| not_written(&path, error))
     }
 
     /// The same, or nothing if it was learned for a working copy from another server.

@@ -1,6 +1,7 @@
 //! Which servers this machine trusts: those with a key that somebody has accepted and the other members of
 //! their cluster, or those whose certificate an authority of the operator has signed.
 
+mod error;
 mod members;
 mod storage;
 mod verification;
@@ -10,6 +11,7 @@ use ecconfigd_momentum::Address;
 use ecconfigd_tls::{self as tls, KeyId};
 use rustls::ClientConfig;
 
+pub use self::error::TrustError;
 pub use self::members::KnownMembers;
 pub use self::verification::ServerVerification;
 use crate::Error;
@@ -84,6 +86,6 @@ impl TrustStore {
                 tls::authorities(text.as_bytes()).and_then(tls::trust_authorities)
             }
         };
-        config.map_err(|error| Error::Certificate(error.to_string()))
+        config.map_err(|error| TrustError::Tls(error).into())
     }
 }

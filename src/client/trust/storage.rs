@@ -8,8 +8,8 @@ use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
 
 use super::{PinnedKey, TrustStore};
-use crate::Error;
 use crate::state_directory::{self, file_owner, not_written};
+use crate::{Error, LocalError};
 
 /// Everybody may know which servers this machine trusts.
 const MODE: u32 = 0o644;
@@ -30,12 +30,7 @@ impl TrustStore {
         }
         let path = keys_file(layout);
         let text = read(&path)?.unwrap_or_default();
-        parse(&text).map(Self::Keys).map_err(|line| {
-            Error::Local(format!(
-                "{}, line {line}, is not of the form KEY HOST:PORT: delete the line, and accept the server anew with `eccfg trust HOST:PORT`",
-                path.display()
-            ))
-        })
+        parse(&text).map(Self::Keys).map_err(|line| LocalError::InvalidPin { path, line }.into())
     }
 
     /// Saves what is trusted. The file for the other way to trust is deleted.
@@ -48,7 +43,7 @@ impl TrustStore {
             Self::Keys(pins) => (keys_file(layout), to_text(pins), authorities_file(layout)),
             Self::Authorities(text) => (authorities_file(layout), text.clone(), keys_file(layout)),
         };
-        files::replace(&path, &text, MODE, file_owner()).map_err(|e| not_written(&path, &e))?;
+        files::replace(&path, &text, MODE, file_owner()).map_err(|e| not_written(&path, e))?;
         delete(&other)
     }
 }
@@ -84,16 +79,13 @@ pub(crate) fn read(path: &Path) -> Result<Option<String>, Error> {
     match fs::read_to_string(path) {
         Ok(text) => Ok(Some(text)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(Error::Local(format!(
-            "{} cannot be read ({error}): check its owner and mode",
-            path.display()
-        ))),
+        Err(error) => Err(LocalError::Unreadable { path: path.to_owned(), source: error }.into()),
     }
 }
 
 fn delete(path: &Path) -> Result<(), Error> {
     match fs::remove_file(path) {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(not_written(path, &error)),
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(not_written(path, error)),
         _ => Ok(()),
     }
 }

@@ -1,12 +1,12 @@
 //! Decides whether a server that this machine does not know yet is to be trusted.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use ecconfigd_base::layout::Layout;
 use ecconfigd_momentum::Address;
 use ecconfigd_tls::{self as tls, Fingerprint, KeyId};
 
-use super::{PinnedKey, TrustStore, storage};
+use super::{PinnedKey, TrustError, TrustStore, storage};
 use crate::Error;
 
 /// How the certificate of a server is verified before it is trusted.
@@ -28,10 +28,10 @@ impl TrustStore {
     /// # Errors
     /// [`Error::Certificate`] or [`Error::Local`] if the file is of no use.
     pub fn of_authorities(path: &Path) -> Result<Self, Error> {
-        let missing = || Error::Certificate(format!("{} is not there", path.display()));
+        let missing = || TrustError::NoAuthorities(path.to_owned());
         let text = storage::read(path)?.ok_or_else(missing)?;
         tls::authorities(text.as_bytes())
-            .map_err(|error| Error::Certificate(format!("{}: {error}", path.display())))?;
+            .map_err(|error| TrustError::InvalidAuthorities(path.to_owned(), error))?;
         Ok(Self::Authorities(text))
     }
 
@@ -52,23 +52,20 @@ impl TrustStore {
             ServerVerification::Authorities(authorities) => *self = authorities,
             ServerVerification::Fingerprint(expected) => {
                 let presented = PresentedCertificate::of(address)?;
-                presented.must_be(expected, "the one that was given")?;
+                presented.must_be(expected, None)?;
                 self.pin(presented);
             }
             ServerVerification::ThisMachine(layout) => {
                 let directory = layout.certificates();
-                let local = tls::fingerprint(&directory)
-                    .map_err(|error| Error::Certificate(error.to_string()))?;
+                let local = tls::fingerprint(&directory).map_err(TrustError::Tls)?;
                 let presented = PresentedCertificate::of(address)?;
-                presented.must_be(local, &format!("that of {}/server.crt", directory.display()))?;
+                presented.must_be(local, Some(directory.join("server.crt")))?;
                 self.pin(presented);
             }
             ServerVerification::Ask(ask) => {
                 let presented = PresentedCertificate::of(address)?;
                 if !ask(address, presented.fingerprint) {
-                    return Err(Error::Certificate(format!(
-                        "the certificate of {address} was not accepted: nothing was changed"
-                    )));
+                    return Err(TrustError::Declined(address.clone()).into());
                 }
                 self.pin(presented);
             }
@@ -97,19 +94,22 @@ struct PresentedCertificate {
 impl PresentedCertificate {
     fn of(address: &Address) -> Result<Self, Error> {
         let certificate = crate::probe_certificate(address)?;
-        let key = KeyId::of(&certificate).map_err(|error| Error::Certificate(error.to_string()))?;
+        let key = KeyId::of(&certificate).map_err(TrustError::Tls)?;
         let fingerprint = Fingerprint::of(&certificate);
         Ok(Self { address: address.clone(), fingerprint, key })
     }
 
-    /// Fails if the fingerprint is another one. `which` describes the expected one for the error.
-    fn must_be(&self, expected: Fingerprint, which: &str) -> Result<(), Error> {
+    /// Fails if the fingerprint is another one. `file` is where the expected one is from.
+    fn must_be(&self, expected: Fingerprint, file: Option<PathBuf>) -> Result<(), Error> {
         if self.fingerprint == expected {
             return Ok(());
         }
-        Err(Error::Certificate(format!(
-            "{} shows the certificate {}, and this is not {which}, {expected}: either that one is out of date, or somebody stands between this machine and the server; nothing was changed",
-            self.address, self.fingerprint,
-        )))
+        Err(TrustError::Mismatch {
+            server: self.address.clone(),
+            presented: self.fingerprint,
+            expected,
+            file,
+        }
+        .into())
     }
 }

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use ecconfigd_base::time::timed;
 use ecconfigd_client as client;
-use ecconfigd_client::{HeadsAnswer, HeadsQuery, Remote, SubclusterHead, TransferProgress};
+use ecconfigd_client::{
+    HeadsAnswer, HeadsQuery, Remote, ServerRefusalKind, SubclusterHead, TransferProgress,
+};
 use ecconfigd_momentum::Address;
 use ecconfigd_worktree::{Checkout, WorkingCopy};
 use git2::Oid;
@@ -95,11 +97,12 @@ impl ServerRevisions {
         let commit_of = |name: &String| {
             let head = heads.iter().find(|head| head.name == *name);
             if let Some(why) = head.and_then(|head| head.error.as_ref()) {
-                return Err(client::Error::Connection(format!("{server}: {why}")));
+                return Err(ServerRefusalKind::Other.failure_of(server, why));
             }
             head.and_then(|head| head.commit).map(Oid::from).ok_or_else(|| {
-                let text = format!("the subcluster {name} has no revision yet at {server}");
-                client::Error::NotFound(text)
+                client::Error::NotFound(
+                    ServerRefusalKind::NoRevision { subcluster: name.clone() }.by(server, ""),
+                )
             })
         };
         let checkouts = working_copy.checkouts.iter();

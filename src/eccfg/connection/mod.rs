@@ -7,7 +7,7 @@ pub mod trust;
 use ecconfigd_base::time::timed;
 use ecconfigd_client as client;
 use ecconfigd_client::trust::TrustStore;
-use ecconfigd_client::{Credentials, PasswordSource, Remote, SubclusterHead};
+use ecconfigd_client::{ConnectionError, Credentials, PasswordSource, Remote, SubclusterHead};
 use ecconfigd_momentum::Address;
 use ecconfigd_tls::NodePrivateKey;
 use ecconfigd_worktree::{BOOT, Checkout, WorkingCopy};
@@ -161,7 +161,9 @@ fn combined(mut failures: Vec<Error>) -> Error {
     if let Some(index) = lasting.or((failures.len() == 1).then_some(0)) {
         return failures.swap_remove(index);
     }
-    let sentences: Vec<String> = failures.iter().map(ToString::to_string).collect();
-    let text = format!("no configuration server can do this: {}", sentences.join("; "));
-    Error::Remote(client::Error::Connection(text))
+    let errors = failures.into_iter().filter_map(|error| match error {
+        Error::Remote(error) => Some(error),
+        _ => None,
+    });
+    Error::Remote(ConnectionError::NoneAble(errors.collect()).into())
 }

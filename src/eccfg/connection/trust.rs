@@ -3,10 +3,10 @@
 use std::slice;
 
 use ecconfigd_client as client;
-use ecconfigd_client::Remote;
 use ecconfigd_client::trust::{KnownMembers, ServerVerification, TrustStore};
+use ecconfigd_client::{Remote, TrustError};
 use ecconfigd_momentum::Address;
-use ecconfigd_tls::{self as tls, Fingerprint};
+use ecconfigd_tls as tls;
 
 use crate::Error;
 use crate::cli::args::VerificationOptions;
@@ -33,7 +33,7 @@ pub fn trust_server(
              /var/ecconfigd/apache/server.crt\nIs it the same?"
         );
         let answer = session.output.confirm(question);
-        unanswered = answer.is_none().then(|| no_terminal(address, fingerprint));
+        unanswered = answer.is_none().then(|| TrustError::Unverified(address.clone(), fingerprint));
         answer.unwrap_or(false)
     };
     let verification = match (&options.fingerprint, files.authorities) {
@@ -50,7 +50,7 @@ pub fn trust_server(
     };
     let before = trust.clone();
     let accepted = trust.accept(server, verification);
-    accepted.map_err(|error| unanswered.unwrap_or(error))?;
+    accepted.map_err(|error| unanswered.map_or(error, Into::into))?;
     let etc = session.layout.etc();
     std::fs::create_dir_all(&etc).map_err(Error::file(&etc))?;
     if trust != before && KnownMembers::path(&session.layout).exists() {
@@ -82,12 +82,4 @@ fn is_on_this_machine(session: &Session, server: &Address) -> bool {
         let _ = client::probe_certificate(server);
     }
     server.is_loopback() && has_certificate()
-}
-
-/// The error if a person would have to be asked and there is no terminal.
-fn no_terminal(server: &Address, fingerprint: Fingerprint) -> client::Error {
-    client::Error::Certificate(format!(
-        "{server} is not known to this node, and shows a certificate with the fingerprint {fingerprint}: if its \
-         log tells the same one at its start, give it with --fingerprint; nothing was changed"
-    ))
 }

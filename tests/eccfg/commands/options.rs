@@ -134,5 +134,6 @@ fn in_the_journal_the_exit_status_is_told_in_words() {
     let status = machine.eccfg(&["pull"]).env("JOURNAL_STREAM", stream).stderr(journal).status();
     assert_eq!(status.unwrap().code(), Some(4));
     let told = fs::read_to_string(&path).unwrap();
-    assert!(told.ends_with("(exit status 4: the server cannot be reached, or fails)\n"), "{told}");
+    let (message, _) = told.split_once("\nhint: ").unwrap();
+    assert!(message.ends_with("(exit status 4: the server cannot be reached, or fails)"), "{told}");
 }

@@ -91,6 +91,7 @@ fn is_transient(error: &Error) -> bool {
     !matches!(
         error,
         Error::File { .. }
+            | Error::NoStoredPassword(_)
             | Error::Worktree(worktree::Error::File { .. } | worktree::Error::Git(_))
             | Error::Remote(Authentication(_) | Local(_) | UnknownNode(_))
     )

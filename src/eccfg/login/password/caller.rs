@@ -8,7 +8,6 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use ecconfigd_base::layout::Layout;
-use ecconfigd_client as client;
 use ecconfigd_client::{Credentials, PasswordSource};
 
 use super::account_name::{ACCOUNT_VARIABLE, usual_account};
@@ -61,7 +60,7 @@ impl CallingUser {
     ///
     /// # Errors
     /// [`Error::Usage`] if no account is named, [`Error::File`] if the file cannot be read,
-    /// [`client::Error::Authentication`] if there is no password and no terminal to ask on.
+    /// [`Error::NoPassword`] if there is no password and no terminal to ask on.
     pub(crate) fn credentials(&self, options: &GlobalOptions) -> Result<Credentials, Error> {
         let name = self.account.clone().map_or_else(ask_account, Ok)?;
         // HTTP Basic separates name and password by the first colon (RFC 7617).
@@ -146,14 +145,8 @@ fn read_password_file(path: &Path) -> Result<String, Error> {
 }
 
 fn prompt(name: &str) -> Result<String, Error> {
-    rpassword::prompt_password(format!("Password of {name}: ")).map_err(|error| {
-        let why = match error.kind() {
-            io::ErrorKind::UnexpectedEof => "none was entered".to_owned(),
-            _ => "there is no terminal to ask on".to_owned(),
-        };
-        client::Error::Authentication(format!(
-            "the server wants the password of {name}, and {why}: give --password-file FILE, or set {PASSWORD_VARIABLE}"
-        ))
-        .into()
+    rpassword::prompt_password(format!("Password of {name}: ")).map_err(|error| Error::NoPassword {
+        account: name.to_owned(),
+        has_terminal: error.kind() == io::ErrorKind::UnexpectedEof,
     })
 }

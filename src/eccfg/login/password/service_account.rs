@@ -3,12 +3,11 @@
 use std::fs::OpenOptions;
 use std::io::{self, ErrorKind, Read};
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use ecconfigd_accounts::SERVICE;
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
-use ecconfigd_client as client;
 use ecconfigd_client::state_directory::{self, file_owner};
 use ecconfigd_client::{Credentials, PasswordSource};
 use nix::libc::O_NOFOLLOW;
@@ -24,12 +23,12 @@ const MAX_PASSWORD_FILE: u64 = 64 << 10;
 /// The credentials of the service account, with the stored password.
 ///
 /// # Errors
-/// [`client::Error::Authentication`] if no password was stored, [`Error::File`] if it cannot be
+/// [`Error::NoStoredPassword`] if no password was stored, [`Error::File`] if it cannot be
 /// read.
 pub fn load_service_credentials(layout: &Layout) -> Result<Credentials, Error> {
     let path = password_file(layout);
     let failed = |source: io::Error| match source.kind() {
-        ErrorKind::NotFound => not_stored(&path),
+        ErrorKind::NotFound => Error::NoStoredPassword(path.clone()),
         _ => Error::File { path: path.clone(), source },
     };
     // The directory may belong to another user, who could replace the file by a link to any other
@@ -38,7 +37,7 @@ pub fn load_service_credentials(layout: &Layout) -> Result<Credentials, Error> {
     let mut text = String::new();
     file.map_err(failed)?.take(MAX_PASSWORD_FILE).read_to_string(&mut text).map_err(failed)?;
     match first_line(&text) {
-        "" => Err(not_stored(&path)),
+        "" => Err(Error::NoStoredPassword(path.clone())),
         password => {
             Ok(Credentials::new(SERVICE, password).from(PasswordSource::Stored(path.clone())))
         }
@@ -58,12 +57,4 @@ pub fn store_service_password(layout: &Layout, password: &str) -> Result<(), Err
 
 fn password_file(layout: &Layout) -> PathBuf {
     layout.eccfg().join("password")
-}
-
-fn not_stored(path: &Path) -> Error {
-    let path = path.display();
-    client::Error::Authentication(format!(
-        "this node does not have the password of {SERVICE}: run `eccfg store-password`, which keeps it in {path}"
-    ))
-    .into()
 }
