@@ -1,4 +1,4 @@
-//! Saves a file of this node at the server, which makes the commit.
+//! Reads and saves single files at the server, without a repository on this machine.
 
 use std::io::Read;
 

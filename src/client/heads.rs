@@ -1,4 +1,4 @@
-//! The newest revisions of subclusters at the server.
+//! The newest revisions of subclusters at the server, and the long poll for newer ones.
 
 use std::time::Duration;
 
@@ -76,9 +76,6 @@ impl Remote {
         self.get(&format!("/subclusters?{}{node}&consistent", name_parameters(names)))
     }
 }
-
-// Asks the server for newer revisions than the known ones, and lets it wait with the answer until
-// there are any.
 
 /// A request for the newest revisions.
 pub struct HeadsQuery<'a> {

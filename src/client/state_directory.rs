@@ -1,4 +1,4 @@
-//! The directory `etc/.eccfg`, which holds what eccfg knows about its servers.
+//! The directory `etc/.eccfg`, which holds what eccfg knows about its servers, and who owns its files.
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, ErrorKind};

@@ -113,10 +113,7 @@ impl Session {
                 true => "eccfg takeover makes one of Subversion's",
                 false => "eccfg bootstrap HOST makes one",
             };
-            Error::refused(
-                format!("there is no working copy in {}: {how}", paths.tree.display()),
-                [],
-            )
+            Error::refused(format!("there is no working copy in {}", paths.tree.display()), [how])
         })
     }
 

@@ -111,10 +111,8 @@ pub fn is_absent(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
 }
 
-// Keeps the directory of the last file open. Files come sorted, and the system takes longer to follow a whole path
-// than to link a file or to look at it.
-
-/// The directory below one root that was asked for last.
+/// Keeps the directory of the last file open. Files come sorted, and the system takes longer to follow a whole path
+/// than to link a file or to look at it.
 pub struct LastDirectory<'a> {
     root: &'a Path,
     last: Option<(Vec<u8>, File)>,

@@ -166,17 +166,13 @@ fn write_durably(file: &Path, content: &[u8]) -> io::Result<()> {
     file.sync_all()
 }
 
-// The git index that belongs to a checked-out tree.
-//
-// It is replaced as a whole and not under git's own lock, which would stay if eccfg were killed.
-
 impl Generation {
     /// Reads the index. It is empty if its file is gone: git can fill it again.
     pub fn index(self, repository: &Path) -> Result<Index, Error> {
         open_index(&self.directory(repository).join("index"))
     }
 
-    /// Replaces the index by a changed one.
+    /// Replaces the index as a whole, and not under git's own lock, which would stay if eccfg were killed.
     pub fn change_index(
         self,
         repository: &Path,

@@ -1,4 +1,4 @@
-//! Where a working copy is, and everything that belongs to it.
+//! Where a working copy is, everything that belongs to it, and its lock.
 
 use std::ffi::OsString;
 use std::fs::{self, File};

@@ -1,4 +1,4 @@
-//! The files of a git tree as one flat list, with the version of each.
+//! The files of a git tree as one flat list with the version of each, and the difference between two trees.
 
 use std::collections::BTreeMap;
 
@@ -137,7 +137,7 @@ pub fn index_entry(path: Vec<u8>, version: FileVersion, stage: u16) -> IndexEntr
 /// By path, the version of a file before and after; `None` where there is no file.
 pub type Difference = BTreeMap<Vec<u8>, [Option<FileVersion>; 2]>;
 
-/// Compares two trees.
+/// Compares two trees. Unlike libgit2's diff, this reads no directory that is the same in both.
 ///
 /// # Errors
 /// If a tree cannot be read.

@@ -1,4 +1,4 @@
-//! Fetches objects from the server.
+//! Fetches references and objects from the server.
 
 use std::cell::RefCell;
 use std::io::Read;

@@ -1,4 +1,4 @@
-//! Has a command judge the configuration that an update brings, before it counts.
+//! Has a command check the configuration that an update brings, before the mail server is asked to confirm it.
 
 use std::path::Path;
 use std::process::Output;

@@ -1,5 +1,4 @@
-//! Asks the server for its newest revisions, and tells it with the same request which revision this
-//! node has.
+//! Asks the server which revisions this node is to run, with its report in the same request, and fetches them.
 
 use std::time::Duration;
 

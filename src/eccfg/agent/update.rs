@@ -418,9 +418,6 @@ impl<'a> Update<'a> {
     }
 }
 
-// The subcluster that `cluster_name` in cluster.boot names. When it is changed, the next update takes
-// the node there.
-
 fn is_confirmed(working_copy: &WorkingCopy) -> Result<bool, Error> {
     Ok(NodeRecord::load(&working_copy.paths.state).confirmed == checked_out(working_copy)?)
 }

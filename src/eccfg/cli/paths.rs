@@ -1,4 +1,5 @@
-//! Paths on the command line, which name files of the working copy.
+//! Paths on the command line, which name files of the working copy, and the caller's current directory. After an
+//! update, that may be in the tree that was replaced, whose files are gone.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -116,9 +117,6 @@ pub fn is_within(path: &[u8], directory: &[u8]) -> bool {
     directory.is_empty()
         || path.strip_prefix(directory).is_some_and(|rest| rest.is_empty() || rest[0] == b'/')
 }
-
-// Where the caller's shell stands, if that is in a working copy. After an update it stands in the tree
-// that was replaced, whose files are gone.
 
 /// What the system adds to the path of a directory that was deleted.
 const DELETED: &[u8] = b" (deleted)";

@@ -1,4 +1,5 @@
-//! The local changes to the files that a command line names.
+//! The local changes that a command line names, and revisions among its files as git and Subversion have them:
+//! `eccfg diff 3 5 FILE`, `3:FILE` and `FILE@3`.
 
 use std::path::{Path, PathBuf};
 
@@ -57,9 +58,6 @@ fn refuse_unknown_path(
         false => Err(Error::NoSuchPath { path: path.to_vec(), revision: None }),
     }
 }
-
-// Revisions among the files of a command line, as git and Subversion have them: `eccfg diff 3 5 FILE`, and
-// `3:FILE` or `FILE@3` for one file.
 
 /// Takes what can only be revisions out of `files`, and returns them as a range. What is the name of a file is
 /// none.

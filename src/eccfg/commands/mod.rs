@@ -1,4 +1,4 @@
-//! One file for each command. `eccfg watch` has a folder of its own.
+//! One file for each command, except that `eccfg watch` is in `agent`.
 
 mod change;
 mod inspect;

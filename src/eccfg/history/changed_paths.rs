@@ -1,4 +1,4 @@
-//! The files that a revision changed.
+//! The files that a revision changes, and one file followed through renames.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;

@@ -1,4 +1,4 @@
-//! Revisions on the command line: one, or two as Subversion (`3:5`) and git (`3..5`) take them.
+//! Ranges of revisions and points in time, as the command line names them.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

@@ -1,4 +1,5 @@
-//! What `eccfg rollback` is about to undo: worked out and shown before anything is done.
+//! What `eccfg rollback` is about to undo: worked out and shown before anything is done. A change of both a
+//! subcluster and `global` is one revision in each repository, and whoever undoes one is told of the other.
 
 use std::collections::BTreeSet;
 
@@ -127,9 +128,6 @@ fn summary(Revision { number, commit }: &Revision<'_>) -> String {
     let text = format!("r{number} | {author} | {} | {subject}", format_time(commit.time()));
     printable(text.as_bytes()).to_string()
 }
-
-// A change of the files of a subcluster and of `global` is one revision in each repository. Whoever undoes
-// one of them is told of the other.
 
 /// Seconds that may lie between the two commits of one change.
 const MAX_SECONDS_APART: u64 = 60;

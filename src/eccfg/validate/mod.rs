@@ -1,14 +1,6 @@
-//! Checks the configuration where it is written: in the working copy of a node, in a git clone, or in a file
-//! by itself.
-//!
-//! | file | what it does |
-//! |---|---|
-//! | `files` | the files before and after a change, with where their content is |
-//! | `working_copy`, `clone` | find out which files these are |
-//! | `examinations` | examines their content, several at once |
-//! | `comparison` | judges the change |
-//! | `changed_options` | finds out quickly whether a change can need a restart of the mail server |
-//! | `single_file` | judges a file that is elsewhere |
+//! Checks the configuration where it is written: in the working copy of a node, in a git clone (`clone`), or in a
+//! file by itself. `comparison` validates a change, `examinations` parses its files in parallel, and
+//! `changed_options` finds out quickly whether it can need a restart of the mail server.
 
 mod changed_options;
 mod clone;

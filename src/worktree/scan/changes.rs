@@ -236,11 +236,6 @@ impl fmt::Display for FileStatus {
     }
 }
 
-// Tells quickly that nobody has changed a tracked file, which a node reports after every update.
-//
-// It lists no directory and reads no tree from the repository: each file is compared with its entry in the index, and
-// the entries must add up to the id of the checked-out tree.
-
 impl WorkingCopy {
     /// The local changes, without new files that nobody has added.
     ///
@@ -256,6 +251,8 @@ impl WorkingCopy {
         Ok(changes)
     }
 
+    /// A node asks this after every update, so it lists no directory and reads no tree: each file is compared with its
+    /// entry in the index, and the entries must add up to the id of the checked-out tree.
     fn is_unchanged(&self, checkout: &Checkout) -> Option<bool> {
         let index = checkout.index(self.generation).ok().filter(|index| !index.has_conflicts())?;
         let (entries, root) = (Vec::from_iter(index.iter()), checkout.root_in(&self.paths.tree));

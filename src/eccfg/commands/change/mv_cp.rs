@@ -1,4 +1,4 @@
-//! The source and the destination of `eccfg mv` and `eccfg cp`.
+//! `eccfg mv` and `eccfg cp`: rename or copy files, and take the result into the next commit.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;

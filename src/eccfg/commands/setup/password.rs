@@ -1,4 +1,4 @@
-//! `eccfg store-password`: stores the password of the service account, if the server accepts it.
+//! `eccfg store-password` stores the service account's password, and `eccfg passwd` changes the caller's.
 
 use std::io::{IsTerminal, stdin};
 
