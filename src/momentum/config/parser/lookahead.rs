@@ -3,46 +3,44 @@
 use super::Parser;
 use crate::config::token::{Kind, Token};
 
-impl Parser<'_> {
-    /// The bracket that is missing before the next value, if only the one that closes it is there.
-    pub(super) fn missing_opener(&self) -> Option<char> {
-        let is_within_value = self.brackets.last().is_some_and(|&around| around != '{');
-        let rest = &self.tokens[self.next..];
-        let is_text = |token: &&Token| matches!(token.kind, Kind::Word | Kind::Quoted);
-        let has_names = rest.get(1).is_some_and(|token| token.kind == Kind::Mark('='));
-        let is_part = |token: &&Token| is_text(token) || has_names && token.kind == Kind::Mark('=');
-        let closer = rest.iter().find(|token| !is_part(token))?;
-        // In its own line, it may be meant for the stanza.
-        let is_of_stanza = self.open_braces > 0 && closer.starts_line;
-        match closer.kind {
-            _ if is_within_value || is_of_stanza || !is_text(&&rest[0]) => None,
-            Kind::Mark(')') if !has_names => Some('('),
-            Kind::Mark(']') if has_names => Some('['),
-            _ => None,
-        }
+/// The bracket that is missing before the next value, if only the one that closes it is there.
+pub(super) fn missing_opener(parser: &Parser<'_>) -> Option<char> {
+    let is_within_value = parser.brackets.last().is_some_and(|&around| around != '{');
+    let rest = &parser.tokens[parser.next..];
+    let is_text = |token: &&Token| matches!(token.kind, Kind::Word | Kind::Quoted);
+    let has_names = rest.get(1).is_some_and(|token| token.kind == Kind::Mark('='));
+    let is_part = |token: &&Token| is_text(token) || has_names && token.kind == Kind::Mark('=');
+    let closer = rest.iter().find(|token| !is_part(token))?;
+    // In its own line, it may be meant for the stanza.
+    let is_of_stanza = parser.open_braces > 0 && closer.starts_line;
+    match closer.kind {
+        _ if is_within_value || is_of_stanza || !is_text(&&rest[0]) => None,
+        Kind::Mark(')') if !has_names => Some('('),
+        Kind::Mark(']') if has_names => Some('['),
+        _ => None,
     }
+}
 
-    /// Whether what follows the bracket before `key` has no names.
-    pub(super) fn is_list(&self, key: Token) -> bool {
-        let ends = |token: &&Token| matches!(token.kind, Kind::Mark(_) | Kind::End);
-        let end = self.tokens[self.next..].iter().find(ends);
-        let is_closed = end.is_some_and(|token| token.kind == Kind::Mark(']'));
-        let is_pair = key.starts_line && !self.peek().starts_line && {
-            let third = self.peek_at(1);
-            third.starts_line || third.kind == Kind::Mark(']')
-        };
-        is_closed
-            && !is_pair
-            && matches!(self.peek().kind, kind if kind == key.kind || kind == Kind::Mark(']'))
-    }
+/// Whether what follows the bracket before `key` has no names.
+pub(super) fn is_list(parser: &Parser<'_>, key: Token) -> bool {
+    let ends = |token: &&Token| matches!(token.kind, Kind::Mark(_) | Kind::End);
+    let end = parser.tokens[parser.next..].iter().find(ends);
+    let is_closed = end.is_some_and(|token| token.kind == Kind::Mark(']'));
+    let is_pair = key.starts_line && !parser.peek().starts_line && {
+        let third = parser.peek_at(1);
+        third.starts_line || third.kind == Kind::Mark(']')
+    };
+    is_closed
+        && !is_pair
+        && matches!(parser.peek().kind, kind if kind == key.kind || kind == Kind::Mark(']'))
+}
 
-    /// Whether the list that begins at `opener` is closed, and has only entries with an `=` before.
-    pub(super) fn has_entries(&self, opener: Token) -> bool {
-        let mut rest = self.tokens[self.next..].iter();
-        let ends = |token: &&Token| matches!(token.kind, Kind::Mark(')' | '{' | '}') | Kind::End);
-        let last = rest.find(ends);
-        let first = self.tokens[self.next - 1];
-        last.is_some_and(|last| last.kind == Kind::Mark(')'))
-            && (first.line == opener.line || first.indent > opener.indent)
-    }
+/// Whether the list that begins at `opener` is closed, and has only entries with an `=` before.
+pub(super) fn has_entries(parser: &Parser<'_>, opener: Token) -> bool {
+    let mut rest = parser.tokens[parser.next..].iter();
+    let ends = |token: &&Token| matches!(token.kind, Kind::Mark(')' | '{' | '}') | Kind::End);
+    let last = rest.find(ends);
+    let first = parser.tokens[parser.next - 1];
+    last.is_some_and(|last| last.kind == Kind::Mark(')'))
+        && (first.line == opener.line || first.indent > opener.indent)
 }

@@ -1,5 +1,6 @@
 //! The content of a file, and of the body of a stanza.
 
+use super::brackets;
 use super::{LexerLayout, Parsed, Parser};
 use crate::config::diagnostic::{Code, Diagnostic};
 use crate::config::span::Span;
@@ -47,7 +48,7 @@ impl<'t> Parser<'t> {
                     self.open_braces -= 1;
                     self.bump();
                     let brace = opener.map_or(next, |opener| opener.brace);
-                    self.wrong_closer(brace, next, '}')?;
+                    brackets::wrong_closer(self, brace, next, '}')?;
                     return Ok(scope);
                 }
                 Kind::Word | Kind::Quoted => scope.statements.extend(self.statement()?),

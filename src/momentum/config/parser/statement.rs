@@ -1,6 +1,9 @@
 //! Statements: options, stanzas and includes.
 
+use super::brackets;
 use super::cursor::is_include;
+use super::lookahead;
+use super::mistakes;
 use super::mistakes::is_foreign_comment;
 use super::{LexerLayout, Parsed, Parser};
 use crate::config::diagnostic::Code;
@@ -14,14 +17,14 @@ impl<'t> Parser<'t> {
         let name = self.bump();
         let text = name.text(self.text);
         if name.kind == Kind::Quoted {
-            self.quoted_name(name)?;
+            mistakes::quoted_name(self, name)?;
         } else if is_foreign_comment(text) {
-            self.foreign_comment(name)?;
+            mistakes::foreign_comment(self, name)?;
             return Ok(None);
         } else if is_include(text) {
             return self.include(name);
         } else if text.ends_with(':') {
-            self.colon_for_equals(name)?;
+            mistakes::colon_for_equals(self, name)?;
         }
         let next = self.peek();
         match next.kind {
@@ -29,7 +32,7 @@ impl<'t> Parser<'t> {
             Kind::Mark('{') => self.stanza(name, None),
             Kind::Mark('[') => self.option(name),
             Kind::Mark('(') => {
-                self.missing_equals(name, next)?;
+                mistakes::missing_equals(self, name, next)?;
                 self.option(name)
             }
             Kind::Word | Kind::Quoted if !next.starts_line => self.with_argument(name),
@@ -40,17 +43,17 @@ impl<'t> Parser<'t> {
     fn include(&mut self, keyword: Token) -> Parsed<Option<Statement<'t>>> {
         if self.peek().kind == Kind::Mark('=') {
             let equals = self.bump();
-            self.equals_before_argument(keyword, equals)?;
+            mistakes::equals_before_argument(self, keyword, equals)?;
         }
         let path = self.peek();
         let is_path = matches!(path.kind, Kind::Word | Kind::Quoted) && !self.is_statement_at(0);
         if !is_path || path.text(self.text).is_empty() {
-            self.missing_path(keyword)?;
+            mistakes::missing_path(self, keyword)?;
             self.skip_line();
             return Ok(None);
         }
         self.bump();
-        self.expect_line_end(keyword, &Value::Text(self.word(path)))?;
+        mistakes::expect_line_end(self, keyword, &Value::Text(self.word(path)))?;
         Ok(Some(Statement::Include(Include { keyword: self.word(keyword), path: self.word(path) })))
     }
 
@@ -59,23 +62,23 @@ impl<'t> Parser<'t> {
         let equals = self.bump();
         if self.peek().kind == Kind::Mark('=') {
             let second = self.bump();
-            self.unexpected(second, "one = is enough")?;
+            mistakes::unexpected(self, second, "one = is enough")?;
         }
         let next = self.peek();
         if next.kind == Kind::Word && next.text(self.text) == ">" {
             self.bump();
-            self.unexpected(next, "write = alone")?;
+            mistakes::unexpected(self, next, "write = alone")?;
         }
-        if let Some(mark) = self.missing_opener() {
+        if let Some(mark) = lookahead::missing_opener(self) {
             return self.unopened_option(name, equals, mark);
         }
         let next = self.peek();
         if self.is_statement_at(0) && next.starts_line || !self.begins_value(next) {
-            self.missing_value(name, equals)?;
+            mistakes::missing_value(self, name, equals)?;
             return Ok(None);
         }
         if matches!(next.kind, Kind::Word | Kind::Quoted) && self.opens_body_at(1) {
-            self.equals_before_argument(name, equals)?;
+            mistakes::equals_before_argument(self, name, equals)?;
             return self.with_argument(name);
         }
         self.option(name)
@@ -85,7 +88,7 @@ impl<'t> Parser<'t> {
     fn option(&mut self, name: Token) -> Parsed<Option<Statement<'t>>> {
         let Some(value) = self.value()? else { return Ok(None) };
         if !self.is_cut_off {
-            self.expect_line_end(name, &value)?;
+            mistakes::expect_line_end(self, name, &value)?;
         }
         Ok(Some(Statement::Option(Assignment { name: self.word(name), value })))
     }
@@ -97,7 +100,7 @@ impl<'t> Parser<'t> {
         equals: Token,
         mark: char,
     ) -> Parsed<Option<Statement<'t>>> {
-        self.missing_opening_bracket(name, equals, mark)?;
+        brackets::missing_opening_bracket(self, name, equals, mark)?;
         let opener = Token { kind: Kind::Mark(mark), ..equals };
         let value = self.nested(opener, |parser| match mark {
             '(' => parser.list(opener),
@@ -114,18 +117,18 @@ impl<'t> Parser<'t> {
             return self.stanza(name, Some(argument));
         }
         if self.lacks_brace(name) {
-            self.missing_opening_brace(name, argument)?;
+            mistakes::missing_opening_brace(self, name, argument)?;
             return self.body(name, Some(argument), argument);
         }
         if next.kind == Kind::Mark('=') && !next.starts_line {
             match argument.text(self.text) == ":" {
-                true => self.colon_for_equals(name)?,
-                false => self.name_with_blank(name, argument)?,
+                true => mistakes::colon_for_equals(self, name)?,
+                false => mistakes::name_with_blank(self, name, argument)?,
             }
             return self.assignment(name);
         }
         self.next -= 1;
-        self.missing_equals(name, argument)?;
+        mistakes::missing_equals(self, name, argument)?;
         if argument.text(self.text) == ":" {
             self.bump();
         }
@@ -178,12 +181,12 @@ impl<'t> Parser<'t> {
     /// Reports a name that stands alone.
     fn incomplete(&mut self, name: Token) -> Parsed<Option<Statement<'t>>> {
         if self.lacks_brace(name) {
-            self.missing_opening_brace(name, name)?;
+            mistakes::missing_opening_brace(self, name, name)?;
             return self.body(name, None, name);
         }
         match name.text(self.text).trim_end_matches(':').contains(':') {
-            true => self.colon_for_equals(name)?,
-            false => self.stands_alone(name, Code::IncompleteStatement)?,
+            true => mistakes::colon_for_equals(self, name)?,
+            false => mistakes::stands_alone(self, name, Code::IncompleteStatement)?,
         }
         Ok(None)
     }

@@ -1,5 +1,8 @@
 //! Values: text, lists and dictionaries.
 
+use super::brackets;
+use super::lookahead;
+use super::mistakes;
 use super::{Parsed, Parser};
 use crate::config::token::{Kind, Token};
 use crate::config::tree::{Assignment, Value};
@@ -13,16 +16,16 @@ impl<'t> Parser<'t> {
     pub(super) fn value(&mut self) -> Parsed<Option<Value<'t>>> {
         let first = self.bump();
         match first.kind {
-            Kind::Word => self.text_value(first).map(Some),
+            Kind::Word => mistakes::text_value(self, first).map(Some),
             Kind::Quoted => Ok(Some(Value::Text(self.word(first)))),
             Kind::Mark('(') => self.nested(first, |parser| parser.list(first)).map(Some),
             Kind::Mark('[') => self.nested(first, |parser| parser.dictionary(first, ']')).map(Some),
             Kind::Mark('{') => {
-                self.list_in_braces(first)?;
+                brackets::list_in_braces(self, first)?;
                 Ok(None)
             }
             _ => {
-                self.unexpected(first, "write a value there")?;
+                mistakes::unexpected(self, first, "write a value there")?;
                 Ok(None)
             }
         }
@@ -38,20 +41,20 @@ impl<'t> Parser<'t> {
                     self.bump();
                     return Ok(Value::List(values, opener.span.to(next.span)));
                 }
-                Kind::Mark('=') if values.len() == 1 && self.has_entries(opener) => {
-                    self.dictionary_in_parentheses(opener)?;
+                Kind::Mark('=') if values.len() == 1 && lookahead::has_entries(self, opener) => {
+                    brackets::dictionary_in_parentheses(self, opener)?;
                     self.next -= 1;
                     return self.dictionary(opener, ')');
                 }
-                Kind::Mark(mark @ (']' | '}')) if self.closes_wrongly(mark) => {
+                Kind::Mark(mark @ (']' | '}')) if brackets::closes_wrongly(self, mark) => {
                     self.bump();
-                    self.wrong_closer(opener, next, ')')?;
+                    brackets::wrong_closer(self, opener, next, ')')?;
                     return Ok(Value::List(values, opener.span.to(next.span)));
                 }
                 Kind::Mark('=' | '{' | '}' | ']') | Kind::End => {
-                    self.cut_off(opener, ')')?;
+                    brackets::cut_off(self, opener, ')')?;
                 }
-                _ if self.is_comma(next) => self.comma_alone(next)?,
+                _ if mistakes::is_comma(self, next) => mistakes::comma_alone(self, next)?,
                 _ => values.extend(self.value()?),
             }
         }
@@ -68,12 +71,14 @@ impl<'t> Parser<'t> {
                     self.bump();
                     return Ok(Value::Dictionary(entries, opener.span.to(key.span)));
                 }
-                Kind::Mark(mark @ (']' | ')' | '}')) if self.closes_wrongly(mark) => {
+                Kind::Mark(mark @ (']' | ')' | '}')) if brackets::closes_wrongly(self, mark) => {
                     self.bump();
-                    self.wrong_closer(opener, key, closer)?;
+                    brackets::wrong_closer(self, opener, key, closer)?;
                     return Ok(Value::Dictionary(entries, opener.span.to(key.span)));
                 }
-                Kind::Word | Kind::Quoted if self.is_comma(key) => self.comma_alone(key)?,
+                Kind::Word | Kind::Quoted if mistakes::is_comma(self, key) => {
+                    mistakes::comma_alone(self, key)?
+                }
                 Kind::Word | Kind::Quoted if !self.begins_stanza() => {
                     match self.entry(opener, entries.is_empty())? {
                         Entry::Read(entry) => entries.push(entry),
@@ -81,7 +86,7 @@ impl<'t> Parser<'t> {
                         Entry::List(list) => return Ok(list),
                     }
                 }
-                _ => self.cut_off(opener, closer)?,
+                _ => brackets::cut_off(self, opener, closer)?,
             }
         }
         Ok(Value::Dictionary(entries, opener.span))
@@ -92,20 +97,20 @@ impl<'t> Parser<'t> {
         let key = self.bump();
         let next = self.peek();
         if !self.bump_if('=') {
-            if is_first && self.is_list(key) {
-                self.list_in_brackets(opener)?;
+            if is_first && lookahead::is_list(self, key) {
+                brackets::list_in_brackets(self, opener)?;
                 self.next -= 1;
                 return self.rest_of_list(opener);
             }
             if next.starts_line || !self.begins_value(next) {
-                self.missing_entry_value(key)?;
+                mistakes::missing_entry_value(self, key)?;
                 return Ok(Entry::Skipped);
             }
-            self.missing_equals(key, next)?;
+            mistakes::missing_equals(self, key, next)?;
         } else if !self.begins_value(self.peek())
             || self.peek().starts_line && self.peek_at(1).kind == Kind::Mark('=')
         {
-            self.missing_value(key, next)?;
+            mistakes::missing_value(self, key, next)?;
             return Ok(Entry::Skipped);
         }
         let name = self.word(key);
