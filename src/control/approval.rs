@@ -4,6 +4,8 @@ use ecconfigd_api::ProposalStatus;
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_policy::ChangeSource;
 use ecconfigd_policy::approval::{ChangeProposal, required_for_proposal};
+use ecconfigd_repository::prepare;
+use ecconfigd_repository::proposals;
 use ecconfigd_repository::{
     self as repository, Operation, RefTransaction, RefUpdate, Review, Snapshot, Subcluster,
     active_settings,
@@ -60,7 +62,7 @@ fn try_approve(
     proposal.authorize_approval(account, commit, &status.author, status.files)?;
     if status.approved_by.len() >= status.required {
         let (boot, quarantine) =
-            subcluster.prepare_merge(&snapshot, &proposal, &caller.author(), &app.spool_dir)?;
+            prepare::merge(subcluster, &snapshot, &proposal, &caller.author(), &app.spool_dir)?;
         let (commands, source) = ([boot, proposal.deletion()], ChangeSource::Approved(&proposal));
         let applied = Push { app, subcluster, caller }.commit_commands(
             &commands,
@@ -132,7 +134,7 @@ pub fn status_of(
     snapshot: &Snapshot,
     proposal: &ChangeProposal,
 ) -> Result<ProposalStatus, Error> {
-    let Review { author, message, paths } = subcluster.review(snapshot, proposal)?;
+    let Review { author, message, paths } = proposals::review(subcluster, snapshot, proposal)?;
     let subcluster = subcluster.name().to_string();
     let required =
         required_for_proposal(&active_settings(&app.store)?.settings, &subcluster, &paths);

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use ecconfigd_api::{NodeReport, NodeState, ReportedSubcluster, Timestamp};
 use ecconfigd_fleet::{Assignment, NodeAssessment, node_state};
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_repository::browse;
 use ecconfigd_repository::{RevisionFacts, Snapshot};
 
 use crate::app::App;
@@ -98,6 +99,6 @@ impl<'a> FleetRow<'a> {
         let part = refused.or(last.filter(|_| self.assessment.mail_server.has_failed()))?;
         let subcluster = app.store.get_if_open(&part.subcluster)?.ok()?;
         let number = subcluster.revision_of(part.refused.or(part.commit)?)?;
-        Some((&part.subcluster, subcluster.facts(number).ok()?))
+        Some((&part.subcluster, browse::facts(&subcluster, number).ok()?))
     }
 }

@@ -10,7 +10,7 @@ use ecconfigd_accounts::ClusterAccounts;
 use ecconfigd_api::Impairment;
 use ecconfigd_base::audit::{AuditNotes, AuditRecord};
 use ecconfigd_base::supervisor;
-use ecconfigd_repository::{Applied, Error, ImportedHistory, Quarantine};
+use ecconfigd_repository::{Applied, Error, ImportedHistory, Quarantine, repair};
 use ecconfigd_state::{Command, NodeKeyChange, OutboxChange, State, SubclusterChange};
 use ecconfigd_tls::KeyId;
 use parking_lot::Mutex;
@@ -347,7 +347,7 @@ impl Log {
                 let compared = compare::on_all_members(&cluster, subcluster);
                 self.setting.runtime.block_on(cluster.until_stopped(compared))
             }
-            None => self.setting.store.get(subcluster)?.check(),
+            None => repair::check(&*self.setting.store.get(subcluster)?),
         }
     }
 

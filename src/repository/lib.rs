@@ -16,7 +16,7 @@
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
-mod browse;
+pub mod browse;
 mod changes;
 mod checks;
 mod error;
@@ -25,19 +25,18 @@ mod fetch;
 pub mod fuzzing;
 mod incoming;
 mod objects;
-mod proposals;
+pub mod prepare;
+pub mod proposals;
 mod push_rules;
 mod refs;
-mod repair;
+pub mod repair;
 mod segments;
 mod settings;
 mod spool;
 mod subclusters;
 
 pub use browse::{BrowsedPath, MAX_TEXT, RevisionFacts, SearchHit};
-pub use changes::{
-    Applied, ImportedHistory, NewFiles, PreparedChange, SavedFile, is_from_templates, server_author,
-};
+pub use changes::{Applied, server_author};
 pub use checks::{
     Findings, MAX_EXAMINED_BYTES, MAX_FINDINGS, MAX_SITE_BYTES, WholeReport, check_made, check_new,
 };
@@ -48,6 +47,7 @@ pub use error::Error;
 pub use fetch::FetchAnswer;
 pub use incoming::{Inbox, InlinePack, PackLimits, Quarantine, ReceiveOptions};
 pub use objects::{Blob, DirEntry, EntryKind, PathContent, ResolvedRevision, is_text};
+pub use prepare::{ImportedHistory, NewFiles, PreparedChange, SavedFile, is_from_templates};
 pub use proposals::Review;
 pub use push_rules::{
     Judgement, OthersRevisions, Pusher, Verdict, is_ordinary_ref, judge, refuse_entry,

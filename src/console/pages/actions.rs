@@ -8,6 +8,8 @@ use ecconfigd_fleet::rollout::Order;
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_http::response::Body;
 use ecconfigd_policy::ChangeSource;
+use ecconfigd_repository::browse;
+use ecconfigd_repository::prepare;
 use ecconfigd_repository::{self as repository, NewFiles};
 use ecconfigd_validation::counted;
 use hyper::Response;
@@ -69,7 +71,7 @@ pub(super) fn confirm_rollback(visit: &Visit) -> Result<Page, Error> {
     let undone = (at.revision + 1..=at.newest).rev();
     let heading = format!("This undoes {}", counted(undone.clone().count(), "revision"));
     let facts: Result<Vec<_>, _> =
-        undone.take(LISTED).map(|number| at.subcluster.facts(number)).collect();
+        undone.take(LISTED).map(|number| browse::facts(&at.subcluster, number)).collect();
     page.section(&heading, revisions(visit, facts?.into_iter().map(|facts| (at.name, facts))));
     page.add(
         visit
@@ -101,7 +103,8 @@ pub(super) fn commit(
     if message.trim().is_empty() {
         return Err(Error::BadRequest("say why: it is kept with the revision".into()));
     }
-    let (boot, quarantine) = at.subcluster.prepare_commit(
+    let (boot, quarantine) = prepare::commit(
+        &at.subcluster,
         parent,
         files,
         (&caller.author(), &message),

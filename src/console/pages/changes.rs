@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use ecconfigd_control::Error;
 use ecconfigd_repository::BrowsedPath;
+use ecconfigd_repository::browse;
 use ecconfigd_validation::counted;
 
 use crate::html::{DiffRows, Heading, HtmlForm, Page, Paragraph, Phrase};
@@ -43,7 +44,7 @@ pub(super) fn add_changes(
     from: u64,
     page: &mut Page,
 ) -> Result<(), Error> {
-    let paths = at.subcluster.changed_files(from, at.revision)?;
+    let paths = browse::changed_files(&at.subcluster, from, at.revision)?;
     let (shown, links) = visit.paged(paths.len(), FILES);
     page.add(Paragraph::of(&format!("{} changed.", counted(paths.len(), "file"))));
     let begun = Instant::now();
@@ -70,7 +71,10 @@ fn add_file(
     page: &mut Page,
     choose: impl Fn(usize) -> (std::ops::Range<usize>, Paragraph),
 ) -> Result<(), Error> {
-    let (old, new) = (at.subcluster.browse(from, path)?, at.subcluster.browse(at.revision, path)?);
+    let (old, new) = (
+        browse::content(&at.subcluster, from, path)?,
+        browse::content(&at.subcluster, at.revision, path)?,
+    );
     let phrase = match (&old, &new) {
         (_, BrowsedPath::Missing) => {
             Phrase::link(format_args!("{path} (deleted)"), at.address("history", path))

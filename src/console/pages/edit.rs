@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use ecconfigd_control::Error;
 use ecconfigd_http::response::Body;
+use ecconfigd_repository::browse;
 use ecconfigd_repository::{self as repository, BrowsedPath, NewFiles};
 use hyper::Response;
 
@@ -30,7 +31,7 @@ fn with_line_ends_of(original: &str, typed: &str) -> String {
 }
 
 fn original(at: &Location<'_>) -> Result<BrowsedPath, Error> {
-    let file = Some(at.subcluster.browse(at.revision, at.path)?).filter(is_editable);
+    let file = Some(browse::content(&at.subcluster, at.revision, at.path)?).filter(is_editable);
     file.ok_or_else(|| {
         Error::BadRequest("only small files in UTF-8 can be edited here: use git, or a node".into())
     })
@@ -54,7 +55,8 @@ fn form(visit: &Visit, at: &Location<'_>, text: &str) -> HtmlForm {
 
 pub(super) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
     let at = visit.location()?;
-    let (original, present) = (original(&at)?, at.subcluster.browse(at.newest, at.path)?);
+    let (original, present) =
+        (original(&at)?, browse::content(&at.subcluster, at.newest, at.path)?);
     let text = with_line_ends_of(original.text(), visit.parameters.get("content"));
     let mut page = Page::new(format!("Edit {}", at.title()));
     let result = match visit.parameters.get("do") {

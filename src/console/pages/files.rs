@@ -1,6 +1,7 @@
 //! Directories and files of a revision, and the search in them.
 
 use ecconfigd_control::Error;
+use ecconfigd_repository::browse;
 use ecconfigd_repository::{self as repository, BrowsedPath, SearchHit};
 
 use super::edit::is_editable;
@@ -17,7 +18,7 @@ pub(super) const LINES: usize = 1_000;
 
 pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     let at = visit.location()?;
-    let found = at.subcluster.browse(at.revision, at.path)?;
+    let found = browse::content(&at.subcluster, at.revision, at.path)?;
     let mut page = Page::new(at.title());
     let link = |label, page| Phrase::link(label, at.address(page, at.path));
     let blame = matches!(found, BrowsedPath::Text(_)).then(|| link("Blame", "blame"));
@@ -86,7 +87,7 @@ pub(super) fn search(visit: &Visit) -> Result<Page, Error> {
     if wanted.is_empty() {
         return Ok(page);
     }
-    let (hits, is_whole) = at.subcluster.search(at.revision, at.path, wanted)?;
+    let (hits, is_whole) = browse::search(&at.subcluster, at.revision, at.path, wanted)?;
     let row = |SearchHit { path, line }| {
         let file = at.address("files", &path);
         let Some((number, text)) = line else {

@@ -2,6 +2,7 @@
 
 use ecconfigd_base::time::utc;
 use ecconfigd_control::Error;
+use ecconfigd_repository::browse;
 
 use super::files::add_lines;
 use super::phrases::revisions;
@@ -14,9 +15,9 @@ const REVISIONS: usize = 50;
 
 pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     let at = visit.location()?;
-    let (numbers, next) = at.subcluster.history(at.revision, at.path, REVISIONS)?;
+    let (numbers, next) = browse::history(&at.subcluster, at.revision, at.path, REVISIONS)?;
     let facts: Result<Vec<_>, _> =
-        numbers.into_iter().map(|number| at.subcluster.facts(number)).collect();
+        numbers.into_iter().map(|number| browse::facts(&at.subcluster, number)).collect();
     let mut page = Page::new(format!("History of {}", at.title()));
     page.add(revisions(visit, facts?.into_iter().map(|facts| (at.name, facts))));
     let older =
@@ -27,8 +28,10 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
 
 pub(super) fn blame(visit: &Visit) -> Result<Page, Error> {
     let at = visit.location()?;
-    let (file, blamed) =
-        (at.subcluster.browse(at.revision, at.path)?, at.subcluster.blame(at.revision, at.path)?);
+    let (file, blamed) = (
+        browse::content(&at.subcluster, at.revision, at.path)?,
+        browse::blame(&at.subcluster, at.revision, at.path)?,
+    );
     let mut page = Page::new(format!("Who changed the lines of {}", at.title()));
     let mut above = None;
     add_lines(visit, &at, file.text(), &mut page, |index| {
@@ -36,7 +39,8 @@ pub(super) fn blame(visit: &Visit) -> Result<Page, Error> {
         if above.replace(revision) == Some(revision) {
             return None;
         }
-        let Some(facts) = revision.and_then(|number| at.subcluster.facts(number).ok()) else {
+        let Some(facts) = revision.and_then(|number| browse::facts(&at.subcluster, number).ok())
+        else {
             return Some("Too far back for this page: eccfg blame tells".into());
         };
         let text = format!(

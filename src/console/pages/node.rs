@@ -4,6 +4,7 @@ use ecconfigd_api::NodeState;
 use ecconfigd_control::Error;
 use ecconfigd_control::fleet::FleetRow;
 use ecconfigd_momentum::{GLOBAL, IncludeTarget};
+use ecconfigd_repository::browse;
 use ecconfigd_repository::{self as repository, BrowsedPath, MAX_TEXT, PathContent};
 use ecconfigd_validation::{EDITS_FILE, RUNNING_FILE, drifted_options};
 
@@ -95,14 +96,8 @@ fn options(visit: &Visit, own: &FleetRow<'_>, rows: &[FleetRow<'_>]) -> Option<S
     let drifted = drifted_options(&saved(visit, own, RUNNING_FILE)?, own.node(), &mut |path| {
         let (row, path) =
             path.strip_prefix("global/").map_or((Some(own), path), |path| (global, path));
-        match visit
-            .app
-            .store
-            .get(&row?.part.subcluster)
-            .ok()?
-            .browse(revision_of(visit, row?)?, path)
-            .ok()?
-        {
+        let subcluster = visit.app.store.get(&row?.part.subcluster).ok()?;
+        match browse::content(&subcluster, revision_of(visit, row?)?, path).ok()? {
             BrowsedPath::Text(text) => Some(IncludeTarget::File(text.into())),
             BrowsedPath::Directory(names) => Some(IncludeTarget::Directory(
                 names.into_iter().filter(|it| !it.ends_with('/')).collect(),

@@ -9,6 +9,7 @@ use ecconfigd_control::Error;
 use ecconfigd_control::fleet::{self, StateCounts};
 use ecconfigd_control::rollouts;
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_repository::browse;
 use ecconfigd_repository::{RevisionFacts, Snapshot};
 use ecconfigd_validation::counted;
 
@@ -53,7 +54,8 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
         let (snapshot, counts) =
             (subcluster.snapshot(), counts.get(name).copied().unwrap_or_default());
         troubles.extend(troubles_of_subcluster(name, &snapshot, counts));
-        let Some(facts) = snapshot.head.and_then(|head| subcluster.facts(head.revision).ok())
+        let Some(facts) =
+            snapshot.head.and_then(|head| browse::facts(&subcluster, head.revision).ok())
         else {
             continue;
         };
@@ -195,7 +197,7 @@ fn last_changes<'a>(
                 .app
                 .store
                 .get(name)
-                .and_then(|it| it.facts(facts.number - 1))
+                .and_then(|it| browse::facts(&it, facts.number - 1))
                 .map(|before| (name, before)),
         );
         last.push((name, facts));

@@ -5,6 +5,7 @@ use ecconfigd_control::Error;
 use ecconfigd_control::rollouts;
 use ecconfigd_policy::signatures;
 use ecconfigd_repository::RevisionFacts;
+use ecconfigd_repository::browse;
 use ecconfigd_validation::counted;
 
 use super::changes::add_changes;
@@ -15,7 +16,7 @@ use crate::visit::{Location, Visit};
 
 pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     let at = visit.location()?;
-    let facts = at.subcluster.facts(at.revision)?;
+    let facts = browse::facts(&at.subcluster, at.revision)?;
     let mut page = Page::new(format!("Revision {} of {}", at.revision, at.name));
     let neighbours = [("Older", at.revision - 1), ("Newer", at.revision + 1)]
         .into_iter()
@@ -45,7 +46,7 @@ fn origin(
 ) -> Result<[(&'static str, Phrase); 5], Error> {
     let signature = signatures::describe(
         &visit.app.settings().settings,
-        &at.subcluster.signature(facts.commit)?,
+        &browse::signature(&at.subcluster, facts.commit)?,
     );
     let forced = visit.app.log.state().audit.forced(at.name, &[facts.commit]).remove(&facts.commit);
     Ok([

@@ -8,6 +8,7 @@ use ecconfigd_api::{Event, NodeState};
 use ecconfigd_fleet::rollout::RolloutState;
 use ecconfigd_notify::new_event;
 use ecconfigd_replication::{Observation, Outbox, OutboxChange};
+use ecconfigd_repository::browse;
 use ecconfigd_repository::{Head, RevisionFacts, Subcluster};
 use ecconfigd_settings::{EventKind, EventReceiver};
 use strum::VariantArray;
@@ -78,7 +79,7 @@ impl Observer {
             None => vec![(newest - 1, newest)],
         };
         let event = |(previous, number): (u64, u64)| {
-            let facts = subcluster.facts(number).ok()?;
+            let facts = browse::facts(subcluster, number).ok()?;
             let others = if number - previous > 1 {
                 format!(", the last of {}", number - previous)
             } else {
@@ -110,7 +111,7 @@ impl Observer {
             name,
             Some(format!("{} {}", rollout.target.commit, rollout.attempt)),
         )?;
-        let facts = subcluster.facts(rollout.target.revision).ok()?;
+        let facts = browse::facts(subcluster, rollout.target.revision).ok()?;
         let text = format!(
             "Revision {} of {name} by {} has stopped in wave {}: {why}",
             facts.number,

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use ecconfigd_api::Event;
 use ecconfigd_replication::{Notification, OutboxChange};
+use ecconfigd_repository::browse;
 use ecconfigd_settings::EventReceiver;
 use tokio::task::{self, JoinSet};
 
@@ -107,7 +108,7 @@ fn details(app: &App, event: &Event) -> Option<String> {
         return Some(event.nodes.join("\n"));
     };
     let subcluster = app.store.get(event.subcluster.as_deref()?).ok()?;
-    let (patch, is_whole) = subcluster.patch_between(from, to).ok()?;
+    let (patch, is_whole) = browse::patch_between(&subcluster, from, to).ok()?;
     let rest = if is_whole { "" } else { "\nLarge and binary files are left out.\n" };
-    Some(format!("{}\n\n{patch}{rest}", subcluster.facts(to).ok()?.message))
+    Some(format!("{}\n\n{patch}{rest}", browse::facts(&subcluster, to).ok()?.message))
 }

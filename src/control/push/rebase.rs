@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use ecconfigd_api::{ErrorCode, PushNotice};
 use ecconfigd_git::protocol::{Band, PushRequest};
+use ecconfigd_repository::prepare;
 use ecconfigd_repository::{Pusher, Quarantine, SubclusterName};
 use parking_lot::Mutex;
 use tokio::sync::OwnedMutexGuard;
@@ -44,8 +45,12 @@ impl Push<'_> {
             if self.subcluster.snapshot().overrides.master.is_none() {
                 self.app.log.wait_for_turn(self.subcluster.name().as_str());
             }
-            let prepared =
-                self.subcluster.prepare_rebase(&request.commands[0], pushed, &self.app.spool_dir);
+            let prepared = prepare::rebase(
+                &self.subcluster,
+                &request.commands[0],
+                pushed,
+                &self.app.spool_dir,
+            );
             let (command, quarantine) =
                 prepared.map_err(|error| self.log_failure(&error.into())).ok()??;
             let (commit, mut rebased) = (command.new, request.clone());

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use ecconfigd_base::supervisor;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_http::QuotaShare;
+use ecconfigd_repository::prepare;
 use ecconfigd_repository::{self as repository, SavedFile, Subcluster};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
@@ -197,7 +198,7 @@ impl Saving {
             if let [file] = &files[..] {
                 author.from = file.node.clone();
             }
-            let prepared = subcluster.prepare_saved_files(&files, &author, &app.spool_dir)?;
+            let prepared = prepare::saved_files(&subcluster, &files, &author, &app.spool_dir)?;
             let Some(prepared) = prepared else { return Ok(None) };
             Push { app: &app, subcluster: &subcluster, caller: &caller }.commit(&prepared)?;
             Ok(prepared.change.updates.first().map(|update| update.new))

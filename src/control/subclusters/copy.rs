@@ -1,5 +1,6 @@
 //! Copying a subcluster: to a new one with all history, or over another one.
 
+use ecconfigd_repository::prepare;
 use ecconfigd_repository::{self as repository, Subcluster, SubclusterName};
 
 use super::{Administrator, create, new_name};
@@ -36,7 +37,7 @@ fn with_history(
     let Administrator { app, caller } = administrator;
     let source = app.store.get(source)?;
     create::require_absent(administrator, name)?;
-    let prepared = app.store.prepare_copy(&source, &app.spool_dir)?;
+    let prepared = prepare::copy(&app.store, &source, &app.spool_dir)?;
     create::propose(administrator, name, prepared)?;
     let (who, client, from) = (&caller.account.name, caller.client, source.name());
     tracing::info!(
@@ -68,7 +69,7 @@ fn overlay_once(
     destination: &Subcluster,
 ) -> Result<(), Error> {
     let Administrator { app, caller } = administrator;
-    let prepared = destination.prepare_overlay(source, &caller.author(), &app.spool_dir)?;
+    let prepared = prepare::overlay(&destination, source, &caller.author(), &app.spool_dir)?;
     let Some(prepared) = prepared else { return Ok(()) };
     Push { app, subcluster: destination, caller }.commit(&prepared)?;
     let (who, client) = (&caller.account.name, caller.client);

@@ -1,6 +1,7 @@
 //! Creating a subcluster from the packaged templates, as at installation.
 
 use ecconfigd_api::{ErrorCode, Problem};
+use ecconfigd_repository::prepare;
 use ecconfigd_repository::{
     self as repository, Findings, Operation, PreparedChange, SubclusterName,
 };
@@ -35,7 +36,7 @@ pub(super) fn require_absent(
 
 fn from_templates(administrator: &Administrator, name: &SubclusterName) -> Result<(), Error> {
     let Administrator { app, caller } = administrator;
-    propose(administrator, name, app.store.from_templates(name, &caller.author())?)?;
+    propose(administrator, name, prepare::from_templates(&app.store, name, &caller.author())?)?;
     let (who, client) = (&caller.account.name, caller.client);
     tracing::info!(
         account = who,

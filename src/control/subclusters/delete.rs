@@ -2,6 +2,7 @@
 
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::authorize_deletion;
+use ecconfigd_repository::prepare;
 use ecconfigd_repository::{SubclusterName, active_settings};
 
 use super::{Administrator, create, new_name};
@@ -51,7 +52,7 @@ pub async fn undelete(administrator: Administrator, name: String) -> Result<(), 
 fn restore(administrator: &Administrator, name: &SubclusterName) -> Result<(), Error> {
     let Administrator { app, caller } = administrator;
     let removed = app.store.open_removed(name)?;
-    create::propose(administrator, name, app.store.prepare_restore(&removed, &app.spool_dir)?)?;
+    create::propose(administrator, name, prepare::restore(&app.store, &removed, &app.spool_dir)?)?;
     let (who, client) = (&caller.account.name, caller.client);
     tracing::info!(
         account = who,

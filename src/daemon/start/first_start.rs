@@ -10,6 +10,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_replication::{self as replication, Log};
+use ecconfigd_repository::prepare;
 use ecconfigd_repository::{
     Author, Operation, PreparedChange, Store, SubclusterChange, SubclusterName,
 };
@@ -135,8 +136,8 @@ pub(crate) fn make_repositories(store: &Store, log: &Log) -> Result<(), Failure>
         let author = this_program();
         let failed = |e| Failure::repositories(store.dir(), e);
         let first = match name.as_str() == GLOBAL && is_migrated() {
-            true => store.without_files(&name, &author),
-            false => store.from_templates(&name, &author),
+            true => prepare::without_files(store, &name, &author),
+            false => prepare::from_templates(store, &name, &author),
         };
         let PreparedChange { change, quarantine } = first.map_err(failed)?;
         let (subcluster, change) = (name.to_string(), Operation::Create(change));

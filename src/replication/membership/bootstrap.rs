@@ -5,6 +5,7 @@ use std::io;
 use std::time::Duration;
 
 use ecconfigd_momentum::DEFAULT_PORT;
+use ecconfigd_repository::browse;
 use ecconfigd_repository::{Error, Store};
 use ecconfigd_state::{Command, MAX_PUSHERS, Pushers};
 use openraft::ChangeMembers;
@@ -93,7 +94,9 @@ async fn own_address(local: &Member) -> String {
 fn logged_pushers(store: &Store) -> Pushers {
     let names = store.names().into_iter().map(|name| name.to_string());
     let found = names.flat_map(|name| {
-        let logged = store.get(&name).and_then(|subcluster| subcluster.logged_pushers(MAX_PUSHERS));
+        let logged = store
+            .get(&name)
+            .and_then(|subcluster| browse::logged_pushers(&subcluster, MAX_PUSHERS));
         let logged = logged.unwrap_or_default().into_iter();
         logged.map(move |(commit, who)| (name.clone(), commit, who))
     });

@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_momentum::is_same_node;
+use ecconfigd_repository::prepare;
 use ecconfigd_repository::{Applied, Error, ImportedHistory, InlinePack, Quarantine};
 use ecconfigd_state::{Command, Operation, Rejection, SubclusterChange};
 use openraft::error::ClientWriteError;
@@ -286,7 +287,7 @@ fn no_majority(is_sent: bool) -> Error {
 
 /// Commits a history from Subversion as one entry. Blocks.
 pub(crate) fn import(local: &Member, history: ImportedHistory) -> Result<(), Error> {
-    let (change, quarantine) = local.machine.store.prepare_import(history)?;
+    let (change, quarantine) = prepare::import(&local.machine.store, history)?;
     propose(local, &[(&change, Some(&quarantine))])?;
     // The next command reads the repository itself, which follows the acknowledgment.
     local.runtime.block_on(local.until_stopped(local.catch_up()))

@@ -7,6 +7,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use ecconfigd_base::backoff::Backoff;
+use ecconfigd_repository::repair;
 use ecconfigd_repository::{Error, SubclusterName};
 use ecconfigd_state::State;
 use openraft::EntryPayload;
@@ -112,7 +113,7 @@ impl Repairer {
         };
         timeout(COMPARE_TIME, self.check_and_repair(name)).await.unwrap_or_else(late)?;
         let (store, name) = (self.machine.store.clone(), name.to_owned());
-        let checked = task::spawn_blocking(move || store.get(&name)?.check()).await;
+        let checked = task::spawn_blocking(move || repair::check(&*store.get(&name)?)).await;
         checked.map_err(io::Error::other)?
     }
 
@@ -186,7 +187,7 @@ impl StateMachine {
     fn is_consistent(&self, name: &str) -> bool {
         let (refs, overrides) = (self.refs_of(name), self.state.now().overrides_of(name));
         !self.differs_from_log(name)
-            && self.store.is_intact(name, &refs, &overrides).unwrap_or(false)
+            && repair::is_intact(&self.store, name, &refs, &overrides).unwrap_or(false)
             // git may have put its packs together.
             && self.store.get(name).is_ok_and(|subcluster| subcluster.reread().is_ok())
     }

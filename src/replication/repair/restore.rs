@@ -2,6 +2,7 @@
 
 use std::io;
 
+use ecconfigd_repository::repair;
 use ecconfigd_repository::{Error, Overrides, Ref, RepairedRefs, Store};
 use tokio::task;
 
@@ -32,8 +33,9 @@ impl StateMachine {
         let Some(mut repaired) = self.repair_files(name, &refs, &overrides).await? else {
             return Ok(());
         };
-        let set =
-            self.blocking(name, move |store, name| store.bring_online(name, &refs, &overrides));
+        let set = self.blocking(name, move |store, name| {
+            repair::bring_online(store, name, &refs, &overrides)
+        });
         let RepairedRefs { lost, by_hand } = set.await?;
         repaired.damaged.extend(lost);
         repaired.damaged.dedup();
@@ -73,12 +75,13 @@ impl StateMachine {
         overrides: &Overrides,
     ) -> Result<Option<RepairedFiles>, Error> {
         if self.differs_from_log(name) {
-            self.store.take_offline(name)?;
+            repair::take_offline(&self.store, name)?;
         } else if self.is_intact(name, refs, overrides).await {
             // The disk may refuse writes: readers go on with what they have.
             return Ok(None);
         }
-        let damaged = self.blocking(name, |store, name| store.isolate_damaged_files(name)).await?;
+        let damaged =
+            self.blocking(name, |store, name| repair::isolate_damaged_files(store, name)).await?;
         let fetched_from = self.fetch_missing(name, refs).await?;
         Ok(Some(RepairedFiles { damaged, fetched_from }))
     }
@@ -109,13 +112,15 @@ impl StateMachine {
 
     async fn is_intact(&self, name: &str, refs: &[Ref], overrides: &Overrides) -> bool {
         let (refs, overrides) = (refs.to_vec(), overrides.clone());
-        let check = move |store: &Store, name: &str| store.is_intact(name, &refs, &overrides);
+        let check =
+            move |store: &Store, name: &str| repair::is_intact(store, name, &refs, &overrides);
         self.blocking(name, check).await.unwrap_or(false)
     }
 
     async fn missing_history(&self, name: &str, refs: &[Ref]) -> Result<Option<String>, Error> {
         let refs = refs.to_vec();
-        self.blocking(name, move |store, name| store.find_missing_history(name, &refs)).await
+        self.blocking(name, move |store, name| repair::find_missing_history(store, name, &refs))
+            .await
     }
 
     async fn blocking<T: Send + 'static>(

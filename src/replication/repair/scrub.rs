@@ -5,6 +5,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ecconfigd_repository::repair;
 use ecconfigd_repository::{Error, Ref, Store};
 use tokio::task;
 use tokio::time::{Instant, sleep};
@@ -57,7 +58,7 @@ fn check_all_of(store: &Store, name: &str) -> Result<(), Error> {
     let subcluster = store.get(name)?;
     let snapshot = subcluster.snapshot();
     let refs: Vec<Ref> = snapshot.refs().iter().map(|r| (r.name.clone(), r.target)).collect();
-    let is_intact = store.is_intact(name, &refs, &snapshot.overrides)?;
+    let is_intact = repair::is_intact(store, name, &refs, &snapshot.overrides)?;
     // A change that came meanwhile makes a difference, and no damage.
     match is_intact || !Arc::ptr_eq(&snapshot, &subcluster.snapshot()) {
         true => Ok(()),

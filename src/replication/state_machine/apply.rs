@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use ecconfigd_base::backoff::Backoff;
+use ecconfigd_repository::repair;
 use ecconfigd_repository::{Applied, Error, Head, InlinePack, Quarantine, Store};
 use ecconfigd_state::{
     Effect, Operation, Outcome, Overrides, RefTransaction, Rejection, State, SubclusterChange,
@@ -287,7 +288,7 @@ impl StateMachine {
     ) -> Result<Applied, Error> {
         let updates = change.transaction().into_iter().flat_map(|it| &it.updates);
         let refs: Vec<_> = updates.map(|update| (update.name.clone(), update.new)).collect();
-        match self.store.restore(&change.subcluster, &refs, &Overrides::default()) {
+        match repair::restore(&self.store, &change.subcluster, &refs, &Overrides::default()) {
             Err(Error::Unreadable { .. }) => {
                 self.store.remove(&change.subcluster)?;
                 self.store.apply(change, quarantine)
@@ -313,7 +314,12 @@ impl StateMachine {
 
     /// Resets the references of a subcluster to the replicated state. Blocks.
     fn reset_refs(&self, name: &str) -> Result<(), Error> {
-        self.store.restore(name, &self.refs_of(name), &self.state.now().overrides_of(name))
+        repair::restore(
+            &self.store,
+            name,
+            &self.refs_of(name),
+            &self.state.now().overrides_of(name),
+        )
     }
 }
 

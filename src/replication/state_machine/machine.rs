@@ -12,6 +12,7 @@ use ecconfigd_accounts as accounts;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_base::tunable::Tunable;
+use ecconfigd_repository::repair;
 use ecconfigd_repository::{Inbox, Store};
 use ecconfigd_state::{Command, State, SubclusterState};
 use openraft::storage::RaftStateMachine;
@@ -118,9 +119,9 @@ impl StateMachine {
     /// Brings this server to where a snapshot is. Its objects are here already. Blocks.
     fn install(&self, meta: SnapshotMeta<u64, MemberInfo>, state: State) -> io::Result<()> {
         for SubclusterState { name, refs, overrides } in &state.subcluster_states() {
-            let restored = self.store.restore(name, refs, overrides).or_else(|_| {
-                self.store.isolate_damaged_files(name)?;
-                self.store.bring_online(name, refs, overrides).map(drop)
+            let restored = repair::restore(&self.store, name, refs, overrides).or_else(|_| {
+                repair::isolate_damaged_files(&self.store, name)?;
+                repair::bring_online(&self.store, name, refs, overrides).map(drop)
             });
             restored.map_err(io::Error::other)?;
         }

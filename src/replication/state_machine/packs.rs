@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use ecconfigd_repository::InlinePack;
+use ecconfigd_repository::repair;
 use ecconfigd_state::{Operation, Outcome, State, SubclusterChange};
 use openraft::EntryPayload;
 use tokio::task;
@@ -50,7 +51,8 @@ impl StateMachine {
         let has = move || {
             let (Some(pack), Some(it)) = (change.pack(), change.transaction()) else { return true };
             this.inbox.find(pack).is_some()
-                || this.store.has_objects_for(&change.subcluster, &it.updates).unwrap_or(false)
+                || repair::has_objects_for(&this.store, &change.subcluster, &it.updates)
+                    .unwrap_or(false)
         };
         task::spawn_blocking(has).await.unwrap_or(false)
     }

@@ -8,6 +8,7 @@ use std::sync::atomic::AtomicU16;
 use std::time::Duration;
 
 use ecconfigd_git::protocol::Id;
+use ecconfigd_repository::repair;
 use ecconfigd_repository::{Error, Inbox, PushedPack, Ref, Store};
 use ecconfigd_state::SubclusterState;
 use ecconfigd_tls::ServerTls;
@@ -164,7 +165,7 @@ impl Peers {
         wanted: &SubclusterState,
     ) -> io::Result<()> {
         let (worker, state) = (store.clone(), wanted.clone());
-        let lacks = move || worker.haves_and_missing(&state.name, &state.refs);
+        let lacks = move || repair::haves_and_missing(&worker, &state.name, &state.refs);
         let lacks = task::spawn_blocking(lacks).await?;
         let (haves, wants) = lacks.map_err(io::Error::other)?;
         if wants.is_empty() {
@@ -172,7 +173,8 @@ impl Peers {
         }
         let asked = MissingObjects { subcluster: wanted.name.clone(), wants, haves };
         let (store, name) = (store.clone(), wanted.name.clone());
-        self.get_objects(member, &asked, move |input| store.import_pack(&name, input)).await
+        self.get_objects(member, &asked, move |input| repair::import_pack(&store, &name, input))
+            .await
     }
 
     /// Fetches all objects to which these references of a subcluster lead from a member.
@@ -187,7 +189,10 @@ impl Peers {
         let wants = wants.into_iter().collect();
         let asked = MissingObjects { subcluster: name.to_owned(), wants, haves: Vec::new() };
         let (store, name) = (store.clone(), name.to_owned());
-        self.get_objects(member, &asked, move |input| store.import_pack_offline(&name, input)).await
+        self.get_objects(member, &asked, move |input| {
+            repair::import_pack_offline(&store, &name, input)
+        })
+        .await
     }
 
     async fn get_objects(

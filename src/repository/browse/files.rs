@@ -3,6 +3,7 @@
 use ecconfigd_git::protocol::Id;
 use git2::{ErrorCode, ObjectType, Oid, Repository, TreeEntry};
 
+use super::revision::commit_of;
 use crate::{Error, Subcluster};
 
 /// Maximum number of bytes of a file whose lines are shown.
@@ -50,38 +51,36 @@ impl BrowsedPath {
     }
 }
 
-impl Subcluster {
-    /// What is at a path in a revision. The empty path is the top directory. Blocks.
-    ///
-    /// # Errors
-    /// [`Error::NotFound`] if there is no such revision.
-    pub fn browse(&self, revision: u64, path: &str) -> Result<BrowsedPath, Error> {
-        self.read(|repository| match self.object_at(repository, revision, path)? {
-            Some(id) => BrowsedPath::read(repository, id),
-            None => Ok(BrowsedPath::Missing),
-        })
-    }
+/// What is at a path in a revision. The empty path is the top directory. Blocks.
+///
+/// # Errors
+/// [`Error::NotFound`] if there is no such revision.
+pub fn content(subcluster: &Subcluster, revision: u64, path: &str) -> Result<BrowsedPath, Error> {
+    subcluster.read(|repository| match object_at(subcluster, repository, revision, path)? {
+        Some(id) => BrowsedPath::read(repository, id),
+        None => Ok(BrowsedPath::Missing),
+    })
+}
 
-    pub(super) fn object_at(
-        &self,
-        repository: &Repository,
-        revision: u64,
-        path: &str,
-    ) -> Result<Option<Oid>, Error> {
-        // libgit2 fails for such a path, which would look like damage.
-        if revision == 0
-            || path.contains('\0')
-            || path.split('/').any(|name| matches!(name, "." | ".."))
-        {
-            return Ok(None);
-        }
-        let commit = repository.find_commit(self.commit_of(revision)?)?;
-        if path.is_empty() {
-            return Ok(Some(commit.tree_id()));
-        }
-        match commit.tree()?.get_path(path.as_ref()) {
-            Err(error) if error.code() == ErrorCode::NotFound => Ok(None),
-            entry => Ok(Some(entry?.id())),
-        }
+pub(super) fn object_at(
+    subcluster: &Subcluster,
+    repository: &Repository,
+    revision: u64,
+    path: &str,
+) -> Result<Option<Oid>, Error> {
+    // libgit2 fails for such a path, which would look like damage.
+    if revision == 0
+        || path.contains('\0')
+        || path.split('/').any(|name| matches!(name, "." | ".."))
+    {
+        return Ok(None);
+    }
+    let commit = repository.find_commit(commit_of(subcluster, revision)?)?;
+    if path.is_empty() {
+        return Ok(Some(commit.tree_id()));
+    }
+    match commit.tree()?.get_path(path.as_ref()) {
+        Err(error) if error.code() == ErrorCode::NotFound => Ok(None),
+        entry => Ok(Some(entry?.id())),
     }
 }

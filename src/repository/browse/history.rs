@@ -4,49 +4,53 @@ use std::time::{Duration, Instant};
 
 use git2::{DiffOptions, Patch};
 
+use super::files::{content, object_at};
 use crate::{Error, Subcluster};
 
 /// After so much work, what has been found is shown, with the way to the rest.
 pub(super) const TIME_LIMIT: Duration = Duration::from_secs(1);
 
-impl Subcluster {
-    /// Up to `count` revisions that have changed a path, from `newest` backwards, and the revision at which to go on;
-    /// that is 0 at the end. Blocks.
-    ///
-    /// # Errors
-    /// [`Error::NotFound`] if there is no such revision.
-    pub fn history(&self, newest: u64, path: &str, count: usize) -> Result<(Vec<u64>, u64), Error> {
-        let begun = Instant::now();
-        self.read(|repository| {
-            let (mut found, mut revision) = (Vec::new(), newest);
-            let mut object = self.object_at(repository, revision, path)?;
-            while revision > 0 && found.len() < count && begun.elapsed() < TIME_LIMIT {
-                let before = self.object_at(repository, revision - 1, path)?;
-                found.extend((before != object || path.is_empty()).then_some(revision));
-                (object, revision) = (before, revision - 1);
-            }
-            Ok((found, revision))
-        })
-    }
-
-    /// For each line of a file the revision that has changed it last; none if that is too far back. Blocks.
-    ///
-    /// # Errors
-    /// [`Error::NotFound`] if there is no such revision.
-    pub fn blame(&self, newest: u64, path: &str) -> Result<Vec<Option<u64>>, Error> {
-        let (begun, mut next) = (Instant::now(), newest);
-        let mut file = self.browse(newest, path)?;
-        let mut blamed = vec![None; file.text().lines().count()];
-        // For each line of the version that is looked at, which line of the newest one it has become.
-        let mut lines: Vec<Option<usize>> = (0..blamed.len()).map(Some).collect();
-        while blamed.contains(&None) && begun.elapsed() < TIME_LIMIT {
-            let Some(revision) = self.history(next, path, 1)?.0.pop() else { break };
-            let before = self.browse(revision - 1, path)?;
-            lines = undo(before.text(), file.text(), &lines, |line| blamed[line] = Some(revision))?;
-            (file, next) = (before, revision - 1);
+/// Up to `count` revisions that have changed a path, from `newest` backwards, and the revision at which to go on;
+/// that is 0 at the end. Blocks.
+///
+/// # Errors
+/// [`Error::NotFound`] if there is no such revision.
+pub fn history(
+    subcluster: &Subcluster,
+    newest: u64,
+    path: &str,
+    count: usize,
+) -> Result<(Vec<u64>, u64), Error> {
+    let begun = Instant::now();
+    subcluster.read(|repository| {
+        let (mut found, mut revision) = (Vec::new(), newest);
+        let mut object = object_at(subcluster, repository, revision, path)?;
+        while revision > 0 && found.len() < count && begun.elapsed() < TIME_LIMIT {
+            let before = object_at(subcluster, repository, revision - 1, path)?;
+            found.extend((before != object || path.is_empty()).then_some(revision));
+            (object, revision) = (before, revision - 1);
         }
-        Ok(blamed)
+        Ok((found, revision))
+    })
+}
+
+/// For each line of a file the revision that has changed it last; none if that is too far back. Blocks.
+///
+/// # Errors
+/// [`Error::NotFound`] if there is no such revision.
+pub fn blame(subcluster: &Subcluster, newest: u64, path: &str) -> Result<Vec<Option<u64>>, Error> {
+    let (begun, mut next) = (Instant::now(), newest);
+    let mut file = content(subcluster, newest, path)?;
+    let mut blamed = vec![None; file.text().lines().count()];
+    // For each line of the version that is looked at, which line of the newest one it has become.
+    let mut lines: Vec<Option<usize>> = (0..blamed.len()).map(Some).collect();
+    while blamed.contains(&None) && begun.elapsed() < TIME_LIMIT {
+        let Some(revision) = history(subcluster, next, path, 1)?.0.pop() else { break };
+        let before = content(subcluster, revision - 1, path)?;
+        lines = undo(before.text(), file.text(), &lines, |line| blamed[line] = Some(revision))?;
+        (file, next) = (before, revision - 1);
     }
+    Ok(blamed)
 }
 
 /// Takes what is known of the lines of `new` back to those of `old`, and tells which ones were added.

@@ -1,13 +1,17 @@
 //! The revisions of the live configuration by their numbers, for people who look at them. Everything here is bounded,
 //! however large a repository is. Revision 0 is the one before the first, without files.
 
+pub(crate) mod authors;
 mod files;
 mod history;
 mod patch;
 mod revision;
 mod search;
 
-pub use files::{BrowsedPath, MAX_TEXT};
+pub use authors::{author_of, logged_pushers};
+pub use files::{BrowsedPath, MAX_TEXT, content};
+pub use history::{blame, history};
 pub(super) use patch::patch;
-pub use revision::RevisionFacts;
-pub use search::SearchHit;
+pub(crate) use revision::commit_of;
+pub use revision::{RevisionFacts, changed_files, facts, patch_between, signature};
+pub use search::{SearchHit, search};

@@ -5,7 +5,7 @@ use ecconfigd_git::protocol::Id;
 use git2::Oid;
 
 use super::patch;
-use crate::objects::authors::author_name;
+use crate::browse::authors::author_name;
 use crate::push_rules::changed_between;
 use crate::{Error, Subcluster};
 
@@ -34,61 +34,60 @@ impl RevisionFacts {
     }
 }
 
-impl Subcluster {
-    /// The facts of a revision. Blocks.
-    ///
-    /// # Errors
-    /// [`Error::NotFound`] if there is none with this number.
-    pub fn facts(&self, number: u64) -> Result<RevisionFacts, Error> {
-        let id = self.commit_of(number)?;
-        self.read(|repository| {
-            let commit = repository.find_commit(id)?;
-            let label = commit.header_field_bytes("encoding").ok();
-            let encoding = label
-                .and_then(|it| encoding_rs::Encoding::for_label(&it))
-                .unwrap_or(encoding_rs::UTF_8);
-            let message = commit.message_bytes();
-            let message =
-                encoding.decode(&message[..message.len().min(MAX_MESSAGE)]).0.trim().to_owned();
-            Ok(RevisionFacts {
-                number,
-                commit: id.into(),
-                author: author_name(&commit),
-                time: commit.time().seconds(),
-                message,
-            })
+/// The facts of a revision. Blocks.
+///
+/// # Errors
+/// [`Error::NotFound`] if there is none with this number.
+pub fn facts(subcluster: &Subcluster, number: u64) -> Result<RevisionFacts, Error> {
+    let id = commit_of(subcluster, number)?;
+    subcluster.read(|repository| {
+        let commit = repository.find_commit(id)?;
+        let label = commit.header_field_bytes("encoding").ok();
+        let encoding = label
+            .and_then(|it| encoding_rs::Encoding::for_label(&it))
+            .unwrap_or(encoding_rs::UTF_8);
+        let message = commit.message_bytes();
+        let message =
+            encoding.decode(&message[..message.len().min(MAX_MESSAGE)]).0.trim().to_owned();
+        Ok(RevisionFacts {
+            number,
+            commit: id.into(),
+            author: author_name(&commit),
+            time: commit.time().seconds(),
+            message,
         })
-    }
+    })
+}
 
-    /// What the signature of a commit proves. Blocks.
-    pub fn signature(&self, commit: Id) -> Result<CommitSignature, Error> {
-        self.read(|repository| Ok(CommitSignature::of(repository, commit.into())))
-    }
+/// What the signature of a commit proves. Blocks.
+pub fn signature(subcluster: &Subcluster, commit: Id) -> Result<CommitSignature, Error> {
+    subcluster.read(|repository| Ok(CommitSignature::of(repository, commit.into())))
+}
 
-    /// The files that differ between two revisions. Blocks.
-    ///
-    /// # Errors
-    /// As [`Self::facts`].
-    pub fn changed_files(&self, from: u64, to: u64) -> Result<Vec<String>, Error> {
-        let (from, to) = (self.commit_or_zero(from)?, self.commit_of(to)?);
-        self.read(|repository| changed_between(repository, from, to))
-    }
+/// The files that differ between two revisions. Blocks.
+///
+/// # Errors
+/// As [`facts`].
+pub fn changed_files(subcluster: &Subcluster, from: u64, to: u64) -> Result<Vec<String>, Error> {
+    let (from, to) = (commit_or_zero(subcluster, from)?, commit_of(subcluster, to)?);
+    subcluster.read(|repository| changed_between(repository, from, to))
+}
 
-    /// The patch from one revision to another, and whether nothing is left out of it. Blocks.
-    ///
-    /// # Errors
-    /// As [`Self::facts`].
-    pub fn patch_between(&self, from: u64, to: u64) -> Result<(String, bool), Error> {
-        let (from, to) = (self.commit_or_zero(from)?, self.commit_of(to)?);
-        self.read(|repository| patch(repository, from, to))
-    }
+/// The patch from one revision to another, and whether nothing is left out of it. Blocks.
+///
+/// # Errors
+/// As [`facts`].
+pub fn patch_between(subcluster: &Subcluster, from: u64, to: u64) -> Result<(String, bool), Error> {
+    let (from, to) = (commit_or_zero(subcluster, from)?, commit_of(subcluster, to)?);
+    subcluster.read(|repository| patch(repository, from, to))
+}
 
-    pub(crate) fn commit_of(&self, number: u64) -> Result<Oid, Error> {
-        self.revision_commit(number)
-            .ok_or_else(|| Error::NotFound(format!("{} has no revision {number}", self.name())))
-    }
+pub(crate) fn commit_of(subcluster: &Subcluster, number: u64) -> Result<Oid, Error> {
+    subcluster
+        .revision_commit(number)
+        .ok_or_else(|| Error::NotFound(format!("{} has no revision {number}", subcluster.name())))
+}
 
-    fn commit_or_zero(&self, number: u64) -> Result<Oid, Error> {
-        if number == 0 { Ok(Oid::ZERO_SHA1) } else { self.commit_of(number) }
-    }
+fn commit_or_zero(subcluster: &Subcluster, number: u64) -> Result<Oid, Error> {
+    if number == 0 { Ok(Oid::ZERO_SHA1) } else { commit_of(subcluster, number) }
 }

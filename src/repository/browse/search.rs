@@ -5,6 +5,7 @@ use std::time::Instant;
 use git2::{ObjectType, Oid, Repository};
 
 use super::BrowsedPath;
+use super::files::object_at;
 use super::history::TIME_LIMIT;
 use crate::{Error, Subcluster};
 
@@ -21,36 +22,34 @@ pub struct SearchHit {
     pub line: Option<(usize, String)>,
 }
 
-impl Subcluster {
-    /// The first hits below a directory, in upper or lower case, and whether these are all. Blocks.
-    ///
-    /// # Errors
-    /// [`Error::NotFound`] if there is no such revision.
-    pub fn search(
-        &self,
-        revision: u64,
-        directory: &str,
-        wanted: &str,
-    ) -> Result<(Vec<SearchHit>, bool), Error> {
-        let (begun, wanted) = (Instant::now(), wanted.to_lowercase());
-        self.read(|repository| {
-            let top = self.object_at(repository, revision, directory)?;
-            let (mut hits, mut rest) =
-                (Vec::new(), Vec::from_iter(top.map(|id| (directory.to_owned(), id))));
-            while hits.len() <= MAX_HITS
-                && begun.elapsed() < TIME_LIMIT
-                && let Some((path, id)) = rest.pop()
-            {
-                match BrowsedPath::read(repository, id)? {
-                    BrowsedPath::Directory(_) => rest.extend(entries(repository, &path, id)?),
-                    file => hits.extend(hits_in(&path, file.text(), &wanted).take(MAX_HITS + 1)),
-                }
+/// The first hits below a directory, in upper or lower case, and whether these are all. Blocks.
+///
+/// # Errors
+/// [`Error::NotFound`] if there is no such revision.
+pub fn search(
+    subcluster: &Subcluster,
+    revision: u64,
+    directory: &str,
+    wanted: &str,
+) -> Result<(Vec<SearchHit>, bool), Error> {
+    let (begun, wanted) = (Instant::now(), wanted.to_lowercase());
+    subcluster.read(|repository| {
+        let top = object_at(subcluster, repository, revision, directory)?;
+        let (mut hits, mut rest) =
+            (Vec::new(), Vec::from_iter(top.map(|id| (directory.to_owned(), id))));
+        while hits.len() <= MAX_HITS
+            && begun.elapsed() < TIME_LIMIT
+            && let Some((path, id)) = rest.pop()
+        {
+            match BrowsedPath::read(repository, id)? {
+                BrowsedPath::Directory(_) => rest.extend(entries(repository, &path, id)?),
+                file => hits.extend(hits_in(&path, file.text(), &wanted).take(MAX_HITS + 1)),
             }
-            let is_whole = rest.is_empty() && hits.len() <= MAX_HITS;
-            hits.truncate(MAX_HITS);
-            Ok((hits, is_whole))
-        })
-    }
+        }
+        let is_whole = rest.is_empty() && hits.len() <= MAX_HITS;
+        hits.truncate(MAX_HITS);
+        Ok((hits, is_whole))
+    })
 }
 
 /// The paths and objects in a directory, the first last.

@@ -16,7 +16,7 @@ use tempfile::TempDir;
 use super::delta_check;
 use super::memory_index::{self, UnpackedObject};
 use super::pack_check::{CheckedPack, read_error, write_error};
-use crate::changes::new_objects::MEMORY_PRIORITY;
+use crate::prepare::new_objects::MEMORY_PRIORITY;
 use crate::segments::PushedPack;
 use crate::subclusters::handles::ReadLease;
 use crate::subclusters::store::UNFINISHED_PREFIX;

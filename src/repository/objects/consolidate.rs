@@ -37,44 +37,47 @@ pub(crate) enum Consolidated {
     Later,
 }
 
-impl Subcluster {
-    /// Reduces the number of packs. `is_quiet` tells that the repository has not changed for a
-    /// while.
-    pub(crate) fn consolidate(&self, is_quiet: bool) -> Result<Consolidated, Error> {
-        let packs = pack_list::list(&self.objects())?;
-        let all = pack_list::choose(packs.clone());
-        if all.is_empty() {
-            return Ok(Consolidated::Done);
-        }
-        let small = mergeable(&all);
-        let is_urgent = is_quiet || packs.len() - small.len() > MAX_PACKS_WHEN_BUSY;
-        // Damage that is met in `read` is reported for repair.
-        let merged = |old: &[PackFile]| self.read(|_| write_merged_pack(&self.objects(), old));
-        if small.len() == all.len() {
-            self.replace_packs(&all, &merged(&all)?)
-        } else if is_urgent {
-            let new =
-                self.read(|repository| write_joined_pack(repository, &self.objects(), &all))?;
-            self.replace_packs(&all, &new)
-        } else {
-            let old = pack_list::choose(small);
-            if !old.is_empty() {
-                self.replace_packs(&old, &merged(&old)?)?;
-            }
-            Ok(Consolidated::Later)
-        }
+/// Reduces the number of packs. `is_quiet` tells that the repository has not changed for a
+/// while.
+pub(crate) fn consolidate(subcluster: &Subcluster, is_quiet: bool) -> Result<Consolidated, Error> {
+    let packs = pack_list::list(&subcluster.objects())?;
+    let all = pack_list::choose(packs.clone());
+    if all.is_empty() {
+        return Ok(Consolidated::Done);
     }
+    let small = mergeable(&all);
+    let is_urgent = is_quiet || packs.len() - small.len() > MAX_PACKS_WHEN_BUSY;
+    // Damage that is met in `read` is reported for repair.
+    let merged =
+        |old: &[PackFile]| subcluster.read(|_| write_merged_pack(&subcluster.objects(), old));
+    if small.len() == all.len() {
+        replace_packs(subcluster, &all, &merged(&all)?)
+    } else if is_urgent {
+        let new = subcluster
+            .read(|repository| write_joined_pack(repository, &subcluster.objects(), &all))?;
+        replace_packs(subcluster, &all, &new)
+    } else {
+        let old = pack_list::choose(small);
+        if !old.is_empty() {
+            replace_packs(subcluster, &old, &merged(&old)?)?;
+        }
+        Ok(Consolidated::Later)
+    }
+}
 
-    fn replace_packs(&self, old: &[PackFile], new: &PackFile) -> Result<Consolidated, Error> {
-        if !self.renew_handles().iter().all(|old| old.finish_within(READER_TIMEOUT))
-            || !new.exists()
-        {
-            return Ok(Consolidated::Later);
-        }
-        old.iter().filter(|pack| *pack != new).try_for_each(PackFile::remove)?;
-        tracing::debug!(subcluster = %self.name(), "{} packs have been consolidated into one", old.len());
-        Ok(Consolidated::Done)
+fn replace_packs(
+    subcluster: &Subcluster,
+    old: &[PackFile],
+    new: &PackFile,
+) -> Result<Consolidated, Error> {
+    if !subcluster.renew_handles().iter().all(|old| old.finish_within(READER_TIMEOUT))
+        || !new.exists()
+    {
+        return Ok(Consolidated::Later);
     }
+    old.iter().filter(|pack| *pack != new).try_for_each(PackFile::remove)?;
+    tracing::debug!(subcluster = %subcluster.name(), "{} packs have been consolidated into one", old.len());
+    Ok(Consolidated::Done)
 }
 
 /// As many of these packs as can be merged in memory.

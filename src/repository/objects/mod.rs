@@ -3,7 +3,6 @@
 //!
 //! Many small packs are consolidated into few in the background (`consolidate`).
 
-pub(super) mod authors;
 pub(super) mod consolidate;
 pub(super) mod pack_list;
 pub(super) mod pack_reuse;

@@ -9,9 +9,8 @@
 //! [`ecconfigd_policy::approval`] decides which changes need approval.
 
 mod branches;
-mod merge;
 mod review;
 
 pub(super) use branches::{APPROVALS, is_proposal_name};
-pub use review::Review;
 pub(super) use review::base_of;
+pub use review::{Review, patch, review};

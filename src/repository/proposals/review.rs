@@ -3,8 +3,8 @@
 use ecconfigd_policy::approval::ChangeProposal;
 use git2::{ErrorCode, Oid, Repository};
 
-use crate::browse::patch;
-use crate::objects::authors::author_name;
+use crate::browse;
+use crate::browse::authors::author_name;
 use crate::push_rules::changed_between;
 use crate::{Error, Snapshot, Subcluster};
 
@@ -38,36 +38,38 @@ pub(crate) fn base_of(
     }
 }
 
-impl Subcluster {
-    /// What a proposal changes in the live configuration of this snapshot. Blocks.
-    ///
-    /// # Errors
-    /// If the repository cannot be read.
-    pub fn review(&self, snapshot: &Snapshot, proposal: &ChangeProposal) -> Result<Review, Error> {
-        self.read(|repository| {
-            let commit = repository.find_commit(proposal.commit.into())?;
-            let base = base_of(self, repository, snapshot, commit.id())?;
-            let message = String::from_utf8_lossy(commit.message_bytes());
-            Ok(Review {
-                author: author_name(&commit),
-                message: message.trim().chars().take(MAX_MESSAGE).collect(),
-                paths: changed_between(repository, base, commit.id())?,
-            })
+/// What a proposal changes in the live configuration of this snapshot. Blocks.
+///
+/// # Errors
+/// If the repository cannot be read.
+pub fn review(
+    subcluster: &Subcluster,
+    snapshot: &Snapshot,
+    proposal: &ChangeProposal,
+) -> Result<Review, Error> {
+    subcluster.read(|repository| {
+        let commit = repository.find_commit(proposal.commit.into())?;
+        let base = base_of(subcluster, repository, snapshot, commit.id())?;
+        let message = String::from_utf8_lossy(commit.message_bytes());
+        Ok(Review {
+            author: author_name(&commit),
+            message: message.trim().chars().take(MAX_MESSAGE).collect(),
+            paths: changed_between(repository, base, commit.id())?,
         })
-    }
+    })
+}
 
-    /// The same line by line, and whether that is all of it: nobody must approve what was left out unawares. Blocks.
-    ///
-    /// # Errors
-    /// If the repository cannot be read.
-    pub fn patch(
-        &self,
-        snapshot: &Snapshot,
-        proposal: &ChangeProposal,
-    ) -> Result<(String, bool), Error> {
-        let commit = proposal.commit.into();
-        self.read(|repository| {
-            patch(repository, base_of(self, repository, snapshot, commit)?, commit)
-        })
-    }
+/// The same line by line, and whether that is all of it: nobody must approve what was left out unawares. Blocks.
+///
+/// # Errors
+/// If the repository cannot be read.
+pub fn patch(
+    subcluster: &Subcluster,
+    snapshot: &Snapshot,
+    proposal: &ChangeProposal,
+) -> Result<(String, bool), Error> {
+    let commit = proposal.commit.into();
+    subcluster.read(|repository| {
+        browse::patch(repository, base_of(subcluster, repository, snapshot, commit)?, commit)
+    })
 }

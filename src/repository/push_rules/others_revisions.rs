@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use ecconfigd_git::protocol::Id;
 use git2::{Oid, Repository};
 
-use crate::objects::authors::{author_name, is_of_account};
+use crate::browse::authors::{author_name, is_of_account};
 use crate::{Error, Subcluster};
 
 /// Maximum number of revisions that are looked at in one push: the newest ones.

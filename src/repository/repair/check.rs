@@ -7,21 +7,19 @@ use crate::refs::ref_names;
 use crate::refs::snapshot::ref_on_disk;
 use crate::{BOOT, Error, RUNNING, Subcluster};
 
-impl Subcluster {
-    /// Checks that all references lead to commits with a complete history, and that the directories
-    /// and files of the newest revisions exist. Then reads the references again.
-    ///
-    /// # Errors
-    /// [`Error::Corrupt`] with what is wrong, in words for clients.
-    pub fn check(&self) -> Result<(), Error> {
-        // A new handle and not a shared one, which may remember objects that no longer exist.
-        let check = Check { repository: &Repository::open_bare(self.path())? };
-        check.kept_branches(self)?;
-        let tips = check.tips()?;
-        check.history(&tips)?;
-        check.trees(&tips)?;
-        self.reread()
-    }
+/// Checks that all references lead to commits with a complete history, and that the directories
+/// and files of the newest revisions exist. Then reads the references again.
+///
+/// # Errors
+/// [`Error::Corrupt`] with what is wrong, in words for clients.
+pub fn check(subcluster: &Subcluster) -> Result<(), Error> {
+    // A new handle and not a shared one, which may remember objects that no longer exist.
+    let check = Check { repository: &Repository::open_bare(subcluster.path())? };
+    check.kept_branches(subcluster)?;
+    let tips = check.tips()?;
+    check.history(&tips)?;
+    check.trees(&tips)?;
+    subcluster.reread()
 }
 
 /// Checks that the whole history of these references exists, with all directories and files.

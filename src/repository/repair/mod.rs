@@ -12,7 +12,11 @@ mod restore;
 pub(super) mod startup_cleanup;
 mod suspected_damage;
 
-pub use offline::RepairedRefs;
+pub use check::check;
+pub use offline::{
+    RepairedRefs, bring_online, find_missing_history, import_pack_offline, is_intact,
+    isolate_damaged_files, take_offline,
+};
 pub use repository_files::{FileKind, RepositoryFiles, RepositoryState, file_kind, pack_ids};
-pub use restore::Ref;
+pub use restore::{Ref, has_objects_for, haves_and_missing, import_pack, restore};
 pub use suspected_damage::SuspectedDamage;

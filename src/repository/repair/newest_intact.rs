@@ -32,114 +32,116 @@ impl RestoredRef {
     }
 }
 
-impl Subcluster {
-    /// Sets references whose objects are missing back to their newest intact value, if one is
-    /// known. Does nothing if a pack is damaged or cannot be read: the objects in it may still be
-    /// recovered.
-    pub(crate) fn restore_dangling_refs(
-        &self,
-        repository: &Repository,
-    ) -> Result<Vec<RestoredRef>, Error> {
-        let dangling = self.dangling_refs(repository)?;
-        if dangling.is_empty() || !pack_list::are_all_intact(&self.objects())? {
-            return Ok(Vec::new());
-        }
-        let mut all = Vec::new();
-        for (name, now) in dangling {
-            let Some(restored) = self.newest_intact(repository, name, now)? else { continue };
-            let update = [RefUpdate {
-                name: restored.name.clone(),
-                old: now.into(),
-                new: restored.to.into(),
-            }];
-            let transaction = write_refs::lock_and_compare(repository, &update)?;
-            write_refs::commit_refs(repository, transaction, &update, &server_author())?;
-            ref_log::remove_missing(repository, &update[0].name)?;
-            all.push(restored);
-        }
-        Ok(all)
+/// Sets references whose objects are missing back to their newest intact value, if one is
+/// known. Does nothing if a pack is damaged or cannot be read: the objects in it may still be
+/// recovered.
+pub(crate) fn restore_dangling_refs(
+    subcluster: &Subcluster,
+    repository: &Repository,
+) -> Result<Vec<RestoredRef>, Error> {
+    let dangling = dangling_refs(subcluster, repository)?;
+    if dangling.is_empty() || !pack_list::are_all_intact(&subcluster.objects())? {
+        return Ok(Vec::new());
     }
-
-    /// The branches and tags that point to missing objects, with their values.
-    fn dangling_refs(&self, repository: &Repository) -> Result<Vec<(String, Oid)>, Error> {
-        let odb = repository.odb()?;
-        let is_missing = |result: Result<(), git2::Error>| {
-            result.is_err_and(|error| error.code() == ErrorCode::NotFound)
-        };
-        let mut dangling = Vec::new();
-        for reference in repository.references()? {
-            let reference = reference?;
-            let (Ok(name), Some(target)) = (reference.name(), reference.target()) else { continue };
-            if ref_names::is_allowed(name)
-                && (is_missing(odb.read_header(target).map(drop))
-                    || name == BOOT && is_missing(self.check_history(repository, target)))
-            {
-                dangling.push((name.to_owned(), target));
-            }
-        }
-        Ok(dangling)
+    let mut all = Vec::new();
+    for (name, now) in dangling {
+        let Some(restored) = newest_intact(subcluster, repository, name, now)? else { continue };
+        let update =
+            [RefUpdate { name: restored.name.clone(), old: now.into(), new: restored.to.into() }];
+        let transaction = write_refs::lock_and_compare(repository, &update)?;
+        write_refs::commit_refs(repository, transaction, &update, &server_author())?;
+        ref_log::remove_missing(repository, &update[0].name)?;
+        all.push(restored);
     }
+    Ok(all)
+}
 
-    /// Checks that the revisions of this history can be counted.
-    fn check_history(&self, repository: &Repository, tip: Oid) -> Result<(), git2::Error> {
-        match Revisions::load(&self.path().join(segments::DIR)).move_to(repository, tip) {
-            Err(Error::Git(error)) => Err(error),
-            _ => Ok(()),
+/// The branches and tags that point to missing objects, with their values.
+fn dangling_refs(
+    subcluster: &Subcluster,
+    repository: &Repository,
+) -> Result<Vec<(String, Oid)>, Error> {
+    let odb = repository.odb()?;
+    let is_missing = |result: Result<(), git2::Error>| {
+        result.is_err_and(|error| error.code() == ErrorCode::NotFound)
+    };
+    let mut dangling = Vec::new();
+    for reference in repository.references()? {
+        let reference = reference?;
+        let (Ok(name), Some(target)) = (reference.name(), reference.target()) else { continue };
+        if ref_names::is_allowed(name)
+            && (is_missing(odb.read_header(target).map(drop))
+                || name == BOOT && is_missing(check_history(subcluster, repository, target)))
+        {
+            dangling.push((name.to_owned(), target));
         }
     }
+    Ok(dangling)
+}
 
-    fn newest_intact(
-        &self,
-        repository: &Repository,
-        name: String,
-        now: Oid,
-    ) -> Result<Option<RestoredRef>, Error> {
-        let logged = ref_log::past_values(repository, &name);
-        let numbered = match name == BOOT {
-            true => Revisions::load(&self.path().join(segments::DIR)).into_commits(),
-            false => Vec::new(),
-        };
-        let newest = |values: &[Oid]| {
-            let place = values.iter().rposition(|&id| id != now && is_intact(repository, id))?;
-            let mut missing = values[place + 1..].to_vec();
-            if missing.last() != Some(&now) {
-                missing.push(now);
-            }
-            Some((values[place], missing))
-        };
-        let newest = match (newest(&logged), newest(&numbered)) {
-            // The log and the file of revisions may have been copied at different moments.
-            (Some(logged), Some(numbered)) => {
-                match repository.graph_descendant_of(numbered.0, logged.0)? {
-                    true => Some(numbered),
-                    false => Some(logged),
-                }
-            }
-            (logged, numbered) => logged.or(numbered),
-        };
-        Ok(newest.map(|(to, missing)| RestoredRef { name, to, missing }))
+/// Checks that the revisions of this history can be counted.
+fn check_history(
+    subcluster: &Subcluster,
+    repository: &Repository,
+    tip: Oid,
+) -> Result<(), git2::Error> {
+    match Revisions::load(&subcluster.path().join(segments::DIR)).move_to(repository, tip) {
+        Err(Error::Git(error)) => Err(error),
+        _ => Ok(()),
     }
+}
 
-    /// Logs which values are missing. The revisions must have been counted before.
-    pub(crate) fn log_restored_refs(&self, all: &[RestoredRef]) {
-        for RestoredRef { name: reference, to, missing } in all {
-            let subcluster = self.name();
-            let number = self.revision_number(*to).map(|number| format!("revision {number}, "));
-            let newest = missing.iter().rev().take(MAX_LOGGED_VALUES).map(Oid::to_string);
-            let mut told: Vec<String> = newest.collect();
-            if missing.len() > MAX_LOGGED_VALUES {
-                told.push(format!("and {} before them", missing.len() - MAX_LOGGED_VALUES));
-            }
-            tracing::warn!(
-                message_id = events::REVISIONS_MISSING,
-                %subcluster,
-                reference,
-                commit = %to,
-                "subcluster {subcluster} lacks its newest revisions, as a copy does that was made while changes came in: {reference} is set back to {}commit {to}, the newest that is whole; what it lacks, newest first: {}; a member of a cluster gets them from the others, else commit again what they changed",
-                number.unwrap_or_default(),
-                told.join(", "),
-            );
+fn newest_intact(
+    subcluster: &Subcluster,
+    repository: &Repository,
+    name: String,
+    now: Oid,
+) -> Result<Option<RestoredRef>, Error> {
+    let logged = ref_log::past_values(repository, &name);
+    let numbered = match name == BOOT {
+        true => Revisions::load(&subcluster.path().join(segments::DIR)).into_commits(),
+        false => Vec::new(),
+    };
+    let newest = |values: &[Oid]| {
+        let place = values.iter().rposition(|&id| id != now && is_intact(repository, id))?;
+        let mut missing = values[place + 1..].to_vec();
+        if missing.last() != Some(&now) {
+            missing.push(now);
         }
+        Some((values[place], missing))
+    };
+    let newest = match (newest(&logged), newest(&numbered)) {
+        // The log and the file of revisions may have been copied at different moments.
+        (Some(logged), Some(numbered)) => {
+            match repository.graph_descendant_of(numbered.0, logged.0)? {
+                true => Some(numbered),
+                false => Some(logged),
+            }
+        }
+        (logged, numbered) => logged.or(numbered),
+    };
+    Ok(newest.map(|(to, missing)| RestoredRef { name, to, missing }))
+}
+
+/// Logs which values are missing. The revisions must have been counted before.
+pub(crate) fn log_restored_refs(subcluster: &Subcluster, all: &[RestoredRef]) {
+    for RestoredRef { name: reference, to, missing } in all {
+        let subcluster = subcluster.name();
+        let number = subcluster.revision_number(*to).map(|number| format!("revision {number}, "));
+        let newest = missing.iter().rev().take(MAX_LOGGED_VALUES).map(Oid::to_string);
+        let mut told: Vec<String> = newest.collect();
+        if missing.len() > MAX_LOGGED_VALUES {
+            told.push(format!("and {} before them", missing.len() - MAX_LOGGED_VALUES));
+        }
+        tracing::warn!(
+            message_id = events::REVISIONS_MISSING,
+            %subcluster,
+            reference,
+            commit = %to,
+            "subcluster {subcluster} lacks its newest revisions, as a copy does that was made while changes came in: {reference} is set back to {}commit {to}, the newest that is whole; what it lacks, newest first: {}; a member of a cluster gets them from the others, else commit again what they changed",
+            number.unwrap_or_default(),
+            told.join(", "),
+        );
     }
 }
 

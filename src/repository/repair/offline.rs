@@ -29,120 +29,122 @@ pub struct RepairedRefs {
     pub by_hand: Vec<String>,
 }
 
-impl Store {
-    /// Whether a repository is intact and has exactly these references and overrides. Reads the
-    /// whole repository and changes nothing.
-    ///
-    /// # Errors
-    /// If a file cannot be read.
-    pub fn is_intact(
-        &self,
-        name: &str,
-        refs: &[Ref],
-        overrides: &Overrides,
-    ) -> Result<bool, Error> {
-        let path = self.path_of(name)?;
-        Ok(missing_files(&path).is_empty()
-            && damage::files(&path)?.is_empty()
-            && refs_on_disk(&Repository::open_bare(&path)?, &[])? == refs
-            && overrides::read(&path)? == *overrides
-            && damage::objects(&path)?.is_empty()
-            && self.find_missing_history(name, refs)?.is_none())
-    }
+/// Whether a repository is intact and has exactly these references and overrides. Reads the
+/// whole repository and changes nothing.
+///
+/// # Errors
+/// If a file cannot be read.
+pub fn is_intact(
+    store: &Store,
+    name: &str,
+    refs: &[Ref],
+    overrides: &Overrides,
+) -> Result<bool, Error> {
+    let path = path_of(store, name)?;
+    Ok(missing_files(&path).is_empty()
+        && damage::files(&path)?.is_empty()
+        && refs_on_disk(&Repository::open_bare(&path)?, &[])? == refs
+        && overrides::read(&path)? == *overrides
+        && damage::objects(&path)?.is_empty()
+        && find_missing_history(store, name, refs)?.is_none())
+}
 
-    /// Stops serving a repository until [`Store::bring_online`].
-    ///
-    /// # Errors
-    /// If the name is invalid.
-    pub fn take_offline(&self, name: &str) -> Result<(), Error> {
-        let known = self.last_opened(name);
-        let name = SubclusterName::new(name).ok_or_else(|| Error::NoSubcluster(name.to_owned()))?;
-        self.slots_mut().insert(name, Slot::Repairing(known));
-        Ok(())
-    }
+/// Stops serving a repository until [`Store::bring_online`].
+///
+/// # Errors
+/// If the name is invalid.
+pub fn take_offline(store: &Store, name: &str) -> Result<(), Error> {
+    let known = store.last_opened(name);
+    let name = SubclusterName::new(name).ok_or_else(|| Error::NoSubcluster(name.to_owned()))?;
+    store.slots_mut().insert(name, Slot::Repairing(known));
+    Ok(())
+}
 
-    /// Moves the damaged files of a repository away, and creates those that are missing; if
-    /// necessary, the whole repository. Returns the names of the damaged files.
-    ///
-    /// # Errors
-    /// If a file cannot be read, moved or created.
-    pub fn isolate_damaged_files(&self, name: &str) -> Result<Vec<String>, Error> {
-        let path = self.path_of(name)?;
-        let mut damaged = match fs::symlink_metadata(&path) {
-            // A broken symbolic link may lead to a disk that is not mounted.
-            Ok(_) if !path.is_dir() => {
-                return Err(io::Error::from(io::ErrorKind::NotADirectory).into());
-            }
-            Ok(_) => Vec::new(),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                fs::create_dir(&path)?;
-                vec!["all of it".to_owned()]
-            }
-            Err(error) => return Err(error.into()),
-        };
-        let found = [damage::files(&path)?, damage::objects(&path)?].concat();
-        damaged.extend(damage::move_all_away(&path, &found)?);
-        damaged.extend(create_missing_files(&path)?);
-        Ok(damaged)
-    }
-
-    /// Describes what is missing in the history of these references. `None` if the history is
-    /// complete. Reads all of it.
-    ///
-    /// # Errors
-    /// If the repository cannot be opened.
-    pub fn find_missing_history(&self, name: &str, refs: &[Ref]) -> Result<Option<String>, Error> {
-        let ids = refs.iter().map(|(name, id)| (name.clone(), (*id).into()));
-        let repository = Repository::open_bare(self.path_of(name)?)?;
-        Ok(check::history_of(&repository, ids).err().map(|error| error.to_string()))
-    }
-
-    /// Imports a pack into a repository that is offline.
-    ///
-    /// # Errors
-    /// If the pack is invalid or cannot be written.
-    pub fn import_pack_offline(&self, name: &str, pack: impl BufRead) -> Result<(), Error> {
-        let quarantine = Quarantine::receive_standalone(self.dir(), pack)?;
-        quarantine.publish(&self.path_of(name)?.join("objects"))
-    }
-
-    /// Gives a repository exactly these references and overrides, and serves it again. It must have
-    /// all objects.
-    ///
-    /// # Errors
-    /// If a reference cannot be written, or the repository cannot be read afterwards.
-    pub fn bring_online(
-        &self,
-        name: &str,
-        refs: &[Ref],
-        overrides: &Overrides,
-    ) -> Result<RepairedRefs, Error> {
-        let name = SubclusterName::new(name).ok_or_else(|| Error::NoSubcluster(name.to_owned()))?;
-        let (path, known) = (self.path(&name), self.last_opened(name.as_str()));
-        let mut moved = {
-            let _one_at_a_time = known.as_ref().map(|known| known.writer());
-            known.iter().for_each(|known| _ = known.discard_early_change());
-            overrides::write(&path, overrides)?;
-            set_refs(&libgit2::open(&path)?, refs)?
-        };
-        if let Some(known) = &known {
-            // The start of this server had set these references back because their objects were
-            // missing.
-            let restored_refs = known.take_restored_refs();
-            moved.lost.extend(moved.by_hand.extract_if(.., |name| restored_refs.contains(name)));
+/// Moves the damaged files of a repository away, and creates those that are missing; if
+/// necessary, the whole repository. Returns the names of the damaged files.
+///
+/// # Errors
+/// If a file cannot be read, moved or created.
+pub fn isolate_damaged_files(store: &Store, name: &str) -> Result<Vec<String>, Error> {
+    let path = path_of(store, name)?;
+    let mut damaged = match fs::symlink_metadata(&path) {
+        // A broken symbolic link may lead to a disk that is not mounted.
+        Ok(_) if !path.is_dir() => {
+            return Err(io::Error::from(io::ErrorKind::NotADirectory).into());
         }
-        let subcluster = match known {
-            Some(known) => known.reread().map(|()| known)?,
-            None => Arc::new(self.open_subcluster(&name)?),
-        };
-        self.slots_mut().insert(name, Slot::Open(subcluster));
-        Ok(moved)
-    }
+        Ok(_) => Vec::new(),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            fs::create_dir(&path)?;
+            vec!["all of it".to_owned()]
+        }
+        Err(error) => return Err(error.into()),
+    };
+    let found = [damage::files(&path)?, damage::objects(&path)?].concat();
+    damaged.extend(damage::move_all_away(&path, &found)?);
+    damaged.extend(create_missing_files(&path)?);
+    Ok(damaged)
+}
 
-    fn path_of(&self, name: &str) -> Result<std::path::PathBuf, Error> {
-        let name = SubclusterName::new(name).ok_or_else(|| Error::NoSubcluster(name.to_owned()))?;
-        Ok(self.path(&name))
+/// Describes what is missing in the history of these references. `None` if the history is
+/// complete. Reads all of it.
+///
+/// # Errors
+/// If the repository cannot be opened.
+pub fn find_missing_history(
+    store: &Store,
+    name: &str,
+    refs: &[Ref],
+) -> Result<Option<String>, Error> {
+    let ids = refs.iter().map(|(name, id)| (name.clone(), (*id).into()));
+    let repository = Repository::open_bare(path_of(store, name)?)?;
+    Ok(check::history_of(&repository, ids).err().map(|error| error.to_string()))
+}
+
+/// Imports a pack into a repository that is offline.
+///
+/// # Errors
+/// If the pack is invalid or cannot be written.
+pub fn import_pack_offline(store: &Store, name: &str, pack: impl BufRead) -> Result<(), Error> {
+    let quarantine = Quarantine::receive_standalone(store.dir(), pack)?;
+    quarantine.publish(&path_of(store, name)?.join("objects"))
+}
+
+/// Gives a repository exactly these references and overrides, and serves it again. It must have
+/// all objects.
+///
+/// # Errors
+/// If a reference cannot be written, or the repository cannot be read afterwards.
+pub fn bring_online(
+    store: &Store,
+    name: &str,
+    refs: &[Ref],
+    overrides: &Overrides,
+) -> Result<RepairedRefs, Error> {
+    let name = SubclusterName::new(name).ok_or_else(|| Error::NoSubcluster(name.to_owned()))?;
+    let (path, known) = (store.path(&name), store.last_opened(name.as_str()));
+    let mut moved = {
+        let _one_at_a_time = known.as_ref().map(|known| known.writer());
+        known.iter().for_each(|known| _ = known.discard_early_change());
+        overrides::write(&path, overrides)?;
+        set_refs(&libgit2::open(&path)?, refs)?
+    };
+    if let Some(known) = &known {
+        // The start of this server had set these references back because their objects were
+        // missing.
+        let restored_refs = known.take_restored_refs();
+        moved.lost.extend(moved.by_hand.extract_if(.., |name| restored_refs.contains(name)));
     }
+    let subcluster = match known {
+        Some(known) => known.reread().map(|()| known)?,
+        None => Arc::new(store.open_subcluster(&name)?),
+    };
+    store.slots_mut().insert(name, Slot::Open(subcluster));
+    Ok(moved)
+}
+
+fn path_of(store: &Store, name: &str) -> Result<std::path::PathBuf, Error> {
+    let name = SubclusterName::new(name).ok_or_else(|| Error::NoSubcluster(name.to_owned()))?;
+    Ok(store.path(&name))
 }
 
 /// The files and directories without which git does not open a repository, if they are missing.

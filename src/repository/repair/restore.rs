@@ -16,94 +16,102 @@ use crate::{
 /// The full name of a reference, and its value.
 pub type Ref = (String, Id);
 
-impl Store {
-    /// The ids that a fetch for `refs` can use as haves, and those that are missing: commits and
-    /// tags. A subcluster that does not exist is created without references.
-    ///
-    /// # Errors
-    /// If the repository cannot be read or created.
-    pub fn haves_and_missing(&self, name: &str, refs: &[Ref]) -> Result<(Vec<Id>, Vec<Id>), Error> {
-        let subcluster = self.get_or_create(name)?;
-        let haves = subcluster.snapshot().refs().iter().map(|r| r.target).collect();
-        let missing = subcluster.read(|repository| {
-            let odb = repository.odb()?;
-            odb.refresh()?;
-            let lacks = |id: &Id| !odb.exists((*id).into());
-            Ok(refs.iter().map(|(_, id)| *id).filter(lacks).collect())
-        })?;
-        Ok((haves, missing))
-    }
-
-    /// Whether the repository has all objects that these updates point to.
-    ///
-    /// # Errors
-    /// If the repository cannot be read.
-    pub fn has_objects_for(&self, name: &str, updates: &[RefUpdate]) -> Result<bool, Error> {
-        let subcluster = match self.get(name) {
-            Err(Error::NoSubcluster(_)) => return Ok(false),
-            found => found?,
-        };
-        subcluster.read(|repository| {
-            let odb = repository.odb()?;
-            odb.refresh()?;
-            let mut ids = updates.iter().map(|update| update.new).filter(|id| !id.is_zero());
-            Ok(ids.all(|id| odb.exists(id.into())))
-        })
-    }
-
-    /// Imports objects that no reference points to yet.
-    ///
-    /// # Errors
-    /// If the pack is invalid or cannot be written.
-    pub fn import_pack(&self, name: &str, pack: impl BufRead) -> Result<(), Error> {
-        let subcluster = self.get(name)?;
-        let quarantine = Quarantine::receive(&subcluster, pack, &ReceiveOptions::HISTORY)?;
-        quarantine.publish(&subcluster.objects())
-    }
-
-    /// Gives a subcluster exactly these references and overrides, whatever it had before.
-    ///
-    /// # Errors
-    /// If a reference cannot be written.
-    pub fn restore(&self, name: &str, refs: &[Ref], overrides: &Overrides) -> Result<(), Error> {
-        self.get_or_create(name)?.restore(refs, overrides)
-    }
-
-    fn get_or_create(&self, name: &str) -> Result<Arc<Subcluster>, Error> {
-        match self.get(name) {
-            Err(Error::NoSubcluster(_)) => {}
-            found => return found,
-        }
-        let change = Operation::Create(RefTransaction::default());
-        self.apply(
-            &SubclusterChange { subcluster: name.to_owned(), change, author: server_author() },
-            None,
-        )?;
-        self.get(name)
-    }
+/// The ids that a fetch for `refs` can use as haves, and those that are missing: commits and
+/// tags. A subcluster that does not exist is created without references.
+///
+/// # Errors
+/// If the repository cannot be read or created.
+pub fn haves_and_missing(
+    store: &Store,
+    name: &str,
+    refs: &[Ref],
+) -> Result<(Vec<Id>, Vec<Id>), Error> {
+    let subcluster = get_or_create(store, name)?;
+    let haves = subcluster.snapshot().refs().iter().map(|r| r.target).collect();
+    let missing = subcluster.read(|repository| {
+        let odb = repository.odb()?;
+        odb.refresh()?;
+        let lacks = |id: &Id| !odb.exists((*id).into());
+        Ok(refs.iter().map(|(_, id)| *id).filter(lacks).collect())
+    })?;
+    Ok((haves, missing))
 }
 
-impl Subcluster {
-    fn restore(&self, refs: &[Ref], overrides: &Overrides) -> Result<(), Error> {
-        {
-            let _one_at_a_time = self.writer();
-            self.discard_early_change();
-            self.read(|repository| {
-                let updates = differences(&self.published_refs_on_disk(repository)?, refs);
-                let transaction = write_refs::lock_and_compare(repository, &updates)?;
-                write_refs::commit_refs(repository, transaction, &updates, &server_author())?;
-                write_refs::sync_deletions(repository, &updates)
-            })?;
-        }
-        self.change_overrides(|kept| *kept = overrides.clone())?;
-        self.reread()
-    }
+/// Whether the repository has all objects that these updates point to.
+///
+/// # Errors
+/// If the repository cannot be read.
+pub fn has_objects_for(store: &Store, name: &str, updates: &[RefUpdate]) -> Result<bool, Error> {
+    let subcluster = match store.get(name) {
+        Err(Error::NoSubcluster(_)) => return Ok(false),
+        found => found?,
+    };
+    subcluster.read(|repository| {
+        let odb = repository.odb()?;
+        odb.refresh()?;
+        let mut ids = updates.iter().map(|update| update.new).filter(|id| !id.is_zero());
+        Ok(ids.all(|id| odb.exists(id.into())))
+    })
+}
 
-    fn published_refs_on_disk(&self, repository: &git2::Repository) -> Result<Vec<Ref>, Error> {
-        let names = self.snapshot().refs().iter().map(|r| r.name.clone()).collect::<Vec<_>>();
-        let value = |name: String| Ok((name.clone(), ref_on_disk(repository, &name)?));
-        names.into_iter().map(value).collect()
+/// Imports objects that no reference points to yet.
+///
+/// # Errors
+/// If the pack is invalid or cannot be written.
+pub fn import_pack(store: &Store, name: &str, pack: impl BufRead) -> Result<(), Error> {
+    let subcluster = store.get(name)?;
+    let quarantine = Quarantine::receive(&subcluster, pack, &ReceiveOptions::HISTORY)?;
+    quarantine.publish(&subcluster.objects())
+}
+
+/// Gives a subcluster exactly these references and overrides, whatever it had before.
+///
+/// # Errors
+/// If a reference cannot be written.
+pub fn restore(
+    store: &Store,
+    name: &str,
+    refs: &[Ref],
+    overrides: &Overrides,
+) -> Result<(), Error> {
+    overwrite(&*get_or_create(store, name)?, refs, overrides)
+}
+
+fn get_or_create(store: &Store, name: &str) -> Result<Arc<Subcluster>, Error> {
+    match store.get(name) {
+        Err(Error::NoSubcluster(_)) => {}
+        found => return found,
     }
+    let change = Operation::Create(RefTransaction::default());
+    store.apply(
+        &SubclusterChange { subcluster: name.to_owned(), change, author: server_author() },
+        None,
+    )?;
+    store.get(name)
+}
+
+fn overwrite(subcluster: &Subcluster, refs: &[Ref], overrides: &Overrides) -> Result<(), Error> {
+    {
+        let _one_at_a_time = subcluster.writer();
+        subcluster.discard_early_change();
+        subcluster.read(|repository| {
+            let updates = differences(&published_refs_on_disk(subcluster, repository)?, refs);
+            let transaction = write_refs::lock_and_compare(repository, &updates)?;
+            write_refs::commit_refs(repository, transaction, &updates, &server_author())?;
+            write_refs::sync_deletions(repository, &updates)
+        })?;
+    }
+    subcluster.change_overrides(|kept| *kept = overrides.clone())?;
+    subcluster.reread()
+}
+
+fn published_refs_on_disk(
+    subcluster: &Subcluster,
+    repository: &git2::Repository,
+) -> Result<Vec<Ref>, Error> {
+    let names = subcluster.snapshot().refs().iter().map(|r| r.name.clone()).collect::<Vec<_>>();
+    let value = |name: String| Ok((name.clone(), ref_on_disk(repository, &name)?));
+    names.into_iter().map(value).collect()
 }
 
 /// The updates that lead from `now` to `then`. References to be removed come first if their names

@@ -16,11 +16,13 @@ use tokio::sync::futures::OwnedNotified;
 use super::handles::{Handles, OldReaders};
 use super::upkeep::Upkeep;
 use crate::changes::early_visibility::{EarlyChange, apply_updates};
+use crate::changes::interrupted;
 use crate::changes::pack_batch::BatchedPacks;
 use crate::changes::unsynced::UnsyncedFiles;
 use crate::changes::{overrides, write_refs};
 use crate::refs::revisions::Revisions;
 use crate::refs::snapshot::ref_on_disk;
+use crate::repair::newest_intact;
 use crate::repair::newest_intact::RestoredRef;
 use crate::repair::startup_cleanup;
 use crate::segments::{self, Segments};
@@ -91,11 +93,12 @@ impl Subcluster {
             return Err(Error::Subversion);
         }
         startup_cleanup::clean_up(&self.path)?;
-        self.read(|repository| self.complete_interrupted(repository))?;
-        let restored_refs = self.read(|repository| self.restore_dangling_refs(repository))?;
+        self.read(|repository| interrupted::complete_interrupted(self, repository))?;
+        let restored_refs =
+            self.read(|repository| newest_intact::restore_dangling_refs(self, repository))?;
         // Nobody else has this subcluster yet, and its handle is as good as a new one.
         self.read(|repository| self.publish_refs_on_disk(repository))?;
-        self.log_restored_refs(&restored_refs);
+        newest_intact::log_restored_refs(self, &restored_refs);
         *self.restored_refs() = restored_refs.into_iter().map(RestoredRef::into_name).collect();
         Ok(())
     }

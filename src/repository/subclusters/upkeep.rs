@@ -10,6 +10,7 @@ use std::{io, thread};
 use ecconfigd_base::supervisor;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
+use crate::objects::consolidate;
 use crate::objects::consolidate::Consolidated;
 use crate::{Error, Store, Subcluster, SubclusterName};
 
@@ -117,7 +118,7 @@ impl Store {
 }
 
 fn run_upkeep(store: &Store, subcluster: &Subcluster, is_quiet: bool, spool_dir: &Path) {
-    let done = subcluster.run_upkeep(is_quiet, spool_dir);
+    let done = build_and_consolidate(subcluster, is_quiet, spool_dir);
     let name = subcluster.name();
     match done {
         Ok(Consolidated::Done) => {}
@@ -129,21 +130,23 @@ fn run_upkeep(store: &Store, subcluster: &Subcluster, is_quiet: bool, spool_dir:
     }
 }
 
-impl Subcluster {
-    fn run_upkeep(&self, is_quiet: bool, spool_dir: &Path) -> Result<Consolidated, Error> {
-        let bases = self.read(|repository| {
-            if !is_quiet && self.segments().has_backlog() {
-                return Ok(false);
-            }
-            self.segments().build_pending(repository, spool_dir);
-            let number = |commit| self.revision_number(commit);
-            self.segments().renew_base(repository, number, is_quiet, spool_dir)
-        })?;
-        Ok(match self.consolidate(is_quiet)? {
-            Consolidated::Done if bases => Consolidated::Done,
-            _ => Consolidated::Later,
-        })
-    }
+fn build_and_consolidate(
+    subcluster: &Subcluster,
+    is_quiet: bool,
+    spool_dir: &Path,
+) -> Result<Consolidated, Error> {
+    let bases = subcluster.read(|repository| {
+        if !is_quiet && subcluster.segments().has_backlog() {
+            return Ok(false);
+        }
+        subcluster.segments().build_pending(repository, spool_dir);
+        let number = |commit| subcluster.revision_number(commit);
+        subcluster.segments().renew_base(repository, number, is_quiet, spool_dir)
+    })?;
+    Ok(match consolidate::consolidate(subcluster, is_quiet)? {
+        Consolidated::Done if bases => Consolidated::Done,
+        _ => Consolidated::Later,
+    })
 }
 
 #[cfg(test)]

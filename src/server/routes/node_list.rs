@@ -9,6 +9,7 @@ use ecconfigd_control::node_reports::{ReceivedReport, now};
 use ecconfigd_fleet::MailServerState;
 use ecconfigd_fleet::rollout::groups_of;
 use ecconfigd_git::protocol::Id;
+use ecconfigd_repository::browse;
 
 use crate::request::json;
 
@@ -80,7 +81,7 @@ fn revision(app: &App, name: &str, commit: Id) -> Option<Revision> {
     let number = newest.map(|head| head.revision).or_else(|| subcluster.revision_of(commit))?;
     Some((
         Some(number),
-        subcluster.author_of(commit).ok(),
+        browse::author_of(&subcluster, commit).ok(),
         app.log.state().pushers.get(name, commit),
     ))
 }

@@ -11,6 +11,7 @@ use ecconfigd_accounts::SERVICE;
 use ecconfigd_base::files::Owner;
 use ecconfigd_base::print;
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_repository::prepare;
 use ecconfigd_repository::{
     self as repository, Operation, Store, SubclusterChange, SubclusterName,
 };
@@ -244,9 +245,7 @@ impl<'a> Prepared<'a> {
                 failure
             })?;
         if let Some(history) = import_svn::history_of(name, &conversion) {
-            let applied = self
-                .store
-                .prepare_import(history)
+            let applied = prepare::import(&self.store, history)
                 .and_then(|(change, pack)| self.store.apply(&change, Some(&pack)));
             applied
                 .map_err(|error| Failure::system(format!("{name} cannot be imported: {error}")))?;
@@ -281,7 +280,7 @@ impl<'a> Prepared<'a> {
             ecconfigd_repository::server_author(),
         );
         if !self.store.is_taken(&name) {
-            let first = self.store.without_files(&name, &author)?;
+            let first = prepare::without_files(&self.store, &name, &author)?;
             let change = SubclusterChange {
                 subcluster: GLOBAL.into(),
                 change: Operation::Create(first.change),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ecconfigd_base::layout::Layout;
 use ecconfigd_git::protocol::Id;
+use ecconfigd_repository::repair;
 use ecconfigd_repository::{
     Author, BOOT, Operation, Overrides, RefTransaction, Store, SubclusterChange,
 };
@@ -70,7 +71,7 @@ fn a_snapshot_of_a_deposed_leader_is_refused_before_anything_is_fetched() {
         let Snapshot { meta, snapshot } = builder.build_snapshot().await.unwrap();
         // The log has led further since, and the repository has been damaged.
         set_boot(&store, second);
-        store.take_offline("default").unwrap();
+        repair::take_offline(&store, "default").unwrap();
         let vote = Vote::new_committed(0, member.id);
         let answer =
             snapshot::receive_snapshot(&member, SnapshotSent { vote, meta, manifest: *snapshot })
@@ -87,7 +88,7 @@ async fn fetching_objects_for_a_snapshot_moves_no_reference() {
     create_default(&machine.store);
     let [first, second, ..] = commits(&machine.store);
     set_boot(&machine.store, second);
-    machine.store.take_offline("default").unwrap();
+    repair::take_offline(&machine.store, "default").unwrap();
     let refs = [(BOOT.to_owned(), first)];
     machine.restore_objects_for("default", &refs, &Overrides::default()).await.unwrap();
     assert_eq!(boot(&machine.store), second);

@@ -14,6 +14,7 @@ use ecconfigd_control::limits::LARGE_FILE;
 use ecconfigd_control::{App, Caller, Error};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_http::response::{Body, JSON, TEXT, redirect};
+use ecconfigd_repository::browse;
 use ecconfigd_repository::{
     self as repository, BOOT, Blob, Head, PathContent, ResolvedRevision, Snapshot, Subcluster,
     is_text,
@@ -97,7 +98,8 @@ async fn read(
             let place = subcluster.resolve_revision(&branch, revision.as_deref())?;
             let found = subcluster.read_path(&place, &path, LARGE_FILE)?;
             let is_directory = matches!(found, PathContent::Directory(_));
-            let author = is_directory.then(|| subcluster.author_of(place.commit)).transpose()?;
+            let author =
+                is_directory.then(|| browse::author_of(&subcluster, place.commit)).transpose()?;
             Ok::<_, repository::Error>((place, found, author))
         };
         server.app.pools.reads.run_for(request.caller, read).await??

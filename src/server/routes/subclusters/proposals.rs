@@ -9,6 +9,7 @@ use ecconfigd_control::subclusters::Administrator;
 use ecconfigd_control::{App, Caller, Error, node_identity};
 use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::Body;
+use ecconfigd_repository::proposals;
 use hyper::{Request, Response, StatusCode};
 
 use crate::request::json;
@@ -51,7 +52,7 @@ pub(super) async fn get(
     let proposal = find(&snapshot, &name)?;
     node_identity::require_access(app, caller, subcluster.name().as_str())?;
     let read = move || {
-        let (patch, is_whole) = subcluster.patch(&snapshot, &proposal)?;
+        let (patch, is_whole) = proposals::patch(&subcluster, &snapshot, &proposal)?;
         let status = status_of(&worker, &subcluster, &snapshot, &proposal);
         status.map(|status| ProposalStatus {
             patch: Some(patch),

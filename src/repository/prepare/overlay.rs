@@ -1,53 +1,46 @@
 //! Copies the files of one subcluster over those of another.
 
 use std::collections::HashMap;
-use std::io::BufReader;
 use std::path::Path;
 
 use ecconfigd_git::protocol::Id;
 use git2::{ObjectType, Oid, Repository};
 
-use super::new_objects::{MEMORY_PRIORITY, pack_of};
+use super::new_objects;
 use crate::changes::author::signature;
 use crate::incoming::quarantine::add_objects;
 use crate::push_rules::MAX_DEPTH;
-use crate::{Author, BOOT, Error, Head, PreparedChange, Quarantine, RefUpdate, Subcluster};
+use crate::{Author, BOOT, Error, Head, PreparedChange, RefUpdate, Subcluster};
 
-impl Subcluster {
-    /// Prepares a commit that copies the files of the newest revision of `source` over those of
-    /// this subcluster. Files that only this subcluster has stay. Returns `None` if the copy would
-    /// change nothing. A large pack is spooled into `spool_dir`.
-    ///
-    /// # Errors
-    /// If `source` has no revision, one of both is in CONFLICT, or an object cannot be read or
-    /// written.
-    pub fn prepare_overlay(
-        &self,
-        source: &Self,
-        author: &Author,
-        spool_dir: &Path,
-    ) -> Result<Option<PreparedChange>, Error> {
-        source.check_not_in_conflict()?;
-        self.check_not_in_conflict()?;
-        let (from, onto) = (source.head()?, self.snapshot().head);
-        // A new handle and not a shared one: it also sees the objects of `source`.
-        let repository = Repository::open_bare(self.path())?;
-        let odb = repository.odb()?;
-        add_objects(&odb, &source.objects())?;
-        odb.add_new_mempack_backend(MEMORY_PRIORITY)?;
+/// Prepares a commit that copies the files of the newest revision of `source` over those of
+/// this subcluster. Files that only this subcluster has stay. Returns `None` if the copy would
+/// change nothing. A large pack is spooled into `spool_dir`.
+///
+/// # Errors
+/// If `source` has no revision, one of both is in CONFLICT, or an object cannot be read or
+/// written.
+pub fn overlay(
+    subcluster: &Subcluster,
+    source: &Subcluster,
+    author: &Author,
+    spool_dir: &Path,
+) -> Result<Option<PreparedChange>, Error> {
+    source.check_not_in_conflict()?;
+    subcluster.check_not_in_conflict()?;
+    let (from, onto) = (source.head()?, subcluster.snapshot().head);
+    let repository = new_objects::in_memory(Repository::open_bare(subcluster.path())?)?;
+    add_objects(&repository.odb()?, &source.objects())?;
 
-        let parent = onto.map(|head| Oid::from(head.commit));
-        let message = message(source, from, self);
-        let Some(commit) = commit(&repository, from.commit.into(), parent, author, &message)?
-        else {
-            return Ok(None);
-        };
-        let pack = pack_of(&repository, commit, parent, spool_dir)?;
-        let quarantine = Quarantine::receive_trusted(self, BufReader::new(pack.reader()))?;
-        let old = onto.map_or(Id::ZERO, |head| head.commit);
-        let boot = RefUpdate { name: BOOT.into(), old, new: commit.into() };
-        Ok(Some(PreparedChange::new(vec![boot], quarantine)))
-    }
+    let parent = onto.map(|head| Oid::from(head.commit));
+    let message = message(source, from, subcluster);
+    let Some(commit) = write_commit(&repository, from.commit.into(), parent, author, &message)?
+    else {
+        return Ok(None);
+    };
+    let quarantine = new_objects::quarantine(subcluster, &repository, commit, parent, spool_dir)?;
+    let old = onto.map_or(Id::ZERO, |head| head.commit);
+    let boot = RefUpdate { name: BOOT.into(), old, new: commit.into() };
+    Ok(Some(PreparedChange::new(vec![boot], quarantine)))
 }
 
 fn message(source: &Subcluster, from: Head, onto: &Subcluster) -> String {
@@ -59,7 +52,7 @@ fn message(source: &Subcluster, from: Head, onto: &Subcluster) -> String {
     )
 }
 
-fn commit(
+fn write_commit(
     repository: &Repository,
     upper: Oid,
     parent: Option<Oid>,

@@ -1,6 +1,5 @@
 //! Commits files that nodes save on the branch `running`: many with one commit, upon whatever the newest one is.
 
-use std::io::BufReader;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -8,9 +7,9 @@ use ecconfigd_git::protocol::Id;
 use git2::build::TreeUpdateBuilder;
 use git2::{FileMode, ObjectType, Oid, Repository, Tree};
 
-use super::new_objects::{MEMORY_PRIORITY, pack_of};
+use super::new_objects;
 use crate::changes::author::signature;
-use crate::{Author, Error, PreparedChange, Quarantine, RUNNING, RefUpdate, Subcluster};
+use crate::{Author, Error, PreparedChange, RUNNING, RefUpdate, Subcluster};
 
 /// A file as a node has it.
 pub struct SavedFile {
@@ -22,34 +21,29 @@ pub struct SavedFile {
     pub content: Vec<u8>,
 }
 
-impl Subcluster {
-    /// Prepares a commit that brings these files to the branch `running`. Returns `None` if they are there already.
-    /// A large pack is spooled into `spool_dir`.
-    ///
-    /// # Errors
-    /// [`Error::InConflict`] if the subcluster is in CONFLICT, [`Error::BadRef`] if a file is to be where a directory
-    /// is, others if an object cannot be read or written.
-    pub fn prepare_saved_files(
-        &self,
-        files: &[Arc<SavedFile>],
-        author: &Author,
-        spool_dir: &Path,
-    ) -> Result<Option<PreparedChange>, Error> {
-        self.check_not_in_conflict()?;
-        let parent = self.snapshot().branch("running").map(|branch| Oid::from(branch.target));
-        // A new handle and not a shared one: its objects stay in memory.
-        let repository = Repository::open_bare(self.path())?;
-        repository.odb()?.add_new_mempack_backend(MEMORY_PRIORITY)?;
-        let Some(commit) = commit(&repository, parent, files, author)? else { return Ok(None) };
-        let pack = pack_of(&repository, commit, parent, spool_dir)?;
-        let quarantine = Quarantine::receive_trusted(self, BufReader::new(pack.reader()))?;
-        let old = parent.map_or(Id::ZERO, Id::from);
-        let running = RefUpdate { name: RUNNING.into(), old, new: commit.into() };
-        Ok(Some(PreparedChange::new(vec![running], quarantine)))
-    }
+/// Prepares a commit that brings these files to the branch `running`. Returns `None` if they are there already.
+/// A large pack is spooled into `spool_dir`.
+///
+/// # Errors
+/// [`Error::InConflict`] if the subcluster is in CONFLICT, [`Error::BadRef`] if a file is to be where a directory
+/// is, others if an object cannot be read or written.
+pub fn saved_files(
+    subcluster: &Subcluster,
+    files: &[Arc<SavedFile>],
+    author: &Author,
+    spool_dir: &Path,
+) -> Result<Option<PreparedChange>, Error> {
+    subcluster.check_not_in_conflict()?;
+    let parent = subcluster.snapshot().branch("running").map(|branch| Oid::from(branch.target));
+    let repository = new_objects::in_memory(Repository::open_bare(subcluster.path())?)?;
+    let Some(commit) = write_commit(&repository, parent, files, author)? else { return Ok(None) };
+    let quarantine = new_objects::quarantine(subcluster, &repository, commit, parent, spool_dir)?;
+    let old = parent.map_or(Id::ZERO, Id::from);
+    let running = RefUpdate { name: RUNNING.into(), old, new: commit.into() };
+    Ok(Some(PreparedChange::new(vec![running], quarantine)))
 }
 
-fn commit(
+fn write_commit(
     repository: &Repository,
     parent: Option<Oid>,
     files: &[Arc<SavedFile>],

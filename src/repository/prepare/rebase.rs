@@ -1,64 +1,59 @@
 //! Puts a pushed commit on top of the revisions that came while it was on its way.
 
 use std::collections::BTreeSet;
-use std::io::BufReader;
 use std::path::Path;
 
 use ecconfigd_git::protocol::RefCommand;
 use git2::build::TreeUpdateBuilder;
 use git2::{Commit, FileMode, Oid, Repository};
 
-use super::new_objects::{MEMORY_PRIORITY, pack_of};
+use super::new_objects;
 use crate::push_rules::changed_between;
 use crate::{BOOT, Error, Quarantine, Subcluster};
 
 /// Maximum number of revisions that a commit is moved over.
 const MAX_REVISIONS: usize = 1_000;
 
-impl Subcluster {
-    /// Prepares the same change upon the newest revision. The command must have been judged. `None` unless it brings
-    /// one plain commit, upon an older revision, whose files nobody else has changed. Blocks.
-    ///
-    /// # Errors
-    /// If an object cannot be read or written.
-    pub fn prepare_rebase(
-        &self,
-        command: &RefCommand,
-        pushed: &Quarantine,
-        spool_dir: &Path,
-    ) -> Result<Option<(RefCommand, Quarantine)>, Error> {
-        let newer =
-            self.snapshot().head.map(|head| head.commit).filter(|head| *head != command.old);
-        let Some(head) =
-            newer.filter(|_| command.name == BOOT && self.revision_of(command.old).is_some())
-        else {
-            return Ok(None);
-        };
-        let repository = pushed.repository(self)?;
-        repository.odb()?.add_new_mempack_backend(MEMORY_PRIORITY)?;
-        let (commit, parent) =
-            (repository.find_commit(command.new.into())?, repository.find_commit(head.into())?);
-        // Any further header, such as a signature, would be lost.
-        let is_plain =
-            commit.raw_header_bytes().split_inclusive(|&byte| byte == b'\n').count() == 4;
-        let (Ok(message), true) =
-            (commit.message_raw(), is_plain && commit.parent_ids().eq([Oid::from(command.old)]))
-        else {
-            return Ok(None);
-        };
-        let Some(tree) = rebased_tree(&repository, &commit, &parent)? else { return Ok(None) };
-        let new = repository.commit(
-            None,
-            &commit.author(),
-            &commit.committer(),
-            message,
-            &repository.find_tree(tree)?,
-            &[&parent],
-        )?;
-        let pack = pack_of(&repository, new, Some(parent.id()), spool_dir)?;
-        let quarantine = Quarantine::receive_trusted(self, BufReader::new(pack.reader()))?;
-        Ok(Some((RefCommand { name: BOOT.into(), old: head, new: new.into() }, quarantine)))
-    }
+/// Prepares the same change upon the newest revision. The command must have been judged. `None` unless it brings
+/// one plain commit, upon an older revision, whose files nobody else has changed. Blocks.
+///
+/// # Errors
+/// If an object cannot be read or written.
+pub fn rebase(
+    subcluster: &Subcluster,
+    command: &RefCommand,
+    pushed: &Quarantine,
+    spool_dir: &Path,
+) -> Result<Option<(RefCommand, Quarantine)>, Error> {
+    let newer =
+        subcluster.snapshot().head.map(|head| head.commit).filter(|head| *head != command.old);
+    let Some(head) =
+        newer.filter(|_| command.name == BOOT && subcluster.revision_of(command.old).is_some())
+    else {
+        return Ok(None);
+    };
+    let repository = new_objects::in_memory(pushed.repository(subcluster)?)?;
+    let (commit, parent) =
+        (repository.find_commit(command.new.into())?, repository.find_commit(head.into())?);
+    // Any further header, such as a signature, would be lost.
+    let is_plain = commit.raw_header_bytes().split_inclusive(|&byte| byte == b'\n').count() == 4;
+    let (Ok(message), true) =
+        (commit.message_raw(), is_plain && commit.parent_ids().eq([Oid::from(command.old)]))
+    else {
+        return Ok(None);
+    };
+    let Some(tree) = rebased_tree(&repository, &commit, &parent)? else { return Ok(None) };
+    let new = repository.commit(
+        None,
+        &commit.author(),
+        &commit.committer(),
+        message,
+        &repository.find_tree(tree)?,
+        &[&parent],
+    )?;
+    let quarantine =
+        new_objects::quarantine(subcluster, &repository, new, Some(parent.id()), spool_dir)?;
+    Ok(Some((RefCommand { name: BOOT.into(), old: head, new: new.into() }, quarantine)))
 }
 
 fn rebased_tree(

@@ -1,6 +1,7 @@
 //! The new objects of a commit that this server makes itself: they are in memory until a pack is made of them.
 
 use std::collections::HashSet;
+use std::io::BufReader;
 use std::path::Path;
 
 use ecconfigd_git::protocol::Filter;
@@ -8,19 +9,25 @@ use git2::{Oid, Repository};
 
 use crate::fetch::answer;
 use crate::fetch::selection::{Selection, Wants};
-use crate::{Error, Snapshot, Spool};
+use crate::{Error, Quarantine, Snapshot, Subcluster};
 
-/// The priority of the object database in memory: new objects are written there and not to the
-/// disk.
+/// Higher than that of the backends on disk, so that libgit2 writes to memory.
 pub(crate) const MEMORY_PRIORITY: i32 = 1000;
 
-/// A pack of the objects that the commit has and its parent has not.
-pub(crate) fn pack_of(
+/// Keeps all objects that are written through this handle in memory. The handle must not be a shared one.
+pub(super) fn in_memory(repository: Repository) -> Result<Repository, Error> {
+    repository.odb()?.add_new_mempack_backend(MEMORY_PRIORITY)?;
+    Ok(repository)
+}
+
+/// Quarantines the objects that `commit` has and `parent` lacks, as if they had been pushed.
+pub(super) fn quarantine(
+    subcluster: &Subcluster,
     repository: &Repository,
     commit: Oid,
     parent: Option<Oid>,
     spool_dir: &Path,
-) -> Result<Spool, Error> {
+) -> Result<Quarantine, Error> {
     let selection = Selection {
         wants: &Wants::sort(repository, [commit].into_iter())?,
         common: &Vec::from_iter(parent),
@@ -33,5 +40,6 @@ pub(crate) fn pack_of(
     selection.visit(repository, &Snapshot::default(), &mut |id, name| {
         Ok(builder.insert_object(id, name)?)
     })?;
-    answer::spool(&mut builder, spool_dir, &|| true)
+    let pack = answer::spool(&mut builder, spool_dir, &|| true)?;
+    Quarantine::receive_trusted(subcluster, BufReader::new(pack.reader()))
 }

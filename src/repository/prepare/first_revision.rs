@@ -35,49 +35,47 @@ pub fn is_from_templates(commit: &Commit<'_>) -> bool {
     commit.parent_count() == 0 && [FROM_TEMPLATES, WITHOUT_FILES].iter().any(ends_with)
 }
 
-impl Store {
-    /// Prepares a new subcluster whose revision 1 holds the packaged templates.
-    ///
-    /// # Errors
-    /// If the objects cannot be written.
-    pub fn from_templates(
-        &self,
-        name: &SubclusterName,
-        author: &Author,
-    ) -> Result<PreparedChange, Error> {
-        let files = if name.as_str() == GLOBAL { GLOBAL_FILES } else { DEFAULT_FILES };
-        self.with_files(name, author, files)
-    }
+/// Prepares a new subcluster whose revision 1 holds the packaged templates.
+///
+/// # Errors
+/// If the objects cannot be written.
+pub fn from_templates(
+    store: &Store,
+    name: &SubclusterName,
+    author: &Author,
+) -> Result<PreparedChange, Error> {
+    let files = if name.as_str() == GLOBAL { GLOBAL_FILES } else { DEFAULT_FILES };
+    with_files(store, name, author, files)
+}
 
-    /// Prepares a new subcluster whose revision 1 is empty. A migrated site gets such a `global`,
-    /// because nodes would read a sample file there instead of their own.
-    ///
-    /// # Errors
-    /// If the objects cannot be written.
-    pub fn without_files(
-        &self,
-        name: &SubclusterName,
-        author: &Author,
-    ) -> Result<PreparedChange, Error> {
-        self.with_files(name, author, &[])
-    }
+/// Prepares a new subcluster whose revision 1 is empty. A migrated site gets such a `global`,
+/// because nodes would read a sample file there instead of their own.
+///
+/// # Errors
+/// If the objects cannot be written.
+pub fn without_files(
+    store: &Store,
+    name: &SubclusterName,
+    author: &Author,
+) -> Result<PreparedChange, Error> {
+    with_files(store, name, author, &[])
+}
 
-    fn with_files(
-        &self,
-        name: &SubclusterName,
-        author: &Author,
-        files: &[(&str, &[u8])],
-    ) -> Result<PreparedChange, Error> {
-        let repository = Repository::from_odb(git2::Odb::new()?)?;
-        let odb = repository.odb()?;
-        let objects = odb.add_new_mempack_backend(1)?;
-        let commit = first_revision(&repository, name, author, files)?;
-        let mut pack = Buf::new();
-        objects.dump(&repository, &mut pack)?;
-        let quarantine = Quarantine::receive_standalone(self.dir(), &*pack)?;
-        let boot = RefUpdate { name: BOOT.into(), old: Id::ZERO, new: commit.into() };
-        Ok(PreparedChange::new(vec![boot], quarantine))
-    }
+fn with_files(
+    store: &Store,
+    name: &SubclusterName,
+    author: &Author,
+    files: &[(&str, &[u8])],
+) -> Result<PreparedChange, Error> {
+    let repository = Repository::from_odb(git2::Odb::new()?)?;
+    let odb = repository.odb()?;
+    let objects = odb.add_new_mempack_backend(1)?;
+    let commit = first_revision(&repository, name, author, files)?;
+    let mut pack = Buf::new();
+    objects.dump(&repository, &mut pack)?;
+    let quarantine = Quarantine::receive_standalone(store.dir(), &*pack)?;
+    let boot = RefUpdate { name: BOOT.into(), old: Id::ZERO, new: commit.into() };
+    Ok(PreparedChange::new(vec![boot], quarantine))
 }
 
 fn first_revision(

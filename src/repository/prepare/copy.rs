@@ -1,0 +1,68 @@
+//! New subclusters with the history of another one.
+
+use std::io::BufReader;
+use std::path::Path;
+
+use ecconfigd_git::protocol::{FetchRequest, Id};
+use ecconfigd_policy::approval::PROPOSALS;
+
+use crate::proposals::APPROVALS;
+use crate::{
+    Error, Origin, PreparedChange, Quarantine, RUNNING, RefUpdate, RefValue, Store, Subcluster,
+};
+
+/// Prepares a new subcluster with all branches and tags of `source` except `running`, which
+/// holds configurations of nodes that do not belong to the new subcluster, and proposals. A large pack is
+/// spooled into `spool_dir`.
+///
+/// # Errors
+/// If `source` has no revision, is in CONFLICT or cannot be read.
+pub fn copy(store: &Store, source: &Subcluster, spool_dir: &Path) -> Result<PreparedChange, Error> {
+    source.check_not_in_conflict()?;
+    source.head()?;
+    prepare_with_refs(store, source, spool_dir, |RefValue { name, .. }| {
+        name != RUNNING && !name.starts_with(PROPOSALS) && !name.starts_with(APPROVALS)
+    })
+}
+
+/// Prepares a subcluster that was deleted to be made again, with everything that it had. A large
+/// pack is spooled into `spool_dir`.
+///
+/// # Errors
+/// If `removed` cannot be read.
+pub fn restore(
+    store: &Store,
+    removed: &Subcluster,
+    spool_dir: &Path,
+) -> Result<PreparedChange, Error> {
+    prepare_with_refs(store, removed, spool_dir, |_| true)
+}
+
+fn prepare_with_refs(
+    store: &Store,
+    source: &Subcluster,
+    spool_dir: &Path,
+    is_kept: impl Fn(&RefValue) -> bool,
+) -> Result<PreparedChange, Error> {
+    let snapshot = source.snapshot();
+    let kept = snapshot.refs().iter().filter(|reference| is_kept(reference));
+    let created = |reference: &RefValue| RefUpdate {
+        name: reference.name.clone(),
+        old: Id::ZERO,
+        new: reference.target,
+    };
+    let updates: Vec<RefUpdate> = kept.map(created).collect();
+    let wants = updates.iter().map(|update| update.new).collect();
+    let clone = FetchRequest { wants, done: true, ..FetchRequest::default() };
+    let pack = loop {
+        match source.fetch(&clone, None, spool_dir, &|| true) {
+            Err(Error::InProgress(making)) => making.wait(),
+            answer => break answer?.pack,
+        }
+    };
+    let pack = pack.expect("a request that is done is answered with a pack");
+    let quarantine = Quarantine::receive_standalone(store.dir(), BufReader::new(pack.reader()))?;
+    let mut prepared = PreparedChange::new(updates, quarantine);
+    prepared.change.origin = Some(Origin::CopiedFrom(source.name().to_string()));
+    Ok(prepared)
+}

@@ -1,0 +1,63 @@
+//! Commits that the server makes for somebody who has no working copy.
+
+use std::path::Path;
+
+use ecconfigd_git::protocol::RefCommand;
+use git2::build::TreeUpdateBuilder;
+use git2::{FileMode, Repository};
+
+use super::new_objects;
+use crate::browse;
+use crate::changes::author::signature;
+use crate::{Author, BOOT, Error, Quarantine, Subcluster};
+
+/// The files of a new revision.
+#[derive(Clone, Copy)]
+pub enum NewFiles<'a> {
+    /// The file at this path, which is there, has this text.
+    Edited(&'a str, &'a str),
+    /// All are as in this revision.
+    AsIn(u64),
+}
+
+/// Prepares a commit upon the revision `parent`. Blocks.
+///
+/// # Errors
+/// [`Error::BadRef`] if it would change nothing, others if an object cannot be read or written.
+pub fn commit(
+    subcluster: &Subcluster,
+    parent: u64,
+    files: NewFiles<'_>,
+    (author, message): (&Author, &str),
+    spool_dir: &Path,
+) -> Result<(RefCommand, Quarantine), Error> {
+    let repository = new_objects::in_memory(Repository::open_bare(subcluster.path())?)?;
+    let parent = repository.find_commit(browse::commit_of(subcluster, parent)?)?;
+    let before = parent.tree()?;
+    let tree = match files {
+        NewFiles::AsIn(revision) => {
+            repository.find_commit(browse::commit_of(subcluster, revision)?)?.tree_id()
+        }
+        NewFiles::Edited(path, text) => {
+            let present = before.get_path(path.as_ref())?.filemode();
+            let mode = [FileMode::BlobExecutable, FileMode::Link]
+                .into_iter()
+                .find(|it| i32::from(*it) == present);
+            let (mut update, blob) = (TreeUpdateBuilder::new(), repository.blob(text.as_bytes())?);
+            update
+                .upsert(path, blob, mode.unwrap_or(FileMode::Blob))
+                .create_updated(&repository, &before)?
+        }
+    };
+    if tree == before.id() {
+        return Err(Error::BadRef("this would change no file".into()));
+    }
+    let who = signature(author)?;
+    let commit =
+        repository.commit(None, &who, &who, message, &repository.find_tree(tree)?, &[&parent])?;
+    let boot = RefCommand { name: BOOT.into(), old: parent.id().into(), new: commit.into() };
+    Ok((
+        boot,
+        new_objects::quarantine(subcluster, &repository, commit, Some(parent.id()), spool_dir)?,
+    ))
+}

@@ -1,0 +1,37 @@
+//! Changes that this server prepares itself, without a push. Each yields quarantined objects and reference updates,
+//! which then take the same path through the log as a push.
+
+mod copy;
+mod edit;
+mod first_revision;
+mod imported_history;
+mod merge;
+pub(crate) mod new_objects;
+mod overlay;
+mod rebase;
+mod saved_files;
+
+pub use self::copy::{copy, restore};
+pub use self::edit::{NewFiles, commit};
+pub use self::first_revision::{from_templates, is_from_templates, without_files};
+pub use self::imported_history::{ImportedHistory, import};
+pub use self::merge::merge;
+pub use self::overlay::overlay;
+pub use self::rebase::rebase;
+pub use self::saved_files::{SavedFile, saved_files};
+use crate::{Quarantine, RefTransaction, RefUpdate};
+
+/// A change that is ready to be proposed.
+pub struct PreparedChange {
+    /// The references that the change moves.
+    pub change: RefTransaction,
+    /// The new objects.
+    pub quarantine: Quarantine,
+}
+
+impl PreparedChange {
+    pub(crate) fn new(updates: Vec<RefUpdate>, quarantine: Quarantine) -> Self {
+        let pack = quarantine.pack().map(str::to_owned);
+        Self { change: RefTransaction { updates, pack, ..Default::default() }, quarantine }
+    }
+}
