@@ -229,7 +229,7 @@ impl StateMachine {
             // Later entries may have been applied here already.
             self.store.set_overrides(name, &self.state.now().overrides_of(name))?;
             // Members of a cluster check all their packs at each start. Here the error leads to the repair.
-            if self.store.get(name)?.prepare_replay(&transaction.updates)? && self.is_alone() {
+            if self.store.prepare_replay(name, &transaction.updates)? && self.is_alone() {
                 return Err(Error::Corrupt("a pack was not written to its end".into()));
             }
         }

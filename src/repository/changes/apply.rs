@@ -8,7 +8,8 @@ use super::disk_reserve::DiskReserve;
 use super::journal::{self, JournalEntry};
 use super::write_refs::{self, check_name_conflicts, commit_refs};
 use crate::refs::snapshot::ref_on_disk;
-use crate::{Author, Error, Head, Quarantine, RefTransaction, RefUpdate, Subcluster};
+use crate::subclusters::Writer;
+use crate::{Author, Error, Head, Quarantine, RefTransaction, RefUpdate};
 
 /// The result of a change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,7 +23,7 @@ pub struct Applied {
     pub head: Option<Head>,
 }
 
-impl Subcluster {
+impl Writer<'_> {
     /// Applies a change: either all of its references move, or none. When this returns, readers see
     /// the change, also those that read the repository with git. It is on the disk after
     /// [`Store::sync`](crate::Store::sync); until then the replicated log has it, and
@@ -31,7 +32,7 @@ impl Subcluster {
     /// The steps are: lock the references, compare their old values, publish the pack, write the
     /// new values. Whoever loses a race has published nothing.
     ///
-    /// After [`Subcluster::publish_early`] the pack is published already.
+    /// After [`Self::publish_early`] the pack is published already.
     ///
     /// # Errors
     /// [`Error::Stale`] if a reference does not have its expected old value; others if the change
@@ -42,7 +43,6 @@ impl Subcluster {
         author: &Author,
         quarantine: Option<&Quarantine>,
     ) -> Result<Applied, Error> {
-        let _one_at_a_time = self.writer();
         self.check_not_in_conflict()?;
         check_name_conflicts(&change.updates, &self.snapshot())?;
         self.write_refs(|repository| self.move_refs(repository, change, author, quarantine))?;
@@ -80,12 +80,11 @@ impl Subcluster {
             Ok(())
         })?;
         let written = self.write(repository, transaction, change, author);
-        self.note_unsynced(updates);
+        self.unsynced_files().note_refs(updates);
         written
     }
 
-    /// Publishes a change to readers and notes it for fetches. The caller must hold the writer's
-    /// lock.
+    /// Publishes a change to readers and notes it for fetches.
     pub(crate) fn publish_change(
         &self,
         updates: &[RefUpdate],

@@ -8,6 +8,7 @@ use git2::Repository;
 
 use super::write_refs;
 use crate::refs::snapshot::RefValue;
+use crate::subclusters::Writer;
 use crate::{Applied, Error, Quarantine, RefTransaction, RefUpdate, Subcluster};
 
 /// The change that readers see although it is not on the disk yet.
@@ -17,7 +18,25 @@ pub(crate) struct EarlyChange {
 }
 
 impl Subcluster {
-    /// Publishes a change to readers that [`Subcluster::apply`] writes to the disk right
+    /// The references as readers see them, without the change that is not on the disk yet.
+    pub fn refs_on_disk(&self) -> BTreeMap<String, Id> {
+        // The lock is held while the snapshot is read, so that no change is published in between.
+        let early = self.early_change();
+        let snapshot = self.snapshot();
+        let mut refs: BTreeMap<String, Id> =
+            snapshot.refs().iter().map(|r| (r.name.clone(), r.target)).collect();
+        for update in early.iter().flat_map(|early| &early.updates) {
+            match update.old.is_zero() {
+                true => drop(refs.remove(&update.name)),
+                false => drop(refs.insert(update.name.clone(), update.old)),
+            }
+        }
+        refs
+    }
+}
+
+impl Writer<'_> {
+    /// Publishes a change to readers that [`Self::apply`] writes to the disk right
     /// afterwards.
     ///
     /// # Errors
@@ -27,7 +46,6 @@ impl Subcluster {
         change: &RefTransaction,
         quarantine: Option<&Quarantine>,
     ) -> Result<Applied, Error> {
-        let _one_at_a_time = self.writer();
         self.check_not_in_conflict()?;
         let (snapshot, updates) = (self.snapshot(), &change.updates);
         write_refs::check_name_conflicts(updates, &snapshot)?;
@@ -50,22 +68,6 @@ impl Subcluster {
     /// published early.
     pub(crate) fn discard_early_change(&self) -> bool {
         self.early_change().take().is_some()
-    }
-
-    /// The references as readers see them, without the change that is not on the disk yet.
-    pub fn refs_on_disk(&self) -> BTreeMap<String, Id> {
-        // The lock is held while the snapshot is read, so that no change is published in between.
-        let early = self.early_change();
-        let snapshot = self.snapshot();
-        let mut refs: BTreeMap<String, Id> =
-            snapshot.refs().iter().map(|r| (r.name.clone(), r.target)).collect();
-        for update in early.iter().flat_map(|early| &early.updates) {
-            match update.old.is_zero() {
-                true => drop(refs.remove(&update.name)),
-                false => drop(refs.insert(update.name.clone(), update.old)),
-            }
-        }
-        refs
     }
 
     /// Adds the change that was published early to the references on the disk.

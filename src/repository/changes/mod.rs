@@ -1,5 +1,4 @@
-//! Changes of subclusters: the changes that this server prepares itself, and how a
-//! change is applied.
+//! How a committed change is applied to a repository.
 //!
 //! References move only in `write_refs`, which compares their old values under the lock that writes the
 //! new ones, and does not wait for the disk (`unsynced`). Overrides, which administrators set beside the
@@ -14,7 +13,6 @@ pub(super) mod journal;
 mod operations;
 pub(super) mod overrides;
 pub(super) mod pack_batch;
-mod replay;
 pub(super) mod unsynced;
 pub(super) mod write_refs;
 

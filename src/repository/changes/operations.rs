@@ -1,6 +1,9 @@
 //! Hands each kind of change to the code that applies it.
 
-use crate::{Applied, Error, Operation, Overrides, Quarantine, Store, SubclusterChange};
+use std::fs;
+
+use crate::objects::pack_list;
+use crate::{Applied, Error, Operation, Overrides, Quarantine, RefUpdate, Store, SubclusterChange};
 
 impl Store {
     /// Applies a change. When this returns, readers see it. It is on the disk after [`Store::sync`].
@@ -15,9 +18,9 @@ impl Store {
     ) -> Result<Applied, Error> {
         let (name, author) = (entry.subcluster.as_str(), &entry.author);
         match &entry.change {
-            Operation::Move(change) => self.get(name)?.apply(change, author, quarantine),
+            Operation::Move(change) => self.get(name)?.writer().apply(change, author, quarantine),
             Operation::Create(change) => self.create(name, change, author, quarantine),
-            _ => self.get(name)?.change_overrides(|overrides| overrides.apply(entry)),
+            _ => self.get(name)?.writer().change_overrides(|overrides| overrides.apply(entry)),
         }
     }
 
@@ -33,7 +36,7 @@ impl Store {
     ) -> Result<Option<Applied>, Error> {
         match &entry.change {
             Operation::Move(change) => {
-                self.get(&entry.subcluster)?.publish_early(change, quarantine).map(Some)
+                self.get(&entry.subcluster)?.writer().publish_early(change, quarantine).map(Some)
             }
             _ => Ok(None),
         }
@@ -44,6 +47,43 @@ impl Store {
     /// # Errors
     /// If they cannot be written.
     pub fn set_overrides(&self, name: &str, overrides: &Overrides) -> Result<(), Error> {
-        self.get(name)?.change_overrides(|kept| *kept = overrides.clone()).map(drop)
+        self.get(name)?.writer().change_overrides(|kept| *kept = overrides.clone()).map(drop)
+    }
+
+    /// Syncs everything that [`Store::apply`] has written so far. Blocks.
+    ///
+    /// # Errors
+    /// If the disk fails. What was written may be lost then although it can still be read, and a
+    /// second attempt would not tell (fsync(2)): the caller must apply the changes again after a
+    /// restart.
+    pub fn sync(&self) -> Result<(), Error> {
+        Ok(self
+            .opened_subclusters()
+            .iter()
+            .try_for_each(|subcluster| subcluster.unsynced_files().sync())?)
+    }
+
+    /// Has the next checkpoint sync what the server may have written for these updates before it was killed: they will
+    /// be found applied, and not written again. Returns whether a loss of power has left a pack without its content,
+    /// which is told once. No change replaces that pack if it was a batch. Blocks.
+    ///
+    /// # Errors
+    /// If the packs cannot be listed.
+    pub fn prepare_replay(&self, name: &str, updates: &[RefUpdate]) -> Result<bool, Error> {
+        let subcluster = self.get(name)?;
+        let unsynced = subcluster.unsynced_files();
+        unsynced.note_refs(updates);
+        if !unsynced.begin_replay() {
+            return Ok(false);
+        }
+        for entry in fs::read_dir(subcluster.objects().join("pack"))? {
+            let name = entry?.file_name();
+            if let Some(pack) =
+                name.to_str().and_then(|it| it.strip_prefix("pack-")?.strip_suffix(".pack"))
+            {
+                unsynced.note_pack(pack);
+            }
+        }
+        Ok(!pack_list::are_all_intact(&subcluster.objects())?)
     }
 }

@@ -6,7 +6,8 @@ use std::{fs, io};
 
 use ecconfigd_base::files;
 
-use crate::{Applied, Error, FILE_MODE, Overrides, Subcluster};
+use crate::subclusters::Writer;
+use crate::{Applied, Error, FILE_MODE, Overrides};
 
 /// The name of the file in the repository.
 pub(crate) const FILE: &str = "ecconfigd-orders.json";
@@ -29,13 +30,12 @@ pub(crate) fn write(repository: &Path, overrides: &Overrides) -> Result<(), Erro
     Ok(files::replace(&file, &content, FILE_MODE, None)?)
 }
 
-impl Subcluster {
+impl Writer<'_> {
     /// Changes the overrides. When this returns, they are on the disk and readers see them.
     pub(crate) fn change_overrides(
         &self,
         change: impl FnOnce(&mut Overrides),
     ) -> Result<Applied, Error> {
-        let _one_at_a_time = self.writer();
         let snapshot = self.snapshot();
         let mut overrides = snapshot.overrides.clone();
         change(&mut overrides);
@@ -45,16 +45,5 @@ impl Subcluster {
             self.publish_snapshot(snapshot.with(overrides));
         }
         Ok(Applied { unchanged, head: snapshot.head, ..Applied::default() })
-    }
-
-    /// Checks that the subcluster is not in CONFLICT.
-    ///
-    /// # Errors
-    /// [`Error::InConflict`] if it is.
-    pub fn check_not_in_conflict(&self) -> Result<(), Error> {
-        match self.snapshot().overrides.conflict {
-            Some(_) => Err(Error::InConflict(self.name().clone())),
-            None => Ok(()),
-        }
     }
 }

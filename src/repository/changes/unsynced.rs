@@ -9,51 +9,52 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::{Error, RefUpdate, Store, Subcluster};
+use crate::RefUpdate;
 
 /// Files and directories that changes have written since the last sync.
-#[derive(Default)]
 pub(crate) struct UnsyncedFiles {
+    repository: PathBuf,
     paths: Mutex<BTreeSet<PathBuf>>,
     is_replaying: AtomicBool,
 }
 
 impl UnsyncedFiles {
+    pub(crate) fn new(repository: PathBuf) -> Self {
+        Self { repository, paths: Mutex::default(), is_replaying: AtomicBool::new(false) }
+    }
+
     /// Returns whether this is the first call.
     pub(super) fn begin_replay(&self) -> bool {
         !self.is_replaying.swap(true, Ordering::Relaxed)
     }
 
     fn paths(&self) -> MutexGuard<'_, BTreeSet<PathBuf>> {
-        // Paths are added and taken as a whole, so a panic leaves a valid set.
         self.paths.lock()
     }
-}
 
-impl Subcluster {
     /// Notes the references that a change has written, or tried to. Before that, a checkpoint would sync the old files
     /// and forget them.
-    pub(super) fn note_unsynced(&self, updates: &[RefUpdate]) {
-        let mut paths = self.unsynced_files().paths();
+    pub(super) fn note_refs(&self, updates: &[RefUpdate]) {
+        let mut paths = self.paths();
         for update in updates {
-            let file = self.path().join(&update.name);
-            let above = file.ancestors().take_while(|path| path.starts_with(self.path()));
+            let file = self.repository.join(&update.name);
+            let above = file.ancestors().take_while(|path| path.starts_with(&self.repository));
             paths.extend(above.map(Path::to_owned));
             if update.new.is_zero() {
-                paths.insert(self.path().join("packed-refs"));
+                paths.insert(self.repository.join("packed-refs"));
             }
         }
     }
 
     /// Notes a pack that has been published.
-    pub(crate) fn note_unsynced_pack(&self, pack: &str) {
-        let directory = self.objects().join("pack");
+    pub(crate) fn note_pack(&self, pack: &str) {
+        let directory = self.repository.join("objects/pack");
         let files = ["pack", "idx"].map(|ending| directory.join(format!("pack-{pack}.{ending}")));
-        self.unsynced_files().paths().extend(files.into_iter().chain([directory]));
+        self.paths().extend(files.into_iter().chain([directory]));
     }
 
-    fn sync(&self) -> io::Result<()> {
-        let paths = std::mem::take(&mut *self.unsynced_files().paths());
+    pub(super) fn sync(&self) -> io::Result<()> {
+        let paths = std::mem::take(&mut *self.paths());
         paths.iter().try_for_each(|path| match File::open(path) {
             Ok(file) => file.sync_all(),
             // The reference was deleted since or never written, or the pack was replaced by another one.
@@ -67,17 +68,5 @@ impl Subcluster {
             }
             Err(error) => Err(error),
         })
-    }
-}
-
-impl Store {
-    /// Syncs everything that [`Store::apply`] has written so far. Blocks.
-    ///
-    /// # Errors
-    /// If the disk fails. What was written may be lost then although it can still be read, and a
-    /// second attempt would not tell (fsync(2)): the caller must apply the changes again after a
-    /// restart.
-    pub fn sync(&self) -> Result<(), Error> {
-        Ok(self.opened_subclusters().iter().try_for_each(|subcluster| subcluster.sync())?)
     }
 }

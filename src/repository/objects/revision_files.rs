@@ -90,7 +90,7 @@ impl Subcluster {
         self.read(|repository| {
             let commit = match revision {
                 None => tip,
-                Some(revision) => self.revision(repository, &full, tip, revision)?,
+                Some(revision) => find_commit(self, repository, &full, tip, revision)?,
             };
             let number = match full == BOOT {
                 true => self.revision_number(commit),
@@ -104,40 +104,6 @@ impl Subcluster {
                 tree: commit.tree_id(),
             })
         })
-    }
-
-    fn revision(
-        &self,
-        repository: &Repository,
-        branch: &str,
-        tip: Oid,
-        text: &str,
-    ) -> Result<Oid, Error> {
-        let unknown = || {
-            let name = branch.trim_start_matches("refs/heads/");
-            Error::NotFound(format!(
-                "branch {name} of subcluster {} has no revision \"{}\"",
-                self.name(),
-                text.escape_default()
-            ))
-        };
-        if text.len() < MIN_ID_DIGITS && text.bytes().all(|digit| digit.is_ascii_digit()) {
-            let number = text.parse().map_err(|_| unknown())?;
-            return match branch == BOOT {
-                true => self.revision_commit(number).ok_or_else(unknown),
-                false => nth_first_parent(repository, tip, number)?.ok_or_else(unknown),
-            };
-        }
-        if text.len() < MIN_ID_DIGITS || !text.bytes().all(|digit| digit.is_ascii_hexdigit()) {
-            return Err(unknown());
-        }
-        // git's own lookup is not used: it would prefer a branch whose name consists of such
-        // digits.
-        let commit = repository.find_commit_by_prefix(text).map_err(|_| unknown())?.id();
-        match commit == tip || repository.graph_descendant_of(tip, commit)? {
-            true => Ok(commit),
-            false => Err(unknown()),
-        }
     }
 
     /// Reads what `path` leads to in the revision `at`. A file of more than `most` bytes is not
@@ -179,9 +145,7 @@ impl Subcluster {
             }
         })
     }
-}
 
-impl Subcluster {
     /// Spools a file into `spool_dir`, and tells whether it is text.
     ///
     /// # Errors
@@ -193,6 +157,40 @@ impl Subcluster {
             writer.write_all(blob.content())?;
             Ok((writer.finish()?, is_text(blob.content())))
         })
+    }
+}
+
+fn find_commit(
+    subcluster: &Subcluster,
+    repository: &Repository,
+    branch: &str,
+    tip: Oid,
+    text: &str,
+) -> Result<Oid, Error> {
+    let unknown = || {
+        let name = branch.trim_start_matches("refs/heads/");
+        Error::NotFound(format!(
+            "branch {name} of subcluster {} has no revision \"{}\"",
+            subcluster.name(),
+            text.escape_default()
+        ))
+    };
+    if text.len() < MIN_ID_DIGITS && text.bytes().all(|digit| digit.is_ascii_digit()) {
+        let number = text.parse().map_err(|_| unknown())?;
+        return match branch == BOOT {
+            true => subcluster.revision_commit(number).ok_or_else(unknown),
+            false => nth_first_parent(repository, tip, number)?.ok_or_else(unknown),
+        };
+    }
+    if text.len() < MIN_ID_DIGITS || !text.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+        return Err(unknown());
+    }
+    // git's own lookup is not used: it would prefer a branch whose name consists of such
+    // digits.
+    let commit = repository.find_commit_by_prefix(text).map_err(|_| unknown())?.id();
+    match commit == tip || repository.graph_descendant_of(tip, commit)? {
+        true => Ok(commit),
+        false => Err(unknown()),
     }
 }
 

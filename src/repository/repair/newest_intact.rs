@@ -126,7 +126,7 @@ fn newest_intact(
 /// Logs which values are missing. The revisions must have been counted before.
 pub(crate) fn log_restored_refs(subcluster: &Subcluster, all: &[RestoredRef]) {
     for RestoredRef { name: reference, to, missing } in all {
-        let subcluster = subcluster.name();
+        let name = subcluster.name();
         let number = subcluster.revision_number(*to).map(|number| format!("revision {number}, "));
         let newest = missing.iter().rev().take(MAX_LOGGED_VALUES).map(Oid::to_string);
         let mut told: Vec<String> = newest.collect();
@@ -135,10 +135,10 @@ pub(crate) fn log_restored_refs(subcluster: &Subcluster, all: &[RestoredRef]) {
         }
         tracing::warn!(
             message_id = events::REVISIONS_MISSING,
-            %subcluster,
+            subcluster = %name,
             reference,
             commit = %to,
-            "subcluster {subcluster} lacks its newest revisions, as a copy does that was made while changes came in: {reference} is set back to {}commit {to}, the newest that is whole; what it lacks, newest first: {}; a member of a cluster gets them from the others, else commit again what they changed",
+            "subcluster {name} lacks its newest revisions, as a copy does that was made while changes came in: {reference} is set back to {}commit {to}, the newest that is whole; what it lacks, newest first: {}; a member of a cluster gets them from the others, else commit again what they changed",
             number.unwrap_or_default(),
             told.join(", "),
         );

@@ -123,8 +123,8 @@ pub fn bring_online(
     let name = SubclusterName::new(name).ok_or_else(|| Error::NoSubcluster(name.to_owned()))?;
     let (path, known) = (store.path(&name), store.last_opened(name.as_str()));
     let mut moved = {
-        let _one_at_a_time = known.as_ref().map(|known| known.writer());
-        known.iter().for_each(|known| _ = known.discard_early_change());
+        let writer = known.as_ref().map(|known| known.writer());
+        writer.iter().for_each(|writer| _ = writer.discard_early_change());
         overrides::write(&path, overrides)?;
         set_refs(&libgit2::open(&path)?, refs)?
     };

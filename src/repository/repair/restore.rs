@@ -92,8 +92,8 @@ fn get_or_create(store: &Store, name: &str) -> Result<Arc<Subcluster>, Error> {
 
 fn overwrite(subcluster: &Subcluster, refs: &[Ref], overrides: &Overrides) -> Result<(), Error> {
     {
-        let _one_at_a_time = subcluster.writer();
-        subcluster.discard_early_change();
+        let writer = subcluster.writer();
+        writer.discard_early_change();
         subcluster.read(|repository| {
             let updates = differences(&published_refs_on_disk(subcluster, repository)?, refs);
             let transaction = write_refs::lock_and_compare(repository, &updates)?;
@@ -101,7 +101,7 @@ fn overwrite(subcluster: &Subcluster, refs: &[Ref], overrides: &Overrides) -> Re
             write_refs::sync_deletions(repository, &updates)
         })?;
     }
-    subcluster.change_overrides(|kept| *kept = overrides.clone())?;
+    subcluster.writer().change_overrides(|kept| *kept = overrides.clone())?;
     subcluster.reread()
 }
 

@@ -37,29 +37,10 @@ impl Store {
         // Whoever writes into the repository finishes first.
         let _writer = known.as_ref().map(|known| known.writer());
         if self.path(&name).symlink_metadata().is_ok() {
-            self.move_away(&name)?;
+            move_away(self, &name)?;
         }
         self.slots_mut().remove(&name);
         Ok(())
-    }
-
-    fn move_away(&self, name: &SubclusterName) -> io::Result<()> {
-        let time = format_utc("%F-%H%M%S", unix_now());
-        let [beside, on_the_same_disk] = self.places().map(|place| new_directory(&place, &time));
-        match move_into(&self.path(name), &beside) {
-            Err(error) if error.kind() == ErrorKind::CrossesDevices => {
-                move_into(&self.path(name), &on_the_same_disk)?;
-            }
-            // Later changes must not wait until somebody has unmounted it.
-            Err(error) if error.kind() == ErrorKind::ResourceBusy => {
-                tracing::error!(
-                    subcluster = %name,
-                    "the repository of the deleted subcluster {name} is a mount point and stays where it is: unmount it and remove the directory",
-                );
-            }
-            moved => moved?,
-        }
-        sync_dir(self.dir())
     }
 
     /// Opens the repository that the last deleted subcluster of this name had.
@@ -67,7 +48,7 @@ impl Store {
     /// # Errors
     /// [`Error::NotFound`] if none is kept, [`Error::Unreadable`] if it cannot be read.
     pub fn open_removed(&self, name: &SubclusterName) -> Result<Subcluster, Error> {
-        let mut kept = self.removals();
+        let mut kept = removals(self);
         kept.retain(|removal| removal.join(name.as_str()).is_dir());
         let newest =
             kept.into_iter().max_by_key(|removal| removal.file_name().map(ToOwned::to_owned));
@@ -84,7 +65,7 @@ impl Store {
             let removed = removal.metadata().and_then(|metadata| metadata.modified());
             removed.is_ok_and(|time| time.elapsed().is_ok_and(|age| age > LIMIT))
         };
-        for removal in self.removals().into_iter().filter(is_expired) {
+        for removal in removals(self).into_iter().filter(is_expired) {
             if let Err(error) = fs::remove_dir_all(&removal) {
                 tracing::warn!(
                     "{} has what was deleted {DAYS_KEPT} days ago, and cannot be removed: {error}",
@@ -93,16 +74,35 @@ impl Store {
             }
         }
     }
+}
 
-    /// The directories with the repositories of deleted subclusters, one for each deletion.
-    fn removals(&self) -> Vec<PathBuf> {
-        let entries = self.places().into_iter().filter_map(|place| fs::read_dir(place).ok());
-        entries.flatten().flatten().map(|entry| entry.path()).collect()
+fn move_away(store: &Store, name: &SubclusterName) -> io::Result<()> {
+    let time = format_utc("%F-%H%M%S", unix_now());
+    let [beside, on_the_same_disk] = places(store).map(|place| new_directory(&place, &time));
+    match move_into(&store.path(name), &beside) {
+        Err(error) if error.kind() == ErrorKind::CrossesDevices => {
+            move_into(&store.path(name), &on_the_same_disk)?;
+        }
+        // Later changes must not wait until somebody has unmounted it.
+        Err(error) if error.kind() == ErrorKind::ResourceBusy => {
+            tracing::error!(
+                subcluster = %name,
+                "the repository of the deleted subcluster {name} is a mount point and stays where it is: unmount it and remove the directory",
+            );
+        }
+        moved => moved?,
     }
+    sync_dir(store.dir())
+}
 
-    fn places(&self) -> [PathBuf; 2] {
-        [self.dir().with_file_name(DIR), self.dir().join(DIR_ON_THE_SAME_DISK)]
-    }
+/// The directories with the repositories of deleted subclusters, one for each deletion.
+fn removals(store: &Store) -> Vec<PathBuf> {
+    let entries = places(store).into_iter().filter_map(|place| fs::read_dir(place).ok());
+    entries.flatten().flatten().map(|entry| entry.path()).collect()
+}
+
+fn places(store: &Store) -> [PathBuf; 2] {
+    [store.dir().with_file_name(DIR), store.dir().join(DIR_ON_THE_SAME_DISK)]
 }
 
 /// A name in this directory that nothing has yet: several subclusters may be deleted within a second.
@@ -145,7 +145,7 @@ mod tests {
             git2::Repository::init_bare(repositories.join("west")).unwrap();
             let store = Store::open(repositories.clone()).unwrap();
             store.remove("west").unwrap();
-            assert_eq!(store.removals().len(), count);
+            assert_eq!(removals(&store).len(), count);
         }
     }
 
@@ -168,7 +168,7 @@ mod tests {
         let west = SubclusterName::new("west").unwrap();
         store.delete_expired();
         assert!(store.open_removed(&west).is_ok());
-        let removal = &store.removals()[0];
+        let removal = &removals(&store)[0];
         let long_ago = SystemTime::now() - Duration::from_secs((DAYS_KEPT * 24 + 1) * 60 * 60);
         File::open(removal).unwrap().set_modified(long_ago).unwrap();
         store.delete_expired();

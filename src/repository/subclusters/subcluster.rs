@@ -1,5 +1,6 @@
 //! One subcluster with its open repository.
 
+use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use ecconfigd_git::libgit2;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::is_subversion_repository;
 use git2::{Oid, Repository};
-use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard};
 use tokio::sync::Notify;
 use tokio::sync::futures::OwnedNotified;
 
@@ -64,6 +65,7 @@ impl Subcluster {
             handles: Handles::new(path.clone(), libgit2::open),
             ref_handles: Handles::new(path.clone(), libgit2::open_without_sync),
             segments: Segments::new(&path),
+            unsynced_files: UnsyncedFiles::new(path.clone()),
             upkeep,
             suspected_damage,
             name,
@@ -72,7 +74,6 @@ impl Subcluster {
             published: Arc::default(),
             revisions: RwLock::default(),
             writer: Mutex::default(),
-            unsynced_files: UnsyncedFiles::default(),
             batched_packs: BatchedPacks::default(),
             early_change: Mutex::default(),
             restored_refs: Mutex::default(),
@@ -97,7 +98,7 @@ impl Subcluster {
         let restored_refs =
             self.read(|repository| newest_intact::restore_dangling_refs(self, repository))?;
         // Nobody else has this subcluster yet, and its handle is as good as a new one.
-        self.read(|repository| self.publish_refs_on_disk(repository))?;
+        self.read(|repository| self.writer().publish_refs_on_disk(repository))?;
         newest_intact::log_restored_refs(self, &restored_refs);
         *self.restored_refs() = restored_refs.into_iter().map(RestoredRef::into_name).collect();
         Ok(())
@@ -112,61 +113,11 @@ impl Subcluster {
     }
 
     fn read_all(&self) -> Result<(), Error> {
-        let _one_at_a_time = self.writer();
+        let writer = self.writer();
         self.renew_handles();
         self.segments.reread();
         self.batched_packs.clear();
-        self.read(|repository| self.publish_refs_on_disk(repository))
-    }
-
-    /// Publishes all references as they are on the disk. The caller must hold the writer's lock.
-    pub(crate) fn publish_refs_on_disk(&self, repository: &Repository) -> Result<(), Error> {
-        let refs =
-            self.with_early_change(repository, Snapshot::read_refs(repository, &self.name)?)?;
-        let mut revisions = Revisions::load(&self.path.join(segments::DIR));
-        if let Some(boot) = refs.iter().find(|reference| reference.name == BOOT) {
-            revisions.move_to(repository, boot.target.into())?;
-        }
-        let head = revisions.head();
-        let overrides = overrides::read(&self.path)?;
-        *self.revisions_mut() = revisions;
-        if let (Some(author), None) = (&overrides.conflict, &self.snapshot().overrides.conflict) {
-            self.warn_conflict(author);
-        }
-        self.publish_snapshot(Snapshot::new(refs, head, overrides));
-        Ok(())
-    }
-
-    fn warn_conflict(&self, author: &Author) {
-        let (name, account) = (&self.name, author.who.as_str());
-        tracing::warn!(
-            message_id = events::CONFLICT,
-            subcluster = %name,
-            account,
-            "subcluster {name} is in CONFLICT, as {account} has ordered: updates and commits are refused until an administrator runs `eccfg subcluster resolve {name}`",
-        );
-    }
-
-    /// Publishes a snapshot to readers. The caller must hold the writer's lock.
-    pub(crate) fn publish_snapshot(&self, snapshot: Snapshot) {
-        self.snapshot.store(Arc::new(snapshot));
-        self.published.notify_waiters();
-    }
-
-    /// Publishes the references after these updates. The caller must hold the writer's lock.
-    pub(crate) fn publish_updates(&self, updates: &[RefUpdate]) -> Result<Applied, Error> {
-        self.read(|repository| {
-            let refs = apply_updates(repository, self.snapshot().refs().to_vec(), updates)?;
-            let mut renumbered = 0;
-            if let (true, Some(boot)) =
-                (write_refs::moves_boot(updates), refs.iter().find(|r| r.name == BOOT))
-            {
-                renumbered = self.revisions_mut().move_to(repository, boot.target.into())?;
-            }
-            let head = self.revisions().head();
-            self.publish_snapshot(Snapshot::new(refs, head, self.snapshot().overrides.clone()));
-            Ok(Applied { unchanged: false, renumbered, head })
-        })
+        self.read(|repository| writer.publish_refs_on_disk(repository))
     }
 
     /// The name of the subcluster.
@@ -226,9 +177,9 @@ impl Subcluster {
     /// # Errors
     /// If the references cannot be read.
     pub fn is_changed_by_hand(&self, updates: &[RefUpdate]) -> Result<bool, Error> {
-        let _one_at_a_time = self.writer();
+        let writer = self.writer();
         let snapshot = self.snapshot();
-        self.write_refs(|repository| {
+        writer.write_refs(|repository| {
             for RefUpdate { name, .. } in updates {
                 let known = snapshot.get(name).map_or(Id::ZERO, |reference| reference.target);
                 if ref_on_disk(repository, name)? != known {
@@ -261,7 +212,7 @@ impl Subcluster {
 
     /// Notes a pack that has been published without waiting for the disk.
     pub(crate) fn note_pack(&self, name: &str) {
-        self.note_unsynced_pack(name);
+        self.unsynced_files.note_pack(name);
         self.upkeep.schedule(&self.name, 1);
     }
 
@@ -281,15 +232,6 @@ impl Subcluster {
         work: impl FnOnce(&Repository) -> Result<T, Error>,
     ) -> Result<T, Error> {
         self.handles.with(work).map_err(|error| self.suspected_damage.report(&self.name, error))
-    }
-
-    /// Calls `work` with a handle whose references are not synced when they are written. The caller
-    /// must hold the writer's lock.
-    pub(crate) fn write_refs<T>(
-        &self,
-        work: impl FnOnce(&Repository) -> Result<T, Error>,
-    ) -> Result<T, Error> {
-        self.ref_handles.with(work).map_err(|error| self.suspected_damage.report(&self.name, error))
     }
 
     pub(crate) fn unsynced_files(&self) -> &UnsyncedFiles {
@@ -313,19 +255,27 @@ impl Subcluster {
         self.path.join("objects")
     }
 
-    pub(crate) fn writer(&self) -> MutexGuard<'_, ()> {
-        // The lock protects no data of its own: after a panic, the next writer compares the
-        // references with those on the disk.
-        self.writer.lock()
+    /// Waits until no other thread changes this repository.
+    pub(crate) fn writer(&self) -> Writer<'_> {
+        Writer { subcluster: self, _lock: self.writer.lock() }
+    }
+
+    /// Checks that the subcluster is not in CONFLICT.
+    ///
+    /// # Errors
+    /// [`Error::InConflict`] if it is.
+    pub fn check_not_in_conflict(&self) -> Result<(), Error> {
+        match self.snapshot().overrides.conflict {
+            Some(_) => Err(Error::InConflict(self.name().clone())),
+            None => Ok(()),
+        }
     }
 
     pub(crate) fn early_change(&self) -> MutexGuard<'_, Option<EarlyChange>> {
-        // The value is replaced as a whole, so a panic leaves a valid one.
         self.early_change.lock()
     }
 
     fn restored_refs(&self) -> MutexGuard<'_, Vec<String>> {
-        // The value is replaced as a whole, so a panic leaves a valid one.
         self.restored_refs.lock()
     }
 
@@ -338,8 +288,80 @@ impl Subcluster {
     fn revisions(&self) -> RwLockReadGuard<'_, Revisions> {
         self.revisions.read()
     }
+}
 
-    fn revisions_mut(&self) -> RwLockWriteGuard<'_, Revisions> {
-        self.revisions.write()
+/// The exclusive right to change a subcluster's references and overrides, and to publish them to readers.
+///
+/// The lock protects no data of its own: after a panic, the next writer compares the references with those on disk.
+pub(crate) struct Writer<'a> {
+    subcluster: &'a Subcluster,
+    _lock: MutexGuard<'a, ()>,
+}
+
+impl Deref for Writer<'_> {
+    type Target = Subcluster;
+
+    fn deref(&self) -> &Subcluster {
+        self.subcluster
+    }
+}
+
+impl Writer<'_> {
+    /// Publishes all references as they are on the disk.
+    pub(crate) fn publish_refs_on_disk(&self, repository: &Repository) -> Result<(), Error> {
+        let refs =
+            self.with_early_change(repository, Snapshot::read_refs(repository, &self.name)?)?;
+        let mut revisions = Revisions::load(&self.path.join(segments::DIR));
+        if let Some(boot) = refs.iter().find(|reference| reference.name == BOOT) {
+            revisions.move_to(repository, boot.target.into())?;
+        }
+        let head = revisions.head();
+        let overrides = overrides::read(&self.path)?;
+        *self.revisions.write() = revisions;
+        if let (Some(author), None) = (&overrides.conflict, &self.snapshot().overrides.conflict) {
+            self.warn_conflict(author);
+        }
+        self.publish_snapshot(Snapshot::new(refs, head, overrides));
+        Ok(())
+    }
+
+    fn warn_conflict(&self, author: &Author) {
+        let (name, account) = (&self.name, author.who.as_str());
+        tracing::warn!(
+            message_id = events::CONFLICT,
+            subcluster = %name,
+            account,
+            "subcluster {name} is in CONFLICT, as {account} has ordered: updates and commits are refused until an administrator runs `eccfg subcluster resolve {name}`",
+        );
+    }
+
+    /// Publishes a snapshot to readers.
+    pub(crate) fn publish_snapshot(&self, snapshot: Snapshot) {
+        self.snapshot.store(Arc::new(snapshot));
+        self.published.notify_waiters();
+    }
+
+    /// Publishes the references after these updates.
+    pub(crate) fn publish_updates(&self, updates: &[RefUpdate]) -> Result<Applied, Error> {
+        self.read(|repository| {
+            let refs = apply_updates(repository, self.snapshot().refs().to_vec(), updates)?;
+            let mut renumbered = 0;
+            if let (true, Some(boot)) =
+                (write_refs::moves_boot(updates), refs.iter().find(|r| r.name == BOOT))
+            {
+                renumbered = self.revisions.write().move_to(repository, boot.target.into())?;
+            }
+            let head = self.revisions().head();
+            self.publish_snapshot(Snapshot::new(refs, head, self.snapshot().overrides.clone()));
+            Ok(Applied { unchanged: false, renumbered, head })
+        })
+    }
+
+    /// Calls `work` with a handle whose references are not synced when they are written.
+    pub(crate) fn write_refs<T>(
+        &self,
+        work: impl FnOnce(&Repository) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        self.ref_handles.with(work).map_err(|error| self.suspected_damage.report(&self.name, error))
     }
 }

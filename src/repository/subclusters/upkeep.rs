@@ -173,7 +173,7 @@ mod tests {
         thread::scope(|scope| {
             // This stops the publishing thread at the point where it schedules the upkeep.
             let schedule = upkeep.due();
-            scope.spawn(|| subcluster.publish_change(&[update], None).is_ok());
+            scope.spawn(|| subcluster.writer().publish_change(&[update], None).is_ok());
             let deadline = Instant::now() + Duration::from_secs(30);
             while subcluster.segments().pending_count() == 0 {
                 assert!(Instant::now() < deadline, "the upkeep was scheduled first");
