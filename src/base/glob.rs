@@ -10,8 +10,12 @@ pub fn matches(pattern: &str, text: &str) -> bool {
 
 /// Whether the pattern matches a relative path, or a directory that contains it.
 pub fn covers(pattern: &str, path: &str) -> bool {
-    let pattern = normalize(pattern);
-    scan(pattern, path, literal, true) || scan(pattern, path, element, true)
+    covers_stars(pattern, path) || scan(normalize(pattern), path, element, true)
+}
+
+/// Like [`covers`], if only `*` is special.
+pub fn covers_stars(pattern: &str, path: &str) -> bool {
+    scan(normalize(pattern), path, literal, true)
 }
 
 /// A pattern for paths without `./` and `/` at its start and `/` at its end, which have no meaning.

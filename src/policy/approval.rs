@@ -1,5 +1,6 @@
 //! Whether a change needs approval, and who may give it.
 
+use ecconfigd_base::glob;
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_settings::{SETTINGS_FILE, Settings};
 
@@ -34,8 +35,8 @@ pub(crate) fn check(
 
 /// How many other administrators must approve a change of the file at this path of the repository.
 pub fn required(settings: &Settings, subcluster: &str, path: &str) -> usize {
-    let matching =
-        rules(settings, subcluster).filter(|(pattern, _)| rule_matches(pattern, subcluster, path));
+    let matching = rules(settings, subcluster)
+        .filter(|(pattern, _)| rule_matches(glob::covers, pattern, subcluster, path));
     matching.map(|(_, required)| required as usize).max().unwrap_or_default()
 }
 

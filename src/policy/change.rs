@@ -115,13 +115,18 @@ fn is_restricted(settings: &Settings, subcluster: &str, account: &str) -> bool {
 
 /// Whether the pattern of a rule matches a path of the repository. People write paths as a working copy has them, or
 /// with the subcluster in front. Both count, so that no rule is without effect because of that.
-pub(crate) fn rule_matches(pattern: &str, subcluster: &str, path: &str) -> bool {
+pub(crate) fn rule_matches(
+    covers: fn(&str, &str) -> bool,
+    pattern: &str,
+    subcluster: &str,
+    path: &str,
+) -> bool {
     // A link in the place of a directory determines all files below it.
     let is_above = |path: &str| {
         let pattern = glob::normalize(pattern);
         pattern.strip_prefix(path).is_some_and(|rest| rest.starts_with('/'))
     };
-    let matches = |path: &str| glob::covers(pattern, path) || is_above(path);
+    let matches = |path: &str| covers(pattern, path) || is_above(path);
     matches(&format!("{subcluster}/{path}")) || subcluster != GLOBAL && matches(path)
 }
 

@@ -1,5 +1,6 @@
 //! Who may change which files.
 
+use ecconfigd_base::glob;
 use ecconfigd_settings::Settings;
 
 use crate::PolicyRejection;
@@ -15,9 +16,13 @@ pub fn check(
     account: &str,
     paths: &[String],
 ) -> Result<(), PolicyRejection> {
-    for path in paths {
-        let last =
-            settings.writers.iter().rfind(|(pattern, _)| rule_matches(pattern, subcluster, path));
+    // `?` and `[` may be part of a name, as in stanzas from a takeover. So they can restrict a file, but never open it.
+    let readings: [fn(&str, &str) -> bool; 2] = [glob::covers, glob::covers_stars];
+    for (path, covers) in paths.iter().flat_map(|path| readings.map(|covers| (path, covers))) {
+        let last = settings
+            .writers
+            .iter()
+            .rfind(|(pattern, _)| rule_matches(covers, pattern, subcluster, path));
         if let Some((pattern, rule)) =
             last.filter(|(_, rule)| !rule.accounts.iter().any(|it| it == account))
         {
@@ -37,4 +42,24 @@ pub(crate) fn restrict(settings: &Settings, subcluster: &str, account: &str) -> 
     let mut of_others =
         settings.writers.iter().filter(|(_, rule)| !rule.accounts.iter().any(|it| it == account));
     of_others.any(|(pattern, _)| can_match(pattern, subcluster))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn may_change(text: &str, path: &str) -> bool {
+        check(&Settings::parse(text.as_bytes()).unwrap(), "west", "postmaster", &[path.to_owned()])
+            .is_ok()
+    }
+
+    #[test]
+    fn only_a_star_or_the_name_itself_opens_a_file_that_an_earlier_stanza_restricts() {
+        let text = r#"writers "*" { accounts = ( admin ) }
+            writers "lists/*" { accounts = ( postmaster ) }
+            writers "mta[1]" { accounts = ( postmaster ) }
+            writers "lists/secret?" { accounts = ( admin ) }"#;
+        assert!(may_change(text, "lists/a") && may_change(text, "mta[1]/a"));
+        assert!(!may_change(text, "mta1/a") && !may_change(text, "lists/secret1"));
+    }
 }
