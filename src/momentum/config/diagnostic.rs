@@ -4,7 +4,7 @@ use std::fmt;
 
 use strum::{IntoStaticStr, VariantArray};
 
-use super::span::{Position, Span};
+use super::span::Span;
 
 /// Something that a person should know about a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -132,15 +132,6 @@ impl Diagnostic {
     pub fn with_related(mut self, span: Span, message: impl Into<String>) -> Self {
         self.related.push((span, message.into()));
         self
-    }
-
-    /// Everything in one line, for places that have no room for the text of the file.
-    pub fn in_one_line(&self, file: &str) -> String {
-        let (position, message) = (Position::of(self.span.start, file), &self.message);
-        match &self.help {
-            Some(help) => format!("{position}: {message}; {help}"),
-            None => format!("{position}: {message}"),
-        }
     }
 }
 

@@ -55,7 +55,7 @@ impl Written {
                 "{severity} {} {}, {}",
                 diagnostic.code,
                 found.file,
-                diagnostic.in_one_line(text)
+                ecconfigd_momentum::config::ParseError::new(&diagnostic, text)
             )
         };
         report.diagnostics.into_iter().map(line).collect()

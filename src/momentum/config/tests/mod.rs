@@ -14,7 +14,7 @@ fn read(text: &str) -> Scope<'_> {
 }
 
 fn messages(syntax: &Syntax<'_>, text: &str) -> Vec<String> {
-    let message = |found: &Diagnostic| format!("{}: {}", found.code, found.in_one_line(text));
+    let message = |found: &Diagnostic| format!("{}: {}", found.code, ParseError::new(found, text));
     syntax.diagnostics.iter().map(message).collect()
 }
 
