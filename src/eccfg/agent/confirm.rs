@@ -12,7 +12,7 @@ use super::reload::{ReloadError, reload_command, run_reload};
 use super::report::is_of_node;
 use super::revert::{MailServerSignal, Probation, ProbationVerdict};
 use super::shell::{CommandFailure, ShellCommand, has_succeeded, mail_server_command};
-use super::state::{NodeRecord, checked_out};
+use super::state::{AgentState, checked_out};
 use crate::Error;
 use crate::session::Session;
 use crate::settings::node_settings;
@@ -127,18 +127,18 @@ impl TreeJudge for Confirmation<'_> {
 pub fn confirm_present(session: &Session, working_copy: &WorkingCopy) -> Result<bool, Error> {
     let Some(confirmation) = Confirmation::of(session, working_copy)? else { return Ok(false) };
     let (state, commits) = (&working_copy.paths.state, checked_out(working_copy)?);
-    let is_noted = NodeRecord::load(state).confirmed == commits;
+    let is_noted = AgentState::load(state).confirmed == commits;
     let confirmed = match is_noted {
         true => confirmation.ask_health(ANSWER_TIME).map_err(|failure| failure.to_string()),
         false => confirmation.reload_and_watch(),
     };
     match confirmed {
         Ok(()) => {
-            NodeRecord::update(state, |record| record.confirmed = commits)?;
+            AgentState::update(state, |record| record.confirmed = commits)?;
             Ok(!is_noted)
         }
         Err(why) => {
-            NodeRecord::update(state, |record| {
+            AgentState::update(state, |record| {
                 record.confirmed.clear();
                 record.unchecked.clear();
                 record.reload_pending = true;
@@ -155,7 +155,7 @@ pub fn confirm_present(session: &Session, working_copy: &WorkingCopy) -> Result<
 /// If the settings or the working copy cannot be read.
 pub fn check_health(session: &Session, working_copy: &WorkingCopy) -> Result<bool, Error> {
     let state = &working_copy.paths.state;
-    let (before, commits) = (NodeRecord::load(state), checked_out(working_copy)?);
+    let (before, commits) = (AgentState::load(state), checked_out(working_copy)?);
     if before.reload_pending || !is_of_node(session, working_copy)? {
         return Ok(false);
     }
@@ -169,7 +169,7 @@ pub fn check_health(session: &Session, working_copy: &WorkingCopy) -> Result<boo
             }
             _ => return Ok(false),
         };
-    NodeRecord::update_if_possible(state, |record| {
+    AgentState::update_if_possible(state, |record| {
         // The working copy is not locked, and the result says nothing about an update that has begun meanwhile.
         if *record == before {
             (record.confirmed, record.unchecked) = (confirmed, unchecked);

@@ -13,7 +13,7 @@ use git2::{ObjectType, Oid};
 
 use super::reload::set_pending;
 use super::report::{is_of_node, known_name};
-use super::state::{NodeRecord, checked_out};
+use super::state::{AgentState, checked_out};
 use crate::Error;
 use crate::output::colours::Colours;
 use crate::output::patch::{PatchForm, PatchStyle};
@@ -36,12 +36,12 @@ pub fn local_edits(working_copy: &WorkingCopy) -> Result<Option<String>, Error> 
     let (state, commits, now) = (&working_copy.paths.state, checked_out(working_copy)?, unix_now());
     // A time in the future says nothing.
     let is_recent = |time: i64| (0..LOOK_INTERVAL_SECONDS).contains(&now.saturating_sub(time));
-    if NodeRecord::load(state).clean_scan.is_some_and(|(of, time)| of == commits && is_recent(time))
+    if AgentState::load(state).clean_scan.is_some_and(|(of, time)| of == commits && is_recent(time))
     {
         return Ok(None);
     }
     let edits = timed("look for local changes", || find(working_copy))?;
-    NodeRecord::update_if_possible(state, |record| {
+    AgentState::update_if_possible(state, |record| {
         record.clean_scan = edits.is_none().then_some((commits, now))
     });
     Ok(edits)
@@ -77,11 +77,11 @@ pub fn save_edits(
     let (subcluster, patch) =
         (&working_copy.checkouts[0].subcluster, patch(session.working_copy()?)?);
     let note = format!("{subcluster} {node} {}", Oid::hash_object(ObjectType::Blob, &patch)?);
-    if NodeRecord::load(&working_copy.paths.state).saved_edits.as_ref() == Some(&note) {
+    if AgentState::load(&working_copy.paths.state).saved_edits.as_ref() == Some(&note) {
         return Ok(());
     }
     remote.save_file(subcluster, &format!("{node}/{EDITS_FILE}"), &patch)?;
-    NodeRecord::update(&working_copy.paths.state, |record| record.saved_edits = Some(note))
+    AgentState::update(&working_copy.paths.state, |record| record.saved_edits = Some(note))
 }
 
 /// Takes a working copy of its own, because that writes no objects to the disk afterwards.
@@ -121,7 +121,7 @@ pub fn compare_running(
     };
     let names: Vec<Vec<u8>> = drifted.into_iter().map(|option| option.name.into()).collect();
     let found = (checked_out(working_copy)?, printable_beginning(&names, LISTED));
-    NodeRecord::update(&working_copy.paths.state, |record| {
+    AgentState::update(&working_copy.paths.state, |record| {
         record.running_differences = (!names.is_empty()).then_some(found)
     })
 }
@@ -160,7 +160,7 @@ pub fn restore_files(
     if changes.is_empty() || !changes.iter().all(is_quiet) {
         return Ok(());
     }
-    let must_note = reloads && !NodeRecord::load(&working_copy.paths.state).reload_pending;
+    let must_note = reloads && !AgentState::load(&working_copy.paths.state).reload_pending;
     if must_note {
         set_pending(&working_copy.paths, true)?;
     }

@@ -13,7 +13,7 @@ use git2::Oid;
 
 use super::report::{is_of_node, known_name, status_parameters};
 use super::revert::{RolloutCourse, RolloutPosition};
-use super::state::{NodeRecord, checked_out};
+use super::state::{AgentState, checked_out};
 use crate::Error;
 use crate::session::Session;
 
@@ -110,7 +110,7 @@ impl ServerRevisions {
         let present = working_copy.heads()?;
         let (mut is_withdrawn, mut attempts) = (false, Vec::new());
         let was_fetched_early =
-            NodeRecord::load(&working_copy.paths.state).fetched_early == checked_out(working_copy)?;
+            AgentState::load(&working_copy.paths.state).fetched_early == checked_out(working_copy)?;
         for ((checkout, commit), present) in
             working_copy.checkouts.iter().zip(&mut commits).zip(present)
         {

@@ -4,7 +4,7 @@ use ecconfigd_client::Remote;
 use ecconfigd_worktree::WorkingCopy;
 
 use super::heads::{name_in_waves, newest_heads};
-use super::state::NodeRecord;
+use super::state::AgentState;
 use super::update::{Update, UpdateMode, UpdateResult, working_copy_to_update};
 use crate::Error;
 use crate::login::LoginAs;
@@ -61,7 +61,7 @@ fn pull_from(
     working_copy: &mut WorkingCopy,
     older: OlderRevision,
 ) -> Result<(), Error> {
-    let has_failed = |it: &WorkingCopy| NodeRecord::load(&it.paths.state).failure.is_some();
+    let has_failed = |it: &WorkingCopy| AgentState::load(&it.paths.state).failure.is_some();
     let had_failed = has_failed(working_copy);
     let heads = match older {
         OlderRevision::TakenIfConfirmed => {

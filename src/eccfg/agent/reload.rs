@@ -1,11 +1,11 @@
 //! Makes the mail server read its configuration again, and then calls `ECCFG_HOOK`. Both stay pending in the
-//! [`NodeRecord`] until they have succeeded.
+//! [`AgentState`] until they have succeeded.
 
 use ecconfigd_momentum::ClusterBoot;
 use ecconfigd_worktree::WorkingCopyPaths;
 
 use super::shell::{CommandFailure, ShellCommand, has_succeeded, mail_server_command};
-use super::state::NodeRecord;
+use super::state::AgentState;
 use crate::Error;
 use crate::output::logging::tell_journal;
 use crate::session::Session;
@@ -35,7 +35,7 @@ pub enum ReloadError {
 
 /// Records whether the mail server has to reload.
 pub fn set_pending(paths: &WorkingCopyPaths, is_pending: bool) -> Result<(), Error> {
-    NodeRecord::update(&paths.state, |record| record.reload_pending = is_pending)
+    AgentState::update(&paths.state, |record| record.reload_pending = is_pending)
 }
 
 /// The command that makes the mail server reload. `None` if nobody has set one and the console of the mail
@@ -64,17 +64,17 @@ pub fn is_done_here(session: &Session) -> Result<bool, Error> {
 /// [`Error::Reload`] if the command fails or is not there: the reload is then still pending.
 pub fn reload(session: &Session, paths: &WorkingCopyPaths) -> Result<(), Error> {
     let Some(command) = reload_command(session)? else {
-        if !NodeRecord::load(&paths.state).warned_of_no_reload {
+        if !AgentState::load(&paths.state).warned_of_no_reload {
             session.output.warn(format_args!(
                 "no mail server was told to reload, because ec_console is not installed: {VARIABLE} in {} \
                  can name another command",
                 session.layout.environment().display()
             ));
-            NodeRecord::update(&paths.state, |record| record.warned_of_no_reload = true)?;
+            AgentState::update(&paths.state, |record| record.warned_of_no_reload = true)?;
         }
         return Ok(());
     };
-    NodeRecord::update_if_possible(&paths.state, |record| record.warned_of_no_reload = false);
+    AgentState::update_if_possible(&paths.state, |record| record.warned_of_no_reload = false);
     run_reload(session, &command).map_err(ReloadError::Reload)?;
     set_pending(paths, false)
 }
@@ -89,7 +89,7 @@ pub fn after_interrupted_trial(session: &Session, paths: &WorkingCopyPaths) -> R
                    ones";
     session.output.warn(message);
     tell_journal(message);
-    match NodeRecord::load(&paths.state).reload_pending && is_done_here(session)? {
+    match AgentState::load(&paths.state).reload_pending && is_done_here(session)? {
         true => reload_earlier_files(session, paths),
         false => Ok(()),
     }
@@ -122,7 +122,7 @@ pub fn run_reload(session: &Session, command: &str) -> Result<(), CommandFailure
 /// # Errors
 /// [`Error::Reload`] if the command fails: it is then still pending.
 pub fn run_hook(session: &Session, paths: &WorkingCopyPaths) -> Result<(), Error> {
-    let changed = NodeRecord::load(&paths.state).hook_paths;
+    let changed = AgentState::load(&paths.state).hook_paths;
     if !changed.is_empty()
         && let Some(line) = session.variable(HOOK)?
     {
@@ -131,5 +131,5 @@ pub fn run_hook(session: &Session, paths: &WorkingCopyPaths) -> Result<(), Error
             ShellCommand { input: input.as_bytes(), ..ShellCommand::new(session, "hook", &line) };
         command.run(|output| output.status.success()).map_err(ReloadError::Hook)?;
     }
-    NodeRecord::update(&paths.state, |record| record.hook_paths.clear())
+    AgentState::update(&paths.state, |record| record.hook_paths.clear())
 }

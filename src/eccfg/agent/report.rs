@@ -9,7 +9,7 @@ use ecconfigd_worktree::{MergeStrategy, WorkingCopy, WorkingCopyPaths};
 use super::drift::local_edits;
 use super::reload;
 use super::restart::pending_restart;
-use super::state::{NodeRecord, checked_out, ids};
+use super::state::{AgentState, checked_out, ids};
 use crate::Error;
 use crate::connection::best_effort::report_status;
 use crate::login::identity::NodeIdentity;
@@ -24,7 +24,7 @@ pub fn status_parameters(session: &Session, working_copy: &WorkingCopy) -> Resul
         return Ok(String::new());
     }
     let paths = &working_copy.paths;
-    let (record, commits) = (NodeRecord::load(&paths.state), checked_out(working_copy)?);
+    let (record, commits) = (AgentState::load(&paths.state), checked_out(working_copy)?);
     let rejected = record.rejected.as_ref();
     let part = |(index, head): (usize, Option<git2::Oid>)| ReportedSubcluster {
         commit: head.map(Into::into),
@@ -89,7 +89,7 @@ pub fn configured_name(session: &Session) -> Result<String, Error> {
 
 /// Records for the next report why the last update failed, or that it did not.
 pub fn record_failure(paths: &WorkingCopyPaths, error: Option<&Error>) {
-    NodeRecord::update_if_possible(&paths.state, |record| {
+    AgentState::update_if_possible(&paths.state, |record| {
         record.failure = error.map(Error::to_string)
     });
 }
@@ -102,7 +102,7 @@ pub fn record_failure(paths: &WorkingCopyPaths, error: Option<&Error>) {
 /// [`Error::Worktree`] if the working copy cannot be read.
 pub fn report_end_of_conflict(session: &Session) -> Result<(), Error> {
     let working_copy = session.working_copy()?;
-    let record = NodeRecord::load(&working_copy.paths.state);
+    let record = AgentState::load(&working_copy.paths.state);
     if record.failure.is_some() && !is_hindered(&working_copy, &record)? {
         record_failure(&working_copy.paths, None);
         report_status(session, &working_copy)?;
@@ -110,7 +110,7 @@ pub fn report_end_of_conflict(session: &Session) -> Result<(), Error> {
     Ok(())
 }
 
-fn is_hindered(working_copy: &WorkingCopy, record: &NodeRecord) -> Result<bool, Error> {
+fn is_hindered(working_copy: &WorkingCopy, record: &AgentState) -> Result<bool, Error> {
     if working_copy.refuse_conflicts().is_err() {
         return Ok(true);
     }

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::reload::reload_command;
 use super::report::node_name;
-use super::state::{NodeRecord, ids};
+use super::state::{AgentState, ids};
 use crate::Error;
 use crate::output::logging::tell_journal;
 use crate::session::Session;
@@ -40,7 +40,7 @@ pub struct Change<'a> {
     pub moment: Moment,
 }
 
-/// Why the mail server must be started again. It is stored in the [`NodeRecord`].
+/// Why the mail server must be started again. It is stored in the [`AgentState`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PendingRestart {
     /// The commits that the mail server was started with, one for each checkout.
@@ -70,7 +70,7 @@ pub fn tell_after_update(session: &Session, working_copy: &WorkingCopy, change: 
         tell_journal(&message);
     }
     let pending = Some(pending).filter(|pending| !pending.reasons().is_empty());
-    if let Err(error) = NodeRecord::update(&working_copy.paths.state, |it| it.restart = pending) {
+    if let Err(error) = AgentState::update(&working_copy.paths.state, |it| it.restart = pending) {
         let message = "whether the mail server must be restarted is not shown by eccfg nodes";
         session.output.warn(format_args!("{message}: {error}"));
     }
@@ -102,12 +102,12 @@ pub fn pending_restart(paths: &WorkingCopyPaths) -> Option<String> {
 impl PendingRestart {
     /// What is remembered, unless the mail server has been started since.
     fn read(paths: &WorkingCopyPaths) -> Option<Self> {
-        let pending = NodeRecord::load(&paths.state).restart?;
+        let pending = AgentState::load(&paths.state).restart?;
         if !was_started_after(&pending.since) {
             return Some(pending);
         }
         // An update may have recorded a newer one meanwhile.
-        NodeRecord::update_if_possible(&paths.state, |record| {
+        AgentState::update_if_possible(&paths.state, |record| {
             _ = record.restart.take_if(|it| *it == pending)
         });
         None

@@ -25,7 +25,7 @@ const FORMAT: u32 = 1;
 /// The state of a node. A list of commits has one for each checkout, and says nothing about any other commits.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct NodeRecord {
+pub struct AgentState {
     format: u32,
     /// Set before files change and cleared when the mail server has read them, so that the next pull makes up for a
     /// failed reload or a crash.
@@ -64,7 +64,7 @@ pub fn ids(commits: &[Oid]) -> Vec<Id> {
     commits.iter().copied().map(Id::from).collect()
 }
 
-impl NodeRecord {
+impl AgentState {
     /// Reads the record in the state directory of a working copy.
     ///
     /// If it is damaged or unreadable, nothing counts as confirmed and the mail server has to reload. A revision that
@@ -231,21 +231,21 @@ mod tests {
     fn the_format_is_that_of_the_golden_file() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join(FILE), GOLDEN).unwrap();
-        NodeRecord::read(dir.path()).unwrap().write(dir.path()).unwrap();
+        AgentState::read(dir.path()).unwrap().write(dir.path()).unwrap();
         assert_eq!(fs::read_to_string(dir.path().join(FILE)).unwrap(), GOLDEN);
     }
 
     #[test]
     fn every_marker_file_is_converted_even_if_the_first_attempt_is_killed() {
         let dir = tempfile::tempdir().unwrap();
-        let expected = NodeRecord { clean_scan: None, ..serde_json::from_str(GOLDEN).unwrap() };
+        let expected = AgentState { clean_scan: None, ..serde_json::from_str(GOLDEN).unwrap() };
         // The second round finds what a crash before their removal leaves: the record and the files.
         for _ in 0..2 {
             write_marker_files(dir.path());
-            assert_eq!(NodeRecord::load(dir.path()), expected);
-            NodeRecord::update(dir.path(), |_| {}).unwrap();
+            assert_eq!(AgentState::load(dir.path()), expected);
+            AgentState::update(dir.path(), |_| {}).unwrap();
             assert_eq!(fs::read_dir(&dir).unwrap().count(), 1);
-            assert_eq!(NodeRecord::load(dir.path()), expected);
+            assert_eq!(AgentState::load(dir.path()), expected);
         }
     }
 
@@ -255,10 +255,10 @@ mod tests {
         let newer = GOLDEN.replace("\"format\": 1", "\"format\": 2");
         for text in ["", "{}", "\0\0", &GOLDEN[..GOLDEN.len() / 2], &newer] {
             fs::write(dir.path().join(FILE), text).unwrap();
-            let record = NodeRecord::load(dir.path());
+            let record = AgentState::load(dir.path());
             assert!(record.reload_pending && record.confirmed.is_empty(), "{text}");
-            NodeRecord::update(dir.path(), |_| {}).unwrap();
-            assert_eq!(NodeRecord::read(dir.path()).unwrap(), record);
+            AgentState::update(dir.path(), |_| {}).unwrap();
+            assert_eq!(AgentState::read(dir.path()).unwrap(), record);
         }
     }
 
@@ -267,17 +267,17 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join(FILE), GOLDEN).unwrap();
         fs::write(dir.path().join("state.json.new"), "{\"for").unwrap();
-        NodeRecord::update(dir.path(), |record| record.failure = None).unwrap();
-        let expected = NodeRecord { failure: None, ..serde_json::from_str(GOLDEN).unwrap() };
-        assert_eq!(NodeRecord::load(dir.path()), expected);
+        AgentState::update(dir.path(), |record| record.failure = None).unwrap();
+        let expected = AgentState { failure: None, ..serde_json::from_str(GOLDEN).unwrap() };
+        assert_eq!(AgentState::load(dir.path()), expected);
         assert_eq!(fs::read_dir(&dir).unwrap().count(), 1);
     }
 
     #[test]
     fn concurrent_changes_are_all_kept() {
         let dir = tempfile::tempdir().unwrap();
-        let add = || NodeRecord::update(dir.path(), |it| it.hook_paths.push("a".into())).unwrap();
+        let add = || AgentState::update(dir.path(), |it| it.hook_paths.push("a".into())).unwrap();
         thread::scope(|scope| (0..4).for_each(|_| _ = scope.spawn(|| (0..10).for_each(|_| add()))));
-        assert_eq!(NodeRecord::load(dir.path()).hook_paths.len(), 40);
+        assert_eq!(AgentState::load(dir.path()).hook_paths.len(), 40);
     }
 }

@@ -17,7 +17,7 @@ use super::drift::{restore_files, save_edits};
 use super::heads::{ServerRevisions, fetch_upstream, newest_heads};
 use super::restart::{self, Moment};
 use super::revert::RejectedRelease;
-use super::state::{NodeRecord, checked_out, ids};
+use super::state::{AgentState, checked_out, ids};
 use super::{reload, report};
 use crate::Error;
 use crate::output::changes;
@@ -207,7 +207,7 @@ impl<'a> Update<'a> {
             self.tell_mail_server(working_copy, self.is_reload_pending(working_copy))?;
             return Ok(UpdateResult::Updated);
         }
-        if let Some(rejected) = NodeRecord::load(&working_copy.paths.state).rejected
+        if let Some(rejected) = AgentState::load(&working_copy.paths.state).rejected
             && rejected.blocks(&ids(&targets.commits), &targets.attempts)
             && !self.mode.retries_refused
         {
@@ -229,7 +229,7 @@ impl<'a> Update<'a> {
             fetch_upstream(self.session, remote, working_copy, &targets.commits, may_go_back)?;
         if targets.is_withdrawn {
             let commits = checked_out(working_copy)?;
-            NodeRecord::update(&working_copy.paths.state, |record| record.withdrawn = commits)?;
+            AgentState::update(&working_copy.paths.state, |record| record.withdrawn = commits)?;
             self.session.output.warn(
                 "the revision of this node was withdrawn, so it goes back: eccfg rollout tells why",
             );
@@ -289,7 +289,7 @@ impl<'a> Update<'a> {
                 let rejected = Some(RejectedRelease { commits, attempts, why: why.clone() });
                 // The mail server gets its earlier files back even if this cannot be written.
                 let recorded =
-                    NodeRecord::update(&working_copy.paths.state, |it| it.rejected = rejected);
+                    AgentState::update(&working_copy.paths.state, |it| it.rejected = rejected);
                 if was_read {
                     reload::reload_earlier_files(self.session, &working_copy.paths)?;
                 }
@@ -318,7 +318,7 @@ impl<'a> Update<'a> {
                     acceptance.is_confirmed() || was_confirmed && updated.files.is_empty();
                 let has_hook = self.session.variable(reload::HOOK)?.is_some();
                 let commits = ids(&targets.commits);
-                NodeRecord::update(&working_copy.paths.state, |record| {
+                AgentState::update(&working_copy.paths.state, |record| {
                     record.rejected = None;
                     record.reload_pending &= needs_reload || !updated.conflicts.is_empty();
                     let changed = updated.files.iter().filter(|_| has_hook);
@@ -395,19 +395,19 @@ impl<'a> Update<'a> {
         if !self.reloads() || !targets.are_in_waves() {
             return Ok(false);
         }
-        let record = NodeRecord::load(&working_copy.paths.state);
+        let record = AgentState::load(&working_copy.paths.state);
         let has_reloaded =
             [record.confirmed, record.unchecked].contains(&checked_out(working_copy)?);
         Ok(targets.are_watched() || !has_reloaded)
     }
 
     fn is_anything_pending(&self, working_copy: &WorkingCopy) -> bool {
-        let record = NodeRecord::load(&working_copy.paths.state);
+        let record = AgentState::load(&working_copy.paths.state);
         self.reloads() && record.reload_pending || !record.hook_paths.is_empty()
     }
 
     fn is_reload_pending(&self, working_copy: &WorkingCopy) -> bool {
-        self.reloads() && NodeRecord::load(&working_copy.paths.state).reload_pending
+        self.reloads() && AgentState::load(&working_copy.paths.state).reload_pending
     }
 
     /// An automatic update prints nothing if nothing is new: a timer would print it every minute.
@@ -419,7 +419,7 @@ impl<'a> Update<'a> {
 }
 
 fn is_confirmed(working_copy: &WorkingCopy) -> Result<bool, Error> {
-    Ok(NodeRecord::load(&working_copy.paths.state).confirmed == checked_out(working_copy)?)
+    Ok(AgentState::load(&working_copy.paths.state).confirmed == checked_out(working_copy)?)
 }
 
 /// Opens the working copy for an update to the subcluster that cluster.boot names, which may have been

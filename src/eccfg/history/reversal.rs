@@ -11,7 +11,7 @@ use git2::{Commit, Oid};
 
 use super::{History, Revision, decode, format_time};
 use crate::Error;
-use crate::agent::state::NodeRecord;
+use crate::agent::state::AgentState;
 
 /// Which revisions are undone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,7 +79,7 @@ impl<'r> Reversal<'r> {
         working_copy: &WorkingCopy,
         checkout: &Checkout,
     ) -> Result<Vec<usize>, Error> {
-        let record = NodeRecord::load(&working_copy.paths.state);
+        let record = AgentState::load(&working_copy.paths.state);
         let rejected = record.rejected.into_iter().flat_map(|rejected| rejected.commits);
         let mut here = BTreeSet::new();
         for newest in
