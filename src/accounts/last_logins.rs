@@ -82,7 +82,6 @@ impl LastLogins {
     }
 
     fn logins(&self) -> MutexGuard<'_, BTreeMap<String, LastLogin>> {
-        // Each entry stands for itself, so those that a panic left are good.
         self.by_name.lock()
     }
 }

@@ -56,7 +56,6 @@ impl<K: Eq + Hash, V: Clone> BoundedCache<K, V> {
     }
 
     fn lock(&self) -> MutexGuard<'_, Generations<K, V>> {
-        // Each value stands for itself, so those that a panic left are good.
         self.generations.lock()
     }
 }

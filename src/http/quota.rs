@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 use crate::Error;
 
@@ -114,11 +114,7 @@ impl Quota {
 
     /// How much is taken.
     pub fn taken(&self) -> usize {
-        self.lock().total
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Taken> {
-        self.taken.lock()
+        self.taken.lock().total
     }
 }
 
@@ -131,7 +127,7 @@ impl QuotaShare {
         if amount == self.amount {
             return Ok(());
         }
-        let mut taken = self.quota.lock();
+        let mut taken = self.quota.taken.lock();
         let others = taken.total - self.amount;
         let of_network = taken.by_network.get(&self.network).copied().unwrap_or_default();
         let of_network = of_network - self.amount;
@@ -216,7 +212,7 @@ mod tests {
         share.resize(10).unwrap();
         assert!(quota.take(HERE, 70).is_ok());
         drop((share, other));
-        let taken = quota.lock();
+        let taken = quota.taken.lock();
         assert!(taken.total == 0 && taken.by_network.is_empty());
     }
 

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use ecconfigd_accounts::Account;
 use ecconfigd_http::network;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::error::Error;
@@ -69,7 +69,7 @@ impl LoginAttempts {
         tag: [u8; 32],
     ) -> Result<(PendingLogin, Option<LoginAttempt>), Error> {
         let key = (network(client), tag);
-        let mut pending = self.lock();
+        let mut pending = self.0.lock();
         if let Some(result) = pending.results.get(&key) {
             return Ok((PendingLogin(result.clone()), None));
         }
@@ -85,11 +85,6 @@ impl LoginAttempts {
         pending.results.insert(key, receiver.clone());
         Ok((PendingLogin(receiver), Some(LoginAttempt { attempts: self.clone(), key, result })))
     }
-
-    fn lock(&self) -> MutexGuard<'_, PendingLogins> {
-        // Each attempt stands for itself, so those that a panic left are good.
-        self.0.lock()
-    }
 }
 
 impl LoginAttempt {
@@ -101,7 +96,7 @@ impl LoginAttempt {
 
 impl Drop for LoginAttempt {
     fn drop(&mut self) {
-        let mut pending = self.attempts.lock();
+        let mut pending = self.attempts.0.lock();
         pending.results.remove(&self.key);
         if let Some(count) = pending.by_network.get_mut(&self.key.0) {
             *count -= 1;
@@ -184,7 +179,7 @@ mod tests {
         for number in 0..3 * MAX_LOGINS_PER_ADDRESS {
             drop(attempts.join(HERE, tag(number)).unwrap());
         }
-        let pending = attempts.lock();
+        let pending = attempts.0.lock();
         assert!(pending.results.is_empty() && pending.by_network.is_empty());
     }
 

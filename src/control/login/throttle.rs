@@ -73,7 +73,7 @@ impl LoginThrottle {
     /// [`LoginRefusal::Busy`] if the turn does not come in time.
     pub(crate) async fn turn(&self, client: IpAddr) -> Result<OwnedSemaphorePermit, LoginRefusal> {
         let turn = {
-            let mut addresses = self.lock();
+            let mut addresses = self.addresses.lock();
             record(&mut addresses, client).turn.clone()
         };
         match timeout(QUEUE_TIMEOUT, turn.acquire_owned()).await {
@@ -85,7 +85,7 @@ impl LoginThrottle {
     /// Whether a password of `account` that was verified before may skip all of this. If so, the
     /// login has succeeded.
     pub(crate) fn lets_pass(&self, client: IpAddr, account: &str) -> bool {
-        let mut addresses = self.lock();
+        let mut addresses = self.addresses.lock();
         let record = record(&mut addresses, client);
         let passes = record.lets_pass(account);
         if passes {
@@ -97,7 +97,7 @@ impl LoginThrottle {
     /// Decides on a login. A password that was verified before (`is_recalled`), of an `account`
     /// that has logged in from this address before, is no guess and is never delayed.
     pub(crate) fn decide(&self, client: IpAddr, account: &str, is_recalled: bool) -> Decision {
-        let mut addresses = self.lock();
+        let mut addresses = self.addresses.lock();
         let Some(record) = addresses.get_mut(&network(client)) else { return Decision::Check };
         let counted = record.counted();
         if counted == 0 || is_recalled && record.lets_pass(account) {
@@ -112,12 +112,12 @@ impl LoginThrottle {
 
     /// Whether logins of this address wait because others have failed.
     pub(crate) fn is_slowed(&self, client: IpAddr) -> bool {
-        self.lock().get_mut(&network(client)).is_some_and(|record| record.counted() > 0)
+        self.addresses.lock().get_mut(&network(client)).is_some_and(|record| record.counted() > 0)
     }
 
     /// Notes that the delay of a login is over.
     pub(crate) fn delayed(&self, client: IpAddr) {
-        if let Some(record) = self.lock().get_mut(&network(client)) {
+        if let Some(record) = self.addresses.lock().get_mut(&network(client)) {
             record.delayed = record.delayed.saturating_sub(1);
         }
     }
@@ -125,14 +125,14 @@ impl LoginThrottle {
     /// Whether this name and password, for which `tag` stands, were refused a moment ago. So many nodes that
     /// still have an old password make no guesses, and lock nobody out who has their address, too.
     pub(crate) fn was_refused(&self, client: IpAddr, tag: &[u8; 32]) -> bool {
-        let addresses = self.lock();
+        let addresses = self.addresses.lock();
         let refused = addresses.get(&network(client)).map(|record| &record.refused);
         refused.into_iter().flatten().any(|(it, at)| it == tag && at.elapsed() < REFUSED_FOR)
     }
 
     /// Counts a failed login. Returns how many failures the address has.
     pub(crate) fn failed(&self, client: IpAddr, tag: [u8; 32]) -> u32 {
-        let mut addresses = self.lock();
+        let mut addresses = self.addresses.lock();
         let record = record(&mut addresses, client);
         record.refused.retain(|(it, at)| *it != tag && at.elapsed() < REFUSED_FOR);
         if record.refused.len() == MAX_REFUSED {
@@ -148,12 +148,8 @@ impl LoginThrottle {
     /// Notes a successful login of `account`. It forgives no failures, or whoever knows one
     /// password could guess at the others for ever.
     pub(crate) fn succeeded(&self, client: IpAddr, account: &str) {
-        let mut addresses = self.lock();
+        let mut addresses = self.addresses.lock();
         record(&mut addresses, client).trust(account);
-    }
-
-    fn lock(&self) -> parking_lot::MutexGuard<'_, HashMap<IpAddr, Record>> {
-        self.addresses.lock()
     }
 }
 
@@ -275,7 +271,7 @@ mod tests {
         for number in 0..MAX_ADDRESSES as u32 + 100 {
             throttle.failed(IpAddr::V4(number.into()), [0; 32]);
         }
-        assert!(throttle.lock().len() <= MAX_ADDRESSES);
+        assert!(throttle.addresses.lock().len() <= MAX_ADDRESSES);
     }
 
     #[test]

@@ -127,7 +127,6 @@ impl NodeRegistry {
     }
 
     fn lock(&self) -> MutexGuard<'_, Reports> {
-        // Each report stands for itself, so those that a panic left are good.
         let mut reports = self.reports.lock();
         reports.follow_clock();
         reports

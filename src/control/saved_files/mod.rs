@@ -13,7 +13,7 @@ use ecconfigd_git::protocol::Id;
 use ecconfigd_http::QuotaShare;
 use ecconfigd_repository::prepare;
 use ecconfigd_repository::{self as repository, SavedFile, Subcluster};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::sync::oneshot::{self, Sender};
 
@@ -82,7 +82,7 @@ impl SaveQueue {
     /// Returns whether nobody is committing yet.
     fn add(&self, together: Together, waiting: Waiting) -> bool {
         let begins_herd = self.with_pace(&together, Pace::arrive);
-        let mut all = self.lock();
+        let mut all = self.waiting.lock();
         let is_first = !all.contains_key(&together);
         let files = all.entry(together).or_default();
         files.push(waiting);
@@ -94,7 +94,12 @@ impl SaveQueue {
 
     /// How long the files that wait are to wait for more.
     fn delay(&self, together: &Together) -> Duration {
-        if self.lock().get(together).is_none_or(|files| files.is_empty() || is_enough(files)) {
+        if self
+            .waiting
+            .lock()
+            .get(together)
+            .is_none_or(|files| files.is_empty() || is_enough(files))
+        {
             return Duration::ZERO;
         }
         self.with_pace(together, Pace::delay)
@@ -107,7 +112,7 @@ impl SaveQueue {
 
     /// The files for the next commit. If there are none, somebody else has to begin again.
     fn next(&self, together: &Together) -> Option<Vec<Waiting>> {
-        let mut all = self.lock();
+        let mut all = self.waiting.lock();
         let waiting = all.get_mut(together)?;
         if waiting.is_empty() {
             all.remove(together);
@@ -121,10 +126,6 @@ impl SaveQueue {
         });
         let count = fit.count();
         Some(waiting.drain(..count).collect())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<Together, Vec<Waiting>>> {
-        self.waiting.lock()
     }
 }
 

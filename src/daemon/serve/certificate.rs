@@ -12,7 +12,7 @@ use ecconfigd_base::files::{self, FileStamp};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_tls::{self as tls, Maintenance, Names, Pair, ServerTls};
 use nix::unistd::gethostname;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::task;
 use tokio::time::sleep;
 
@@ -51,7 +51,7 @@ impl Certificate {
         let dir = layout.certificates();
         let (pair, _) = tls::ensure(&dir, &Names::of_this_machine()?, now)?;
         let certificate = Self { dir, tls: ServerTls::new(pair)?.into(), seen: Mutex::default() };
-        certificate.seen().files = Some(certificate.stamps());
+        certificate.seen.lock().files = Some(certificate.stamps());
         certificate.renew_if_due(now);
         certificate.tell_new_host_name();
         Ok(certificate)
@@ -66,11 +66,6 @@ impl Certificate {
         self.tls.last_day()
     }
 
-    fn seen(&self) -> MutexGuard<'_, Seen> {
-        // Each of its fields stands for itself, so those that a panic left are good.
-        self.seen.lock()
-    }
-
     fn stamps(&self) -> [FileStamp; 2] {
         ["server.key", "server.crt"].map(|name| FileStamp::of(&self.dir.join(name)))
     }
@@ -81,14 +76,14 @@ impl Certificate {
         self.read_files();
         // Of an operator's the end is told once a day.
         if self.tls.pair().is_ours() {
-            self.seen().due = None;
+            self.seen.lock().due = None;
         }
         self.renew_if_due(SystemTime::now());
     }
 
     /// Takes up what has changed since the last look: the files, the time of day, the host name. Blocks.
     fn look(&self, now: SystemTime) {
-        if self.seen().files != Some(self.stamps()) {
+        if self.seen.lock().files != Some(self.stamps()) {
             self.read_files();
         }
         self.renew_if_due(now);
@@ -98,7 +93,7 @@ impl Certificate {
     /// Reads the key and the certificate again, and serves them. If they cannot be used, the present ones
     /// go on being served.
     fn read_files(&self) {
-        self.seen().files = Some(self.stamps());
+        self.seen.lock().files = Some(self.stamps());
         match self.load() {
             Ok(pair) if pair.fingerprint() == self.tls.fingerprint() => {}
             Ok(pair) => {
@@ -110,7 +105,7 @@ impl Certificate {
                 );
                 let key = self.tls.key().ok();
                 self.tls.swap(pair);
-                self.seen().due = None;
+                self.seen.lock().due = None;
                 if self.tls.key().ok() != key {
                     tracing::warn!(
                         "this server has a new key: nodes accept it after `eccfg trust HOST`, and the other members of a cluster after `eccfg join HOST` on this host, with a member as HOST, and a restart",
@@ -141,7 +136,7 @@ impl Certificate {
     fn renew_if_due(&self, now: SystemTime) {
         let served = self.tls.pair();
         let due = tls::is_due(&served, now).then(|| served.days_left(now));
-        if std::mem::replace(&mut self.seen().due, due) == due {
+        if std::mem::replace(&mut self.seen.lock().due, due) == due {
             return;
         }
         match tls::renew_if_due(&self.dir, now) {
@@ -173,7 +168,7 @@ impl Certificate {
     /// does. The certificate is not replaced at once: that would cost those who have copied it.
     fn tell_new_host_name(&self) {
         let host = gethostname().unwrap_or_default();
-        if std::mem::replace(&mut self.seen().host, host.clone()) == host {
+        if std::mem::replace(&mut self.seen.lock().host, host.clone()) == host {
             return;
         }
         if let Some(name) = self.tls.pair().missing_name() {

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
@@ -35,7 +35,7 @@ impl Delivery {
 
     /// The client has been offered another piece, which means that it has taken the one before.
     pub(crate) fn offered(&self) {
-        let before = self.lock().replace(Instant::now());
+        let before = self.offered.lock().replace(Instant::now());
         if before.is_none() {
             self.has_begun.notify_one();
         }
@@ -44,13 +44,13 @@ impl Delivery {
     /// The client has taken what it was offered: the server has to make more of the answer, or the
     /// answer has ended.
     pub(crate) fn taken(&self) {
-        *self.lock() = None;
+        *self.offered.lock() = None;
     }
 
     /// Returns when the client has left a piece untaken for this long.
     pub(crate) async fn stalled(&self, limit: Duration) {
         loop {
-            let offered = *self.lock();
+            let offered = *self.offered.lock();
             match offered {
                 None => self.has_begun.notified().await,
                 Some(offered) if offered.elapsed() >= limit => return,
@@ -58,10 +58,6 @@ impl Delivery {
                 Some(offered) => sleep_until(offered + limit).await,
             }
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.offered.lock()
     }
 }
 

@@ -17,7 +17,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, Version};
 use hyper_util::rt::TokioIo;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncWrite};
 
 use crate::answer_body::AnswerBody;
@@ -73,7 +73,7 @@ impl Parking {
                 && !self.has_unsent.load(Ordering::Relaxed)
                 && let Some(answer) = answer.take()
             {
-                *self.lock() = Some(Box::pin(answer));
+                *self.taken.lock() = Some(Box::pin(answer));
             }
             polled
         })
@@ -81,11 +81,7 @@ impl Parking {
 
     /// Returns the answer that was taken from hyper. Wakes nobody: it must be polled after hyper, by the same task.
     pub(super) fn taken(&self) -> impl Future<Output = PendingAnswer> {
-        poll_fn(|_| self.lock().take().map_or(Poll::Pending, Poll::Ready))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<PendingAnswer>> {
-        self.taken.lock()
+        poll_fn(|_| self.taken.lock().take().map_or(Poll::Pending, Poll::Ready))
     }
 }
 

@@ -7,7 +7,7 @@
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::{Context, Poll, Waker};
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 use crate::limits::MAX_UNAUTHENTICATED_READ_AHEAD;
 
@@ -39,7 +39,7 @@ impl ReadAhead {
         if !self.is_full() {
             return Poll::Ready(());
         }
-        *self.reader() = Some(context.waker().clone());
+        *self.reader.lock() = Some(context.waker().clone());
         // Room may have been made before the waker was there.
         if self.is_full() { Poll::Pending } else { Poll::Ready(()) }
     }
@@ -77,13 +77,9 @@ impl ReadAhead {
     }
 
     fn wake_reader(&self) {
-        if let Some(reader) = self.reader().take() {
+        if let Some(reader) = self.reader.lock().take() {
             reader.wake();
         }
-    }
-
-    fn reader(&self) -> MutexGuard<'_, Option<Waker>> {
-        self.reader.lock()
     }
 }
 

@@ -17,7 +17,7 @@ use ecconfigd_http::limits::FILE_PIECE;
 use ecconfigd_http::{Quota, QuotaShare};
 use ecconfigd_repository::{Spool, Subcluster};
 use hyper::body::{Body, Frame, SizeHint};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::task::{JoinHandle, spawn_blocking};
 
 /// A copy of a large file. It is deleted when nobody has this any more.
@@ -60,7 +60,7 @@ impl LargeFiles {
         let share = self.disk.take(client, usize::try_from(length).unwrap_or(usize::MAX))?;
         let (spool, is_text) = subcluster.spool_file(id, spool_dir)?;
         let file = Arc::new(LargeFile { spool, is_text, _share: share });
-        let mut copies = self.lock();
+        let mut copies = self.copies.lock();
         copies.retain(|_, file| file.strong_count() > 0);
         copies.insert(id, Arc::downgrade(&file));
         Ok(file)
@@ -68,12 +68,7 @@ impl LargeFiles {
 
     /// The copy of a file, if there is one.
     pub(crate) fn find(&self, id: Id) -> Option<Arc<LargeFile>> {
-        self.lock().get(&id)?.upgrade()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<Id, Weak<LargeFile>>> {
-        // Each copy stands for itself, so those that a panic left are good.
-        self.copies.lock()
+        self.copies.lock().get(&id)?.upgrade()
     }
 }
 
