@@ -85,7 +85,7 @@ impl Quota {
     /// # Errors
     /// [`Error::Busy`] if less than `amount` is left for this client.
     pub fn take(self: &Arc<Self>, client: IpAddr, amount: usize) -> Result<QuotaShare, Error> {
-        self.share(false, client, amount)
+        self.take_for(&client, amount)
     }
 
     /// Takes a share for a caller.
@@ -97,16 +97,8 @@ impl Quota {
         caller: &(impl Requester + ?Sized),
         amount: usize,
     ) -> Result<QuotaShare, Error> {
-        self.share(caller.is_privileged(), caller.address(), amount)
-    }
-
-    fn share(
-        self: &Arc<Self>,
-        is_administrators: bool,
-        client: IpAddr,
-        amount: usize,
-    ) -> Result<QuotaShare, Error> {
-        let (quota, network) = (self.clone(), network(client));
+        let (quota, network) = (self.clone(), network(caller.address()));
+        let is_administrators = caller.is_privileged();
         let mut share = QuotaShare { quota, network, is_administrators, amount: 0 };
         share.resize(amount)?;
         Ok(share)

@@ -42,20 +42,6 @@ impl WorkPool {
         place.run(|sender| _ = sender.send(work())).await
     }
 
-    /// The same, but never in a place that is reserved for administrators.
-    ///
-    /// # Errors
-    /// As [`WorkPool::run`].
-    pub async fn run_unreserved<T: Send + 'static>(
-        &self,
-        client: IpAddr,
-        work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, Error> {
-        let unreserved = Some(self.unreserved.take(client).await?);
-        let place = WorkPermit { _any: self.all.take(client).await?, _unreserved: unreserved };
-        place.run(|sender| _ = sender.send(work())).await
-    }
-
     /// Does blocking work for a caller, whose role decides which places it may have.
     ///
     /// # Errors

@@ -47,9 +47,5 @@ pub(crate) async fn get(
         written.expect("writing to a string cannot fail");
         text
     };
-    Ok(answer(
-        StatusCode::OK,
-        OPEN_METRICS,
-        full(app.pools.views.run_unreserved(client, write).await?),
-    ))
+    Ok(answer(StatusCode::OK, OPEN_METRICS, full(app.pools.views.run_for(&client, write).await?)))
 }
