@@ -1,10 +1,10 @@
 //! Who sends a request, and from where.
 
 use std::net::IpAddr;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use ecconfigd_accounts::{Account, Role};
 use ecconfigd_base::audit::AuditRecord;
+use ecconfigd_base::time::unix_now;
 use ecconfigd_http::Requester;
 use ecconfigd_repository::Author;
 
@@ -58,12 +58,7 @@ impl Caller {
 
     /// The author of a change that is made now, as the log records it.
     pub fn author(&self) -> Author {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        Author {
-            who: self.account.name.clone(),
-            from: self.client.to_string(),
-            when: now.as_secs() as i64,
-        }
+        Author { who: self.account.name.clone(), from: self.client.to_string(), when: unix_now() }
     }
 }
 

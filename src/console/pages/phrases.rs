@@ -1,9 +1,7 @@
 //! What several pages say in the same words.
 
-use std::time::UNIX_EPOCH;
-
 use ecconfigd_api::{NodeState, RolloutPhase};
-use ecconfigd_base::time::utc;
+use ecconfigd_base::time::{unix_now, utc};
 use ecconfigd_control::fleet::FleetRow;
 use ecconfigd_control::rollouts;
 use ecconfigd_repository::{RevisionFacts, Snapshot};
@@ -58,8 +56,7 @@ pub(super) fn culprit(visit: &Visit, row: &FleetRow<'_>) -> Phrase {
 
 /// A time in seconds since 1970, from now.
 pub(super) fn ago(time: i64) -> Phrase {
-    let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().cast_signed();
-    Phrase::from(match now.saturating_sub(time) {
+    Phrase::from(match unix_now().saturating_sub(time) {
         -60..60 => "just now".to_owned(),
         seconds @ 60..7200 => format!("{} min ago", seconds / 60),
         seconds @ 7200..172_800 => format!("{} h ago", seconds / 3600),

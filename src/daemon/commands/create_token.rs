@@ -1,7 +1,8 @@
 //! `ecconfigd token`: lets one node register itself without a password.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
+use ecconfigd_base::time::unix_now;
 use ecconfigd_base::{audit as records, print};
 use ecconfigd_control::join_token;
 use ecconfigd_momentum::is_node_name;
@@ -24,13 +25,13 @@ pub(crate) fn token(args: &Args, node: &str, valid_for: Duration) -> Result<(), 
     }
     let token = join_token::generate()
         .map_err(|error| Failure::system(format!("the system gives no random numbers: {error}")))?;
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let now = unix_now();
     let change = NodeKeyChange::AddToken {
         hash: join_token::hash(&token),
         node: node.to_ascii_lowercase(),
         by: records::operator_name().to_owned(),
-        when: now.as_secs().cast_signed(),
-        until: (now + valid_for).as_secs().cast_signed(),
+        when: now,
+        until: now + valid_for.as_secs().cast_signed(),
     };
     let address = local_server::address(args);
     let added = replication::change_node_key(&args.layout(), address, change);

@@ -5,9 +5,9 @@ use std::fs::{self, DirBuilder};
 use std::io::ErrorKind;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::time::unix_now;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_replication::{self as replication, Log};
 use ecconfigd_repository::prepare;
@@ -148,6 +148,5 @@ pub(crate) fn make_repositories(store: &Store, log: &Log) -> Result<(), Failure>
 }
 
 fn this_program() -> Author {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    Author { who: "ecconfigd".into(), from: "localhost".into(), when: now.as_secs() as i64 }
+    Author { who: "ecconfigd".into(), from: "localhost".into(), when: unix_now() }
 }
