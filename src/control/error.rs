@@ -4,18 +4,12 @@
 use std::borrow::Cow;
 use std::error::Error as _;
 
-use ecconfigd_accounts::REALM;
-use ecconfigd_api::{ErrorCode, PROBLEM_JSON, Problem};
+use ecconfigd_api::{ErrorCode, Problem};
 use ecconfigd_base::events;
 use ecconfigd_git::protocol;
-use ecconfigd_http::response::{Body, answer, full, text};
 use ecconfigd_policy::PolicyRejection;
 use ecconfigd_repository as repository;
-use headers::{ContentRange, HeaderMapExt};
-use hyper::header::{ALLOW, CONNECTION, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
-use hyper::{Response, StatusCode};
-
-use crate::limits;
+use hyper::StatusCode;
 
 /// Why a request was not done.
 #[derive(Debug, thiserror::Error)]
@@ -203,42 +197,6 @@ impl Error {
         }
         // What libgit2 quotes may have line feeds.
         text.replace(char::is_control, " ")
-    }
-
-    /// The response: RFC 9457 problem details, or else only their sentence as plain text.
-    pub fn response(&self, as_problem: bool) -> Response<Body> {
-        let mut response = if as_problem {
-            let document = serde_json::to_string(&self.problem().document()).unwrap_or_default();
-            answer(self.status(), PROBLEM_JSON, full(document + "\n"))
-        } else {
-            text(self.status(), &self.public())
-        };
-        let headers = response.headers_mut();
-        match self {
-            Self::Unauthorized | Self::UnknownKey => {
-                let challenge = format!("Basic realm=\"{REALM}\", charset=\"UTF-8\"");
-                let challenge = HeaderValue::from_str(&challenge).expect("the realm is ASCII");
-                headers.insert(WWW_AUTHENTICATE, challenge);
-            }
-            Self::BadMethod(allowed) => {
-                headers.insert(ALLOW, HeaderValue::from_static(allowed));
-            }
-            Self::TooManyLogins
-            | Self::Busy
-            | Self::Joining
-            | Self::Repository(repository::Error::Unreadable { .. }) => {
-                headers.insert(RETRY_AFTER, limits::RETRY_AFTER.into());
-            }
-            Self::BadRange { length } => {
-                headers.typed_insert(ContentRange::unsatisfied_bytes(*length));
-            }
-            // So the client does not send the rest of the body.
-            Self::TooLarge(_) | Self::TooSlow => {
-                headers.insert(CONNECTION, HeaderValue::from_static("close"));
-            }
-            _ => {}
-        }
-        response
     }
 }
 

@@ -1,15 +1,16 @@
-//! Registering a node with the key that its connection proves, and revoking that key.
+//! Registering a node with the key that its connection proves, revoking that key, and removing the node.
 
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use ecconfigd_api::NodeRemoval;
 use ecconfigd_base::time::unix_now;
 use ecconfigd_momentum::is_node_name;
 use ecconfigd_replication::{ANY_KEY, NodeKey, NodeKeyChange};
-use ecconfigd_repository::SubclusterName;
+use ecconfigd_repository::{self as repository, SubclusterName};
 use ecconfigd_tls::KeyId;
 
-use crate::{App, Caller, Error};
+use crate::{App, Caller, Error, rollouts};
 
 /// The node that a request is about, and what it says of it.
 #[derive(Debug, PartialEq, Eq)]
@@ -70,11 +71,49 @@ pub async fn register(
     Ok(())
 }
 
-/// Ends the key of a node, if it has one. Returns whether it had.
+/// Revokes the key of a node on the authority of an administrator.
 ///
 /// # Errors
-/// If the change could not be committed.
-pub async fn revoke(app: &Arc<App>, node: &str, caller: &Caller) -> Result<bool, Error> {
+/// If the node has no key, or the change could not be committed.
+pub async fn revoke(app: &Arc<App>, node: &str, caller: &Caller) -> Result<(), Error> {
+    // Another member may have registered it a moment ago.
+    app.log.catch_up().await?;
+    if !revoke_if_any(app, node, caller).await? {
+        let node = node.escape_debug();
+        let missing = format!("the node {node} has no key: eccfg nodes keys lists all");
+        return Err(repository::Error::NotFound(missing).into());
+    }
+    let what = format!("revoked the key of the node {}", node.escape_debug());
+    app.log.audit(caller.audit_record(what));
+    Ok(())
+}
+
+/// Removes a node from all members: its key, its hold and its reports.
+///
+/// # Errors
+/// [`Error::Forbidden`] for all but administrators, and if a change could not be committed.
+pub async fn remove_node(
+    app: &Arc<App>,
+    node: &str,
+    caller: &Caller,
+) -> Result<NodeRemoval, Error> {
+    caller.require_administrator("only administrators may have nodes forgotten")?;
+    revoke_if_any(app, node, caller).await?;
+    let (worker, name, author) = (app.clone(), node.to_owned(), caller.author());
+    // Another machine with this name would begin with the old revision.
+    app.pools
+        .pushes
+        .run(caller.client, move || rollouts::unhold(&worker, &name, &author))
+        .await??;
+    let known = app.nodes.local.forget(node);
+    let missed = app.log.forget_node(node).await;
+    let what = format!("had the node {} forgotten", node.escape_debug());
+    app.log.audit(caller.audit_record(what));
+    Ok(NodeRemoval { known, missed })
+}
+
+/// Returns whether the node had a key.
+async fn revoke_if_any(app: &Arc<App>, node: &str, caller: &Caller) -> Result<bool, Error> {
     let node = node.to_ascii_lowercase();
     let has_key = app.log.state().node_keys.is_registered(&node);
     if has_key {

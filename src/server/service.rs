@@ -4,18 +4,21 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use ecconfigd_accounts::REALM;
 use ecconfigd_api::{IndexEntry, IndexKind, PROBLEM_JSON};
 use ecconfigd_console::{self as console, Console};
-use ecconfigd_control::{App, Caller, Error, node_identity};
+use ecconfigd_control::{App, Caller, Error, limits, node_identity};
 use ecconfigd_git::protocol::{MEMBERS_HEADER, Service};
-use ecconfigd_http::response::{Body, JSON, empty, redirect, without_body};
+use ecconfigd_http::response::{Body, JSON, answer, empty, full, redirect, text, without_body};
 use ecconfigd_http::{
     AnswerQuota, ConnectionSlot, Handler, InFlight, RequestBody, Requester, WaitingHead,
     request_bytes,
 };
 use ecconfigd_policy::roles;
-use ecconfigd_repository::{Subcluster, SubclusterName};
+use ecconfigd_repository::{self as repository, Subcluster, SubclusterName};
 use ecconfigd_tls::KeyId;
+use headers::{ContentRange, HeaderMapExt};
+use hyper::header::{ALLOW, CONNECTION, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
 use hyper::{Method, Request, Response};
 use rustls::ServerConfig;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -64,8 +67,8 @@ impl Server {
         to: &dyn Requester,
         in_flight: &InFlight,
     ) -> Response<Body> {
-        let counted = self.answers.count(error.response(as_problem), to, in_flight);
-        counted.unwrap_or_else(|busy| Error::from(busy).response(false).map(|_| empty()))
+        let counted = self.answers.count(error_response(error, as_problem), to, in_flight);
+        counted.unwrap_or_else(|busy| error_response(&busy.into(), false).map(|_| empty()))
     }
 }
 
@@ -292,4 +295,40 @@ fn list(app: &App, request: &Request<RequestBody>) -> Response<Body> {
     let entries = app.store.names().into_iter().map(entry).collect();
     DirectoryIndex { title: "config", revision: None, heading: None, entries }
         .respond(request.headers())
+}
+
+/// The response for an error: RFC 9457 problem details, or else only their sentence as plain text.
+fn error_response(error: &Error, as_problem: bool) -> Response<Body> {
+    let mut response = if as_problem {
+        let document = serde_json::to_string(&error.problem().document()).unwrap_or_default();
+        answer(error.status(), PROBLEM_JSON, full(document + "\n"))
+    } else {
+        text(error.status(), &error.public())
+    };
+    let headers = response.headers_mut();
+    match error {
+        Error::Unauthorized | Error::UnknownKey => {
+            let challenge = format!("Basic realm=\"{REALM}\", charset=\"UTF-8\"");
+            let challenge = HeaderValue::from_str(&challenge).expect("the realm is ASCII");
+            headers.insert(WWW_AUTHENTICATE, challenge);
+        }
+        Error::BadMethod(allowed) => {
+            headers.insert(ALLOW, HeaderValue::from_static(allowed));
+        }
+        Error::TooManyLogins
+        | Error::Busy
+        | Error::Joining
+        | Error::Repository(repository::Error::Unreadable { .. }) => {
+            headers.insert(RETRY_AFTER, limits::RETRY_AFTER.into());
+        }
+        Error::BadRange { length } => {
+            headers.typed_insert(ContentRange::unsatisfied_bytes(*length));
+        }
+        // So the client does not send the rest of the body.
+        Error::TooLarge(_) | Error::TooSlow => {
+            headers.insert(CONNECTION, HeaderValue::from_static("close"));
+        }
+        _ => {}
+    }
+    response
 }

@@ -1,10 +1,9 @@
 //! What administrators change here. It takes the way of a push, with all rules and checks.
 
-use ecconfigd_api::{ErrorCode, RolloutPhase};
+use ecconfigd_api::{ErrorCode, RolloutAction, RolloutPhase, RolloutRequest};
 use ecconfigd_control::Error;
 use ecconfigd_control::push::{Push, PushOptions};
 use ecconfigd_control::rollouts::{self, give_order};
-use ecconfigd_fleet::rollout::Order;
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_http::response::Body;
 use ecconfigd_policy::ChangeSource;
@@ -50,15 +49,15 @@ pub(super) fn add_buttons(visit: &Visit, at: &Location<'_>, page: &mut Page) {
 
 pub(super) fn rollout(visit: &Visit) -> Result<Response<Body>, Error> {
     let (at, caller) = (visit.location()?, &visit.visitor.caller);
-    let (what, order) = match visit.parameters.get("do") {
+    let command = match visit.parameters.get("do") {
         _ if at.revision != at.newest => return Err(overtaken()),
-        "pause" => ("paused", Order::Pause),
-        "resume" => ("resumed", Order::Resume),
-        "abort" => ("stopped", Order::Stop(format!("{} has stopped it", caller.account.name))),
-        "retry" => ("began again with", Order::Retry),
+        "pause" => RolloutAction::Pause,
+        "resume" => RolloutAction::Resume,
+        "abort" => RolloutAction::Abort,
+        "retry" => RolloutAction::Retry,
         _ => return Err(Error::BadRequest("there is no such order".into())),
     };
-    give_order((&visit.app, caller), &at.subcluster, what, &order)?;
+    give_order((&visit.app, caller), &at.subcluster, RolloutRequest { command, node: None })?;
     Ok(see_other(&at.address("revision", "")))
 }
 

@@ -35,8 +35,7 @@ const MAX_REFUSED: usize = 100;
 /// The accounts of the cluster and of this host's files.
 pub struct AccountStore {
     current: CurrentAccounts,
-    /// Where passwords are written.
-    pub file: AccountsFile,
+    file: AccountsFile,
     htdigest: PathBuf,
     log: Arc<Log>,
 }
@@ -214,4 +213,33 @@ pub async fn confirm(
         true => admit(app, account, caller.client).map(drop),
         false => Err(Error::Unauthorized),
     }
+}
+
+/// Sets the password of the caller's account, if it still is `old`. The new one is in use when this returns.
+///
+/// # Errors
+/// [`Error::BadRequest`] if it cannot be used or is weak, and [`Error::Unauthorized`] if it is no longer `old`.
+pub async fn change_password(
+    app: &Arc<App>,
+    caller: &Caller,
+    old: String,
+    password: String,
+) -> Result<(), Error> {
+    let (worker, name) = (app.clone(), caller.account.name.clone());
+    let changed = app.pools.hashes.run(caller.client, move || {
+        accounts::check_password(&password)?;
+        accounts::check_strength(&name, &password)?;
+        worker.accounts.file.replace_password(&name, &old, &password)?;
+        worker.accounts.fresh();
+        Ok(())
+    });
+    changed.await?.map_err(|error| match error {
+        accounts::Error::NoAccount(_) => Error::Unauthorized,
+        accounts::Error::BadPassword | accounts::Error::WeakPassword(_) => {
+            Error::BadRequest(error.to_string())
+        }
+        error => ecconfigd_repository::Error::Io(std::io::Error::other(error)).into(),
+    })?;
+    app.log.audit(caller.audit_record("changed the password of this account".into()));
+    Ok(())
 }

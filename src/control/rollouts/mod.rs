@@ -10,8 +10,8 @@ use ecconfigd_fleet::rollout::rollout_status;
 use ecconfigd_repository::Snapshot;
 
 pub(crate) use self::driver::drive;
-pub use self::orders::{give_order, present_revision, unhold};
-pub(crate) use self::orders::{hold_nodes, newest, skip_waves};
+pub use self::orders::give_order;
+pub(crate) use self::orders::{hold_nodes, newest, skip_waves, unhold};
 
 /// How far the newest revision of a snapshot is on its way to the nodes.
 pub fn status(snapshot: &Snapshot) -> RolloutStatus {

@@ -1,12 +1,12 @@
 //! Changes of the replicated state of rollouts.
 
-use std::sync::Arc;
-
+use ecconfigd_api::{RolloutAction, RolloutRequest};
 use ecconfigd_fleet::rollout::{Order, Plan, PlanRequest, RequestedPlan, Rollouts, Target};
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_repository::{
     Author, Error, Operation, Snapshot, Subcluster, SubclusterChange, active_settings,
 };
+use tokio::runtime::Handle;
 
 use crate::Caller;
 use crate::app::App;
@@ -59,7 +59,7 @@ pub(crate) fn skip_waves(
 ///
 /// # Errors
 /// If the state could not be changed.
-pub fn unhold(app: &App, node: &str, author: &Author) -> Result<(), Error> {
+pub(crate) fn unhold(app: &App, node: &str, author: &Author) -> Result<(), Error> {
     for name in app.store.names() {
         let Some(Ok(subcluster)) = app.store.get_if_open(name.as_str()) else { continue };
         change(app, &subcluster, author, |rollouts, _| {
@@ -121,16 +121,32 @@ pub(crate) fn newest(snapshot: &Snapshot) -> Option<Target> {
 /// How often an order is given again because the leader has just decided something.
 const MAX_ATTEMPTS: usize = 10;
 
-/// Gives the order of an administrator, and records it with the verb `what`. Blocks.
+/// Carries out the command of an administrator, and records it. Blocks, on a thread of the runtime's blocking pool.
 ///
 /// # Errors
 /// If it makes no sense now, or could not be committed.
 pub fn give_order(
     (app, caller): (&App, &Caller),
     subcluster: &Subcluster,
-    what: &str,
-    order: &Order,
+    RolloutRequest { command, node }: RolloutRequest,
 ) -> Result<(), crate::Error> {
+    let node =
+        || node.ok_or_else(|| crate::Error::BadRequest("name the node that is meant".into()));
+    let (what, order) = match command {
+        RolloutAction::Pause => ("paused", Order::Pause),
+        RolloutAction::Resume => ("resumed", Order::Resume),
+        RolloutAction::Abort => {
+            ("stopped", Order::Stop(format!("{} has stopped it", caller.account.name)))
+        }
+        RolloutAction::Promote => ("ended", Order::Promote),
+        RolloutAction::Retry => ("began again with", Order::Retry),
+        RolloutAction::Hold => {
+            let node = node()?;
+            let present = present_revision(app, subcluster, &node)?;
+            ("held a node in", Order::Hold(node, present))
+        }
+        RolloutAction::Unhold => ("let a node go in", Order::Unhold(node()?)),
+    };
     let name = subcluster.name();
     for _ in 0..MAX_ATTEMPTS {
         let rollouts = subcluster.snapshot().overrides.rollouts.clone().unwrap_or_default();
@@ -147,16 +163,13 @@ pub fn give_order(
     Err(crate::Error::Busy)
 }
 
-/// The revision that a node has, as far as it has told.
-///
-/// # Errors
-/// [`Error::BadRequest`](crate::Error::BadRequest) if no machine with this name has reported one, or several disagree.
-pub async fn present_revision(
-    app: &Arc<App>,
+/// The revision that a node has, as far as it has told. Blocks.
+fn present_revision(
+    app: &App,
     subcluster: &Subcluster,
     node: &str,
 ) -> Result<Target, crate::Error> {
-    let all = app.nodes.collect().await;
+    let all = Handle::current().block_on(app.nodes.collect());
     let mut commits = all.reports.iter().filter_map(|received| {
         let is_meant = received.report.node.eq_ignore_ascii_case(node);
         let mut parts = received.report.parts.iter().filter(|_| is_meant);

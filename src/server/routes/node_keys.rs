@@ -9,7 +9,6 @@ use ecconfigd_control::{App, Caller, Error, join_token};
 use ecconfigd_http::ConnectedClient;
 use ecconfigd_http::response::Body;
 use ecconfigd_replication::NodeKey;
-use ecconfigd_repository as repository;
 use headers::authorization::{Authorization, Bearer};
 use headers::{HeaderMap, HeaderMapExt};
 use hyper::{Method, Request, Response, StatusCode};
@@ -43,17 +42,7 @@ pub(crate) async fn answer<B>(
         Method::PUT => {
             node_keys::register(app, &wanted, client.key().map(|key| &**key), caller).await?
         }
-        Method::DELETE => {
-            // Another member may have registered it a moment ago.
-            app.log.catch_up().await?;
-            if !node_keys::revoke(app, &wanted.node, caller).await? {
-                let node = wanted.node.escape_debug();
-                let missing = format!("the node {node} has no key: eccfg nodes keys lists all");
-                return Err(repository::Error::NotFound(missing).into());
-            }
-            let what = format!("revoked the key of the node {}", wanted.node.escape_debug());
-            app.log.audit(caller.audit_record(what));
-        }
+        Method::DELETE => node_keys::revoke(app, &wanted.node, caller).await?,
         _ => return Err(Error::BadMethod("PUT, DELETE")),
     }
     Ok(json::respond(StatusCode::OK, &Done {}))

@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
-use ecconfigd_api::NodeRemoval;
 use ecconfigd_api::query::parameter;
 use ecconfigd_control::node_reports::AllReports;
-use ecconfigd_control::{App, Caller, Error, node_keys, rollouts};
+use ecconfigd_control::{App, Caller, Error, node_keys};
 use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::{Body, JSON, answer, full};
 use hyper::header::{HeaderName, HeaderValue};
@@ -81,17 +80,5 @@ pub(crate) async fn forget(
     if *request.method() != Method::DELETE {
         return Err(Error::BadMethod("DELETE"));
     }
-    caller.require_administrator("only administrators may have nodes forgotten")?;
-    node_keys::revoke(app, node, caller).await?;
-    let (worker, name, author) = (app.clone(), node.to_owned(), caller.author());
-    // Another machine with this name would begin with the old revision.
-    app.pools
-        .pushes
-        .run(caller.client, move || rollouts::unhold(&worker, &name, &author))
-        .await??;
-    let known = app.nodes.local.forget(node);
-    let missed = app.log.forget_node(node).await;
-    let what = format!("had the node {} forgotten", node.escape_debug());
-    app.log.audit(caller.audit_record(what));
-    Ok(json::respond(StatusCode::OK, &NodeRemoval { known, missed }))
+    Ok(json::respond(StatusCode::OK, &node_keys::remove_node(app, node, caller).await?))
 }

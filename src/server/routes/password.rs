@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
-use ecconfigd_accounts::{self as accounts, Role};
+use ecconfigd_accounts::Role;
 use ecconfigd_api::{Done, PasswordRequest};
-use ecconfigd_control::{App, Caller, Error};
+use ecconfigd_control::{App, Caller, Error, login};
 use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::Body;
-use ecconfigd_repository as repository;
 use headers::HeaderMapExt;
 use headers::authorization::{Authorization, Basic};
 use hyper::{Method, Request, Response, StatusCode};
@@ -34,24 +33,9 @@ pub(crate) async fn put(
                 .into(),
         ));
     }
-    let Authorization(login) =
+    let Authorization(old) =
         request.headers().typed_get::<Authorization<Basic>>().ok_or(Error::Unauthorized)?;
     let PasswordRequest { password } = json::read(app, caller, request).await?;
-    let (worker, name) = (app.clone(), caller.account.name.clone());
-    let changed = app.pools.hashes.run(caller.client, move || {
-        accounts::check_password(&password)?;
-        accounts::check_strength(&name, &password)?;
-        worker.accounts.file.replace_password(&name, login.password(), &password)?;
-        worker.accounts.fresh();
-        Ok(())
-    });
-    changed.await?.map_err(|error| match error {
-        accounts::Error::NoAccount(_) => Error::Unauthorized,
-        accounts::Error::BadPassword | accounts::Error::WeakPassword(_) => {
-            Error::BadRequest(error.to_string())
-        }
-        error => repository::Error::Io(std::io::Error::other(error)).into(),
-    })?;
-    app.log.audit(caller.audit_record("changed the password of this account".into()));
+    login::change_password(app, caller, old.password().to_owned(), password).await?;
     Ok(json::respond(StatusCode::OK, &Done {}))
 }
