@@ -4,6 +4,7 @@ mod conflict;
 mod copy;
 mod create;
 mod delete;
+mod leader;
 
 use std::sync::Arc;
 
@@ -19,6 +20,7 @@ pub use self::conflict::{enter as enter_conflict, resolve as resolve_conflict};
 pub use self::copy::copy;
 pub use self::create::create;
 pub use self::delete::{delete, undelete};
+pub use self::leader::override_leader;
 
 /// An administrator who changes subclusters.
 #[derive(Clone)]
@@ -55,7 +57,7 @@ impl Administrator {
     ///
     /// # Errors
     /// If the change is refused or could not be committed.
-    pub fn propose(
+    pub(crate) fn propose(
         &self,
         name: &SubclusterName,
         change: Operation,

@@ -3,12 +3,10 @@
 use std::sync::Arc;
 
 use ecconfigd_api::{AdmitRequest, MemberList};
-use ecconfigd_control::{App, Caller, Error};
+use ecconfigd_control::{App, Caller, Error, members};
 use ecconfigd_git::protocol::KNOWN_MEMBERS_HEADER;
 use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::Body;
-use ecconfigd_momentum::is_node_name;
-use ecconfigd_tls::KeyId;
 use hyper::{HeaderMap, Method, Request, Response, StatusCode};
 
 use crate::request::json;
@@ -41,17 +39,7 @@ async fn admit(
 ) -> Result<Response<Body>, Error> {
     caller.require_administrator("only administrators may let servers into the cluster")?;
     let AdmitRequest { name, key } = json::read(app, caller, request).await?;
-    if !is_node_name(&name) {
-        return Err(Error::BadRequest("this is no host name".into()));
-    }
-    let key: KeyId = key.parse().map_err(|()| {
-        Error::BadRequest("this is no key: it is written sha256//, and 32 bytes in base64".into())
-    })?;
-    let (worker, server) = (app.clone(), name.clone());
-    let introduction =
-        app.pools.pushes.run_for(caller, move || worker.log.admit(&server, key)).await??;
-    let what = format!("let the server {name} with the key {key} into the cluster");
-    app.log.audit(caller.audit_record(what));
+    let introduction = members::admit(app, caller, name, &key).await?;
     Ok(json::respond(StatusCode::OK, &introduction))
 }
 
@@ -69,14 +57,7 @@ pub(crate) async fn answer_for_one(
     if *request.method() != Method::DELETE {
         return Err(Error::BadMethod("DELETE"));
     }
-    caller.require_administrator("only administrators may put servers out of the cluster")?;
-    let (worker, server) = (app.clone(), name.clone());
-    app.pools
-        .pushes
-        .run_for(caller, move || worker.log.members().revoke_admission(&server))
-        .await??;
-    let what = format!("put the server {name} out of the cluster");
-    app.log.audit(caller.audit_record(what));
+    members::remove(app, caller, name).await?;
     Ok(json::respond(StatusCode::OK, &()))
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ecconfigd_api::{Followers, Leader, OverrideRequest};
-use ecconfigd_control::subclusters::Administrator;
+use ecconfigd_control::subclusters::{self, Administrator};
 use ecconfigd_control::{App, Caller, Error};
 use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::Body;
@@ -82,49 +82,6 @@ async fn change(
 ) -> Result<Response<Body>, Error> {
     let (app, caller) = (administrator.app.clone(), administrator.caller.clone());
     let OverrideRequest { node } = json::read(&app, &caller, request).await?;
-    let node = app.log.members().find(&node).ok_or_else(|| no_member(&app, &node))?;
-    let change = change(node);
-    let next_leader = match &change {
-        Operation::Resume { node } => Some(node.clone()),
-        _ => None,
-    };
-    let subcluster = name.clone();
-    administrator.run(move |administrator| propose(administrator, &subcluster, change)).await?;
-    if let Some(node) = next_leader {
-        app.log.members().transfer_lead(&node).await;
-    }
+    subclusters::override_leader(administrator, name.clone(), &node, change).await?;
     leader(&app, &caller, name).await
-}
-
-fn no_member(app: &App, node: &str) -> Error {
-    let (node, members) = (node.escape_default(), app.log.members().names().join(", "));
-    Error::NoMember(format!("{node} is no member of the cluster: the members are {members}"))
-}
-
-fn propose(administrator: &Administrator, name: &str, change: Operation) -> Result<(), Error> {
-    let Administrator { app, caller } = administrator;
-    let subcluster = app.store.get(name)?;
-    let name = subcluster.name();
-    if administrator.propose(name, change.clone(), caller.author(), None)?.unchanged {
-        return Ok(());
-    }
-    let (who, client) = (&caller.account.name, caller.client);
-    match change {
-        Operation::Pin { node } => tracing::info!(
-            account = who,
-            %client,
-            subcluster = %name,
-            node,
-            "{who} made {node} the MASTER of subcluster {name} from {client}, until `eccfg subcluster resume`",
-        ),
-        Operation::Resume { node } => tracing::info!(
-            account = who,
-            %client,
-            subcluster = %name,
-            node,
-            "{who} ended the override of subcluster {name} from {client}; {node} is its MASTER for now",
-        ),
-        _ => {}
-    }
-    Ok(())
 }
