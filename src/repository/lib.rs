@@ -1,5 +1,8 @@
 //! The repositories: one bare git repository for each subcluster, through libgit2. Everything here
-//! blocks; the floors above call it from threads that may block.
+//! blocks, so higher layers call it from blocking threads.
+//!
+//! Invariant: readers see an immutable snapshot and never wait for a writer, and a reference moves only if it still
+//! has the expected value, after the objects that it needs have been published.
 //!
 //! A change takes three steps. A pushed pack is received in a *quarantine* ([`Quarantine`], in
 //! `incoming`). The *push rules* check it there ([`judge`], in `push_rules`). *Apply* ([`Store::apply`], in
@@ -12,7 +15,7 @@
 //! each repository, beside the file of revision numbers, and can be built again from the
 //! repository. In the background (`subclusters::upkeep`), many packs are consolidated into few
 //! (`objects::consolidate`). Damaged repositories are found and repaired in `repair`. What people look at is read in
-//! `browse`.
+//! `browse`, and commits that the server creates itself come from `prepare`.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
