@@ -52,6 +52,7 @@ pub enum PushNotice {
 impl PushNotice {
     /// `None` for any other line.
     pub fn parse(line: &str) -> Option<Self> {
+        // Compares text: these two lines are wire format, and the second is the original's documented output.
         match line.strip_prefix("Rebased as ") {
             Some(id) => Id::from_hex(id.as_bytes()).map(Self::Rebased),
             None => {

@@ -25,6 +25,7 @@ const ADVICE: [(&str, &str); 7] = [
 
 /// The advice for a message of the system or of libgit2, or the message itself if there is none.
 pub fn with_advice(message: &str) -> String {
+    // Compares text: libgit2 keeps errno only as its strerror(3) text.
     let known = ADVICE.iter().find(|(part, _)| message.contains(part));
     known.map_or_else(|| without_number(message).to_owned(), |(_, advice)| (*advice).to_owned())
 }

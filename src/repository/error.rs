@@ -113,7 +113,7 @@ impl From<Rejection> for Error {
 
 impl From<git2::Error> for Error {
     fn from(error: git2::Error) -> Self {
-        // libgit2 keeps the error number of the system only as text.
+        // Compares text: libgit2 keeps errno only as its strerror(3) text.
         match error.message() {
             text if text.contains("No space left on device") => Self::DiskFull,
             text if text.contains("Read-only file system") => Self::DiskReadOnly,

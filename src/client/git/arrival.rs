@@ -84,6 +84,7 @@ fn misfit(error: git2::Error) -> Misfit {
     let message = error.message();
     match error.class() {
         ErrorClass::Indexer | ErrorClass::Zlib | ErrorClass::Odb | ErrorClass::Object
+            // Compares text: libgit2 keeps errno only as its strerror(3) text.
             if !message.contains("No space left") =>
         {
             Misfit::Damaged(message.to_owned())

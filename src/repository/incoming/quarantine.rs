@@ -307,6 +307,7 @@ fn damaged_pack(error: git2::Error) -> Error {
         | ErrorClass::Odb
         | ErrorClass::Object
         | ErrorClass::Invalid
+            // Compares text: libgit2 has no code for "the message names a local path".
             if !error.message().contains('/') =>
         {
             Error::BadPack(format!("the pack is damaged: {}", error.message()))

@@ -11,6 +11,7 @@ pub(crate) fn cluster_boot(text: &str) -> Option<Diagnostic> {
         ClusterBootError::NoAssignment(line, _) | ClusterBootError::BadValue { line, .. } => line,
     };
     let message = error.to_string();
+    // Compares text: only to avoid printing the line number twice.
     let message = message.strip_prefix(&format!("cluster.boot, line {line}: ")).unwrap_or(&message);
     Some(Diagnostic::warning(line_span(text, line), Code::InvalidClusterBoot, message))
 }

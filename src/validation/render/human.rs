@@ -66,7 +66,7 @@ fn show_all(found: &[&FileDiagnostic], content: &Content<'_>, look: Look) -> Str
 }
 
 fn show(diagnostic: &Diagnostic, name: &str, file: &str, look: Look, text: &mut Vec<u8>) {
-    // Some messages are about the whole file or say themselves where the place is.
+    // Compares text: only to avoid printing the file name twice.
     let has_place = !diagnostic.message.contains(name);
     let related = diagnostic.related.iter().map(|(span, _)| *span);
     let spans: Vec<_> = std::iter::once(diagnostic.span).chain(related).collect();

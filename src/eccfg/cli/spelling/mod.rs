@@ -130,9 +130,9 @@ impl ArgumentReader<'_> {
             _ if own.is_some() => self.long_option(own?.2.as_bytes()),
             b"v" => self.long_option(self.meaning_of_v()),
             // In git, `-a` takes all files that are known, as eccfg does without it, and no others.
-            [b'a', message @ ..] if command == "commit" && message.starts_with(b"m") => {
-                self.next = self.after_letters(message);
-                Some(vec![text(&[b"-", message].concat())])
+            [b'a', rest @ ..] if command == "commit" && rest.starts_with(b"m") => {
+                self.next = self.after_letters(rest);
+                Some(vec![text(&[b"-", rest].concat())])
             }
             [letter] if self.has_letter(*letter) => {
                 self.next = self.after_letters(letters);

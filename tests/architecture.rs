@@ -1,0 +1,220 @@
+//! The rules of docs/architecture.md, checked against the manifests and the sources.
+//!
+//! The sources are read line by line. That is enough because `cargo fmt` fixes their layout.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+const MAX_METHODS: usize = 40;
+const MAX_FILES_PER_TYPE: usize = 5;
+const MAX_FOLDER_ENTRIES: usize = 25;
+
+/// A crate as the table in src/lib.rs lists it.
+struct Crate {
+    name: &'static str,
+    /// Counted from the top.
+    layer: usize,
+    is_pure: bool,
+}
+
+/// The table is the one home of the layering, so the map cannot go stale.
+fn crates() -> Vec<Crate> {
+    let rows = include_str!("../src/lib.rs").lines().filter_map(|line| line.strip_prefix("//! |"));
+    let mut layer = 0;
+    let listed = rows.filter_map(|row| {
+        let cells: Vec<&str> = row.split('|').map(str::trim).collect();
+        let (name, rest) = cells[1].strip_prefix('`')?.split_once('`')?;
+        layer += usize::from(!cells[0].is_empty());
+        Some(Crate { name, layer, is_pure: rest.contains("pure") })
+    });
+    listed.filter(|it| manifest(it.name).exists()).collect()
+}
+
+fn manifest(name: &str) -> PathBuf {
+    Path::new("src").join(name).join("Cargo.toml")
+}
+
+/// The names of all packages that a crate links, itself included.
+fn linked_packages(name: &str) -> BTreeSet<String> {
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args(["tree", "--frozen", "--edges=normal", "--prefix=none", "--package"]);
+    let output = cargo.arg(format!("ecconfigd-{name}")).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let tree = String::from_utf8(output.stdout).unwrap();
+    tree.lines().filter_map(|line| line.split(' ').next()).map(str::to_owned).collect()
+}
+
+fn entries(dir: &Path) -> Vec<PathBuf> {
+    fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect()
+}
+
+fn everything_below(dir: &Path) -> Vec<PathBuf> {
+    let below = |path: PathBuf| match path.is_dir() {
+        true => [everything_below(&path), vec![path]].concat(),
+        false => vec![path],
+    };
+    entries(dir).into_iter().flat_map(below).collect()
+}
+
+/// Every Rust file of the product, without its unit tests.
+fn sources() -> Vec<(PathBuf, String)> {
+    let is_test = |path: &Path| path.iter().any(|part| part == "tests" || part == "tests.rs");
+    let files = everything_below(Path::new("src")).into_iter();
+    let files = files.filter(|it| it.extension().is_some_and(|it| it == "rs") && !is_test(it));
+    let read = |path: PathBuf| {
+        let text = fs::read_to_string(&path).unwrap();
+        (path, text.split("#[cfg(test)]\nmod tests {").next().unwrap().to_owned())
+    };
+    files.map(read).collect()
+}
+
+#[test]
+fn the_map_lists_every_crate() {
+    let listed: BTreeSet<_> = crates().iter().map(|it| manifest(it.name)).collect();
+    let present = entries(Path::new("src")).into_iter().map(|dir| dir.join("Cargo.toml"));
+    assert_eq!(listed, present.filter(|file| file.exists()).collect());
+    let workspace = include_str!("../Cargo.toml").split("[workspace.package]").next().unwrap();
+    for Crate { name, .. } in crates() {
+        let is_default = workspace.contains(&format!("\"src/{name}\""));
+        assert!(is_default, "add src/{name} to default-members, or `cargo test` skips its tests");
+    }
+}
+
+#[test]
+fn no_crate_depends_on_a_higher_layer() {
+    let crates = crates();
+    for user in &crates {
+        let manifest = fs::read_to_string(manifest(user.name)).unwrap();
+        for used in crates.iter().filter(|used| used.layer < user.layer) {
+            let is_used = manifest.contains(&format!("\necconfigd-{}", used.name));
+            assert!(!is_used, "{} depends on {}, which is in a higher layer", user.name, used.name);
+        }
+    }
+}
+
+#[test]
+fn pure_crates_link_no_runtime_database_or_libgit2() {
+    let pure: Vec<_> = crates().into_iter().filter(|it| it.is_pure).map(|it| it.name).collect();
+    assert_eq!(pure.len(), 5, "{pure:?}");
+    for name in pure {
+        let linked = linked_packages(name);
+        for banned in ["tokio", "hyper", "redb", "libgit2-sys"] {
+            assert!(!linked.contains(banned), "{name} links {banned}");
+        }
+    }
+}
+
+#[test]
+fn clippy_keeps_clocks_and_files_out_of_pure_crates() {
+    for Crate { name, .. } in crates().into_iter().filter(|it| it.is_pure) {
+        let rules = fs::read_to_string(format!("src/{name}/clippy.toml")).unwrap();
+        for banned in ["Instant::now", "SystemTime::now", "std::fs::File"] {
+            assert!(rules.contains(banned), "src/{name}/clippy.toml allows {banned}");
+        }
+    }
+}
+
+#[test]
+fn every_crate_states_its_invariant() {
+    for Crate { name, .. } in crates() {
+        let text = fs::read_to_string(format!("src/{name}/lib.rs")).unwrap();
+        let mut comment = text.lines().take_while(|line| line.starts_with("//!"));
+        assert!(comment.any(|line| line.starts_with("//! Invariant:")), "src/{name}/lib.rs");
+    }
+}
+
+/// `src/` itself has one folder per crate, and the map explains it.
+#[test]
+fn no_folder_is_crowded() {
+    for dir in everything_below(Path::new("src")).into_iter().filter(|it| it.is_dir()) {
+        let count = entries(&dir).len();
+        assert!(count <= MAX_FOLDER_ENTRIES, "{} has {count} entries", dir.display());
+    }
+}
+
+#[test]
+fn no_type_is_huge_or_scattered() {
+    // The number of methods in each file, by crate and type.
+    let mut types: BTreeMap<(String, String), BTreeMap<PathBuf, usize>> = BTreeMap::new();
+    for (path, text) in sources() {
+        let package = path.iter().nth(1).unwrap().to_string_lossy().into_owned();
+        for block in text.split("\nimpl").skip(1) {
+            let (head, body) = block.split_once('{').unwrap();
+            if head.contains(" for ") {
+                continue;
+            }
+            let name = head.strip_prefix('<').map_or(head, |it| it.split_once("> ").unwrap().1);
+            let name = name.trim().split(['<', ' ', '\n']).next().unwrap().to_owned();
+            let methods = body.split("\n}").next().unwrap().lines().filter(|it| is_method(it));
+            let files = types.entry((package.clone(), name)).or_default();
+            *files.entry(path.clone()).or_default() += methods.count();
+        }
+    }
+    assert!(types[&("repository".into(), "Subcluster".into())].values().sum::<usize>() > 10);
+    for ((package, name), files) in types {
+        let methods: usize = files.values().sum();
+        assert!(methods <= MAX_METHODS, "{package}::{name} has {methods} methods: {files:#?}");
+        assert!(files.len() <= MAX_FILES_PER_TYPE, "{package}::{name} is in {files:#?}");
+    }
+}
+
+fn is_method(line: &str) -> bool {
+    let starts = ["    fn ", "    pub", "    async fn ", "    const fn "];
+    starts.iter().any(|start| line.starts_with(start)) && line.contains(" fn ")
+}
+
+/// Rewording a message must never change what the programs do.
+#[test]
+fn no_decision_depends_on_the_text_of_a_message() {
+    const EXCEPTION: &str = "// Compares text:";
+    let mut found = Vec::new();
+    for (path, text) in sources() {
+        let lines: Vec<&str> = text.lines().collect();
+        for (index, line) in lines.iter().enumerate().filter(|(_, line)| compares_prose(line)) {
+            if !lines[index.saturating_sub(5)..index].iter().any(|it| it.contains(EXCEPTION)) {
+                found.push(format!("{}:{}: {}", path.display(), index + 1, line.trim()));
+            }
+        }
+    }
+    assert!(found.is_empty(), "use an error code, or say why not in `{EXCEPTION} …`: {found:#?}");
+}
+
+/// Whether a line searches an error's text, or compares anything with a literal of several words.
+fn compares_prose(line: &str) -> bool {
+    const SEARCHES: [&str; 5] =
+        [".contains(", ".starts_with(", ".ends_with(", ".strip_prefix(", ".strip_suffix("];
+    const MESSAGES: [&str; 6] =
+        ["message()", "message", "detail", "reason", "why", "error.to_string()"];
+    let is_prose = |rest: &str| {
+        let literal = rest.strip_prefix('"').and_then(|it| it.split('"').next()).unwrap_or("");
+        let is_word = |word: &&str| word.len() > 1 && word.chars().all(char::is_alphabetic);
+        literal.split(' ').filter(is_word).count() > 1 && literal.contains(char::is_lowercase)
+    };
+    let searches_message =
+        |search: &&str| MESSAGES.iter().any(|it| line.contains(&format!("{it}{search}")));
+    let mut comparisons = SEARCHES.iter().chain(&[" == ", " != "]);
+    !line.trim_start().starts_with("//")
+        && (SEARCHES.iter().any(searches_message)
+            || comparisons.any(|comparison| line.split(comparison).skip(1).any(is_prose)))
+}
+
+#[test]
+fn comparisons_of_prose_are_recognized() {
+    assert!(compares_prose(r#"if text.starts_with("approval is needed") {"#));
+    assert!(compares_prose(r#"_ if refusal == "fetch first" => retry(),"#));
+    assert!(compares_prose("() if why.contains(UNKNOWN_OUTCOME) => {"));
+    assert!(!compares_prose(r#"name.strip_prefix("refs/heads/")"#));
+    assert!(!compares_prose(r#"line.strip_prefix("want ")"#));
+}
+
+#[test]
+fn every_path_on_the_architecture_page_exists() {
+    let quoted = include_str!("../docs/architecture.md").split('`').skip(1).step_by(2);
+    let paths: Vec<_> = quoted.filter(|it| it.ends_with(".rs") || it.ends_with('/')).collect();
+    assert!(paths.len() > 40, "{paths:?}");
+    for path in paths {
+        assert!(Path::new("src").join(path).exists() || Path::new(path).exists(), "{path}");
+    }
+}
