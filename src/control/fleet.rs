@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use ecconfigd_api::{NodeReport, NodeState, ReportedSubcluster, Timestamp};
-use ecconfigd_fleet::{Assignment, NodeAssessment, node_state};
+use ecconfigd_fleet::{NodeAssessment, NodeAssignment, node_state};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::browse;
 use ecconfigd_repository::{RevisionFacts, Snapshot};
@@ -16,8 +16,8 @@ use crate::rollouts::newest;
 pub type StateCounts = [usize; NodeState::ALL.len()];
 
 /// What a node should run of the subcluster that `snapshot` is of.
-pub fn assignment<'a>(snapshot: &'a Snapshot, node: &str) -> Assignment<'a> {
-    Assignment::of(node, newest(snapshot), snapshot.overrides.rollouts.as_ref())
+pub fn assignment<'a>(snapshot: &'a Snapshot, node: &str) -> NodeAssignment<'a> {
+    NodeAssignment::of(node, newest(snapshot), snapshot.overrides.rollouts.as_ref())
 }
 
 /// One subcluster of one node.
@@ -60,7 +60,7 @@ impl<'a> FleetRow<'a> {
     pub fn new(
         received: &'a ReceivedReport,
         part: &'a ReportedSubcluster,
-        assignment: &Assignment<'_>,
+        assignment: &NodeAssignment<'_>,
         now: Timestamp,
     ) -> Self {
         let assessment = node_state((&received.report, received.seen), part, assignment, now);

@@ -9,5 +9,5 @@ mod node_state;
 pub mod rollout;
 
 pub use node_state::{
-    Assignment, MailServerState, NodeAssessment, OFFLINE_AFTER, WaitState, node_state, runs,
+    MailServerState, NodeAssessment, NodeAssignment, OFFLINE_AFTER, WaitState, node_state, runs,
 };

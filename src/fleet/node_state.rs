@@ -16,7 +16,7 @@ pub const OFFLINE_AFTER: Duration = Duration::from_secs(900);
 
 /// What one node should run of one subcluster. The default is that of a subcluster without revisions.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Assignment<'a> {
+pub struct NodeAssignment<'a> {
     /// The newest revision.
     pub newest: Option<Target>,
     /// The revision that the node should run now.
@@ -31,7 +31,7 @@ pub struct Assignment<'a> {
     pub withdrawn: &'a [Id],
 }
 
-impl<'a> Assignment<'a> {
+impl<'a> NodeAssignment<'a> {
     /// `node` may be in any case. Without `rollouts` every node should run `newest`.
     pub fn of(node: &str, newest: Option<Target>, rollouts: Option<&'a Rollouts>) -> Self {
         let Some(rollouts) = rollouts else {
@@ -104,7 +104,7 @@ pub struct NodeAssessment<'a> {
 pub fn node_state<'a>(
     (report, seen): (&'a NodeReport, Timestamp),
     part: &ReportedSubcluster,
-    assignment: &Assignment<'_>,
+    assignment: &NodeAssignment<'_>,
     now: Timestamp,
 ) -> NodeAssessment<'a> {
     let has = |target: Option<Target>| part.commit == target.map(|it| it.commit);
@@ -190,7 +190,7 @@ mod tests {
 
     fn state(report: &NodeReport, rollouts: Option<&Rollouts>, age: u64) -> NodeState {
         let (seen, now) = (Timestamp::default(), std::time::UNIX_EPOCH + Duration::from_secs(age));
-        let assignment = Assignment::of("MTA1", Some(NEW), rollouts);
+        let assignment = NodeAssignment::of("MTA1", Some(NEW), rollouts);
         node_state((report, seen), &report.parts[0], &assignment, now.into()).state
     }
 

@@ -30,7 +30,7 @@ use crate::request::{accepts, require_get, require_known, require_one_host, requ
 use crate::request_log::RequestLog;
 use crate::routes::files::conditional::X_CONFIG_REVISION;
 use crate::routes::files::directory::DirectoryIndex;
-use crate::routes::files::{self, FileRequest, Files};
+use crate::routes::files::{self, FileRequest, FileService};
 use crate::routes::git::{info_refs, receive_pack, upload_pack};
 use crate::routes::{
     PublicRoute, Resource, Route, health, members, node_keys, nodes, password, saved_files,
@@ -46,7 +46,7 @@ pub struct Server {
     pub(crate) app: Arc<App>,
     pub(crate) started: SystemTime,
     pub(crate) answers: AnswerQuota,
-    pub(crate) files: Files,
+    pub(crate) files: FileService,
     console: Console,
 }
 
@@ -54,7 +54,7 @@ impl Server {
     /// Starts its background tasks on the current runtime.
     pub fn start(app: Arc<App>) -> Self {
         let (console, files) =
-            (Console::new(app.clone(), subclusters::all_events), Files::default());
+            (Console::new(app.clone(), subclusters::all_events), FileService::default());
         files.start_tasks();
         Self { app, started: SystemTime::now(), answers: AnswerQuota::default(), files, console }
     }

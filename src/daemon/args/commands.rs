@@ -14,7 +14,7 @@ use crate::daemon::commands::create_token::parse_time;
 
 /// What to do instead of serving.
 #[derive(Debug, Subcommand)]
-pub(crate) enum Command {
+pub(crate) enum HostCommand {
     /// Set the password of an account, or make an account.
     ///
     /// Asks on a terminal; otherwise reads the first line of the standard input. A running server
@@ -221,7 +221,7 @@ pub(crate) enum UsersCommand {
     },
 }
 
-impl Command {
+impl HostCommand {
     /// Whether the command reads or writes a file of the caller, who may be root. Such a command
     /// gives up the rights of root itself, after it has opened that file.
     pub(crate) fn has_archive(&self) -> bool {

@@ -17,7 +17,7 @@ use self::extra::ExtraArgs;
 use super::failure::Failure;
 
 pub(crate) use self::commands::{
-    AccountOptions, Command, NotifyCommand, PasswdOptions, UsersCommand,
+    AccountOptions, HostCommand, NotifyCommand, PasswdOptions, UsersCommand,
 };
 pub(crate) use self::subversion::{ConversionOptions, ImportOptions, TakeoverOptions};
 
@@ -63,7 +63,7 @@ pub(crate) struct Args {
     pub(crate) follow_only: bool,
 
     #[command(subcommand)]
-    pub(crate) command: Option<Command>,
+    pub(crate) command: Option<HostCommand>,
 
     /// Warnings about the arguments, to be logged when the log has been set up.
     #[arg(skip)]

@@ -12,7 +12,7 @@ use ecconfigd_base::layout::Layout;
 use nix::unistd::{User, geteuid};
 
 use super::first_start;
-use crate::daemon::args::{Args, Command};
+use crate::daemon::args::{Args, HostCommand};
 use crate::daemon::failure::Failure;
 
 /// Becomes the user of the service, if this is root and the installation is the one below `/`.
@@ -22,7 +22,7 @@ use crate::daemon::failure::Failure;
 /// If the system refuses it.
 pub(crate) fn become_service(args: &mut Args) -> Result<(), Failure> {
     let layout = args.layout();
-    if !is_of_system(&layout) || args.command.as_ref().is_some_and(Command::has_archive) {
+    if !is_of_system(&layout) || args.command.as_ref().is_some_and(HostCommand::has_archive) {
         return Ok(());
     }
     let is_server = args.command.is_none();

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use ecconfigd_api::{NodeReport, NodeState, Timestamp};
 
 use super::rollouts::Rollout;
-use crate::{Assignment, MailServerState, node_state};
+use crate::{MailServerState, NodeAssignment, node_state};
 
 /// A node without a long poll polls within this time.
 pub(super) const NEXT_POLL: Duration = Duration::from_secs(120);
@@ -53,7 +53,8 @@ impl Deadlines {
     ) -> Option<NodeProgress> {
         let part = report.part(subcluster)?;
         let target = Some(rollout.target);
-        let assignment = Assignment { target, rollout: Some(rollout), ..Assignment::default() };
+        let assignment =
+            NodeAssignment { target, rollout: Some(rollout), ..NodeAssignment::default() };
         let node = node_state((report, seen), part, &assignment, now.1);
         let failed = || Progress::Failed(node.failure.unwrap_or_default().to_owned());
         let patience = Duration::from_secs(rollout.plan.patience.into());

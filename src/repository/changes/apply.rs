@@ -8,7 +8,7 @@ use super::disk_reserve::DiskReserve;
 use super::journal::{self, JournalEntry};
 use super::write_refs::{self, check_name_conflicts, commit_refs};
 use crate::refs::snapshot::ref_on_disk;
-use crate::subclusters::Writer;
+use crate::subclusters::SubclusterWriter;
 use crate::{Author, Error, Head, Quarantine, RefTransaction, RefUpdate};
 
 /// The result of a change.
@@ -23,7 +23,7 @@ pub struct Applied {
     pub head: Option<Head>,
 }
 
-impl Writer<'_> {
+impl SubclusterWriter<'_> {
     /// Applies a change: either all of its references move, or none. When this returns, readers see
     /// the change, also those that read the repository with git. It is on the disk after
     /// [`Store::sync`](crate::Store::sync); until then the replicated log has it, and

@@ -8,7 +8,7 @@ use git2::Repository;
 
 use super::write_refs;
 use crate::refs::snapshot::RefValue;
-use crate::subclusters::Writer;
+use crate::subclusters::SubclusterWriter;
 use crate::{Applied, Error, Quarantine, RefTransaction, RefUpdate, Subcluster};
 
 /// The change that readers see although it is not on the disk yet.
@@ -35,7 +35,7 @@ impl Subcluster {
     }
 }
 
-impl Writer<'_> {
+impl SubclusterWriter<'_> {
     /// Publishes a change to readers that [`Self::apply`] writes to the disk right
     /// afterwards.
     ///

@@ -6,7 +6,7 @@ use std::{fs, io};
 
 use ecconfigd_base::files;
 
-use crate::subclusters::Writer;
+use crate::subclusters::SubclusterWriter;
 use crate::{Applied, Error, FILE_MODE, Overrides};
 
 /// The name of the file in the repository.
@@ -30,7 +30,7 @@ pub(crate) fn write(repository: &Path, overrides: &Overrides) -> Result<(), Erro
     Ok(files::replace(&file, &content, FILE_MODE, None)?)
 }
 
-impl Writer<'_> {
+impl SubclusterWriter<'_> {
     /// Changes the overrides. When this returns, they are on the disk and readers see them.
     pub(crate) fn change_overrides(
         &self,

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use ecconfigd_git::pack_format::merge;
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::subclusters::Writer;
+use crate::subclusters::SubclusterWriter;
 use crate::{Error, InlinePack, Quarantine, Subcluster};
 
 /// The names of the packs in the last batch whose changes have not been applied yet.
@@ -45,7 +45,7 @@ impl Subcluster {
     }
 }
 
-impl Writer<'_> {
+impl SubclusterWriter<'_> {
     /// Publishes the pack of a change unless that has been done.
     pub(super) fn publish_pack(&self, quarantine: Option<&Quarantine>) -> Result<(), Error> {
         let Some((quarantine, name)) = quarantine.and_then(|it| Some((it, it.pack()?))) else {

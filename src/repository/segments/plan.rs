@@ -8,7 +8,7 @@ use git2::Oid;
 
 use super::objects::sorted;
 use super::segment_file::Segment;
-use super::segment_store::State;
+use super::segment_store::SegmentState;
 use super::table::Table;
 
 /// Segments, each after those that it depends on.
@@ -64,7 +64,7 @@ impl<N: Fn(Oid) -> Option<u64>> CommitRange<'_, N> {
     }
 
     /// The segments for the answer. `None` if no segments fit.
-    pub(super) fn plan(&self, state: &State) -> Option<SegmentPlan> {
+    pub(super) fn plan(&self, state: &SegmentState) -> Option<SegmentPlan> {
         let tips = self.tips();
         if !self.common.is_empty() {
             // If the client has only a part of a segment, its pack must be built.
@@ -80,7 +80,7 @@ impl<N: Fn(Oid) -> Option<u64>> CommitRange<'_, N> {
     }
 
     /// The plan that begins with this base. The base must not contain commits that are not wanted.
-    fn on(&self, state: &State, tips: &[Oid], base: &Arc<Segment>) -> Option<SegmentPlan> {
+    fn on(&self, state: &SegmentState, tips: &[Oid], base: &Arc<Segment>) -> Option<SegmentPlan> {
         let (mut segments, reached) = self.walk(state, tips, &base.tips)?;
         let newest = self.newest(tips);
         let is_wanted = |id: &Oid| {
@@ -96,7 +96,7 @@ impl<N: Fn(Oid) -> Option<u64>> CommitRange<'_, N> {
     /// The segments from `there` to `tips`, and the commits on the way.
     fn walk(
         &self,
-        state: &State,
+        state: &SegmentState,
         tips: &[Oid],
         there: &[Oid],
     ) -> Option<(Vec<Arc<Segment>>, HashSet<Oid>)> {

@@ -24,13 +24,13 @@ const MAX_BASES: usize = 3;
 /// The segments of a repository.
 pub(super) struct SegmentStore {
     pub(super) dir: PathBuf,
-    state: Mutex<State>,
+    state: Mutex<SegmentState>,
     /// Accepted changes whose segments have not been built yet, by their tips.
     pending: Mutex<HashMap<Oid, Pending>>,
 }
 
 #[derive(Default)]
-pub(super) struct State {
+pub(super) struct SegmentState {
     loaded: bool,
     /// The segments of changes, by their tips.
     updates: HashMap<Oid, Arc<Segment>>,
@@ -62,7 +62,7 @@ impl SegmentStore {
     }
 
     /// What is known of the segments. The first call reads the directory.
-    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+    pub(super) fn state(&self) -> MutexGuard<'_, SegmentState> {
         let mut state = self.state.lock();
         if !state.loaded {
             state.loaded = true;
@@ -81,7 +81,7 @@ impl SegmentStore {
     /// Forgets what is known, so that the directory is read again.
     pub(super) fn reread(&self) {
         let mut state = self.state.lock();
-        *state = State::default();
+        *state = SegmentState::default();
     }
 
     /// Adds a segment, and removes the oldest ones above the limits.
@@ -108,7 +108,7 @@ impl SegmentStore {
     }
 }
 
-impl State {
+impl SegmentState {
     fn add(&mut self, segment: Arc<Segment>) {
         if segment.is_base() {
             self.bases.retain(|base| base.path != segment.path);

@@ -15,5 +15,5 @@ mod upkeep;
 pub use removed::DAYS_KEPT;
 pub use store::Store;
 pub use subcluster::Subcluster;
-pub(crate) use subcluster::Writer;
+pub(crate) use subcluster::SubclusterWriter;
 pub use subcluster_name::SubclusterName;

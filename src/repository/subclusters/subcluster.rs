@@ -256,8 +256,8 @@ impl Subcluster {
     }
 
     /// Waits until no other thread changes this repository.
-    pub(crate) fn writer(&self) -> Writer<'_> {
-        Writer { subcluster: self, _lock: self.writer.lock() }
+    pub(crate) fn writer(&self) -> SubclusterWriter<'_> {
+        SubclusterWriter { subcluster: self, _lock: self.writer.lock() }
     }
 
     /// Checks that the subcluster is not in CONFLICT.
@@ -293,12 +293,12 @@ impl Subcluster {
 /// The exclusive right to change a subcluster's references and overrides, and to publish them to readers.
 ///
 /// The lock protects no data of its own: after a panic, the next writer compares the references with those on disk.
-pub(crate) struct Writer<'a> {
+pub(crate) struct SubclusterWriter<'a> {
     subcluster: &'a Subcluster,
     _lock: MutexGuard<'a, ()>,
 }
 
-impl Deref for Writer<'_> {
+impl Deref for SubclusterWriter<'_> {
     type Target = Subcluster;
 
     fn deref(&self) -> &Subcluster {
@@ -306,7 +306,7 @@ impl Deref for Writer<'_> {
     }
 }
 
-impl Writer<'_> {
+impl SubclusterWriter<'_> {
     /// Publishes all references as they are on the disk.
     pub(crate) fn publish_refs_on_disk(&self, repository: &Repository) -> Result<(), Error> {
         let refs =

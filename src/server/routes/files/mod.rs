@@ -32,12 +32,12 @@ const BINARY: &str = "application/octet-stream";
 
 /// The files that are ready to be sent.
 #[derive(Default)]
-pub(crate) struct Files {
+pub(crate) struct FileService {
     cache: Arc<FileCache>,
     large: Arc<LargeFiles>,
 }
 
-impl Files {
+impl FileService {
     pub(crate) fn start_tasks(&self) {
         tokio::spawn(supervisor::task("file cache", self.cache.clone().expire()));
     }
