@@ -1,5 +1,6 @@
 //! When the majority is lost for good: one survivor goes on alone.
 
+use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -78,7 +79,8 @@ fn prepare_new_log(layout: &Layout, state: State) -> io::Result<PathBuf> {
     if directory.exists() {
         fs::remove_dir_all(&directory)?;
     }
-    fs::create_dir(&directory)?;
+    // The log will hold password hashes.
+    fs::DirBuilder::new().mode(0o700).create(&directory)?;
     let log = directory.join(layout.cluster_log().file_name().unwrap_or_default());
     StateStore::open(Arc::new(Database::open(&log)?), 0, Vec::new())?.put(state.into())?;
     Ok(directory)

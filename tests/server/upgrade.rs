@@ -1,6 +1,7 @@
 //! Servers and backups of version 4.2 are upgraded, and lose nothing. `kept/README.md` describes the archives.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -153,6 +154,10 @@ fn one_member_of_a_cluster_recovers_and_the_other_joins_again() {
         assert_refuses_to_start(root);
         let recovered = succeeds(run(root, &["recover", "--force-new-cluster"]));
         assert!(recovered.contains("Everything that this server's log had"), "{recovered}");
+        for path in ["cluster", "cluster/log", "cluster/journal-1"] {
+            let mode = fs::metadata(root.join("var/ecconfigd").join(path)).unwrap().mode();
+            assert_eq!(mode & 0o007, 0, "other users can read {path}");
+        }
     });
     assert_content(&first, "# acknowledged 3\n", 3);
 

@@ -14,7 +14,7 @@ use super::audit;
 use super::local_server::address;
 use crate::daemon::args::Args;
 use crate::daemon::failure::Failure;
-use crate::daemon::start::lock;
+use crate::daemon::start::{lock, system_limits};
 
 /// Lists the members. The exit code tells whether all of them answer and work.
 ///
@@ -103,6 +103,7 @@ pub(crate) fn no_answer(address: SocketAddr, error: &io::Error) -> Failure {
 /// # Errors
 /// If the server is running, or its files cannot be changed.
 pub(crate) fn recover(layout: &Layout) -> Result<(), Failure> {
+    system_limits::set_umask();
     let _lock = lock::take(layout)?;
     let recovered = replication::recover(layout).map_err(|error| {
         Failure::system(format!("nothing was changed in {}: {error}", layout.cluster().display()))
