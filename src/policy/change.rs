@@ -38,10 +38,11 @@ pub struct ConfigChange<'a> {
 impl ConfigChange<'_> {
     /// Whether the files of every new commit count, and not only the net change. A commit whose change a later one
     /// undoes is still a revision, at which a node could be held.
-    pub fn counts_every_commit(&self, settings: &Settings) -> bool {
+    pub fn counts_every_commit(&self, active: &ActiveSettings) -> bool {
         matches!(self.source, ChangeSource::Push)
             && !self.is_proposal
-            && is_restricted(settings, self.subcluster, self.account)
+            && (active.is_locked()
+                || is_restricted(&active.settings, self.subcluster, self.account))
     }
 
     /// The commit that must be signed, together with its ancestors that are not live yet.
@@ -175,6 +176,19 @@ mod tests {
         let repair = ["ecconfigd.conf", "ecconfigd.conf/a"];
         assert_eq!(authorize(text, ChangeSource::Push, GLOBAL, &repair), Ok(()));
         assert!(authorize_deletion(&active(text), "west", "admin").is_err());
+    }
+
+    #[test]
+    fn a_repair_of_the_settings_cannot_hide_other_changes_in_earlier_commits() {
+        let change = ConfigChange {
+            subcluster: GLOBAL,
+            account: "admin",
+            source: ChangeSource::Push,
+            is_proposal: false,
+            commit: Id::ZERO,
+        };
+        assert!(change.counts_every_commit(&active("mistake {")));
+        assert!(!change.counts_every_commit(&active("")));
     }
 
     #[test]
