@@ -27,7 +27,10 @@ groups:
         annotations:
           summary: "Nodes of {{ $labels.subcluster }} are behind, offline or unconfirmed. Run eccfg nodes."
       - alert: EcconfigdReloadFailed
-        expr: max by (job, subcluster) (ecconfigd_nodes{state="failed",subcluster!="global"}) > 0
+        # A failed node also counts in global, which matters only for nodes that have nothing else.
+        expr: >-
+          max by (job, subcluster) (ecconfigd_nodes{state="failed",subcluster!="global"}) > 0
+          or on (job) max by (job, subcluster) (ecconfigd_nodes{state="failed"}) > 0
         labels: {severity: critical}
         annotations:
           summary: "An update or a reload has failed on nodes of {{ $labels.subcluster }}. Run eccfg nodes --failed."
