@@ -23,12 +23,12 @@ mod audit;
 mod command;
 mod node_keys;
 mod outbox;
-#[cfg(test)]
-mod properties;
 mod pushers;
 mod state;
 mod subcluster_change;
 mod table;
+#[cfg(test)]
+mod tests;
 
 pub use admissions::{Admission, Admissions};
 pub use apply::{Effect, apply};
