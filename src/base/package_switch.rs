@@ -29,6 +29,9 @@ pub struct SwitchStep(Option<Child>);
 
 impl SwitchStep {
     /// Starts a shell that runs `step` of the script once [`Self::take`] is called. Requires root on a packaged host.
+    ///
+    /// # Errors
+    /// If the caller is not root, or the shell cannot be started.
     pub fn prepare(layout: &Layout, step: &str) -> io::Result<Self> {
         if !is_packaged(layout) {
             return Ok(Self(None));
@@ -47,6 +50,9 @@ impl SwitchStep {
     }
 
     /// Runs the step and waits for it.
+    ///
+    /// # Errors
+    /// If the script fails. It has printed the reason.
     pub fn take(self) -> io::Result<()> {
         let Some(mut child) = self.0 else { return Ok(()) };
         child.stdin.take().expect("the input is a pipe").write_all(b"\n")?;

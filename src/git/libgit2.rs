@@ -60,12 +60,18 @@ const SYNC: &str = "core.fsyncObjectFiles";
 
 /// Opens a bare repository that is written to: references and packs are synced as libgit2 writes them,
 /// but for what its indexer writes.
+///
+/// # Errors
+/// If `path` is not a readable repository.
 pub fn open(path: &Path) -> Result<Repository, Error> {
     static FILE: OnceLock<Option<File>> = OnceLock::new();
     open_with(path, FILE.get_or_init(|| settings(true)), true)
 }
 
 /// Opens a bare repository whose references are written without waiting for the disk.
+///
+/// # Errors
+/// If `path` is not a readable repository.
 pub fn open_without_sync(path: &Path) -> Result<Repository, Error> {
     static FILE: OnceLock<Option<File>> = OnceLock::new();
     open_with(path, FILE.get_or_init(|| settings(false)), false)

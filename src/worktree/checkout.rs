@@ -234,6 +234,9 @@ fn create_repository(directory: &Path, subcluster: &str) -> Result<Repository, E
 }
 
 /// The commits of all revisions up to this one, the newest first.
+///
+/// # Errors
+/// If a commit cannot be read.
 pub fn revisions(repository: &Repository, newest: Oid) -> Result<Vec<Oid>, git2::Error> {
     first_parents(repository, newest)?.collect()
 }

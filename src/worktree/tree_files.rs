@@ -64,6 +64,9 @@ pub fn split_name(path: &[u8]) -> (&[u8], &[u8]) {
 }
 
 /// Reads the files of a tree; there are none without a tree.
+///
+/// # Errors
+/// If a tree cannot be read.
 pub fn read_tree(repository: &Repository, tree: Option<Oid>) -> Result<TreeFiles, git2::Error> {
     tree.map_or(Ok(TreeFiles::new()), |tree| read_directory(repository, tree, b""))
 }

@@ -20,14 +20,13 @@ use ecconfigd_repository::{
     SubclusterChange, Verdict, judge,
 };
 
+pub use self::options::PushOptions;
+pub use self::rebase::CommitQueues;
 use self::report::{CommandOutcome, of_others, result};
 use crate::app::App;
 use crate::caller::Caller;
 use crate::error::Error;
 use crate::rollouts;
-
-pub use self::options::PushOptions;
-pub use self::rebase::CommitQueues;
 
 /// git's own phrase for a command that failed because others did (`execute_commands_atomic` in its
 /// receive-pack.c).
@@ -128,10 +127,7 @@ impl Push<'_> {
         if let Some(report) = rebase() {
             return Ok(report);
         }
-        if !may_rebase
-            && request.commands.len() == 1
-            && quarantine.iter().all(|q| InlinePack::fits(q))
-        {
+        if !may_rebase && request.commands.len() == 1 && quarantine.iter().all(InlinePack::fits) {
             only_waits();
         }
         let outcomes = self.decide(&request, &judgement, quarantine.as_ref(), &options);

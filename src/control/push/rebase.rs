@@ -45,12 +45,8 @@ impl Push<'_> {
             if self.subcluster.snapshot().overrides.master.is_none() {
                 self.app.log.wait_for_turn(self.subcluster.name().as_str());
             }
-            let prepared = prepare::rebase(
-                &self.subcluster,
-                &request.commands[0],
-                pushed,
-                &self.app.spool_dir,
-            );
+            let prepared =
+                prepare::rebase(self.subcluster, &request.commands[0], pushed, &self.app.spool_dir);
             let (command, quarantine) =
                 prepared.map_err(|error| self.log_failure(&error.into())).ok()??;
             let (commit, mut rebased) = (command.new, request.clone());

@@ -69,7 +69,7 @@ fn overlay_once(
     destination: &Subcluster,
 ) -> Result<(), Error> {
     let Administrator { app, caller } = administrator;
-    let prepared = prepare::overlay(&destination, source, &caller.author(), &app.spool_dir)?;
+    let prepared = prepare::overlay(destination, source, &caller.author(), &app.spool_dir)?;
     let Some(prepared) = prepared else { return Ok(()) };
     Push { app, subcluster: destination, caller }.commit(&prepared)?;
     let (who, client) = (&caller.account.name, caller.client);

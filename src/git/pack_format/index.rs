@@ -16,6 +16,9 @@ pub struct PackIndex(pub Vec<(Oid, u64)>);
 
 impl PackIndex {
     /// Reads an index file.
+    ///
+    /// # Errors
+    /// If the file cannot be read or is not an index of version 2.
     pub fn read(path: &Path) -> io::Result<Self> {
         let bytes = std::fs::read(path)?;
         Self::parse(&bytes).ok_or_else(|| {
@@ -50,6 +53,9 @@ impl PackIndex {
     }
 
     /// The number of objects in the index at `path`. Reads only the header.
+    ///
+    /// # Errors
+    /// If the file cannot be read or is not an index of version 2.
     pub fn count(path: &Path) -> io::Result<u32> {
         use std::os::unix::fs::FileExt;
         let mut count = [0; 4];

@@ -35,6 +35,9 @@ impl IndexedPack {
     }
 
     /// Publishes both in the repository whose objects lie in `objects`. `sync` is called for each file before.
+    ///
+    /// # Errors
+    /// If a file cannot be written, or `sync` fails.
     pub fn publish(&self, objects: &Path, sync: fn(&File) -> io::Result<()>) -> io::Result<()> {
         publish_from_memory(objects, &self.name(), [&self.pack, &self.index], sync)
     }
@@ -53,6 +56,9 @@ pub fn verified(file: &[u8]) -> Option<&[u8]> {
 }
 
 /// The entry of an object that is no delta.
+///
+/// # Errors
+/// If the content cannot be compressed.
 pub fn whole_entry(kind: ObjectType, content: &[u8]) -> io::Result<Vec<u8>> {
     // libgit2 numbers the types as packs do.
     let mut byte = (kind.raw() as u8) << 4 | (content.len() & 15) as u8;

@@ -23,6 +23,9 @@ enum State {
 
 impl ContentSync {
     /// Opens the files. They may be moved or removed afterwards: the open files are synced.
+    ///
+    /// # Errors
+    /// If a file cannot be opened.
     pub fn new(paths: impl IntoIterator<Item: AsRef<Path>>) -> io::Result<Self> {
         let files = paths.into_iter().map(File::open).collect::<io::Result<_>>()?;
         Ok(Self(Mutex::new(State::Pending(files))))
@@ -40,6 +43,9 @@ impl ContentSync {
     }
 
     /// Returns when the content of all files is on the disk. Blocks.
+    ///
+    /// # Errors
+    /// If a sync has failed. Every later call fails too.
     pub fn wait(&self) -> io::Result<()> {
         let mut state = self.state();
         let synced = match std::mem::replace(&mut *state, State::Done) {

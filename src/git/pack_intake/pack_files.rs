@@ -27,11 +27,17 @@ impl<'a> PackFiles<'a> {
     }
 
     /// Opens both files, so that their content can be synced.
+    ///
+    /// # Errors
+    /// If a file cannot be opened.
     pub fn content_sync(&self) -> io::Result<ContentSync> {
         ContentSync::new(PUBLISH_ORDER.map(|extension| self.stem.with_added_extension(extension)))
     }
 
     /// Gives both files to this owner.
+    ///
+    /// # Errors
+    /// If this process may not change the owner.
     pub fn give_to(&self, owner: Owner) -> io::Result<()> {
         PUBLISH_ORDER.iter().try_for_each(|extension| {
             owner.take(&File::open(self.stem.with_added_extension(extension))?)
@@ -40,6 +46,9 @@ impl<'a> PackFiles<'a> {
 
     /// Publishes both files in the repository whose objects lie in `objects` by moving them there.
     /// A file that has been moved already is passed over. Durable after [`PackFiles::sync_names`].
+    ///
+    /// # Errors
+    /// If a file cannot be renamed.
     pub fn publish_by_move(&self, objects: &Path) -> io::Result<()> {
         self.publish(objects, |file, published| match file.exists() {
             true => fs::rename(file, published),
@@ -48,6 +57,9 @@ impl<'a> PackFiles<'a> {
     }
 
     /// Like [`PackFiles::publish_by_move`], but both files stay where they are too.
+    ///
+    /// # Errors
+    /// If a link cannot be created.
     pub fn publish_by_link(&self, objects: &Path) -> io::Result<()> {
         self.publish(objects, |file, published| link_over(file, published, objects))
     }
@@ -64,12 +76,18 @@ impl<'a> PackFiles<'a> {
     }
 
     /// Makes the names of all packs published so far durable.
+    ///
+    /// # Errors
+    /// If the directory cannot be synced.
     pub fn sync_names(objects: &Path) -> io::Result<()> {
         sync_dir(&objects.join("pack"))
     }
 }
 
 /// Writes a pack and its index, and publishes them. `sync` is called for each file before.
+///
+/// # Errors
+/// If a file cannot be written, or `sync` fails.
 pub fn publish_from_memory(
     objects: &Path,
     name: &str,

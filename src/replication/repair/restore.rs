@@ -80,8 +80,7 @@ impl StateMachine {
             // The disk may refuse writes: readers go on with what they have.
             return Ok(None);
         }
-        let damaged =
-            self.blocking(name, |store, name| repair::isolate_damaged_files(store, name)).await?;
+        let damaged = self.blocking(name, repair::isolate_damaged_files).await?;
         let fetched_from = self.fetch_missing(name, refs).await?;
         Ok(Some(RepairedFiles { damaged, fetched_from }))
     }

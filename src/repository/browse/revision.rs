@@ -60,6 +60,9 @@ pub fn facts(subcluster: &Subcluster, number: u64) -> Result<RevisionFacts, Erro
 }
 
 /// What the signature of a commit proves. Blocks.
+///
+/// # Errors
+/// If the repository cannot be opened.
 pub fn signature(subcluster: &Subcluster, commit: Id) -> Result<CommitSignature, Error> {
     subcluster.read(|repository| Ok(CommitSignature::of(repository, commit.into())))
 }

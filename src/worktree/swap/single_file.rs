@@ -75,8 +75,8 @@ impl<'a> FileSwap<'a> {
             exchanged
                 .inspect_err(|error| tracing::debug!("one file cannot be exchanged: {error}"))
                 .ok();
-            UpdateJournal::clear(&self.paths)?;
-            discard_other_tree(&self.paths)?;
+            UpdateJournal::clear(self.paths)?;
+            discard_other_tree(self.paths)?;
             return Ok(None);
         };
         let (generation, repository) = self.git_state();
@@ -84,13 +84,13 @@ impl<'a> FileSwap<'a> {
         directory.sync_all().map_err(Error::file(&self.paths.tree))?;
         if is_trial {
             judges.judge_live(&self.paths.tree)?;
-            UpdateJournal::SingleFile(generation, self.change.clone()).write(&self.paths)?;
+            UpdateJournal::SingleFile(generation, self.change.clone()).write(self.paths)?;
         }
         generation.install_index(repository)?;
         generation.install_head(repository)?;
         let set_aside = timed("look for a concurrent edit", || self.carry_over_edit())?;
-        UpdateJournal::clear(&self.paths)?;
-        discard_other_tree(&self.paths)?;
+        UpdateJournal::clear(self.paths)?;
+        discard_other_tree(self.paths)?;
         let path = self.checkout.tree_path(&self.change.path);
         let files = vec![(FileStatus::Updated, path)];
         Ok(Some(UpdatedFiles { files, set_aside, ..UpdatedFiles::default() }))
@@ -112,7 +112,7 @@ impl<'a> FileSwap<'a> {
         match is_trial {
             true => self.write_trial(false)?,
             false => {
-                UpdateJournal::SingleFile(generation, self.change.clone()).write(&self.paths)?
+                UpdateJournal::SingleFile(generation, self.change.clone()).write(self.paths)?
             }
         }
         // Somebody may have moved the directory while the disk was waited for.
@@ -174,7 +174,7 @@ impl<'a> FileSwap<'a> {
 
     /// Writes the new file durably, outside of the tree.
     fn write_new_file(&self, metadata: Metadata) -> Result<PathBuf, Error> {
-        discard_other_tree(&self.paths)?;
+        discard_other_tree(self.paths)?;
         let file = self.waiting_file();
         let directory = file.parent().expect("a file of a tree lies in a directory");
         create_waiting_directory(directory)?;
@@ -206,7 +206,7 @@ impl<'a> FileSwap<'a> {
             }
             false => TreeFiles::from([(path.clone(), *before)]),
         };
-        concurrent_edits::carry_over(&self.paths, self.checkout, &tracked, &BTreeMap::new())
+        concurrent_edits::carry_over(self.paths, self.checkout, &tracked, &BTreeMap::new())
     }
 
     /// The files in which the two sides of a change differ, by their paths in the checkout.
@@ -252,7 +252,7 @@ impl<'a> FileSwap<'a> {
         self.write_new_file(metadata)?;
         let judged =
             self.link_other_files().and_then(|()| Ok(judge.judge(&self.paths.other_tree)?));
-        discard_other_tree(&self.paths)?;
+        discard_other_tree(self.paths)?;
         judged.map(|()| true)
     }
 
@@ -281,7 +281,7 @@ impl<'a> FileSwap<'a> {
         let (generation, _) = self.git_state();
         let waiting = self.waiting_inode()?.unwrap_or_default();
         let change = self.change.clone();
-        UpdateJournal::SingleTrial { generation, change, waiting, is_return }.write(&self.paths)
+        UpdateJournal::SingleTrial { generation, change, waiting, is_return }.write(self.paths)
     }
 
     /// Puts the old file back, unless that was done before or the new one never got its place. `waiting` and
