@@ -23,7 +23,8 @@ impl PrivateKey {
     /// # Errors
     /// If the system gives no random numbers.
     pub(super) fn generate() -> Result<PrivateKey, rcgen::Error> {
-        let made = rcgen::KeyPair::generate()?;
+        // Not rcgen's default, which changes between versions: packaging/lib/made recognizes our keys by their type.
+        let made = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         Ok(PrivateKey { pem: made.serialize_pem(), der: made.into() })
     }
 
