@@ -16,12 +16,12 @@ pub enum PolicyRejection {
     NotAWriter { account: String, path: String, pattern: String, writers: Vec<String> },
     #[error(
         "commit {:.7} must be signed with an SSH key: name the file of yours with the option --signing-key, or use git commit -S with gpg.format=ssh",
-        .commit.to_string()
+        .commit
     )]
     Unsigned { commit: Id },
-    #[error("commit {:.7} has a signature that does not fit it", .commit.to_string())]
+    #[error("commit {:.7} has a signature that does not fit it", .commit)]
     BadSignature { commit: Id },
-    #[error("commit {:.7} is signed by the key {fingerprint}, which no signer in {SETTINGS_FILE} has", .commit.to_string())]
+    #[error("commit {:.7} is signed by the key {fingerprint}, which no signer in {SETTINGS_FILE} has", .commit)]
     UnknownSigner { commit: Id, fingerprint: String },
     #[error("{0}")]
     SettingsLocked(SettingsProblem),

@@ -123,7 +123,7 @@ pub(super) fn commit(
         Ok(_) => Ok(see_other(&address("revision", &[("s", &at.name), ("r", &(parent + 1))]))),
         Err(Error::Repository(repository::Error::Stale { .. })) => Err(overtaken()),
         Err(Error::Problem(why)) if why.code == ErrorCode::ApprovalRequired => {
-            let name = format!("{:.7}", boot.new.to_string());
+            let name = format!("{:.7}", boot.new);
             push(RefCommand {
                 name: format!("refs/heads/proposals/{name}"),
                 old: Id::ZERO,

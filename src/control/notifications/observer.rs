@@ -146,7 +146,7 @@ impl Observer {
         let new = failed.values().filter_map(|row| {
             let commits =
                 row.received.report.parts.iter().filter_map(|it| it.refused.or(it.commit));
-            let commits = commits.map(|commit| format!("{:.7}", commit.to_string())).collect();
+            let commits = commits.map(|commit| format!("{commit:.7}")).collect();
             Some((row, self.observe(kind, row.node(), Some(commits))?))
         });
         let (rows, observations): (Vec<&FleetRow<'_>>, Vec<_>) = new.take(MAX_OBSERVATIONS).unzip();

@@ -41,9 +41,10 @@ impl Id {
     }
 }
 
+/// A precision abbreviates the id, as with git2's `Oid`: `{id:.7}`.
 impl fmt::Display for Id {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(HEXLOWER.encode_mut_str(&self.0, &mut [0; Self::HEX_LEN]))
+        f.pad(HEXLOWER.encode_mut_str(&self.0, &mut [0; Self::HEX_LEN]))
     }
 }
 

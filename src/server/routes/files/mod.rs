@@ -140,7 +140,7 @@ async fn read(
 fn heading(app: &App, subcluster: &Subcluster, place: &ResolvedRevision, author: &str) -> String {
     let revision = match place.revision {
         Some(number) => format!("Revision {number}"),
-        None => format!("Commit {:.7}", place.commit.to_string()),
+        None => format!("Commit {:.7}", place.commit),
     };
     let account = app.log.state().pushers.get(subcluster.name().as_str(), place.commit);
     let account = account.map(|account| format!(" (by {account})")).unwrap_or_default();
