@@ -172,6 +172,10 @@ impl Judge<'_> {
             Err(Error::Git(e)) if e.code() == git2::ErrorCode::NotFound => {
                 refused("the push is incomplete: objects are missing")
             }
+            // Compares text: libgit2 rejects such a tree while parsing it, and has no code for that.
+            Err(Error::Git(e)) if e.message().contains("duplicate entries") => {
+                refused("an entry of a directory is out of order or there twice")
+            }
             // The objects of the repository can be read, so the damaged one came with the push.
             Err(Error::Git(e)) if is_unreadable(&e) => refused("the push holds a damaged object"),
             Err(Error::BadPack(reason)) => refused(reason),
