@@ -5,7 +5,7 @@ use ecconfigd_base::print::harmless;
 use crate::limits::MAX_MESSAGE_CHARS;
 
 /// The text on one line, without control characters, which could move the cursor, and without
-/// characters that reverse the direction of the text. Longer texts than [`MAX_MESSAGE_CHARS`] are
+/// characters that reverse the direction of the text. Longer texts than `MAX_MESSAGE_CHARS` are
 /// cut.
 pub fn sanitize(text: &[u8]) -> String {
     let text = String::from_utf8_lossy(text);

@@ -9,7 +9,7 @@ use git2::{Error, Index, IndexEntry, IndexTime, ObjectType, Oid, Repository, Tre
 pub struct FileVersion {
     /// The blob with the content.
     pub id: Oid,
-    /// [`FILE`], [`EXECUTABLE`] or [`LINK`].
+    /// [`FILE`], `EXECUTABLE` or [`LINK`].
     pub mode: u32,
 }
 

@@ -63,7 +63,7 @@ pub struct Rollout {
     pub target: Target,
     /// How it goes out.
     pub plan: Plan,
-    /// For each wave that has begun, the last place of a node that is to run the revision; see [`place_of`].
+    /// For each wave that has begun, the last place of a node that is to run the revision; see `place_of`.
     pub released: Vec<Option<u32>>,
     /// Whether it goes on.
     pub state: RolloutState,

@@ -49,7 +49,7 @@ pub fn is_intact(
         && find_missing_history(store, name, refs)?.is_none())
 }
 
-/// Stops serving a repository until [`Store::bring_online`].
+/// Stops serving a repository until [`bring_online`].
 ///
 /// # Errors
 /// If the name is invalid.

@@ -40,7 +40,7 @@ pub(crate) enum Slot {
     /// The repository could not be read, which has been logged. Each request tries again. If it was
     /// open before, the same [`Subcluster`] is used again, because a push to it may be in progress.
     Unreadable(Option<Arc<Subcluster>>),
-    /// The repository is being repaired, and offline until [`Store::bring_online`].
+    /// The repository is being repaired, and offline until [`crate::repair::bring_online`].
     Repairing(Option<Arc<Subcluster>>),
 }
 
