@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::Entry;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
@@ -31,7 +31,7 @@ impl CommittedEntries {
 
     /// Up to `count` committed entries from this index on; none if they are not in memory.
     pub(crate) fn starting_at(&self, index: u64, count: u64) -> Vec<Entry<Types>> {
-        let cache = self.cache();
+        let cache = self.cache.lock();
         cache.get(&(index..(index + count).min(cache.committed + 1))).unwrap_or_default()
     }
 
@@ -52,11 +52,7 @@ impl CommittedEntries {
     }
 
     fn has_backlog(&self, applied: u64) -> bool {
-        self.cache().committed > applied + BACKLOG
-    }
-
-    fn cache(&self) -> MutexGuard<'_, EntryCache> {
-        self.cache.lock()
+        self.cache.lock().committed > applied + BACKLOG
     }
 }
 
@@ -72,7 +68,7 @@ mod tests {
     async fn a_new_entry_is_held_back_only_while_many_wait_to_be_applied() {
         let (entries, context) =
             (CommittedEntries::default(), &mut Context::from_waker(Waker::noop()));
-        entries.cache().committed = BACKLOG + 2;
+        entries.cache.lock().committed = BACKLOG + 2;
         assert!(pin!(entries.wait_for_backlog(2)).poll(context).is_ready());
         let mut held = pin!(entries.wait_for_backlog(0));
         assert!(held.as_mut().poll(context).is_pending());

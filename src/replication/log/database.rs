@@ -7,20 +7,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use std::{io, thread};
 
-use parking_lot::{Mutex, MutexGuard, RwLock};
+use parking_lot::{Mutex, RwLock};
 use redb::Error;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 
-use super::checksum;
 use super::journal::{Journal, JournalContent, OnDurable};
 use super::journal_record::{NamedValue, Record};
-use super::last_entry;
-use super::open;
-use super::replay;
 use super::space_reserve::SpaceReserve;
 use super::tables::{self, FACTS, Row};
+use super::{checksum, last_entry, open, replay};
 use crate::raft::LogId;
 
 /// The fact that says what this member is.
@@ -175,7 +172,7 @@ impl Database {
 
     /// Changes the entries and writes rows in one transaction.
     fn write(&self, change: LogChange<'_>, rows: &[Row], on_durable: OnDurable) {
-        let mut writer = self.writer();
+        let mut writer = self.writer.lock();
         let mut rows = rows.to_vec();
         let number = writer.begin(change, &rows, on_durable);
         rows.push(replay::written(number));
@@ -208,13 +205,9 @@ impl Database {
         self.retry(tables::last).map(|(_, entry)| self.parse(&entry)).transpose()
     }
 
-    fn writer(&self) -> MutexGuard<'_, LogWriter> {
-        self.writer.lock()
-    }
-
     /// Returns when the file has what is known to be durable: the journal may have had it first.
     fn finish_write(&self) {
-        drop(self.writer());
+        drop(self.writer.lock());
     }
 
     fn parse<T: DeserializeOwned>(&self, entry: &[u8]) -> io::Result<T> {
@@ -333,7 +326,7 @@ mod tests {
     impl Database {
         /// Nobody else writes while what this returns is there.
         pub(crate) fn keep_from_writing(&self) -> impl Drop {
-            self.writer()
+            self.writer.lock()
         }
 
         /// Has whoever writes next panic, as after a panic of the journal's thread.

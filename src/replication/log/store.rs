@@ -12,7 +12,7 @@ use openraft::{
     Entry, EntryPayload, ErrorSubject, ErrorVerb, LogState, OptionalSend, RaftLogId, RaftLogReader,
     Vote,
 };
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::task;
 
 use super::committed::CommittedEntries;
@@ -63,7 +63,7 @@ impl LogStore {
 
     /// Whether this member leads and these are its own: it alone makes entries of its term.
     fn are_own_new_entries(&self, entries: &[Entry<Types>]) -> bool {
-        let vote = *self.vote();
+        let vote = *self.vote.lock();
         let Some(leader) = vote.filter(Vote::is_committed).map(|vote| vote.leader_id) else {
             return false;
         };
@@ -71,16 +71,6 @@ impl LogStore {
         leader.node_id == self.id
             && entries.len() <= MAX_QUEUED_ENTRIES
             && entries.iter().all(is_own)
-    }
-
-    fn vote(&self) -> MutexGuard<'_, Option<Vote<u64>>> {
-        // It is replaced as a whole.
-        self.vote.lock()
-    }
-
-    fn cache(&self) -> MutexGuard<'_, EntryCache> {
-        // Nothing in it panics.
-        self.cache.lock()
     }
 
     async fn blocking<T: Send + 'static>(
@@ -102,7 +92,7 @@ impl RaftLogReader<Types> for LogStore {
         &mut self,
         range: R,
     ) -> Result<Vec<Entry<Types>>, StorageError> {
-        if let Some(entries) = self.cache().get(&range) {
+        if let Some(entries) = self.cache.lock().get(&range) {
             return Ok(entries);
         }
         let range = (range.start_bound().cloned(), range.end_bound().cloned());
@@ -151,7 +141,7 @@ impl RaftLogStorage<Types> for LogStore {
             Ok(())
         })
         .await?;
-        *self.vote() = Some(vote);
+        *self.vote.lock() = Some(vote);
         Ok(())
     }
 
@@ -168,7 +158,7 @@ impl RaftLogStorage<Types> for LogStore {
 
     /// In memory only: after a restart, the leader tells it again.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), StorageError> {
-        self.cache().committed = committed.map_or(0, |id| id.index);
+        self.cache.lock().committed = committed.map_or(0, |id| id.index);
         Ok(())
     }
 
@@ -190,14 +180,14 @@ impl RaftLogStorage<Types> for LogStore {
         if let Some(last) = last.filter(|_| !self.are_own_new_entries(&entries)) {
             self.leader_append.written(last).await;
         }
-        self.cache().append(entries);
+        self.cache.lock().append(entries);
         flushed.log_io_completed(Ok(()));
         Ok(())
     }
 
     async fn truncate(&mut self, log_id: LogId) -> Result<(), StorageError> {
         self.blocking(ErrorSubject::Log(log_id), ErrorVerb::Delete, move |this| {
-            this.cache().truncate(log_id.index);
+            this.cache.lock().truncate(log_id.index);
             this.database.remove(log_id.index.., &[]);
             Ok(())
         })
@@ -206,7 +196,7 @@ impl RaftLogStorage<Types> for LogStore {
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), StorageError> {
         self.blocking(ErrorSubject::Log(log_id), ErrorVerb::Delete, move |this| {
-            this.cache().purge(log_id.index);
+            this.cache.lock().purge(log_id.index);
             let purged: Vec<Entry<Types>> = match this.inbox.is_empty() {
                 // All commits would wait while thousands of entries are read for nothing.
                 true => Vec::new(),

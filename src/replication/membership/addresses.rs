@@ -10,7 +10,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 use crate::raft::MemberInfo;
 
@@ -49,7 +49,7 @@ impl Addresses {
     pub fn of(&self, member: &MemberInfo) -> Vec<String> {
         let mut all = vec![member.address.clone()];
         if let Some(KnownAddresses { listed, by_administrator, announced, worked }) =
-            self.all().get(&member.key)
+            self.known.lock().get(&member.key)
         {
             for address in [listed, by_administrator, announced].into_iter().chain(worked).flatten()
             {
@@ -63,7 +63,7 @@ impl Addresses {
 
     /// Replaces the addresses of the list.
     pub fn set_listed(&self, listed: BTreeMap<String, String>) {
-        let mut all = self.all();
+        let mut all = self.known.lock();
         all.values_mut().for_each(|known| known.listed = None);
         for (key, address) in listed {
             all.entry(key).or_default().listed = Some(address);
@@ -72,33 +72,28 @@ impl Addresses {
 
     /// The address of the server with this key in the list.
     pub fn listed(&self, key: &str) -> Option<String> {
-        self.all().get(key)?.listed.clone()
+        self.known.lock().get(key)?.listed.clone()
     }
 
     /// Notes what an administrator has said.
     pub fn set_by_administrator(&self, key: &str, address: String) {
-        self.all().entry(key.to_owned()).or_default().by_administrator = Some(address);
+        self.known.lock().entry(key.to_owned()).or_default().by_administrator = Some(address);
     }
 
     /// Notes from where a server has connected, and its port.
     pub fn announced(&self, key: &str, from: IpAddr, port: u16) {
         let address = SocketAddr::new(from, port).to_string();
-        self.all().entry(key.to_owned()).or_default().announced = Some(address);
+        self.known.lock().entry(key.to_owned()).or_default().announced = Some(address);
     }
 
     /// Notes that a server has answered at this address.
     pub fn worked(&self, key: &str, address: &str) {
-        let mut all = self.all();
+        let mut all = self.known.lock();
         let worked = &mut all.entry(key.to_owned()).or_default().worked;
         if worked[0].as_deref() != Some(address) {
             worked.swap(0, 1);
             worked[0] = Some(address.to_owned());
         }
-    }
-
-    fn all(&self) -> MutexGuard<'_, BTreeMap<String, KnownAddresses>> {
-        // Nothing in it panics.
-        self.known.lock()
     }
 }
 

@@ -6,7 +6,7 @@ use std::io;
 use std::sync::Arc;
 
 use ecconfigd_repository::Error;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::entry::CommandResult;
@@ -33,22 +33,16 @@ impl PendingProposals {
     pub(super) fn register(self: &Arc<Self>) -> io::Result<PendingProposal> {
         let ticket = getrandom::u64().map_err(io::Error::other)?;
         let (sender, outcome) = oneshot::channel();
-        self.senders().insert(ticket, sender);
+        self.0.lock().insert(ticket, sender);
         Ok(PendingProposal { all: self.clone(), ticket, outcome })
     }
 
     /// Answers the request with this ticket, if it waits on this member.
     pub(crate) fn resolve(&self, ticket: u64, outcome: Result<CommandResult, Error>) {
-        if let Some(sender) = self.senders().remove(&ticket) {
+        if let Some(sender) = self.0.lock().remove(&ticket) {
             // The client may have gone a moment ago.
             let _ = sender.send(outcome);
         }
-    }
-
-    fn senders(
-        &self,
-    ) -> MutexGuard<'_, HashMap<u64, oneshot::Sender<Result<CommandResult, Error>>>> {
-        self.0.lock()
     }
 }
 
@@ -64,7 +58,7 @@ impl PendingProposal {
 
 impl Drop for PendingProposal {
     fn drop(&mut self) {
-        self.all.senders().remove(&self.ticket);
+        self.all.0.lock().remove(&self.ticket);
     }
 }
 
@@ -79,7 +73,7 @@ mod tests {
         all.resolve(0, Ok(CommandResult::Failed));
         all.resolve(one.ticket, Ok(CommandResult::Failed));
         assert_eq!(one.outcome().await.unwrap(), CommandResult::Failed);
-        assert!(all.senders().contains_key(&other.ticket));
+        assert!(all.0.lock().contains_key(&other.ticket));
     }
 
     #[test]
@@ -88,7 +82,7 @@ mod tests {
         let pending = all.register().unwrap();
         let ticket = pending.ticket;
         drop(pending);
-        assert!(all.senders().is_empty());
+        assert!(all.0.lock().is_empty());
         all.resolve(ticket, Ok(CommandResult::Failed));
     }
 }

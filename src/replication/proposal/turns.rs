@@ -7,7 +7,7 @@
 use std::time::{Duration, Instant};
 
 use ecconfigd_state::{Command, Operation, Rejection};
-use parking_lot::{Condvar, Mutex, MutexGuard};
+use parking_lot::{Condvar, Mutex};
 
 use super::entry::CommandResult;
 
@@ -44,7 +44,7 @@ impl MemberTurns {
     }
 
     fn enqueue(&self, subcluster: &str, name: &str) {
-        let (mut queue, now) = (self.queue(), Instant::now());
+        let (mut queue, now) = (self.queue.lock(), Instant::now());
         queue.retain(|it| it.until > now);
         // One that comes too late again keeps its place for no longer, or it could hold up the others for ever.
         if !queue.iter().any(|it| it.subcluster == subcluster && it.name == name) {
@@ -54,22 +54,18 @@ impl MemberTurns {
     }
 
     fn dequeue(&self, subcluster: &str, name: &str) {
-        self.queue().retain(|it| it.subcluster != subcluster || it.name != name);
+        self.queue.lock().retain(|it| it.subcluster != subcluster || it.name != name);
         self.advanced.notify_all();
     }
 
     /// Returns when no other member is ahead of the one with this name. Blocks.
     pub(crate) fn wait(&self, subcluster: &str, name: &str) {
-        let (mut queue, deadline) = (self.queue(), Instant::now() + TURN_TIME);
+        let (mut queue, deadline) = (self.queue.lock(), Instant::now() + TURN_TIME);
         while let Some(until) = other_ahead(&queue, subcluster, name, Instant::now())
             && let Some(time) = until.min(deadline).checked_duration_since(Instant::now())
         {
             self.advanced.wait_for(&mut queue, time);
         }
-    }
-
-    fn queue(&self) -> MutexGuard<'_, Vec<WaitingMember>> {
-        self.queue.lock()
     }
 }
 
@@ -92,7 +88,8 @@ mod tests {
     fn members_that_came_too_late_go_next_in_their_order() {
         let (turns, now) = (MemberTurns::default(), Instant::now());
         let waits = |subcluster| {
-            ["a", "b", "c"].map(|name| other_ahead(&turns.queue(), subcluster, name, now).is_some())
+            ["a", "b", "c"]
+                .map(|name| other_ahead(&turns.queue.lock(), subcluster, name, now).is_some())
         };
         ["b", "c", "b"].iter().for_each(|name| turns.enqueue("one", name));
         assert_eq!(waits("one"), [true, false, true]);
@@ -109,6 +106,6 @@ mod tests {
         turns.enqueue("one", "b");
         turns.wait("one", "a");
         assert!(begun.elapsed() >= TURN_TIME);
-        assert_eq!(other_ahead(&turns.queue(), "one", "a", Instant::now()), None);
+        assert_eq!(other_ahead(&turns.queue.lock(), "one", "a", Instant::now()), None);
     }
 }

@@ -7,7 +7,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 use crate::RefUpdate;
 
@@ -28,14 +28,10 @@ impl UnsyncedFiles {
         !self.is_replaying.swap(true, Ordering::Relaxed)
     }
 
-    fn paths(&self) -> MutexGuard<'_, BTreeSet<PathBuf>> {
-        self.paths.lock()
-    }
-
     /// Notes the references that a change has written, or tried to. Before that, a checkpoint would sync the old files
     /// and forget them.
     pub(super) fn note_refs(&self, updates: &[RefUpdate]) {
-        let mut paths = self.paths();
+        let mut paths = self.paths.lock();
         for update in updates {
             let file = self.repository.join(&update.name);
             let above = file.ancestors().take_while(|path| path.starts_with(&self.repository));
@@ -50,11 +46,11 @@ impl UnsyncedFiles {
     pub(crate) fn note_pack(&self, pack: &str) {
         let directory = self.repository.join("objects/pack");
         let files = ["pack", "idx"].map(|ending| directory.join(format!("pack-{pack}.{ending}")));
-        self.paths().extend(files.into_iter().chain([directory]));
+        self.paths.lock().extend(files.into_iter().chain([directory]));
     }
 
     pub(super) fn sync(&self) -> io::Result<()> {
-        let paths = std::mem::take(&mut *self.paths());
+        let paths = std::mem::take(&mut *self.paths.lock());
         paths.iter().try_for_each(|path| match File::open(path) {
             Ok(file) => file.sync_all(),
             // The reference was deleted since or never written, or the pack was replaced by another one.

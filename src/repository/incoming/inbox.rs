@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use ecconfigd_base::files::sync_dir;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 use crate::repair::damage::is_damaged;
 use crate::{Error, PushedPack, Quarantine};
@@ -59,7 +59,7 @@ impl Inbox {
                 _ => {}
             }
         }
-        self.known().insert(pushed.pack.clone(), pushed.clone());
+        self.known.lock().insert(pushed.pack.clone(), pushed.clone());
         Ok(())
     }
 
@@ -95,11 +95,12 @@ impl Inbox {
             let found = Quarantine::stored_in_inbox(self.dir.join(stem(&pushed)), pushed);
             found.file("pack").exists().then_some(found)
         };
-        let known = self.known().get(pack).cloned();
+        let known = self.known.lock().get(pack).cloned();
         known.and_then(there).or_else(|| {
             let all = self.list().ok()?;
             let found = all.iter().find(|pushed| pushed.pack == pack).cloned();
-            *self.known() = all.into_iter().map(|pushed| (pushed.pack.clone(), pushed)).collect();
+            *self.known.lock() =
+                all.into_iter().map(|pushed| (pushed.pack.clone(), pushed)).collect();
             there(found?)
         })
     }
@@ -156,12 +157,8 @@ impl Inbox {
         Ok(())
     }
 
-    fn known(&self) -> MutexGuard<'_, HashMap<String, PushedPack>> {
-        self.known.lock()
-    }
-
     fn remove_pack(&self, pushed: &PushedPack) -> io::Result<()> {
-        self.known().remove(&pushed.pack);
+        self.known.lock().remove(&pushed.pack);
         for ending in ["pack", "idx"] {
             match fs::remove_file(self.dir.join(format!("{}.{ending}", stem(pushed)))) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),

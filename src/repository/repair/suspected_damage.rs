@@ -28,7 +28,7 @@ impl SuspectedDamage {
     /// Waits until a subcluster has been reported, and takes all that have been.
     pub async fn wait(&self) -> BTreeSet<SubclusterName> {
         loop {
-            let names = std::mem::take(&mut *self.names());
+            let names = std::mem::take(&mut *self.names.lock());
             if !names.is_empty() {
                 return names;
             }
@@ -47,7 +47,7 @@ impl SuspectedDamage {
         if !is_of_objects || !self.can_repair.load(Ordering::Relaxed) {
             return error;
         }
-        if self.names().insert(name.clone()) {
+        if self.names.lock().insert(name.clone()) {
             tracing::warn!(
                 subcluster = %name,
                 "an object of subcluster {name} cannot be read, and its repository is being checked for damage: {error}",
@@ -55,9 +55,5 @@ impl SuspectedDamage {
         }
         self.reported.notify_one();
         Error::Unreadable { name: name.to_string(), source: error.into() }
-    }
-
-    fn names(&self) -> parking_lot::MutexGuard<'_, BTreeSet<SubclusterName>> {
-        self.names.lock()
     }
 }

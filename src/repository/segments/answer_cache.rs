@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use git2::Oid;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use sha1::{Digest, Sha1};
 use tokio::sync::RwLock;
 
@@ -79,7 +79,7 @@ impl AnswerCache {
         key: Key,
         make: impl FnOnce() -> Result<Spool, Error>,
     ) -> Result<Spool, Error> {
-        let slot = self.entries().slot(key);
+        let slot = self.entries.lock().slot(key);
         if let Ok(answer) = slot.try_read()
             && let Some(spool) = &*answer
         {
@@ -92,7 +92,7 @@ impl AnswerCache {
             return Ok(spool.clone());
         }
         let made = make();
-        let mut entries = self.entries();
+        let mut entries = self.entries.lock();
         match made {
             Ok(spool) => {
                 *answer = Some(spool.clone());
@@ -104,10 +104,6 @@ impl AnswerCache {
                 Err(error)
             }
         }
-    }
-
-    fn entries(&self) -> MutexGuard<'_, Entries> {
-        self.entries.lock()
     }
 }
 

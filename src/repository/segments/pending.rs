@@ -27,7 +27,7 @@ impl Segments {
 
     /// The number of accepted changes whose segments have not been built yet.
     pub(crate) fn pending_count(&self) -> usize {
-        self.store.pending().len()
+        self.store.pending.lock().len()
     }
 
     /// Notes accepted changes. Their segments are built by the first request that needs them, or by
@@ -42,7 +42,7 @@ impl Segments {
         if updates.len() > MAX_SEGMENTS_PER_CHANGE {
             return;
         }
-        let mut pending = self.store.pending();
+        let mut pending = self.store.pending.lock();
         if pending.len() >= MAX_PENDING {
             pending.clear();
         }
@@ -63,7 +63,7 @@ impl Segments {
     /// Builds the segments of all changes that were accepted so far. Blocks.
     pub(crate) fn build_pending(&self, repository: &Repository, spool_dir: &Path) {
         loop {
-            let pending = self.store.pending().keys().next().copied();
+            let pending = self.store.pending.lock().keys().next().copied();
             let Some(tip) = pending else { return };
             if let Err(Error::InProgress(making)) =
                 self.build_pending_segment(repository, tip, spool_dir)
@@ -82,7 +82,7 @@ impl Segments {
         repository: &Repository,
         spool_dir: &Path,
     ) -> Result<(), Error> {
-        let pending: Vec<Oid> = self.store.pending().keys().copied().collect();
+        let pending: Vec<Oid> = self.store.pending.lock().keys().copied().collect();
         pending
             .into_iter()
             .try_for_each(|tip| self.build_pending_segment(repository, tip, spool_dir))
@@ -98,12 +98,12 @@ impl Segments {
         tip: Oid,
         spool_dir: &Path,
     ) -> Result<(), Error> {
-        let Some(pending) = self.store.pending().get(&tip).cloned() else { return Ok(()) };
+        let Some(pending) = self.store.pending.lock().get(&tip).cloned() else { return Ok(()) };
         // The cache makes sure that only one request builds a segment, and that the others wait for
         // it.
         let key = key(&[&[tip]], "settle");
         let made = self.answers.get(key, || {
-            if self.store.pending().contains_key(&tip)
+            if self.store.pending.lock().contains_key(&tip)
                 && let Some(segment) = self.build(repository, tip, &pending, spool_dir)?
             {
                 self.store.add(segment);
@@ -113,7 +113,7 @@ impl Segments {
         if let Err(Error::InProgress(_)) = made {
             return made.map(drop);
         }
-        self.store.pending().remove(&tip);
+        self.store.pending.lock().remove(&tip);
         if let Err(error) = made {
             tracing::debug!("the segment of {tip} cannot be built: {error}");
         }

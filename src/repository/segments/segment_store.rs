@@ -26,7 +26,7 @@ pub(super) struct SegmentStore {
     pub(super) dir: PathBuf,
     state: Mutex<SegmentState>,
     /// Accepted changes whose segments have not been built yet, by their tips.
-    pending: Mutex<HashMap<Oid, Pending>>,
+    pub(super) pending: Mutex<HashMap<Oid, Pending>>,
 }
 
 #[derive(Default)]
@@ -71,11 +71,6 @@ impl SegmentStore {
             }
         }
         state
-    }
-
-    /// Accepted changes without a segment. Reads no files.
-    pub(super) fn pending(&self) -> MutexGuard<'_, HashMap<Oid, Pending>> {
-        self.pending.lock()
     }
 
     /// Forgets what is known, so that the directory is read again.

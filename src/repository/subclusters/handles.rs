@@ -72,7 +72,7 @@ impl Handles {
         &self,
         work: impl FnOnce(&Repository) -> Result<T, Error>,
     ) -> Result<T, Error> {
-        let idle = self.lock().handles.pop();
+        let idle = self.idle.lock().handles.pop();
         let (repository, lease) = match idle {
             Some(handle) => handle,
             None => {
@@ -85,7 +85,7 @@ impl Handles {
         // A handle that has met such an error may hold removed files open. Opening a new one is
         // cheap in comparison.
         if result.as_ref().err().is_none_or(|error| !error.is_broken()) {
-            let mut idle = self.lock();
+            let mut idle = self.idle.lock();
             if idle.handles.len() < MAX_IDLE && lease.generation == idle.current.number {
                 idle.handles.push((repository, lease));
             }
@@ -95,21 +95,17 @@ impl Handles {
 
     /// Takes a lease: packs are not removed as long as it is held.
     pub(crate) fn lease(&self) -> ReadLease {
-        self.lock().current.lease()
+        self.idle.lock().current.lease()
     }
 
     /// Closes all idle handles, and those in use as soon as they are returned.
     pub(crate) fn renew(&self) -> OldReaders {
         let (old_handles, old) = {
-            let mut idle = self.lock();
+            let mut idle = self.idle.lock();
             let next = Generation::new(idle.current.number + 1);
             (std::mem::take(&mut idle.handles), std::mem::replace(&mut idle.current, next))
         };
         drop(old_handles);
         OldReaders(old.ended)
-    }
-
-    fn lock(&self) -> parking_lot::MutexGuard<'_, Idle> {
-        self.idle.lock()
     }
 }

@@ -10,21 +10,19 @@ use ecconfigd_git::libgit2;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::is_subversion_repository;
 use git2::{Oid, Repository};
-use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard};
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use tokio::sync::Notify;
 use tokio::sync::futures::OwnedNotified;
 
 use super::handles::{Handles, OldReaders};
 use super::upkeep::Upkeep;
 use crate::changes::early_visibility::{EarlyChange, apply_updates};
-use crate::changes::interrupted;
 use crate::changes::pack_batch::BatchedPacks;
 use crate::changes::unsynced::UnsyncedFiles;
-use crate::changes::{overrides, write_refs};
+use crate::changes::{interrupted, overrides, write_refs};
 use crate::refs::revisions::Revisions;
 use crate::refs::snapshot::ref_on_disk;
-use crate::repair::newest_intact;
-use crate::repair::newest_intact::RestoredRef;
+use crate::repair::newest_intact::{self, RestoredRef};
 use crate::repair::startup_cleanup;
 use crate::segments::{self, Segments};
 use crate::{
@@ -100,7 +98,8 @@ impl Subcluster {
         // Nobody else has this subcluster yet, and its handle is as good as a new one.
         self.read(|repository| self.writer().publish_refs_on_disk(repository))?;
         newest_intact::log_restored_refs(self, &restored_refs);
-        *self.restored_refs() = restored_refs.into_iter().map(RestoredRef::into_name).collect();
+        *self.restored_refs.lock() =
+            restored_refs.into_iter().map(RestoredRef::into_name).collect();
         Ok(())
     }
 
@@ -192,7 +191,7 @@ impl Subcluster {
 
     /// The commit with this revision number.
     pub(crate) fn revision_commit(&self, revision: u64) -> Option<Oid> {
-        self.revisions().commit(revision)
+        self.revisions.read().commit(revision)
     }
 
     /// The revision number of a commit of the live configuration. May block.
@@ -202,7 +201,7 @@ impl Subcluster {
 
     /// The revision number of a commit of the live configuration.
     pub(crate) fn revision_number(&self, commit: Oid) -> Option<u64> {
-        self.revisions().number(commit)
+        self.revisions.read().number(commit)
     }
 
     /// Schedules the upkeep of this repository.
@@ -275,18 +274,10 @@ impl Subcluster {
         self.early_change.lock()
     }
 
-    fn restored_refs(&self) -> MutexGuard<'_, Vec<String>> {
-        self.restored_refs.lock()
-    }
-
     /// Takes the list of references that the start has set back, for the repair that sets them
     /// forward again.
     pub(crate) fn take_restored_refs(&self) -> Vec<String> {
-        std::mem::take(&mut *self.restored_refs())
-    }
-
-    fn revisions(&self) -> RwLockReadGuard<'_, Revisions> {
-        self.revisions.read()
+        std::mem::take(&mut *self.restored_refs.lock())
     }
 }
 
@@ -351,7 +342,7 @@ impl SubclusterWriter<'_> {
             {
                 renumbered = self.revisions.write().move_to(repository, boot.target.into())?;
             }
-            let head = self.revisions().head();
+            let head = self.revisions.read().head();
             self.publish_snapshot(Snapshot::new(refs, head, self.snapshot().overrides.clone()));
             Ok(Applied { unchanged: false, renumbered, head })
         })

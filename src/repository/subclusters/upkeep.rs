@@ -8,10 +8,9 @@ use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use ecconfigd_base::supervisor;
-use parking_lot::{Condvar, Mutex, MutexGuard};
+use parking_lot::{Condvar, Mutex};
 
-use crate::objects::consolidate;
-use crate::objects::consolidate::Consolidated;
+use crate::objects::consolidate::{self, Consolidated};
 use crate::{Error, Store, Subcluster, SubclusterName};
 
 /// The delay after a change, so that its client and those who fetch it are answered first. Changes
@@ -43,7 +42,7 @@ struct Due {
 impl Upkeep {
     /// Schedules work for a subcluster that has got so many packs.
     pub(super) fn schedule(&self, name: &SubclusterName, packs: usize) {
-        let mut all = self.due();
+        let mut all = self.due.lock();
         let before = all.get(name).copied();
         let new_packs = before.map_or(0, |due| due.new_packs) + packs;
         let delay = if new_packs < MAX_NEW_PACKS { CHANGE_DELAY } else { Duration::ZERO };
@@ -60,13 +59,13 @@ impl Upkeep {
     /// before.
     fn schedule_when_quiet(&self, name: SubclusterName) {
         let due = Due { at: Instant::now() + QUIET_PERIOD, is_quiet: true, new_packs: 0 };
-        self.due().entry(name).or_insert(due);
+        self.due.lock().entry(name).or_insert(due);
     }
 
     /// Waits for the next subcluster with work, and tells whether it is quiet. `None` if there is nothing to
     /// do for a day.
     fn next(&self) -> Option<(SubclusterName, bool)> {
-        let mut all = self.due();
+        let mut all = self.due.lock();
         let mut waited = false;
         loop {
             let first = all.iter().min_by_key(|(_, due)| due.at);
@@ -85,10 +84,6 @@ impl Upkeep {
             }
             self.woken.wait_for(&mut all, wait.unwrap_or(DAY));
         }
-    }
-
-    fn due(&self) -> MutexGuard<'_, BTreeMap<SubclusterName, Due>> {
-        self.due.lock()
     }
 }
 
@@ -172,7 +167,7 @@ mod tests {
 
         thread::scope(|scope| {
             // This stops the publishing thread at the point where it schedules the upkeep.
-            let schedule = upkeep.due();
+            let schedule = upkeep.due.lock();
             scope.spawn(|| subcluster.writer().publish_change(&[update], None).is_ok());
             let deadline = Instant::now() + Duration::from_secs(30);
             while subcluster.segments().pending_count() == 0 {
@@ -181,6 +176,6 @@ mod tests {
             }
             assert!(schedule.is_empty());
         });
-        assert_eq!(upkeep.due().len(), 1);
+        assert_eq!(upkeep.due.lock().len(), 1);
     }
 }
