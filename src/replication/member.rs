@@ -82,7 +82,8 @@ impl Member {
         let is_suspect = stale_log.is_suspect();
         let config = config(!is_suspect).validate().map_err(io::Error::other)?;
         let peers = machine.peers.clone();
-        let network = NetworkFactory { peers: peers.clone(), leader_append: log.leader_append() };
+        let network =
+            NetworkFactory { peers: peers.clone(), leader_append: log.leader_append.clone() };
         let raft = Raft::new(id, config.into(), network, log, machine.clone()).await;
         let raft = raft.map_err(io::Error::other)?;
         membership.access.opened(raft.metrics());
@@ -90,7 +91,7 @@ impl Member {
             Leadership::new(id, raft.clone(), peers, is_suspect, only_votes, only_follows);
         if !is_suspect && is_only_voter(&raft, id).await? {
             // There is no leader whose lease must end first.
-            leadership.candidacy().stand_now().await.map_err(io::Error::other)?;
+            leadership.candidacy.stand_now().await.map_err(io::Error::other)?;
         }
         Ok(Self {
             id,
@@ -140,7 +141,7 @@ impl Member {
         ));
         let this = self.clone();
         self.runtime.spawn(supervisor::task("repair", async move {
-            let last_index = this.machine.state.last_index_at_start();
+            let last_index = this.machine.state.last_index_at_start;
             this.repairer.repair_loop(wait_applied_to(&this, last_index)).await;
         }));
         let this = self.clone();

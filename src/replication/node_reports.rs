@@ -52,7 +52,7 @@ pub(super) async fn other_node_reports(local: &Member, question: &Value) -> Node
     let requests: Vec<_> = others
         .map(|(_, (member, votes))| {
             let limit =
-                if votes && !local.leadership.only_follows() { ASK_TIME } else { FAR_ASK_TIME };
+                if votes && !local.leadership.only_follows { ASK_TIME } else { FAR_ASK_TIME };
             let link = local.machine.peers.link(&member, LinkPurpose::Control);
             let question = question.to_string().into_bytes();
             let asked = async move {

@@ -37,7 +37,8 @@ const CATCH_UP_TIME: Duration = Duration::from_secs(30);
 pub(super) struct StaleLog {
     database: Arc<Database>,
     is_suspect: AtomicBool,
-    is_copy: bool,
+    /// Whether the log lies elsewhere than where it was written.
+    pub(super) is_copy: bool,
     /// The last entry that the log has lost.
     lost: Option<LogId>,
     /// The vote of the leader that may be followed meanwhile.
@@ -61,11 +62,6 @@ impl StaleLog {
         let lost = database.get::<Option<LogId>>(LOST)?.flatten();
         let is_suspect = AtomicBool::new(is_copy || lost.is_some());
         Ok(Self { database, is_suspect, is_copy, lost, followed: Mutex::default() })
-    }
-
-    /// Whether the log lies elsewhere than where it was written.
-    pub(super) fn is_copy(&self) -> bool {
-        self.is_copy
     }
 
     /// Whether the log may lack entries.

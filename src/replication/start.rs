@@ -79,13 +79,13 @@ impl Setting {
         let introduction = self.introduction()?;
         let is_open = self.layout.introduction().exists();
         let mut database = Arc::new(self.database(&introduction, &key)?);
-        if !is_open && StaleLog::check(database.clone())?.is_copy() {
+        if !is_open && StaleLog::check(database.clone())?.is_copy {
             // The copy of a server that stood alone: its repositories may be of another moment.
             drop(database);
             discard(&self.layout.cluster_log())?;
             database = Arc::new(Database::open(&self.layout.cluster_log())?);
         }
-        let name = match introduction.name() {
+        let name = match introduction.name.as_str() {
             "" => name,
             name => name,
         };
@@ -93,7 +93,7 @@ impl Setting {
         let state = Arc::new(StateStore::open(
             database.clone(),
             identity.id,
-            introduction.members().to_vec(),
+            introduction.members.clone(),
         )?);
         match known.as_ref().map(|known| known.log_format) {
             Some(None) if is_open || !state.now().admissions.is_empty() => {
@@ -148,7 +148,7 @@ impl Setting {
     /// The log; where it is damaged and there are others, a new one that they fill.
     fn database(&self, introduction: &Introduction, key: &str) -> io::Result<Database> {
         let path = self.layout.cluster_log();
-        let if_damaged = match introduction.members().iter().any(|member| member.key != key) {
+        let if_damaged = match introduction.members.iter().any(|member| member.key != key) {
             true => IfDamaged::BeginAgain,
             false => IfDamaged::Fail,
         };
@@ -220,8 +220,8 @@ pub fn known_members(layout: &Layout) -> io::Result<Option<(String, Vec<String>)
     match fs::read(layout.introduction()) {
         Ok(content) => {
             let told: Introduction = serde_json::from_slice(&content)?;
-            let members = told.members().iter().map(|member| member.name.clone()).collect();
-            Ok(Some((told.name().to_owned(), members)))
+            let members = told.members.iter().map(|member| member.name.clone()).collect();
+            Ok(Some((told.name, members)))
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(error),

@@ -80,8 +80,8 @@ impl Member {
             version: ecconfigd_base::version::full().into(),
             log: metrics.last_log_index.unwrap_or_default(),
             applied: metrics.last_applied.map_or(0, |id| id.index),
-            witness: self.leadership.only_votes(),
-            read_replica: self.leadership.only_follows(),
+            witness: self.leadership.only_votes,
+            read_replica: self.leadership.only_follows,
             impairment: self.impairment(),
         }
     }

@@ -29,7 +29,7 @@ pub fn active_settings(store: &Store) -> Result<Arc<ActiveSettings>, Error> {
         global => global?,
     };
     // The head is read under the lock, so that older settings never replace newer ones.
-    let mut cache = store.checks().settings.0.lock();
+    let mut cache = store.checks.settings.0.lock();
     let head = global.snapshot().head.map_or(Id::ZERO, |head| head.commit);
     if let Some((_, active)) = cache.as_ref().filter(|(commit, _)| *commit == head) {
         return Ok(active.clone());

@@ -20,7 +20,7 @@ static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);
 /// A client that is connected.
 pub struct ConnectedClient {
     /// Its IPv4 address, or the /64 of its IPv6 address.
-    network: IpAddr,
+    pub(crate) network: IpAddr,
     /// The id of the key that it has proved to have, if it is a node with one.
     key: OnceLock<Arc<str>>,
     is_authenticated: AtomicBool,
@@ -28,7 +28,8 @@ pub struct ConnectedClient {
     last_active: AtomicU64,
     /// Bytes of the request heads that wait for their password to be checked.
     waiting_heads: AtomicUsize,
-    read_ahead: Arc<ReadAhead>,
+    /// What the server has read from it ahead of time.
+    pub(crate) read_ahead: Arc<ReadAhead>,
     is_evicted: AtomicBool,
     evicted: Notify,
 }
@@ -49,10 +50,6 @@ impl ConnectedClient {
         Arc::new(client)
     }
 
-    pub(crate) fn network(&self) -> IpAddr {
-        self.network
-    }
-
     /// Notes that the client has proved to have this key.
     pub(crate) fn has_key(&self, key: &KeyId) {
         let _ = self.key.set(key.to_string().into());
@@ -61,11 +58,6 @@ impl ConnectedClient {
     /// The id of the key that the client has proved to have.
     pub fn key(&self) -> Option<&Arc<str>> {
         self.key.get()
-    }
-
-    /// What the server has read from it ahead of time.
-    pub(crate) fn read_ahead(&self) -> &Arc<ReadAhead> {
-        &self.read_ahead
     }
 
     /// Notes that a password of this client has been accepted. Returns whether it is the first.

@@ -142,7 +142,7 @@ impl ConnectionSlot {
     }
 
     fn admit(&self) -> Admission {
-        let network = self.client.network();
+        let network = self.client.network;
         let mut table = self.slots.lock();
         let is_free =
             table.unauthenticated < self.slots.0.max_unauthenticated && table.waiting == 0;
@@ -163,7 +163,7 @@ impl ConnectionSlot {
     /// Closes a connection that has become idle while this client waited.
     fn evict_idle(&self) {
         let mut table = self.slots.lock();
-        if table.evict_for(self.client.network(), Shortage::Unauthenticated) {
+        if table.evict_for(self.client.network, Shortage::Unauthenticated) {
             table.admit_waiting(self.slots.0.max_unauthenticated);
         }
     }
@@ -174,7 +174,7 @@ impl Drop for ConnectionSlot {
         let mut table = self.slots.lock();
         table.remove(&self.client);
         table.connections -= 1;
-        let address = self.client.network();
+        let address = self.client.network;
         if let Some(network) = table.networks.get_mut(&address) {
             network.connections -= 1;
             if network.connections == 0 {

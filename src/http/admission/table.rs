@@ -54,12 +54,12 @@ impl SlotTable {
     /// Adds a client to the unauthenticated ones.
     pub(crate) fn admit(&mut self, client: Arc<ConnectedClient>) {
         self.unauthenticated += 1;
-        self.networks.entry(client.network()).or_default().unauthenticated.push(client);
+        self.networks.entry(client.network).or_default().unauthenticated.push(client);
     }
 
     /// Removes a client from the unauthenticated ones, and from those that wait to be one.
     pub(crate) fn remove(&mut self, client: &Arc<ConnectedClient>) {
-        let Some(network) = self.networks.get_mut(&client.network()) else { return };
+        let Some(network) = self.networks.get_mut(&client.network) else { return };
         let is_client = |other: &Arc<ConnectedClient>| Arc::ptr_eq(other, client);
         if let Some(index) = network.unauthenticated.iter().position(is_client) {
             network.unauthenticated.swap_remove(index);
@@ -73,7 +73,7 @@ impl SlotTable {
     /// Closes an unauthenticated connection, if one has to make room for one of this network.
     pub(crate) fn evict_for(&mut self, newcomer: IpAddr, shortage: Shortage) -> bool {
         let Some(client) = self.eviction_candidate(newcomer, shortage) else { return false };
-        let (from, total) = (client.network(), self.unauthenticated);
+        let (from, total) = (client.network, self.unauthenticated);
         let has = self.networks.get(&from).map_or(0, |network| network.unauthenticated.len());
         self.remove(&client);
         client.evict();

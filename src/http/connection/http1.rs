@@ -57,7 +57,7 @@ impl<H: Handler> Connection<H> {
         has_unsent: &Arc<AtomicBool>,
         delivery: &Delivery,
     ) -> hyper::Result<Option<Parked>> {
-        let requests = RequestsInFlight::new(false, self.slot.client().read_ahead().clone());
+        let requests = RequestsInFlight::new(false, self.slot.client().read_ahead.clone());
         let parking = Parking::new(requests.clone(), has_unsent.clone());
         let (service, offering) = (self.service(&requests), parking.clone());
         let service = service_fn(move |request| {

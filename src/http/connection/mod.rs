@@ -59,8 +59,8 @@ impl<H: Handler> Connection<H> {
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%client, "connection from {client}: {error}");
         }
-        let socket = Socket::new(stream, self.slot.client().read_ahead().clone());
-        let has_unsent = socket.has_unsent();
+        let socket = Socket::new(stream, self.slot.client().read_ahead.clone());
+        let has_unsent = socket.has_unsent.clone();
         // Boxed, so that its memory is free while the connection waits for requests.
         let handshake = Box::pin(self.handshake(socket));
         let stream = match timeout(HANDSHAKE_TIMEOUT.get(), handshake).await {
@@ -120,7 +120,7 @@ impl<H: Handler> Connection<H> {
     /// When the server stops, HTTP/2 tells the client which requests will still be answered. The
     /// connection of a client that does not close it then is closed when it has its answers.
     async fn http2(mut self, stream: Stream, has_unsent: &AtomicBool) -> hyper::Result<()> {
-        let read_ahead = self.slot.client().read_ahead();
+        let read_ahead = &self.slot.client().read_ahead;
         read_ahead.limit();
         let requests = RequestsInFlight::new(true, read_ahead.clone());
         let all_stalled = Arc::new(Notify::new());

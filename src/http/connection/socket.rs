@@ -16,7 +16,9 @@ use crate::limits::WRITE_TIMEOUT;
 /// A socket. Writing fails when the other side takes nothing for [`WRITE_TIMEOUT`].
 pub(crate) struct Socket {
     stream: Pin<Box<TimeoutStream<TcpStream>>>,
-    has_unsent: Arc<AtomicBool>,
+    /// Whether something has been written that the system has not taken yet. hyper and TLS flush
+    /// after the last piece of it.
+    pub(crate) has_unsent: Arc<AtomicBool>,
     read_ahead: Arc<ReadAhead>,
 }
 
@@ -25,12 +27,6 @@ impl Socket {
         let mut stream = TimeoutStream::new(stream);
         stream.set_write_timeout(Some(WRITE_TIMEOUT.get()));
         Self { stream: Box::pin(stream), has_unsent: Arc::default(), read_ahead }
-    }
-
-    /// Whether something has been written that the system has not taken yet. hyper and TLS flush
-    /// after the last piece of it.
-    pub(crate) fn has_unsent(&self) -> Arc<AtomicBool> {
-        self.has_unsent.clone()
     }
 }
 

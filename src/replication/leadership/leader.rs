@@ -23,15 +23,17 @@ pub struct Leadership {
     pub(super) id: u64,
     pub(super) raft: Raft,
     pub(super) peers: Arc<Peers>,
-    pub(super) candidacy: Candidacy,
+    /// Whether this member stands for election.
+    pub candidacy: Candidacy,
     /// Held for reading by whoever appends to the log, and for writing while another member takes over.
     pub append_gate: RwLock<()>,
-    only_votes: bool,
-    only_follows: bool,
+    /// Whether this server serves no clients.
+    pub only_votes: bool,
+    /// Whether this server is to have no vote.
+    pub only_follows: bool,
 }
 
 impl Leadership {
-    /// `only_votes` tells that this server serves no clients, and `only_follows` that it is to have no vote.
     pub fn new(
         id: u64,
         raft: Raft,
@@ -52,11 +54,6 @@ impl Leadership {
         }
     }
 
-    /// Whether this member stands for election.
-    pub fn candidacy(&self) -> &Candidacy {
-        &self.candidacy
-    }
-
     /// The leader and its number, as far as this member knows.
     pub fn leader(&self) -> Option<(u64, MemberInfo)> {
         let metrics = self.raft.metrics().borrow().clone();
@@ -73,16 +70,6 @@ impl Leadership {
     pub fn begins_elections(&self) -> bool {
         let membership = self.raft.metrics().borrow().membership_config.clone();
         membership.voter_ids().any(|id| id == self.id) && self.candidacy.is_allowed()
-    }
-
-    /// Whether this server serves no clients.
-    pub fn only_votes(&self) -> bool {
-        self.only_votes
-    }
-
-    /// Whether this server is to have no vote.
-    pub fn only_follows(&self) -> bool {
-        self.only_follows
     }
 
     /// The members with a vote, except this one.

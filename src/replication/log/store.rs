@@ -31,11 +31,13 @@ const MAX_SENT_PACK_BYTES: usize = 64 << 10;
 pub(crate) struct LogStore {
     database: Arc<Database>,
     cache: Arc<Mutex<EntryCache>>,
-    leader_append: Arc<LeaderAppend>,
+    /// What a leader has not written yet.
+    pub(crate) leader_append: Arc<LeaderAppend>,
     /// This member's number, and the vote it has written down.
     id: u64,
     vote: Arc<Mutex<Option<Vote<u64>>>>,
-    inbox: Arc<Inbox>,
+    /// The large packs of the entries.
+    pub(crate) inbox: Arc<Inbox>,
 }
 
 impl LogStore {
@@ -44,16 +46,6 @@ impl LogStore {
     pub(crate) fn new(id: u64, database: Arc<Database>, inbox: Arc<Inbox>) -> io::Result<Self> {
         let leader_append = LeaderAppend::start(database.clone())?;
         Ok(Self { database, cache: Arc::default(), leader_append, id, vote: Arc::default(), inbox })
-    }
-
-    /// What a leader has not written yet.
-    pub(crate) fn leader_append(&self) -> Arc<LeaderAppend> {
-        self.leader_append.clone()
-    }
-
-    /// The large packs of the entries.
-    pub(crate) fn inbox(&self) -> Arc<Inbox> {
-        self.inbox.clone()
     }
 
     /// The entries that wait to be applied.
@@ -346,7 +338,7 @@ mod tests {
         let key = "sha256//AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=".to_owned();
         let other = MemberInfo { name: "m1".into(), address, key };
         let peers = machine.peers.clone();
-        let mut network = NetworkFactory { peers, leader_append: log.leader_append() };
+        let mut network = NetworkFactory { peers, leader_append: log.leader_append.clone() };
         let mut to_other = network.new_client(2, &other).await;
         let vote = Vote::new_committed(1, log.id);
         log.save_vote(&vote).await.unwrap();

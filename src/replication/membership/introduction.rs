@@ -13,18 +13,8 @@ use crate::raft::MemberInfo;
 /// A server's own host name in the cluster, and the members.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Introduction {
-    pub(super) name: String,
-    pub(super) members: Vec<MemberInfo>,
-}
-
-impl Introduction {
-    pub(crate) fn members(&self) -> &[MemberInfo] {
-        &self.members
-    }
-
-    pub(crate) fn name(&self) -> &str {
-        &self.name
-    }
+    pub(crate) name: String,
+    pub(crate) members: Vec<MemberInfo>,
 }
 
 /// The file that holds the newest introduction, and a copy of it that outlasts the loss of the

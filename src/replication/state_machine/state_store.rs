@@ -28,7 +28,7 @@ pub(crate) struct StateStore {
     pub(super) announced: ArcSwap<AnnouncedMembers>,
     members_changed: watch::Sender<()>,
     /// The index of the last entry that was in the log when this server was started.
-    last_index_at_start: u64,
+    pub(crate) last_index_at_start: u64,
     stuck: AtomicBool,
     /// Rows that entries have changed since the last checkpoint.
     unsaved: Mutex<BTreeMap<(String, String), Row>>,
@@ -269,11 +269,6 @@ impl StateStore {
     pub(crate) fn unapplied_entries(&self) -> io::Result<Vec<Entry<Types>>> {
         let applied = self.now().applied.map_or(0, |id| id.index);
         self.database.entries(applied + 1..)
-    }
-
-    /// The index of the last entry that was in the log when this server was started.
-    pub(crate) fn last_index_at_start(&self) -> u64 {
-        self.last_index_at_start
     }
 
     /// Whether an entry may have been applied before this server was started, although the state does not

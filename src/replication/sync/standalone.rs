@@ -33,7 +33,7 @@ pub(crate) async fn start(local: &Member) -> io::Result<()> {
         return bootstrap::initialize(local).await;
     }
     let caught_up = async {
-        wait_applied_to(local, local.machine.state.last_index_at_start()).await;
+        wait_applied_to(local, local.machine.state.last_index_at_start).await;
         adopt_differences(local).await;
     };
     // What takes longer goes on while readers are served.

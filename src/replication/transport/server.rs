@@ -173,7 +173,7 @@ async fn respond(
         (Method::POST, LEAD) if local.stale_log.is_suspect() => Err(unavailable(STALE_LOG)),
         // A leader would have to be elected again.
         (Method::POST, LEAD) if local.is_leader() => json(&()),
-        (Method::POST, LEAD) => json(&local.leadership.candidacy().stand_now().await),
+        (Method::POST, LEAD) => json(&local.leadership.candidacy.stand_now().await),
         (Method::POST, ANNOUNCE) => {
             let id: u64 = authorized.json(request).await?;
             announce::accept_announcement(local, key.to_string(), id).await.map_err(unavailable)?;

@@ -80,7 +80,7 @@ impl SubclusterWriter<'_> {
             Ok(())
         })?;
         let written = self.write(repository, transaction, change, author);
-        self.unsynced_files().note_refs(updates);
+        self.unsynced_files.note_refs(updates);
         written
     }
 
@@ -91,7 +91,7 @@ impl SubclusterWriter<'_> {
         quarantine: Option<&Quarantine>,
     ) -> Result<Applied, Error> {
         let kept: Vec<Oid> = self.snapshot().commits().collect();
-        self.segments().note_change(updates, &kept, quarantine);
+        self.segments.note_change(updates, &kept, quarantine);
         // Not before the change is noted: work that is due already may begin at once, and would miss it.
         self.needs_upkeep();
         self.publish_updates(updates)

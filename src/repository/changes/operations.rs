@@ -60,7 +60,7 @@ impl Store {
         Ok(self
             .opened_subclusters()
             .iter()
-            .try_for_each(|subcluster| subcluster.unsynced_files().sync())?)
+            .try_for_each(|subcluster| subcluster.unsynced_files.sync())?)
     }
 
     /// Has the next checkpoint sync what the server may have written for these updates before it was killed: they will
@@ -71,7 +71,7 @@ impl Store {
     /// If the packs cannot be listed.
     pub fn prepare_replay(&self, name: &str, updates: &[RefUpdate]) -> Result<bool, Error> {
         let subcluster = self.get(name)?;
-        let unsynced = subcluster.unsynced_files();
+        let unsynced = &subcluster.unsynced_files;
         unsynced.note_refs(updates);
         if !unsynced.begin_replay() {
             return Ok(false);

@@ -26,7 +26,7 @@ impl BatchedPacks {
 impl Subcluster {
     /// Whether [`Subcluster::publish_batch`] has published the pack of this name.
     pub fn is_batched(&self, pack: &str) -> bool {
-        self.batched_packs().names().contains(pack)
+        self.batched_packs.names().contains(pack)
     }
 
     /// Publishes the objects of committed changes as one pack, without waiting for the disk. Blocks.
@@ -40,7 +40,7 @@ impl Subcluster {
         let _one_at_a_time = self.writer();
         merged.publish(&self.objects(), |_| Ok(()))?;
         self.note_pack(&merged.name());
-        *self.batched_packs().names() = packs.iter().map(|pack| pack.name()).collect();
+        *self.batched_packs.names() = packs.iter().map(|pack| pack.name()).collect();
         Ok(())
     }
 }
@@ -51,7 +51,7 @@ impl SubclusterWriter<'_> {
         let Some((quarantine, name)) = quarantine.and_then(|it| Some((it, it.pack()?))) else {
             return Ok(());
         };
-        if self.batched_packs().names().remove(name) {
+        if self.batched_packs.names().remove(name) {
             quarantine.set_published(self.objects());
         }
         if quarantine.publish_early(&self.objects())? {

@@ -61,7 +61,7 @@ impl LiveChange<'_> {
             return Ok(None);
         }
         let new = RevisionTree::of(self.repository, self.new)?;
-        let files = SiteFiles::list(None, Some(new), &self.store.checks().examined_files)?;
+        let files = SiteFiles::list(None, Some(new), &self.store.checks.examined_files)?;
         Ok(Some(Findings { is_fatal: true, ..Findings::new(&Report::from(error), &files) }))
     }
 
@@ -117,10 +117,10 @@ impl LiveChange<'_> {
         if let Some(findings) = self.judge_alone(old, new, policy)? {
             return Ok(findings);
         }
-        let list = |own| SiteFiles::list(Some(own), global, &self.store.checks().examined_files);
-        let before = self.store.checks().last_site.get([Some(old), global], || list(old))?;
+        let list = |own| SiteFiles::list(Some(own), global, &self.store.checks.examined_files);
+        let before = self.store.checks.last_site.get([Some(old), global], || list(old))?;
         let files = list(new)?;
-        let after = self.store.checks().last_site.read([Some(new), global], &files)?;
+        let after = self.store.checks.last_site.read([Some(new), global], &files)?;
         Ok(Findings::new(&judge(&before, &after, policy), &files))
     }
 
@@ -136,7 +136,7 @@ impl LiveChange<'_> {
         if paths.len() > MAX_ALONE {
             return Ok(None);
         }
-        let examined = &self.store.checks().examined_files;
+        let examined = &self.store.checks.examined_files;
         let [before, after] = [old, new].map(|own| SiteFiles::only(own, &paths, examined));
         let (Some(before), Some(after)) = (before?, after?) else { return Ok(None) };
         for path in &paths {
@@ -157,7 +157,7 @@ impl LiveChange<'_> {
         old: RevisionTree<'_>,
         new: RevisionTree<'_>,
     ) -> Result<Findings, Error> {
-        let examined = &self.store.checks().examined_files;
+        let examined = &self.store.checks.examined_files;
         let site = |global| SiteFiles::list(None, Some(global), examined);
         let (before, after) = (site(old)?, site(new)?);
         let policy = self.settings.validation.of(GLOBAL);

@@ -83,8 +83,8 @@ pub fn check_new(
     with_global(store, |global| {
         let policy = active.settings.validation.of(name.as_str());
         let files = match name.as_str() {
-            GLOBAL => SiteFiles::list(None, Some(own), &store.checks().examined_files)?,
-            _ => SiteFiles::list(Some(own), global, &store.checks().examined_files)?,
+            GLOBAL => SiteFiles::list(None, Some(own), &store.checks.examined_files)?,
+            _ => SiteFiles::list(Some(own), global, &store.checks.examined_files)?,
         };
         Ok(Findings::new(&judge_all(&Site::read(&files)?, policy), &files))
     })

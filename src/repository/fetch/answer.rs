@@ -126,7 +126,7 @@ impl Fetch<'_> {
             number: |commit| self.subcluster.revision_number(commit),
             spool_dir,
         };
-        let segments = self.subcluster.segments();
+        let segments = &self.subcluster.segments;
         let answer = segments.answer(&question, build);
         if segments.is_new_base_requested() {
             self.subcluster.needs_upkeep();

@@ -129,7 +129,7 @@ impl Quarantine {
         mut input: impl BufRead,
         intake: &ReceiveOptions<'_>,
     ) -> Result<Self, Error> {
-        let packs = subcluster.handles().lease();
+        let packs = subcluster.handles.lease();
         let (mut head, most) = (Vec::new(), PackLimits::IN_MEMORY.packed);
         let length = input.by_ref().take(most).read_to_end(&mut head).map_err(read_error)?;
         if (length as u64) < most

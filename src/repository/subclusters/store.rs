@@ -26,9 +26,9 @@ pub struct Store {
     listing: Mutex<()>,
     subclusters: RwLock<BTreeMap<SubclusterName, Slot>>,
     listed: Arc<Notify>,
-    upkeep: Arc<Upkeep>,
+    pub(super) upkeep: Arc<Upkeep>,
     suspected_damage: Arc<SuspectedDamage>,
-    checks: CheckCaches,
+    pub(crate) checks: CheckCaches,
     /// Whether other members can repair the repositories of this server.
     is_repaired_by_members: bool,
 }
@@ -266,14 +266,6 @@ impl Store {
     /// The subclusters that should be checked for damage.
     pub fn suspected_damage(&self) -> &SuspectedDamage {
         &self.suspected_damage
-    }
-
-    pub(crate) fn checks(&self) -> &CheckCaches {
-        &self.checks
-    }
-
-    pub(super) fn upkeep(&self) -> &Upkeep {
-        &self.upkeep
     }
 
     pub(super) fn lock_list(&self) -> MutexGuard<'_, ()> {

@@ -33,18 +33,19 @@ use crate::{
 pub struct Subcluster {
     name: SubclusterName,
     path: PathBuf,
-    handles: Handles,
+    pub(crate) handles: Handles,
     /// Handles that do not wait for the disk when they write references.
     ref_handles: Handles,
     snapshot: ArcSwap<Snapshot>,
     published: Arc<Notify>,
     revisions: RwLock<Revisions>,
-    segments: Segments,
+    /// The segments from which fetches are answered.
+    pub(crate) segments: Segments,
     upkeep: Arc<Upkeep>,
     suspected_damage: Arc<SuspectedDamage>,
     writer: Mutex<()>,
-    unsynced_files: UnsyncedFiles,
-    batched_packs: BatchedPacks,
+    pub(crate) unsynced_files: UnsyncedFiles,
+    pub(crate) batched_packs: BatchedPacks,
     early_change: Mutex<Option<EarlyChange>>,
     /// References that the start has set back because their objects were missing. Other members may
     /// have the objects.
@@ -215,15 +216,6 @@ impl Subcluster {
         self.upkeep.schedule(&self.name, 1);
     }
 
-    pub(crate) fn batched_packs(&self) -> &BatchedPacks {
-        &self.batched_packs
-    }
-
-    /// The segments from which fetches are answered.
-    pub(crate) fn segments(&self) -> &Segments {
-        &self.segments
-    }
-
     /// Calls `work` with a handle of the repository. Blocks while files are read. Errors that
     /// indicate damage are reported for repair.
     pub(crate) fn read<T>(
@@ -233,17 +225,9 @@ impl Subcluster {
         self.handles.with(work).map_err(|error| self.suspected_damage.report(&self.name, error))
     }
 
-    pub(crate) fn unsynced_files(&self) -> &UnsyncedFiles {
-        &self.unsynced_files
-    }
-
     /// Closes all handles. Each keeps every pack open that it has read, also one that has been removed.
     pub(crate) fn renew_handles(&self) -> [OldReaders; 2] {
         [self.handles.renew(), self.ref_handles.renew()]
-    }
-
-    pub(crate) fn handles(&self) -> &Handles {
-        &self.handles
     }
 
     pub(crate) fn path(&self) -> &Path {

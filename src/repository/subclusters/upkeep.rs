@@ -94,14 +94,14 @@ impl Store {
     /// # Errors
     /// If the thread cannot be started.
     pub fn start_upkeep(self: &Arc<Self>, spool_dir: PathBuf) -> io::Result<()> {
-        self.names().iter().for_each(|name| self.upkeep().schedule(name, 0));
+        self.names().iter().for_each(|name| self.upkeep.schedule(name, 0));
         let store = self.clone();
         thread::Builder::new().name("upkeep".into()).spawn(supervisor::thread(
             "upkeep",
             move || {
                 loop {
                     store.delete_expired();
-                    let Some((name, is_quiet)) = store.upkeep().next() else { continue };
+                    let Some((name, is_quiet)) = store.upkeep.next() else { continue };
                     if let Some(Ok(subcluster)) = store.get_if_open(name.as_str()) {
                         run_upkeep(&store, &subcluster, is_quiet, &spool_dir);
                     }
@@ -117,7 +117,7 @@ fn run_upkeep(store: &Store, subcluster: &Subcluster, is_quiet: bool, spool_dir:
     let name = subcluster.name();
     match done {
         Ok(Consolidated::Done) => {}
-        Ok(Consolidated::Later) => store.upkeep().schedule_when_quiet(name.clone()),
+        Ok(Consolidated::Later) => store.upkeep.schedule_when_quiet(name.clone()),
         // Readers and writers of the repository meet the same error and report it with more detail.
         Err(error) => {
             tracing::debug!(subcluster = %name, "its packs cannot be consolidated: {error}")
@@ -131,12 +131,12 @@ fn build_and_consolidate(
     spool_dir: &Path,
 ) -> Result<Consolidated, Error> {
     let bases = subcluster.read(|repository| {
-        if !is_quiet && subcluster.segments().has_backlog() {
+        if !is_quiet && subcluster.segments.has_backlog() {
             return Ok(false);
         }
-        subcluster.segments().build_pending(repository, spool_dir);
+        subcluster.segments.build_pending(repository, spool_dir);
         let number = |commit| subcluster.revision_number(commit);
-        subcluster.segments().renew_base(repository, number, is_quiet, spool_dir)
+        subcluster.segments.renew_base(repository, number, is_quiet, spool_dir)
     })?;
     Ok(match consolidate::consolidate(subcluster, is_quiet)? {
         Consolidated::Done if bases => Consolidated::Done,
@@ -170,7 +170,7 @@ mod tests {
             let schedule = upkeep.due.lock();
             scope.spawn(|| subcluster.writer().publish_change(&[update], None).is_ok());
             let deadline = Instant::now() + Duration::from_secs(30);
-            while subcluster.segments().pending_count() == 0 {
+            while subcluster.segments.pending_count() == 0 {
                 assert!(Instant::now() < deadline, "the upkeep was scheduled first");
                 thread::sleep(Duration::from_millis(1));
             }
