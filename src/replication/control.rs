@@ -12,7 +12,6 @@ use ecconfigd_repository::ImportedHistory;
 use ecconfigd_state::NodeKeyChange;
 use ecconfigd_tls::{Pair, ServerTls};
 use serde::de::DeserializeOwned;
-use tokio::runtime::Runtime;
 
 use super::raft::MemberInfo;
 use super::transport::{
@@ -31,7 +30,7 @@ const IMPORT_TIME: Duration = Duration::from_secs(3600);
 /// # Errors
 /// If the server does not answer.
 pub fn ask_members(layout: &Layout, address: SocketAddr) -> io::Result<Vec<MemberStatus>> {
-    ask(layout, address, MEMBERS, Vec::new(), ASK_TIME).map_err(cause)
+    ask(layout, address, MEMBERS, Vec::new(), ASK_TIME)
 }
 
 /// The servers that have been admitted and are no members.
@@ -39,7 +38,7 @@ pub fn ask_members(layout: &Layout, address: SocketAddr) -> io::Result<Vec<Membe
 /// # Errors
 /// If the server does not answer.
 pub fn ask_admitted(layout: &Layout, address: SocketAddr) -> io::Result<Vec<Admitted>> {
-    ask(layout, address, ADMITTED, Vec::new(), ASK_TIME).map_err(cause)
+    ask(layout, address, ADMITTED, Vec::new(), ASK_TIME)
 }
 
 /// Who changed what, the oldest first.
@@ -47,7 +46,7 @@ pub fn ask_admitted(layout: &Layout, address: SocketAddr) -> io::Result<Vec<Admi
 /// # Errors
 /// If the server does not answer.
 pub fn ask_audit(layout: &Layout, address: SocketAddr) -> io::Result<Vec<AuditRecord>> {
-    ask(layout, address, AUDIT, Vec::new(), ASK_TIME).map_err(cause)
+    ask(layout, address, AUDIT, Vec::new(), ASK_TIME)
 }
 
 /// Revokes the admission of a server and removes it from the cluster. The inner error is the answer.
@@ -55,7 +54,7 @@ pub fn ask_audit(layout: &Layout, address: SocketAddr) -> io::Result<Vec<AuditRe
 /// # Errors
 /// If the server does not answer.
 pub fn put_out(layout: &Layout, address: SocketAddr, name: &str) -> io::Result<Result<(), String>> {
-    request_change(layout, address, REVOKE, serde_json::to_vec(name)?, CHANGE_TIME)
+    ask(layout, address, REVOKE, serde_json::to_vec(name)?, CHANGE_TIME)
 }
 
 /// Changes the nodes' keys. The inner error is the answer.
@@ -67,7 +66,7 @@ pub fn change_node_key(
     address: SocketAddr,
     change: NodeKeyChange,
 ) -> io::Result<Result<(), String>> {
-    request_change(layout, address, NODE_KEY, serde_json::to_vec(&change)?, CHANGE_TIME)
+    ask(layout, address, NODE_KEY, serde_json::to_vec(&change)?, CHANGE_TIME)
 }
 
 /// Has the server look for a member at another address. The inner error is the answer.
@@ -80,7 +79,7 @@ pub fn try_address(
     name: &str,
     at: &str,
 ) -> io::Result<Result<(), String>> {
-    request_change(layout, address, TRY_ADDRESS, serde_json::to_vec(&(name, at))?, CHANGE_TIME)
+    ask(layout, address, TRY_ADDRESS, serde_json::to_vec(&(name, at))?, CHANGE_TIME)
 }
 
 /// Has the server import a history. The inner error is the answer.
@@ -92,17 +91,7 @@ pub fn import(
     address: SocketAddr,
     history: &ImportedHistory,
 ) -> io::Result<Result<(), String>> {
-    request_change(layout, address, IMPORT, serde_json::to_vec(history)?, IMPORT_TIME)
-}
-
-fn request_change(
-    layout: &Layout,
-    address: SocketAddr,
-    path: &str,
-    request: Vec<u8>,
-    limit: Duration,
-) -> io::Result<Result<(), String>> {
-    ask(layout, address, path, request, limit).map_err(cause)
+    ask(layout, address, IMPORT, serde_json::to_vec(history)?, IMPORT_TIME)
 }
 
 fn ask<T: DeserializeOwned>(
@@ -111,26 +100,17 @@ fn ask<T: DeserializeOwned>(
     path: &str,
     request: Vec<u8>,
     limit: Duration,
-) -> Result<T, PeerError> {
-    let name = format!("ecconfigd on {address}");
-    let failed = |error: io::Error| PeerError::Unreachable(name.clone(), error);
-    let (link, runtime) = link(layout, &name, address).map_err(failed)?;
-    let answer = runtime.block_on(link.ask(path, request, limit))?;
-    serde_json::from_slice(&answer).map_err(|error| failed(error.into()))
-}
-
-fn link(layout: &Layout, name: &str, address: SocketAddr) -> io::Result<(PeerLink, Runtime)> {
+) -> io::Result<T> {
     let pair = Pair::load(&layout.certificates()).map_err(io::Error::other)?;
     let tls = Arc::new(ServerTls::new(pair).map_err(io::Error::other)?);
     let key = tls.key().map_err(io::Error::other)?.to_string();
-    let member = MemberInfo { name: name.to_owned(), address: address.to_string(), key };
+    let name = format!("ecconfigd on {address}");
+    let member = MemberInfo { name, address: address.to_string(), key };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    Ok((PeerLink::new(member, Arc::default(), tls), runtime))
-}
-
-fn cause(error: PeerError) -> io::Error {
-    match error {
-        PeerError::Unreachable(_, cause) => cause,
-        other => io::Error::other(other),
+    let link = PeerLink::new(member, Arc::default(), tls);
+    match runtime.block_on(link.ask(path, request, limit)) {
+        Ok(answer) => Ok(serde_json::from_slice(&answer)?),
+        Err(PeerError::Unreachable(_, cause)) => Err(cause),
+        Err(other) => Err(io::Error::other(other)),
     }
 }
