@@ -4,7 +4,7 @@
 
 use std::io;
 
-use flate2::Crc;
+use super::journal_record::crc32;
 
 const BEGIN: &[u8] = b",\"crc32\":\"";
 const END: &[u8] = b"\"}";
@@ -14,7 +14,7 @@ const LENGTH: usize = BEGIN.len() + DIGITS + END.len();
 /// An entry with its checksum.
 pub(super) fn add(entry: &[u8]) -> Vec<u8> {
     let Some(open) = entry.strip_suffix(b"}") else { return entry.to_vec() };
-    let sum = format!("{:08x}", sum(open));
+    let sum = format!("{:08x}", crc32(open));
     [open, BEGIN, sum.as_bytes(), END].concat()
 }
 
@@ -27,17 +27,11 @@ pub(super) fn check(entry: &[u8]) -> io::Result<()> {
     let (open, end) = entry.split_at(at);
     let written = end.strip_prefix(BEGIN).and_then(|end| end.strip_suffix(END));
     match written {
-        Some(written) if written != format!("{:08x}", sum(open)).as_bytes() => {
+        Some(written) if written != format!("{:08x}", crc32(open)).as_bytes() => {
             Err(io::Error::new(io::ErrorKind::InvalidData, "an entry is not what was written"))
         }
         _ => Ok(()),
     }
-}
-
-fn sum(bytes: &[u8]) -> u32 {
-    let mut crc = Crc::new();
-    crc.update(bytes);
-    crc.sum()
 }
 
 #[cfg(test)]
