@@ -75,7 +75,7 @@ fn try_approve(
         let RefCommand { name, old, new } = snapshot.approval(&proposal, account);
         let record =
             RefTransaction { updates: vec![RefUpdate { name, old, new }], ..Default::default() };
-        administrator.propose(subcluster.name(), Operation::Move(record), caller.author(), None)?;
+        administrator.propose(subcluster.name(), Operation::Move(record), None)?;
     }
     if is_new {
         audit(administrator, "approved", subcluster, &proposal);

@@ -27,7 +27,7 @@ fn begin(administrator: &Administrator, name: &str) -> Result<(), Error> {
     let Administrator { app, caller } = administrator;
     let subcluster = app.store.get(name)?;
     let name = subcluster.name();
-    if !administrator.propose(name, Operation::BeginConflict, caller.author(), None)?.unchanged {
+    if !administrator.propose(name, Operation::BeginConflict, None)?.unchanged {
         let (who, client) = (&caller.account.name, caller.client);
         tracing::warn!(
             message_id = events::CONFLICT,
@@ -48,7 +48,7 @@ fn end(administrator: &Administrator, name: &str) -> Result<(), Error> {
         return Ok(());
     }
     app.log.compare(name.as_str()).map_err(|error| still_in_conflict(&subcluster, error))?;
-    if !administrator.propose(name, Operation::EndConflict, caller.author(), None)?.unchanged {
+    if !administrator.propose(name, Operation::EndConflict, None)?.unchanged {
         let (who, client) = (&caller.account.name, caller.client);
         tracing::info!(
             message_id = events::CONFLICT_ENDED,

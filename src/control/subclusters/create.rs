@@ -58,8 +58,7 @@ pub(super) fn propose(
 ) -> Result<(), Error> {
     check(administrator, name, &prepared)?;
     let PreparedChange { change, quarantine } = prepared;
-    let (change, author) = (Operation::Create(change), administrator.caller.author());
-    match administrator.propose(name, change, author, Some(&quarantine))?.unchanged {
+    match administrator.propose(name, Operation::Create(change), Some(&quarantine))?.unchanged {
         // Somebody else has just created the very same.
         true => Err(repository::Error::Exists(name.clone()).into()),
         false => Ok(()),

@@ -38,7 +38,7 @@ fn propose(administrator: &Administrator, name: &str, change: Operation) -> Resu
     let Administrator { app, caller } = administrator;
     let subcluster = app.store.get(name)?;
     let name = subcluster.name();
-    if administrator.propose(name, change.clone(), caller.author(), None)?.unchanged {
+    if administrator.propose(name, change.clone(), None)?.unchanged {
         return Ok(());
     }
     let (who, client) = (&caller.account.name, caller.client);

@@ -8,9 +8,7 @@ mod leader;
 
 use std::sync::Arc;
 
-use ecconfigd_repository::{
-    Applied, Author, Operation, Quarantine, SubclusterChange, SubclusterName,
-};
+use ecconfigd_repository::{Applied, Operation, Quarantine, SubclusterChange, SubclusterName};
 
 use crate::app::App;
 use crate::caller::Caller;
@@ -61,12 +59,11 @@ impl Administrator {
         &self,
         name: &SubclusterName,
         change: Operation,
-        author: Author,
         quarantine: Option<&Quarantine>,
     ) -> Result<Applied, Error> {
+        let author = self.caller.author();
         let entry = SubclusterChange { subcluster: name.to_string(), change, author };
-        let applied = self.app.log.propose(&entry, quarantine)?;
-        Ok(applied)
+        Ok(self.app.log.propose(&entry, quarantine)?)
     }
 }
 
