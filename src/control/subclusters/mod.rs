@@ -1,10 +1,7 @@
 //! What administrators do with whole subclusters.
 
-mod conflict;
-mod copy;
-mod create;
-mod delete;
-mod leader;
+mod lifecycle;
+mod overrides;
 
 use std::sync::Arc;
 
@@ -14,11 +11,8 @@ use crate::app::App;
 use crate::caller::Caller;
 use crate::error::Error;
 
-pub use self::conflict::{enter as enter_conflict, resolve as resolve_conflict};
-pub use self::copy::copy;
-pub use self::create::create;
-pub use self::delete::{delete, undelete};
-pub use self::leader::override_leader;
+pub use self::lifecycle::{copy, create, delete, undelete};
+pub use self::overrides::{enter_conflict, override_leader, resolve_conflict};
 
 /// An administrator who changes subclusters.
 #[derive(Clone)]
