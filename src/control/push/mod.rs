@@ -2,7 +2,6 @@
 
 mod log;
 mod options;
-mod prepared;
 mod rebase;
 mod report;
 
@@ -16,8 +15,8 @@ use ecconfigd_policy::ChangeSource;
 use ecconfigd_policy::roles::PushRights;
 use ecconfigd_repository::{
     self as repository, Applied, BOOT, InlinePack, Judgement, Operation, Origin, OthersRevisions,
-    PackLimits, Pusher, Quarantine, ReceiveOptions, RefTransaction, RefUpdate, Subcluster,
-    SubclusterChange, Verdict, judge,
+    PackLimits, PreparedChange, Pusher, Quarantine, ReceiveOptions, RefTransaction, RefUpdate,
+    Subcluster, SubclusterChange, Verdict, judge,
 };
 
 pub use self::options::PushOptions;
@@ -374,12 +373,49 @@ impl Push<'_> {
         }
     }
 
-    fn report_of(
+    /// Commits a change that the server itself has prepared. It is judged and logged like a push.
+    /// Blocks.
+    ///
+    /// # Errors
+    /// If the change is refused or could not be committed.
+    pub fn commit(&self, prepared: &PreparedChange) -> Result<(), Error> {
+        let PreparedChange { change, quarantine } = prepared;
+        let command = |RefUpdate { name, old, new }| RefCommand { old, new, name };
+        let commands: Vec<RefCommand> = change.updates.iter().cloned().map(command).collect();
+        self.commit_commands(
+            &commands,
+            Some(quarantine),
+            ChangeSource::Server,
+            &PushOptions::default(),
+        )
+        .map(drop)
+    }
+
+    /// The same for any commands, which succeed or fail together. Blocks.
+    ///
+    /// # Errors
+    /// If one is refused, or they could not be committed.
+    pub fn commit_commands(
         &self,
-        request: &PushRequest,
-        judgement: &Judgement,
-        outcomes: Vec<CommandOutcome>,
-    ) -> Vec<u8> {
-        self::report::report_of(request, &self.caller.account.name, judgement, outcomes)
+        commands: &[RefCommand],
+        quarantine: Option<&Quarantine>,
+        source: ChangeSource<'_>,
+        options: &PushOptions,
+    ) -> Result<Applied, Error> {
+        let force_invalid = options.force_invalid.as_deref();
+        // Which node's files they change was judged when the server took those.
+        let pusher = Pusher { source, force_invalid, ..self.pusher(&[]) };
+        let judgement = self.judge(quarantine, commands, pusher, &|| true)?;
+        for verdict in &judgement.verdicts {
+            if let Verdict::Refused(reason) = verdict {
+                return Err(reason.clone().into());
+            }
+        }
+        let applied = self.propose(commands, Pushed::new(quarantine, &judgement, options))?;
+        for (command, verdict) in commands.iter().zip(&judgement.verdicts) {
+            self.log(command, verdict, &Ok(applied));
+        }
+        self.log_findings(commands, &judgement, &vec![Ok(applied); commands.len()]);
+        Ok(applied)
     }
 }

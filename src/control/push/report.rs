@@ -4,26 +4,31 @@ use ecconfigd_api::{Problem, PushNotice};
 use ecconfigd_git::protocol::{FORCE_INVALID, PushRequest, RefCommand, RefResult, report};
 use ecconfigd_repository::{Applied, BOOT, Judgement, OthersRevisions, Verdict};
 
+use super::Push;
+
 /// How many authors the message names.
 const MAX_AUTHORS: usize = 5;
 
 /// The outcome of a command: done, or why not.
 pub(crate) type CommandOutcome = Result<Applied, Problem>;
 
-/// The report for the client of this account.
-pub(crate) fn report_of(
-    request: &PushRequest,
-    account: &str,
-    judgement: &Judgement,
-    outcomes: Vec<CommandOutcome>,
-) -> Vec<u8> {
-    let committed = committed(request, account, of_others(&judgement.verdicts), &outcomes);
-    let message = findings_text(judgement) + &committed;
-    let finished = request.commands.iter().zip(outcomes);
-    let results: Vec<_> = finished
-        .map(|(command, outcome)| result(command, outcome.err().map(|why| why.to_git_reason())))
-        .collect();
-    report(request, Ok(()), &results, &message)
+impl Push<'_> {
+    /// The report for the client.
+    pub(super) fn report_of(
+        &self,
+        request: &PushRequest,
+        judgement: &Judgement,
+        outcomes: Vec<CommandOutcome>,
+    ) -> Vec<u8> {
+        let account = &self.caller.account.name;
+        let committed = committed(request, account, of_others(&judgement.verdicts), &outcomes);
+        let message = findings_text(judgement) + &committed;
+        let finished = request.commands.iter().zip(outcomes);
+        let results: Vec<_> = finished
+            .map(|(command, outcome)| result(command, outcome.err().map(|why| why.to_git_reason())))
+            .collect();
+        report(request, Ok(()), &results, &message)
+    }
 }
 
 /// What the original said of a new revision. A second line names the authors, if the account has pushed
