@@ -1,4 +1,5 @@
-//! The last report of each node, in memory.
+//! The last report of each node, in memory, and in a file over a restart. The file is written now and then: the last
+//! seconds may be lost, which the nodes soon report again.
 //!
 //! All nodes have one account, so nothing but the address tells a node from somebody else who has
 //! its password. So one address may report for a limited number of nodes. When there are too many
@@ -9,11 +10,13 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::{fs, io};
 
 use ecconfigd_api::{NodeReport, Timestamp};
+use ecconfigd_base::files;
 use ecconfigd_fleet::OFFLINE_AFTER;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_http::network;
@@ -24,7 +27,6 @@ use tokio::time::sleep;
 
 use super::clock::{self, Clock};
 use super::deliveries::{Deliveries, RevisionDelivery};
-use super::file;
 use super::received::{ReceivedReport, Sender};
 use crate::limits::{MAX_NODES, MAX_NODES_PER_ADDRESS, NODE_FORGOTTEN_AFTER, NODES_SAVE_DELAY};
 
@@ -51,7 +53,7 @@ impl NodeRegistry {
     pub(crate) fn load(file: PathBuf) -> Self {
         let mut reports = Reports::default();
         let now = clock::now();
-        for mut received in file::read(&file) {
+        for mut received in read_file(&file) {
             // The clock may have been ahead then, or be behind now.
             received.seen = received.seen.min(now);
             reports.insert(received, MAX_NODES, MAX_NODES);
@@ -122,7 +124,7 @@ impl NodeRegistry {
     pub fn save(&self) {
         let file = self.file.lock();
         if self.is_unsaved.swap(false, Ordering::Relaxed) {
-            file::write(&file, &self.all());
+            write_file(&file, &self.all());
         }
     }
 
@@ -211,6 +213,33 @@ impl Reports {
         let silent = self.by_sender.values().filter(|received| received.seen <= limit);
         let silent: Vec<Sender> = silent.map(ReceivedReport::sender).collect();
         silent.iter().for_each(|sender| _ = self.remove(sender));
+    }
+}
+
+/// Reads the reports that were saved. A file that cannot be read is no reason not to serve: the log
+/// tells of it, and the nodes will report again.
+fn read_file(path: &Path) -> Vec<ReceivedReport> {
+    match fs::read(path).and_then(|text| Ok(serde_json::from_slice::<Vec<_>>(&text)?)) {
+        Ok(reports) => reports.into_iter().filter_map(ReceivedReport::checked).collect(),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+        Err(error) => {
+            tracing::warn!(
+                "what nodes have reported before is forgotten, as {} cannot be read: {error}; each node appears again when it asks next",
+                path.display(),
+            );
+            Vec::new()
+        }
+    }
+}
+
+/// Replaces the file. A failure is logged, and the next change is written again.
+fn write_file(path: &Path, reports: &[ReceivedReport]) {
+    let text = serde_json::to_string(reports).expect("reports can be written as JSON");
+    if let Err(error) = files::replace(path, &text, 0o640, None) {
+        tracing::warn!(
+            "what nodes have reported could not be written to {}: {error}; after a restart, nodes are missing until they ask again",
+            path.display(),
+        );
     }
 }
 

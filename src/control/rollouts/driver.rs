@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ecconfigd_api::{NodeReport, Timestamp};
+use ecconfigd_base::events;
 use ecconfigd_fleet::rollout::{Order, Plan, RolloutState, RolloutWatch, Rollouts, count_nodes};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_replication::NodeKey;
@@ -12,7 +13,6 @@ use ecconfigd_repository::{Error, Subcluster, active_settings};
 use tokio::task;
 use tokio::time::sleep;
 
-use super::journal::tell;
 use super::orders::{newest, propose, rollouts_of};
 use crate::app::App;
 use crate::changes::ChangeListener;
@@ -143,4 +143,36 @@ fn has_registered_node(app: &App, subcluster: &Subcluster, rollouts: &Rollouts) 
         |key: &NodeKey| [key.own_subcluster(), GLOBAL].contains(&subcluster.name().as_str());
     let state = app.log.state();
     state.node_keys.valid().any(|(_, key)| is_of(key) && !rollouts.held.contains_key(&key.node))
+}
+
+/// Tells the journal what has happened.
+pub(super) fn tell(subcluster: &Subcluster, before: &Rollouts, after: &Rollouts) {
+    let name = subcluster.name();
+    let Some(rollout) = after.current() else {
+        if let Some(target) = after.stable.filter(|_| before.current().is_some()) {
+            let revision = target.revision;
+            tracing::info!(subcluster = %name, revision, "revision {revision} of {name} is for all nodes now");
+        }
+        return;
+    };
+    let revision = rollout.target.revision;
+    if let RolloutState::Stopped(why) = &rollout.state {
+        let back = if rollout.plan.goes_back { "its nodes go back" } else { "its nodes keep it" };
+        tracing::error!(
+            message_id = events::ROLLOUT_STOPPED,
+            subcluster = %name,
+            revision,
+            "revision {revision} of {name} goes no further, and {back}: {why}",
+        );
+    } else if before.current().is_none_or(|it| it.target != rollout.target) {
+        tracing::info!(subcluster = %name, revision, "revision {revision} of {name} goes out in {} waves", rollout.plan.waves.len());
+    } else if before.current().is_some_and(|it| it.wave() != rollout.wave()) {
+        tracing::info!(
+            subcluster = %name,
+            revision,
+            "revision {revision} of {name} is in wave {} of {}",
+            rollout.wave() + 1,
+            rollout.plan.waves.len(),
+        );
+    }
 }

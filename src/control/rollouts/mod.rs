@@ -2,7 +2,6 @@
 //! [`ecconfigd_fleet::rollout`].
 
 mod driver;
-mod journal;
 mod orders;
 
 use ecconfigd_api::RolloutStatus;
