@@ -50,31 +50,11 @@ pub(super) async fn followers(
     Ok(json::respond(StatusCode::OK, &Followers { followers, behind }))
 }
 
-/// `PUT /subclusters/NAME/override`
+/// `PUT` and `DELETE /subclusters/NAME/override`. `change` makes the operation of the member's name.
 ///
 /// # Errors
 /// If the subcluster or the member does not exist, or the change could not be committed.
-pub(super) async fn begin_override(
-    administrator: Administrator,
-    name: String,
-    request: Request<RequestBody>,
-) -> Result<Response<Body>, Error> {
-    change(administrator, name, request, |node| Operation::Pin { node }).await
-}
-
-/// `DELETE /subclusters/NAME/override`
-///
-/// # Errors
-/// As [`begin_override`].
-pub(super) async fn end_override(
-    administrator: Administrator,
-    name: String,
-    request: Request<RequestBody>,
-) -> Result<Response<Body>, Error> {
-    change(administrator, name, request, |node| Operation::Resume { node }).await
-}
-
-async fn change(
+pub(super) async fn change(
     administrator: Administrator,
     name: String,
     request: Request<RequestBody>,

@@ -13,12 +13,12 @@ mod status_query;
 
 use std::sync::Arc;
 
-use ecconfigd_api::{CopyRequest, SubclusterDeletion};
+use ecconfigd_api::{CopyRequest, Done, SubclusterDeletion};
 use ecconfigd_control::subclusters::{self, Administrator};
-use ecconfigd_control::{App, Caller, Error};
+use ecconfigd_control::{App, Caller, Error, approval};
 use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::Body;
-use ecconfigd_repository::DAYS_KEPT;
+use ecconfigd_repository::{DAYS_KEPT, Operation};
 use hyper::{Method, Request, Response, StatusCode};
 
 use self::route::SubclusterResource;
@@ -114,12 +114,21 @@ async fn answer_for_one(
         SubclusterResource::Proposal(proposal) => match *request.method() {
             Method::GET | Method::HEAD => proposals::get(app, caller, name, proposal).await,
             Method::POST => proposals::approve(administrator()?, name, proposal, request).await,
-            Method::DELETE => proposals::reject(administrator()?, name, proposal).await,
+            Method::DELETE => {
+                approval::reject(administrator()?, name, proposal).await?;
+                Ok(json::respond(StatusCode::OK, &Done {}))
+            }
             _ => Err(Error::BadMethod("GET, HEAD, POST, DELETE")),
         },
         SubclusterResource::Override => match *request.method() {
-            Method::PUT => leader::begin_override(administrator()?, name, request).await,
-            Method::DELETE => leader::end_override(administrator()?, name, request).await,
+            Method::PUT => {
+                leader::change(administrator()?, name, request, |node| Operation::Pin { node })
+                    .await
+            }
+            Method::DELETE => {
+                leader::change(administrator()?, name, request, |node| Operation::Resume { node })
+                    .await
+            }
             _ => Err(Error::BadMethod("PUT, DELETE")),
         },
     }

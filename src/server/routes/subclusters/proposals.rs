@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ecconfigd_api::{ApprovalRequest, Done, ProposalStatus};
+use ecconfigd_api::{ApprovalRequest, ProposalStatus};
 use ecconfigd_control::approval::{self, find, status_of};
 use ecconfigd_control::push::PushOptions;
 use ecconfigd_control::subclusters::Administrator;
@@ -75,14 +75,4 @@ pub(super) async fn approve(
     let options = PushOptions::read(&options).map_err(Error::BadRequest)?;
     let status = approval::approve(administrator, subcluster, (name, commit), options).await?;
     Ok(json::respond(StatusCode::OK, &status))
-}
-
-/// `DELETE`: deletes the proposal.
-pub(super) async fn reject(
-    administrator: Administrator,
-    subcluster: String,
-    name: String,
-) -> Result<Response<Body>, Error> {
-    approval::reject(administrator, subcluster, name).await?;
-    Ok(json::respond(StatusCode::OK, &Done {}))
 }
