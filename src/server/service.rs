@@ -26,7 +26,7 @@ use tracing::Instrument;
 
 use crate::auth::{authenticate, cross_site};
 use crate::metrics;
-use crate::request::{accepts, require_get, require_known, require_one_host, require_post};
+use crate::request::{accepts, require_get, require_known, require_method, require_one_host};
 use crate::request_log::RequestLog;
 use crate::routes::files::conditional::X_CONFIG_REVISION;
 use crate::routes::files::directory::DirectoryIndex;
@@ -256,7 +256,7 @@ async fn answer_for_subcluster(
     let app = &server.app;
     match resource {
         Resource::Rpc(service) => {
-            require_post(&request)?;
+            require_method(&request, "POST")?;
             match service {
                 Service::UploadPack => {
                     Box::pin(upload_pack::post(app, subcluster, caller, *request)).await

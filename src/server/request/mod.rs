@@ -31,14 +31,14 @@ pub(crate) fn require_get<B>(request: &Request<B>) -> Result<(), Error> {
     }
 }
 
-/// Lets POST pass.
+/// Lets requests with this method pass.
 ///
 /// # Errors
 /// [`Error::BadMethod`] for others.
-pub(crate) fn require_post<B>(request: &Request<B>) -> Result<(), Error> {
-    match *request.method() {
-        Method::POST => Ok(()),
-        _ => Err(Error::BadMethod("POST")),
+pub(crate) fn require_method<B>(request: &Request<B>, method: &'static str) -> Result<(), Error> {
+    match request.method() == method {
+        true => Ok(()),
+        false => Err(Error::BadMethod(method)),
     }
 }
 

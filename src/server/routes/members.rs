@@ -9,7 +9,7 @@ use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::Body;
 use hyper::{HeaderMap, Method, Request, Response, StatusCode};
 
-use crate::request::json;
+use crate::request::{json, require_method};
 
 /// Lists the members, or admits a server.
 ///
@@ -54,9 +54,7 @@ pub(crate) async fn answer_for_one(
     caller: &Caller,
     request: Request<RequestBody>,
 ) -> Result<Response<Body>, Error> {
-    if *request.method() != Method::DELETE {
-        return Err(Error::BadMethod("DELETE"));
-    }
+    require_method(&request, "DELETE")?;
     members::remove(app, caller, name).await?;
     Ok(json::respond(StatusCode::OK, &()))
 }

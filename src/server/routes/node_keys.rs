@@ -14,7 +14,7 @@ use headers::{HeaderMap, HeaderMapExt};
 use hyper::{Method, Request, Response, StatusCode};
 
 use super::Route;
-use crate::request::json;
+use crate::request::{json, require_method};
 
 /// Lists the nodes that have a key.
 pub(crate) fn list(app: &App) -> Response<Body> {
@@ -70,9 +70,7 @@ pub(crate) async fn register_with_token(
     let Ok(Route::NodeKey(wanted)) = Route::parse(uri.path(), uri.query()) else {
         return Err(Error::Unauthorized);
     };
-    if *request.method() != Method::PUT {
-        return Err(Error::BadMethod("PUT"));
-    }
+    require_method(request, "PUT")?;
     join_token::register(app, token, &wanted, client.key().map(|key| &**key), address).await?;
     Ok(json::respond(StatusCode::OK, &Done {}))
 }

@@ -8,10 +8,10 @@ use ecconfigd_control::{App, Caller, Error, node_keys};
 use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::{Body, JSON, answer, full};
 use hyper::header::{HeaderName, HeaderValue};
-use hyper::{Method, Request, Response, StatusCode};
+use hyper::{Request, Response, StatusCode};
 
 use super::node_list;
-use crate::request::json;
+use crate::request::{json, require_method};
 
 /// The header that names the members that did not tell what nodes have reported to them.
 const X_SILENT_MEMBERS: HeaderName = HeaderName::from_static("x-silent-members");
@@ -77,8 +77,6 @@ pub(crate) async fn forget(
     caller: &Caller,
     request: &Request<RequestBody>,
 ) -> Result<Response<Body>, Error> {
-    if *request.method() != Method::DELETE {
-        return Err(Error::BadMethod("DELETE"));
-    }
+    require_method(request, "DELETE")?;
     Ok(json::respond(StatusCode::OK, &node_keys::remove_node(app, node, caller).await?))
 }

@@ -9,9 +9,9 @@ use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::Body;
 use headers::HeaderMapExt;
 use headers::authorization::{Authorization, Basic};
-use hyper::{Method, Request, Response, StatusCode};
+use hyper::{Request, Response, StatusCode};
 
-use crate::request::json;
+use crate::request::{json, require_method};
 
 /// Sets the password of the caller's account. It is in use when this answers.
 ///
@@ -24,9 +24,7 @@ pub(crate) async fn put(
     caller: &Caller,
     request: Request<RequestBody>,
 ) -> Result<Response<Body>, Error> {
-    if *request.method() != Method::PUT {
-        return Err(Error::BadMethod("PUT"));
-    }
+    require_method(&request, "PUT")?;
     if caller.role() == Role::Service {
         return Err(Error::Forbidden(
             "all nodes use the password of this account: set it on a server, with ecconfigd passwd"

@@ -22,7 +22,7 @@ use ecconfigd_repository::{DAYS_KEPT, Operation};
 use hyper::{Method, Request, Response, StatusCode};
 
 use self::route::SubclusterResource;
-use crate::request::{json, require_get, require_post};
+use crate::request::{json, require_get, require_method};
 
 pub(crate) use self::event_stream::all_events;
 pub(crate) use self::route::SubclustersRoute;
@@ -70,15 +70,13 @@ async fn answer_for_one(
             }
             _ => Err(Error::BadMethod("GET, HEAD, PUT, DELETE")),
         },
-        SubclusterResource::Undelete => match *request.method() {
-            Method::PUT => {
-                subclusters::undelete(administrator()?, name.clone()).await?;
-                status::respond(app, StatusCode::CREATED, &name)
-            }
-            _ => Err(Error::BadMethod("PUT")),
-        },
+        SubclusterResource::Undelete => {
+            require_method(&request, "PUT")?;
+            subclusters::undelete(administrator()?, name.clone()).await?;
+            status::respond(app, StatusCode::CREATED, &name)
+        }
         SubclusterResource::Copy => {
-            require_post(&request)?;
+            require_method(&request, "POST")?;
             let administrator = administrator()?;
             let CopyRequest { to, history } = json::read(app, caller, request).await?;
             subclusters::copy(administrator, name, to.clone(), history).await?;
