@@ -1,7 +1,6 @@
 //! `GET /metrics`, in OpenMetrics: what [`ecconfigd_base::metrics`] has counted, and what is so at this moment.
 
 mod gauges;
-mod process;
 
 use std::net::IpAddr;
 
@@ -35,7 +34,7 @@ pub(crate) async fn get(
     let worker = app.clone();
     let write = move || {
         let mut registry = Registry::default();
-        process::register(&mut registry, started);
+        gauges::of_process(&mut registry, started);
         let ours = registry.sub_registry_with_prefix("ecconfigd");
         METRICS.requests.register(ours);
         gauges::of_log(ours, &worker, &log, &members);

@@ -8,7 +8,6 @@ pub(crate) mod git;
 pub(crate) mod health;
 pub(crate) mod members;
 pub(crate) mod node_keys;
-mod node_list;
 pub(crate) mod nodes;
 pub(crate) mod password;
 pub(crate) mod saved_files;

@@ -18,8 +18,7 @@ use hyper::header::HeaderValue;
 use hyper::{Response, StatusCode};
 use tokio::time::{Instant, timeout_at};
 
-use super::long_poll::wait_for_change;
-use super::status_list::status_list;
+use super::status::{status_list, wait_for_change};
 use crate::routes::files::conditional::TaggedContent;
 
 /// A comment, which tells nothing but that the connection is alive.

@@ -3,12 +3,10 @@
 mod deliveries;
 mod event_stream;
 mod leader;
-mod long_poll;
 mod proposals;
 mod rollout;
 mod route;
 mod status;
-mod status_list;
 mod status_query;
 
 use std::sync::Arc;

@@ -1,7 +1,11 @@
-//! The state of one subcluster, as clients are told.
+//! The state of subclusters as clients are told it, from memory: at once, or held back until there is something new.
+
+use std::sync::Arc;
+use std::time::Duration;
 
 use ecconfigd_api::SubclusterHead;
 use ecconfigd_api::query::parameters;
+use ecconfigd_control::changes::ChangeListener;
 use ecconfigd_control::fleet::assignment;
 use ecconfigd_control::{App, Error, unreadable};
 use ecconfigd_fleet::rollout::RolloutState;
@@ -9,8 +13,10 @@ use ecconfigd_git::protocol::Id;
 use ecconfigd_http::response::Body;
 use ecconfigd_repository::{RUNNING, Snapshot};
 use hyper::{Request, Response, StatusCode};
+use tokio::time::sleep;
 
 use crate::request::json;
+use crate::routes::files::conditional::TaggedContent;
 
 /// The newest revision, or the one that is assigned to `node`.
 pub(super) fn head(name: &str, snapshot: &Snapshot, node: Option<&str>) -> SubclusterHead {
@@ -33,7 +39,7 @@ pub(super) fn head(name: &str, snapshot: &Snapshot, node: Option<&str>) -> Subcl
 }
 
 /// What is known of a subcluster whose repository cannot be read.
-pub(super) fn unreadable_head(name: &str) -> SubclusterHead {
+fn unreadable_head(name: &str) -> SubclusterHead {
     SubclusterHead { name: name.to_owned(), error: Some(unreadable(name)), ..Default::default() }
 }
 
@@ -68,4 +74,74 @@ pub(super) fn get<B>(app: &App, name: &str, request: &Request<B>) -> Result<Resp
     let forced = (!commits.is_empty()).then(|| app.log.state().audit.forced(name, &commits));
     let status = SubclusterHead { pushed_by, forced, ..load(app, name)? };
     Ok(json::respond(StatusCode::OK, &status))
+}
+
+/// The state of these subclusters as JSON, or of all if none is named; as it is for this node, if one asks that
+/// follows rollouts. Never blocks.
+///
+/// # Errors
+/// If one of those that are named does not exist.
+pub(super) fn status_list(
+    app: &Arc<App>,
+    names: &[String],
+    node: Option<&str>,
+) -> Result<TaggedContent, Error> {
+    let is_named = !names.is_empty();
+    let mut names: Vec<&str> = names.iter().map(String::as_str).collect();
+    let all = if is_named { Vec::new() } else { app.store.names() };
+    names.extend(all.iter().map(|name| name.as_str()));
+    names.sort_unstable();
+    names.dedup();
+    let mut list = Vec::with_capacity(names.len());
+    let mut unreadable = Vec::new();
+    for name in names {
+        match app.store.get_if_open(name) {
+            Some(Ok(subcluster)) => list.push(head(name, &subcluster.snapshot(), node)),
+            Some(Err(error)) if is_named => return Err(error.into()),
+            // It was deleted a moment ago.
+            Some(Err(_)) => {}
+            None => {
+                list.push(unreadable_head(name));
+                unreadable.push(name.to_owned());
+            }
+        }
+    }
+    if !unreadable.is_empty() {
+        app.reopen(unreadable);
+    }
+    Ok(TaggedContent::new(json::line(&list)))
+}
+
+/// Returns the state of these subclusters as soon as it has another tag than `known`, and the
+/// unchanged state when the time is over or the server stops.
+///
+/// # Errors
+/// If one of the subclusters does not exist any more.
+pub(super) async fn wait_for_change(
+    app: &Arc<App>,
+    (names, node): (&[String], Option<&str>),
+    known: &str,
+    limit: Duration,
+) -> Result<TaggedContent, Error> {
+    let mut drain = app.drain.clone();
+    let over = async {
+        tokio::select! {
+            () = drain.requested() => {}
+            () = sleep(limit) => {}
+        }
+    };
+    tokio::pin!(over);
+    loop {
+        // Listens before it looks, so that no change between the two is missed.
+        let mut changes = ChangeListener::new(app, names);
+        let status = status_list(app, names, node)?;
+        if status.tag() != known {
+            return Ok(status);
+        }
+        tracing::trace!("a question waits for news");
+        tokio::select! {
+            () = changes.changed() => {}
+            () = &mut over => return Ok(status),
+        }
+    }
 }

@@ -15,8 +15,7 @@ use headers::HeaderMapExt;
 use hyper::{Method, Request, Response};
 
 use super::event_stream;
-use super::long_poll::wait_for_change;
-use super::status_list::status_list;
+use super::status::{status_list, wait_for_change};
 use crate::auth::cross_site::is_no_browser;
 use crate::routes::members;
 
