@@ -100,12 +100,7 @@ impl Representation {
     /// The answer 304, if the client has this content already.
     pub(crate) fn not_modified(&self, request: &HeaderMap) -> Option<Response<Body>> {
         let is_unchanged = is_unchanged(request, &self.etag, self.modified);
-        is_unchanged.then(|| {
-            let mut response = Response::new(empty());
-            *response.status_mut() = StatusCode::NOT_MODIFIED;
-            *response.headers_mut() = self.unchanged_headers.clone();
-            response
-        })
+        is_unchanged.then(|| response(StatusCode::NOT_MODIFIED, &self.unchanged_headers, empty()))
     }
 
     /// Answers with all of the content, with a part of it, or that it has not changed.
@@ -113,13 +108,9 @@ impl Representation {
     /// # Errors
     /// [`Error::BadRange`] if the part does not lie within the content.
     pub(crate) fn respond(&self, request: &HeaderMap) -> Result<Response<Body>, Error> {
-        match self.not_modified(request) {
-            Some(not_modified) => Ok(not_modified),
-            None => self.respond_with_content(request),
+        if let Some(not_modified) = self.not_modified(request) {
+            return Ok(not_modified);
         }
-    }
-
-    fn respond_with_content(&self, request: &HeaderMap) -> Result<Response<Body>, Error> {
         let length = self.len();
         let Some((start, end)) = wanted_range(request, &self.etag, length)? else {
             return Ok(self.part(StatusCode::OK, 0, length));
@@ -134,23 +125,23 @@ impl Representation {
     fn part(&self, status: StatusCode, start: u64, end: u64) -> Response<Body> {
         match &self.content {
             FileContent::Memory(content) => {
-                self.answer(status, full(content.slice(start as usize..end as usize)))
+                response(status, &self.headers, full(content.slice(start as usize..end as usize)))
             }
             FileContent::Large(file) => {
                 let body = FileBody::new(file.clone(), start, end).boxed_unsync();
-                let mut response = self.answer(status, body);
+                let mut response = response(status, &self.headers, body);
                 response.extensions_mut().insert(ReadInPieces);
                 response
             }
         }
     }
+}
 
-    fn answer(&self, status: StatusCode, body: Body) -> Response<Body> {
-        let mut response = Response::new(body);
-        *response.status_mut() = status;
-        *response.headers_mut() = self.headers.clone();
-        response
-    }
+fn response(status: StatusCode, headers: &HeaderMap, body: Body) -> Response<Body> {
+    let mut response = Response::new(body);
+    *response.status_mut() = status;
+    *response.headers_mut() = headers.clone();
+    response
 }
 
 fn time(seconds: i64) -> SystemTime {
