@@ -17,31 +17,27 @@ const HTDIGEST_MODE: u32 = 0o640;
 const MAX_CREDENTIAL: u64 = 4096;
 
 /// Makes the accounts that are missing, with the passwords that systemd passes or with generated
-/// ones, which are written to a file for the administrator. Returns whether any were generated.
+/// ones, which are written to a file for the administrator.
 /// Members of a cluster have the accounts of the cluster, so none are made.
 ///
 /// # Errors
 /// If an account cannot be made, or a password from systemd cannot be used.
-pub(crate) fn make_accounts(layout: &Layout) -> Result<bool, Failure> {
+pub(crate) fn make_accounts(layout: &Layout) -> Result<(), Failure> {
     let file = accounts::AccountsFile::of(layout);
     if file.is_of_member() {
-        return Ok(false);
+        return Ok(());
     }
     let known = Accounts::load(&file, &layout.htdigest(), None)?;
-    let mut is_generated = false;
     for name in [ADMIN, SERVICE].into_iter().filter(|name| !known.contains(name)) {
         let password = match credential(layout, name)? {
             Some(password) => password,
-            None => {
-                is_generated = true;
-                generated_password(&layout.initial_passwords(), name)?
-            }
+            None => generated_password(&layout.initial_passwords(), name)?,
         };
         file.set_password(name, None, &password)?;
         tracing::info!(account = name, "the account {name} has been made");
     }
     look_at_original(layout, &Accounts::load(&file, &layout.htdigest(), None)?);
-    Ok(is_generated)
+    Ok(())
 }
 
 /// Takes the original's password file away from strangers, whom its digests would help to guess, and tells
