@@ -61,11 +61,6 @@ impl Certificate {
         &self.tls
     }
 
-    /// The last day on which the certificate is valid.
-    pub(crate) fn last_day(&self) -> String {
-        self.tls.last_day()
-    }
-
     fn stamps(&self) -> [FileStamp; 2] {
         ["server.key", "server.crt"].map(|name| FileStamp::of(&self.dir.join(name)))
     }

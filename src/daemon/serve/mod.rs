@@ -15,7 +15,7 @@ use ecconfigd_base::layout::Layout;
 use ecconfigd_base::supervisor::{self, TaskFailure};
 use ecconfigd_control::App;
 use ecconfigd_git::libgit2;
-use ecconfigd_http::{Acceptor, ConnectionSlots, Drain, Listener, Ping};
+use ecconfigd_http::{Acceptor, ConnectionSlots, Drain, Listener};
 use ecconfigd_server::Server;
 use tokio::sync::{mpsc, watch as signal};
 use tokio::task::{self, JoinSet};
@@ -81,12 +81,12 @@ fn start_and_run(
     let lock_file = layout.lock();
     lock.tell_addresses(&addresses).map_err(|e| Failure::cannot_write(&lock_file, &e))?;
     port.store(addresses.first().map_or(0, SocketAddr::port), Ordering::Relaxed);
-    let reload = Arc::new(Reload { app: app.clone(), certificate: certificate.clone() });
+    let reload = Arc::new(Reload { app: app.clone(), certificate });
     let reloading = reload.clone();
     reload::watch_accounts(&layout, move || reloading.accounts());
     store.start_upkeep(layout.spool()).map_err(Failure::no_thread)?;
     runtime.spawn(supervisor::finite_task("failure count", failures.reset_when_stable()));
-    let status = Arc::new(Status { addresses, app, certificate });
+    let status = Arc::new(Status { addresses, app });
     let running = RunningServer { layout, status, reload, slots, stop, drain };
     let result = runtime.block_on(running.run(listeners));
     // A thread that waits for a disk which does not answer must not keep the process from ending.
@@ -119,13 +119,14 @@ impl RunningServer {
         for listener in listeners {
             let (ping, pinged) = mpsc::channel(1);
             pings.push(ping);
-            let accept = self.acceptor(server.clone(), pinged).run(listener);
-            acceptors.spawn(supervisor::task("accept", accept));
+            let (tls, drain) = (self.status.app.tls.clone(), self.drain.clone());
+            let acceptor = Acceptor::new(server.clone(), tls, drain, self.slots.clone(), pinged);
+            acceptors.spawn(supervisor::task("accept", acceptor.run(listener)));
         }
         tokio::spawn(supervisor::task("malloc_trim", system_limits::trim_continuously()));
         tokio::spawn(supervisor::task(
             "certificate",
-            certificate::keep_current(self.status.certificate.clone()),
+            certificate::keep_current(self.reload.certificate.clone()),
         ));
         tokio::spawn(supervisor::task("accounts", self.reload.clone().follow_accounts()));
         self.status.app.start_tasks();
@@ -173,23 +174,13 @@ impl RunningServer {
         }
     }
 
-    fn acceptor(&self, server: Arc<Server>, pinged: mpsc::Receiver<Ping>) -> Acceptor<Server> {
-        let tls = self.status.certificate.tls().clone();
-        let drain = self.drain.clone();
-        Acceptor::new(server, tls, drain, self.slots.clone(), pinged)
-    }
-
     /// Logs that the server has started, and tells systemd and the person at the terminal. Returns the status
     /// line that systemd has got.
     fn announce(&self) -> String {
         let version = ecconfigd_base::version::full();
         let status = self.status.line();
         tracing::info!(message_id = events::STARTED, "ecconfigd {version} started: {status}");
-        banner::print(
-            &self.layout,
-            &self.status.addresses,
-            self.status.certificate.tls().fingerprint(),
-        );
+        banner::print(&self.layout, &self.status.addresses, self.status.app.tls.fingerprint());
         notify::ready(&status);
         status
     }

@@ -10,7 +10,6 @@ use ecconfigd_settings::SettingsProblem;
 use tokio::time::sleep;
 
 use super::notify;
-use crate::daemon::serve::certificate::Certificate;
 
 /// Maximum number of subclusters that the line names. The others are counted.
 const MAX_NAMED: usize = 8;
@@ -21,7 +20,6 @@ const INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) struct Status {
     pub(crate) addresses: Vec<SocketAddr>,
     pub(crate) app: Arc<App>,
-    pub(crate) certificate: Arc<Certificate>,
 }
 
 impl Status {
@@ -33,7 +31,7 @@ impl Status {
             addresses.join(", "),
             self.app.log.status(),
             self.subclusters(),
-            self.certificate.last_day(),
+            self.app.tls.last_day(),
         )
     }
 
