@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use ecconfigd_base::audit::{AuditNotes, AuditRecord};
+use ecconfigd_base::audit::AuditNotes;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::{print, time};
 use ecconfigd_replication as replication;
@@ -21,12 +21,10 @@ pub(crate) fn audit(args: &Args, count: usize) -> Result<(), Failure> {
     let no_answer = |error| members::no_answer(address, &error);
     let records = answer.map_err(no_answer)?;
     let newest = records.len().saturating_sub(count);
-    records[newest..].iter().for_each(|record| print::line(line(record)));
+    for record in &records[newest..] {
+        print::line(format_args!("{}  {record}", time::utc(record.when)));
+    }
     Ok(())
-}
-
-fn line(record: &AuditRecord) -> String {
-    format!("{}  {record}", time::utc(record.when))
 }
 
 /// Notes what the caller of this command has changed. The server logs it.

@@ -137,7 +137,7 @@ pub(crate) fn verify(
     if let Some(format) = format {
         print::line(format_args!(
             "A backup of {}, made by ecconfigd {}.",
-            date(format.made),
+            format_utc("%F %R UTC", format.made),
             format.program
         ));
     }
@@ -156,10 +156,6 @@ fn line(name: &str, stand: &SubclusterSummary) -> String {
         _ => "no revision yet".to_owned(),
     };
     format!("{name:<24} {at}; whole: {references} references, {objects} objects")
-}
-
-fn date(seconds: i64) -> String {
-    format_utc("%F %R UTC", seconds)
 }
 
 /// The name that stands for the standard input or output.

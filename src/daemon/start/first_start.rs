@@ -133,7 +133,7 @@ pub(crate) fn make_repositories(store: &Store, log: &Log) -> Result<(), Failure>
         if store.is_taken(&name) {
             continue;
         }
-        let author = this_program();
+        let author = Author { who: "ecconfigd".into(), from: "localhost".into(), when: unix_now() };
         let failed = |e| Failure::repositories(store.dir(), e);
         let first = match name.as_str() == GLOBAL && is_migrated() {
             true => prepare::without_files(store, &name, &author),
@@ -145,8 +145,4 @@ pub(crate) fn make_repositories(store: &Store, log: &Log) -> Result<(), Failure>
             .map_err(failed)?;
     }
     Ok(())
-}
-
-fn this_program() -> Author {
-    Author { who: "ecconfigd".into(), from: "localhost".into(), when: unix_now() }
 }

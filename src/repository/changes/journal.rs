@@ -2,7 +2,7 @@
 //! of them is written until after the last one. The next start completes a change that was
 //! interrupted.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::{fs, io};
 
 use ecconfigd_base::files;
@@ -22,19 +22,15 @@ pub(crate) struct JournalEntry {
     pub(crate) author: Author,
 }
 
-fn file(repository: &Path) -> PathBuf {
-    repository.join(FILE)
-}
-
 /// Writes the entry durably.
 pub(crate) fn write(repository: &Path, entry: &JournalEntry) -> Result<(), Error> {
     let content = serde_json::to_vec(entry).expect("a journal entry is text and numbers");
-    Ok(files::replace(&file(repository), &content, FILE_MODE, None)?)
+    Ok(files::replace(&repository.join(FILE), &content, FILE_MODE, None)?)
 }
 
 /// The entry of a change that was interrupted, if there is one.
 pub(crate) fn read(repository: &Path) -> Result<Option<JournalEntry>, Error> {
-    match fs::read(file(repository)) {
+    match fs::read(repository.join(FILE)) {
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(e) => Err(e.into()),
         Ok(content) => Ok(Some(serde_json::from_slice(&content).map_err(io::Error::from)?)),
@@ -43,5 +39,5 @@ pub(crate) fn read(repository: &Path) -> Result<Option<JournalEntry>, Error> {
 
 /// Removes the entry of a change that is complete.
 pub(super) fn clear(repository: &Path) -> io::Result<()> {
-    files::remove_durably(&file(repository))
+    files::remove_durably(&repository.join(FILE))
 }

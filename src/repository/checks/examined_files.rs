@@ -46,8 +46,7 @@ impl ExaminedFiles {
         let examined = match examine_size(format, odb.read_header(blob)?.0) {
             Some(too_large) => too_large,
             None => {
-                let lock = self.one_at_a_time.lock();
-                let _one_at_a_time = lock;
+                let _one_at_a_time = self.one_at_a_time.lock();
                 examine(format, odb.read(blob)?.data())
             }
         };

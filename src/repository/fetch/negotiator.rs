@@ -56,9 +56,6 @@ impl ObjectLookup for Negotiator<'_> {
         // limit, a hostile request could take hours.
         self.steps = self.steps.saturating_sub(common.len());
         let common: HashSet<Oid> = common.iter().map(|&id| id.into()).collect();
-        // The borrow checker needs a copy of the reference: the wants are borrowed for longer than
-        // this call.
-        let wants = self.wants;
-        wants.iter().all(|&want| self.reaches(want, &common).unwrap_or(false))
+        self.wants.iter().all(|&want| self.reaches(want, &common).unwrap_or(false))
     }
 }

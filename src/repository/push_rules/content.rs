@@ -122,8 +122,7 @@ impl PushedContent<'_> {
 
     /// The commits that no reference reaches yet, parents first.
     fn new_commits(&self, tips: &[Oid]) -> Result<Vec<Oid>, Error> {
-        let kept = || self.snapshot.refs().iter().map(|r| Oid::from(r.peeled.unwrap_or(r.target)));
-        let is_kept = |id: Oid| kept().any(|kept| kept == id);
+        let is_kept = |id: Oid| self.snapshot.commits().any(|kept| kept == id);
         // Most pushes bring one commit, and no history has to be walked.
         if let [tip] = *tips
             && let commit = self.repository.find_commit(tip)?
@@ -136,7 +135,7 @@ impl PushedContent<'_> {
         let mut walk = self.repository.revwalk()?;
         walk.set_sorting(tree_walk::PARENTS_FIRST)?;
         tips.iter().try_for_each(|tip| walk.push(*tip))?;
-        for commit in kept() {
+        for commit in self.snapshot.commits() {
             // Hiding fails for a tag that leads to something other than a commit.
             let _ = walk.hide(commit);
         }

@@ -215,7 +215,12 @@ impl Judge<'_> {
         let more = paths.len().saturating_sub(MAX_PATHS);
         paths.truncate(MAX_PATHS);
         let of_others = match command.name == BOOT {
-            true => self.revisions_of_others(command.old.into(), tip)?,
+            true => OthersRevisions::find(
+                self.repository,
+                self.subcluster,
+                self.pusher.account,
+                (command.old.into(), tip),
+            )?,
             false => OthersRevisions::default(),
         };
         Ok(Verdict::Allowed { paths, more, of_others })
@@ -261,10 +266,6 @@ impl Judge<'_> {
         }
         judgement.findings = findings;
         Ok(())
-    }
-
-    fn revisions_of_others(&self, old: Oid, tip: Oid) -> Result<OthersRevisions, Error> {
-        OthersRevisions::find(self.repository, self.subcluster, self.pusher.account, (old, tip))
     }
 
     /// The commit whose files are compared with those of a command for `boot`, `running` or a proposal.

@@ -58,9 +58,9 @@ impl<'a> Check<'a> {
         let snapshot = subcluster.snapshot();
         for name in [BOOT, RUNNING] {
             let on_disk = ref_on_disk(self.repository, name)
-                .map_err(|_| wrong(format!("{name} cannot be read")))?;
+                .map_err(|_| Error::Corrupt(format!("{name} cannot be read")))?;
             if on_disk.is_zero() && snapshot.get(name).is_some() {
-                return Err(wrong(format!("{name} is gone")));
+                return Err(Error::Corrupt(format!("{name} is gone")));
             }
         }
         Ok(())
@@ -80,7 +80,8 @@ impl<'a> Check<'a> {
     }
 
     fn tip(&self, name: &str, target: Oid) -> Result<Tip<'a>, Error> {
-        let no_commit = |_| wrong(format!("{name} leads to {target}, which is no commit here"));
+        let no_commit =
+            |_| Error::Corrupt(format!("{name} leads to {target}, which is no commit here"));
         let object = self.repository.find_object(target, None).map_err(no_commit)?;
         let commit = object.peel_to_commit().map_err(no_commit)?;
         Ok(Tip { name: name.to_owned(), commit })
@@ -126,7 +127,11 @@ impl TreeVisitor for Files<'_> {
         match entry.kind() {
             Some(ObjectType::Blob) if !self.odb.exists(entry.id()) => {
                 let path = String::from_utf8_lossy(path);
-                Err(wrong(format!("\"{}\" of {} is missing", path.escape_default(), self.tip)))
+                Err(Error::Corrupt(format!(
+                    "\"{}\" of {} is missing",
+                    path.escape_default(),
+                    self.tip
+                )))
             }
             _ => Ok(()),
         }
@@ -135,11 +140,7 @@ impl TreeVisitor for Files<'_> {
 
 fn missing(error: git2::Error, what: impl FnOnce() -> String) -> Error {
     match error.code() {
-        ErrorCode::NotFound => wrong(what()),
+        ErrorCode::NotFound => Error::Corrupt(what()),
         _ => error.into(),
     }
-}
-
-fn wrong(what: String) -> Error {
-    Error::Corrupt(what)
 }
