@@ -4,14 +4,13 @@
 pub(crate) mod authors;
 mod files;
 mod history;
-mod patch;
 mod revision;
 mod search;
 
 pub use authors::{author_of, logged_pushers};
 pub use files::{BrowsedPath, MAX_TEXT, content};
 pub use history::{blame, history};
-pub(super) use patch::patch;
 pub(crate) use revision::commit_of;
+pub(super) use revision::patch;
 pub use revision::{RevisionFacts, changed_files, facts, patch_between, signature};
 pub use search::{SearchHit, search};

@@ -1,10 +1,13 @@
 //! Applies changes: publishes the pack, moves the references, and shows the result to readers.
 
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+
 use ecconfigd_git::protocol::Id;
 use git2::{Oid, Repository, Transaction};
 use serde::{Deserialize, Serialize};
 
-use super::disk_reserve::DiskReserve;
 use super::journal::{self, JournalEntry};
 use super::write_refs::{self, check_name_conflicts, commit_refs};
 use crate::refs::snapshot::ref_on_disk;
@@ -173,5 +176,22 @@ impl SubclusterWriter<'_> {
             }
         }
         all_back
+    }
+}
+
+/// Maximum space that writing one reference takes, in bytes: a file, a line of its log, and the
+/// growth of both directories, each one block of the file system.
+const BYTES_PER_REFERENCE: u64 = 4 * 4096;
+
+/// Space on the disk that no other process can use. It is released when this is dropped or the
+/// process ends.
+struct DiskReserve(#[expect(dead_code, reason = "held, not used")] File);
+
+impl DiskReserve {
+    /// Reserves space for this number of references. Fails if the disk does not have it.
+    fn allocate(dir: &Path, references: usize) -> io::Result<Self> {
+        let mut file = tempfile::tempfile_in(dir)?;
+        io::copy(&mut io::repeat(0).take(references as u64 * BYTES_PER_REFERENCE), &mut file)?;
+        Ok(Self(file))
     }
 }

@@ -6,7 +6,7 @@ use ecconfigd_base::files::sync_dir;
 use ecconfigd_state::check_ref_names;
 use git2::{ErrorCode, Repository, Transaction};
 
-use crate::changes::author::signature;
+use crate::changes::signature;
 use crate::refs::snapshot::ref_on_disk;
 use crate::refs::{lock_retry, ref_log};
 use crate::{Author, BOOT, Error, RefUpdate, Snapshot};

@@ -7,9 +7,8 @@ use git2::build::TreeUpdateBuilder;
 use git2::{FileMode, Repository};
 
 use super::new_objects;
-use crate::browse;
-use crate::changes::author::signature;
-use crate::{Author, BOOT, Error, Quarantine, Subcluster};
+use crate::changes::signature;
+use crate::{Author, BOOT, Error, Quarantine, Subcluster, browse};
 
 /// The files of a new revision.
 #[derive(Clone, Copy)]

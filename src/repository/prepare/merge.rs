@@ -7,7 +7,7 @@ use ecconfigd_policy::approval::ChangeProposal;
 use git2::{MergeOptions, Oid, Repository};
 
 use super::new_objects;
-use crate::changes::author::signature;
+use crate::changes::signature;
 use crate::proposals::base_of;
 use crate::push_rules::changed_between;
 use crate::{Author, BOOT, Error, Quarantine, Snapshot, Subcluster};

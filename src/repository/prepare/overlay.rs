@@ -7,7 +7,7 @@ use ecconfigd_git::protocol::Id;
 use git2::{ObjectType, Oid, Repository};
 
 use super::new_objects;
-use crate::changes::author::signature;
+use crate::changes::signature;
 use crate::incoming::quarantine::add_objects;
 use crate::push_rules::MAX_DEPTH;
 use crate::{Author, BOOT, Error, Head, PreparedChange, RefUpdate, Subcluster};

@@ -8,7 +8,7 @@ use git2::build::TreeUpdateBuilder;
 use git2::{FileMode, ObjectType, Oid, Repository, Tree};
 
 use super::new_objects;
-use crate::changes::author::signature;
+use crate::changes::signature;
 use crate::{Author, Error, PreparedChange, RUNNING, RefUpdate, Subcluster};
 
 /// A file as a node has it.

@@ -9,7 +9,7 @@
 //! | `content` | what new commits bring; a new check of the content of pushed files belongs there |
 //! | `attributes` | git must not convert files: `.gitattributes` |
 //! | `headers` | the headers of commits and tags |
-//! | `tree_rules`, `tree_extent` | modes and order of directory entries, and how large a tree may be |
+//! | `tree_rules` | modes and order of directory entries, and how large a tree may be |
 //! | `file_names` | names of files and directories |
 //! | `imported` | which of these rules hold for a history from Subversion |
 //! | `others_revisions` | no rule: which revisions name another author than the account that pushes |
@@ -27,7 +27,6 @@ mod headers;
 mod imported;
 mod judge;
 mod others_revisions;
-mod tree_extent;
 mod tree_rules;
 
 pub(super) use changed_paths::{changed_between, changed_paths};

@@ -1,13 +1,12 @@
 //! Which entries a directory may have, so that every node can check it out. libgit2's indexer
 //! checks none of this; git's own rules are in `fsck_tree` in its fsck.c.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use ecconfigd_git::protocol::Id;
-use git2::{Odb, Oid, Repository, Tree, TreeEntry};
+use git2::{ObjectType, Odb, Oid, Repository, Tree, TreeEntry};
 
 use super::file_names::{self, MAX_PATH};
-use super::tree_extent::Extents;
 use crate::Error;
 
 /// Maximum depth of directories within directories.
@@ -32,7 +31,7 @@ pub(super) struct TreeRules<'a> {
 
 impl<'a> TreeRules<'a> {
     pub(super) fn new(repository: &'a Repository) -> Result<Self, Error> {
-        let extents = Extents::new(repository, MAX_DEPTH);
+        let extents = Extents::new(repository);
         Ok(Self { odb: repository.odb()?, extents, is_shared: false })
     }
 
@@ -125,4 +124,63 @@ pub(super) fn refuse_path(path: &[u8], what: &str) -> Error {
     const SHOWN: usize = 120;
     let cut = &path[..path.len().min(SHOWN)];
     Error::BadPack(format!("\"{}\" {what}", cut.escape_ascii()))
+}
+
+/// The size of a directory with everything below it.
+#[derive(Clone, Copy, Default)]
+struct TreeExtent {
+    /// The depth of directories within directories.
+    depth: usize,
+    /// The length of the longest path, in bytes.
+    longest_path: usize,
+    files: u64,
+}
+
+/// Computes extents. Directories that stand in several places are read once.
+struct Extents<'a> {
+    repository: &'a Repository,
+    known: HashMap<Oid, TreeExtent>,
+}
+
+impl<'a> Extents<'a> {
+    fn new(repository: &'a Repository) -> Self {
+        Self { repository, known: HashMap::new() }
+    }
+
+    /// The extent of a directory. `None` if it is deeper than the limit, which also bounds the
+    /// recursion.
+    fn of(&mut self, tree: Oid) -> Result<Option<TreeExtent>, Error> {
+        self.within(tree, MAX_DEPTH)
+    }
+
+    fn within(&mut self, tree: Oid, depth: usize) -> Result<Option<TreeExtent>, Error> {
+        if let Some(&known) = self.known.get(&tree) {
+            return Ok(Some(known).filter(|extent| extent.depth <= depth));
+        }
+        let mut extent = TreeExtent::default();
+        for entry in self.repository.find_tree(tree)?.iter() {
+            let name = entry.name_bytes().len();
+            if entry.kind() != Some(ObjectType::Tree) {
+                extent.add(TreeExtent { depth: 0, longest_path: name, files: 1 });
+                continue;
+            }
+            let Some(below) = depth.checked_sub(1) else { return Ok(None) };
+            let Some(below) = self.within(entry.id(), below)? else { return Ok(None) };
+            extent.add(TreeExtent {
+                depth: below.depth + 1,
+                longest_path: name + b"/".len() + below.longest_path,
+                files: below.files,
+            });
+        }
+        self.known.insert(tree, extent);
+        Ok(Some(extent))
+    }
+}
+
+impl TreeExtent {
+    fn add(&mut self, other: Self) {
+        self.depth = self.depth.max(other.depth);
+        self.longest_path = self.longest_path.max(other.longest_path);
+        self.files = self.files.saturating_add(other.files);
+    }
 }

@@ -3,7 +3,6 @@
 //!
 //! Readers see a [`Snapshot`] of all references, which is replaced as a whole after each change.
 
-mod head;
 pub(super) mod lock_retry;
 pub(super) mod ref_log;
 pub(super) mod ref_names;
@@ -11,6 +10,5 @@ mod revision_file;
 pub(super) mod revisions;
 pub(super) mod snapshot;
 
-pub use head::Head;
 pub use ref_names::RUNNING;
-pub use snapshot::{RefValue, Snapshot};
+pub use snapshot::{Head, RefValue, Snapshot};

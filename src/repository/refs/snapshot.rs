@@ -2,9 +2,10 @@
 
 use ecconfigd_git::protocol::{Advertised, Id};
 use git2::{ErrorCode, ObjectType, Oid, Repository};
+use serde::{Deserialize, Serialize};
 
 use super::ref_names;
-use crate::{BOOT, Error, Head, Overrides, RUNNING, SubclusterName};
+use crate::{BOOT, Error, Overrides, RUNNING, SubclusterName};
 
 /// All references at one moment, sorted by name, with the newest revision and the overrides.
 #[derive(Debug, Default)]
@@ -136,4 +137,14 @@ pub(crate) fn ref_on_disk(repository: &Repository, name: &str) -> Result<Id, Err
         Err(e) if e.code() == ErrorCode::NotFound => Ok(Id::ZERO),
         Err(e) => Err(e.into()),
     }
+}
+
+/// The newest revision of the live configuration.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Head {
+    /// The commit of the revision.
+    pub commit: Id,
+    /// The revision number that users see: the number of commits from the first one to this one,
+    /// counted along first parents.
+    pub revision: u64,
 }

@@ -19,7 +19,7 @@ use super::upkeep::Upkeep;
 use crate::changes::early_visibility::{EarlyChange, apply_updates};
 use crate::changes::pack_batch::BatchedPacks;
 use crate::changes::unsynced::UnsyncedFiles;
-use crate::changes::{interrupted, overrides, write_refs};
+use crate::changes::{journal, overrides, write_refs};
 use crate::refs::revisions::Revisions;
 use crate::refs::snapshot::ref_on_disk;
 use crate::repair::newest_intact::{self, RestoredRef};
@@ -93,7 +93,7 @@ impl Subcluster {
             return Err(Error::Subversion);
         }
         startup_cleanup::clean_up(&self.path)?;
-        self.read(|repository| interrupted::complete_interrupted(self, repository))?;
+        self.read(|repository| journal::complete_interrupted(self, repository))?;
         let restored_refs =
             self.read(|repository| newest_intact::restore_dangling_refs(self, repository))?;
         // Nobody else has this subcluster yet, and its handle is as good as a new one.
