@@ -1,12 +1,19 @@
-//! The branches of a proposal. `proposals/NAME` has its commit. `approvals/NAME/proposed-by/ACCOUNT` and
+//! Proposals: changes of the live configuration that wait for the approval of other administrators.
+//!
+//! [`ecconfigd_policy::approval`] decides which changes need approval.
+//!
+//! The branch `proposals/NAME` has the commit of a proposal. `approvals/NAME/proposed-by/ACCOUNT` and
 //! `approvals/NAME/approved-by/ACCOUNT`, which only the server writes, have the commit that an account has pushed or
 //! approved. As references they are replicated, compared and swapped, and backed up like everything else.
 
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_policy::approval::{ChangeProposal, PROPOSALS};
+use git2::{ErrorCode, Oid, Repository};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
-use crate::{RefValue, Snapshot};
+use crate::browse::authors::author_name;
+use crate::push_rules::changed_between;
+use crate::{Error, RefValue, Snapshot, Subcluster, browse};
 
 /// The beginning of the branches that only the server writes.
 pub(crate) const APPROVALS: &str = "refs/heads/approvals/";
@@ -75,4 +82,70 @@ impl Snapshot {
         let rest = &self.refs()[self.refs().partition_point(|it| it.name < beginning)..];
         rest.iter().map_while(move |it| Some((it.name.strip_prefix(&beginning)?, it)))
     }
+}
+
+/// Maximum number of characters of a message that are shown.
+const MAX_MESSAGE: usize = 1_000;
+
+/// What a proposal is about.
+pub struct Review {
+    /// The author that its newest commit names.
+    pub author: String,
+    /// The beginning of the message of that commit.
+    pub message: String,
+    /// The files that it changes.
+    pub paths: Vec<String>,
+}
+
+/// The revision from which a proposal has branched off; zero if there is none. A commit that has only been merged does
+/// not count: nobody has approved its files, and they would be missing from what is shown.
+pub(crate) fn base_of(
+    subcluster: &Subcluster,
+    repository: &Repository,
+    snapshot: &Snapshot,
+    commit: Oid,
+) -> Result<Oid, Error> {
+    let Some(head) = snapshot.head else { return Ok(Oid::ZERO_SHA1) };
+    match repository.merge_base(head.commit.into(), commit) {
+        Err(error) if error.code() == ErrorCode::NotFound => Ok(Oid::ZERO_SHA1),
+        base => Ok(Some(base?)
+            .filter(|base| subcluster.revision_number(*base).is_some())
+            .unwrap_or(Oid::ZERO_SHA1)),
+    }
+}
+
+/// What a proposal changes in the live configuration of this snapshot. Blocks.
+///
+/// # Errors
+/// If the repository cannot be read.
+pub fn review(
+    subcluster: &Subcluster,
+    snapshot: &Snapshot,
+    proposal: &ChangeProposal,
+) -> Result<Review, Error> {
+    subcluster.read(|repository| {
+        let commit = repository.find_commit(proposal.commit.into())?;
+        let base = base_of(subcluster, repository, snapshot, commit.id())?;
+        let message = String::from_utf8_lossy(commit.message_bytes());
+        Ok(Review {
+            author: author_name(&commit),
+            message: message.trim().chars().take(MAX_MESSAGE).collect(),
+            paths: changed_between(repository, base, commit.id())?,
+        })
+    })
+}
+
+/// The same line by line, and whether that is all of it: nobody must approve what was left out unawares. Blocks.
+///
+/// # Errors
+/// If the repository cannot be read.
+pub fn patch(
+    subcluster: &Subcluster,
+    snapshot: &Snapshot,
+    proposal: &ChangeProposal,
+) -> Result<(String, bool), Error> {
+    let commit = proposal.commit.into();
+    subcluster.read(|repository| {
+        browse::patch(repository, base_of(subcluster, repository, snapshot, commit)?, commit)
+    })
 }
