@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ecconfigd_api::{RolloutPhase, RolloutStatus};
 use ecconfigd_git::protocol::Id;
 use serde::{Deserialize, Serialize};
 
@@ -257,5 +258,30 @@ impl Rollout {
     /// The number of the current wave, from 0.
     pub fn wave(&self) -> usize {
         self.released.len().saturating_sub(1)
+    }
+}
+
+/// How far the revision `newest` is. `rollouts` is `None` if the subcluster has never had waves.
+pub fn rollout_status(newest: Option<Target>, rollouts: Option<&Rollouts>) -> RolloutStatus {
+    let commit = newest.map(|it| it.commit);
+    // How the revision before has fared says nothing of one that the leader has not taken up yet.
+    let current =
+        rollouts.and_then(Rollouts::current).filter(|it| Some(it.target.commit) == commit);
+    let (state, reason) = match (current.map(|it| &it.state), rollouts.and_then(Rollouts::newest)) {
+        (Some(RolloutState::Running), _) => (RolloutPhase::Running, None),
+        (Some(RolloutState::Paused), _) => (RolloutPhase::Paused, None),
+        (Some(RolloutState::Stopped(why)), _) => (RolloutPhase::Stopped, Some(why.clone())),
+        (None, None) => (RolloutPhase::None, None),
+        (None, Some(known)) if Some(known.commit) == commit => (RolloutPhase::Complete, None),
+        (None, Some(_)) => (RolloutPhase::Running, None),
+    };
+    RolloutStatus {
+        revision: newest.map(|it| it.revision),
+        commit,
+        state,
+        reason,
+        wave: current.map(|rollout| rollout.wave() + 1),
+        waves: current.map(|rollout| rollout.plan.waves.len()),
+        completed: rollouts.and_then(|it| it.stable).or(newest).map(|it| it.revision),
     }
 }
