@@ -19,6 +19,7 @@ use super::raft::{MemberInfo, Raft, config};
 use super::repair::Repairer;
 use super::shutdown::ShutdownDeadline;
 use super::stale_log::StaleLog;
+use super::start::Setting;
 use super::state_machine::machine::StateMachine;
 use super::transport::{NetworkFactory, READ, ReadIndex};
 use crate::membership::{announce, reconcile};
@@ -66,19 +67,13 @@ pub(super) struct MemberParts {
     pub(super) machine: StateMachine,
     pub(super) membership: LocalMembership,
     pub(super) stale_log: StaleLog,
-    /// Whether this server serves no clients.
-    pub(super) only_votes: bool,
-    /// Whether it is to have no vote.
-    pub(super) only_follows: bool,
-    /// Where the copy of the nodes' keys is.
-    pub(super) node_keys_file: PathBuf,
 }
 
 impl Member {
     /// Starts openraft on the log. Must run inside a runtime.
-    pub(super) async fn start(parts: MemberParts, runtime: Handle) -> io::Result<Self> {
-        let MemberParts { id, name, key, log, machine, membership, stale_log, .. } = parts;
-        let MemberParts { only_votes, only_follows, node_keys_file, .. } = parts;
+    pub(super) async fn start(parts: MemberParts, setting: &Setting) -> io::Result<Self> {
+        let MemberParts { id, name, key, log, machine, membership, stale_log } = parts;
+        let Setting { only_votes, only_follows, .. } = *setting;
         let is_suspect = stale_log.is_suspect();
         let config = config(!is_suspect).validate().map_err(io::Error::other)?;
         let peers = machine.peers.clone();
@@ -99,7 +94,7 @@ impl Member {
             key,
             leadership,
             raft,
-            runtime,
+            runtime: setting.runtime.clone(),
             repairer: Repairer::new(machine.clone()),
             machine,
             membership,
@@ -109,7 +104,7 @@ impl Member {
             accounts_changed: watch::Sender::default(),
             forgotten_nodes: broadcast::Sender::new(64),
             node_reports: Arc::default(),
-            node_keys_file,
+            node_keys_file: setting.layout.node_keys(),
         })
     }
 

@@ -133,11 +133,8 @@ impl Setting {
             log,
             membership,
             stale_log,
-            only_votes: self.only_votes,
-            only_follows: self.only_follows,
-            node_keys_file: self.layout.node_keys(),
         };
-        self.runtime.block_on(Member::start(parts, self.runtime.clone())).map(Arc::new)
+        self.runtime.block_on(Member::start(parts, self)).map(Arc::new)
     }
 
     /// Notes who is in the original's password file when this server begins to share its accounts.
