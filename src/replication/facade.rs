@@ -21,7 +21,6 @@ use tokio::time::timeout;
 
 use super::member::Member;
 use super::membership::{ClusterMembers, Introduction, admit, bootstrap};
-use super::node_reports;
 use super::proposal::submit::{self, submit};
 use super::start::Setting;
 use super::status::{LogStatus, warning};
@@ -258,11 +257,6 @@ impl Log {
     /// The accounts on disk may have been changed here.
     pub fn accounts_changed(&self) {
         self.member.accounts_changed.send_replace(());
-    }
-
-    /// Has every other member forget what this node has said. Returns the members that could not be told.
-    pub async fn forget_node(&self, node: &str) -> Vec<String> {
-        node_reports::forget_node(&self.member, node).await
     }
 
     /// The names of nodes that administrators have had forgotten at another member.

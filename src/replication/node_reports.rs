@@ -37,40 +37,51 @@ impl Log {
     /// Asks all other members at once what nodes have reported to them. `question` is for the source that
     /// each of them has given to [`Log::share_node_reports`].
     pub async fn node_reports(&self, question: &Value) -> NodeReportAnswers {
-        other_node_reports(&self.member, question).await
+        let local = &self.member;
+        let others = local.members().into_iter().filter(|(id, _)| *id != local.id);
+        let requests: Vec<_> = others
+            .map(|(_, (member, votes))| {
+                let limit =
+                    if votes && !local.leadership.only_follows { ASK_TIME } else { FAR_ASK_TIME };
+                let link = local.machine.peers.link(&member, LinkPurpose::Control);
+                let question = question.to_string().into_bytes();
+                let asked = async move {
+                    let answer = link.ask(NODE_REPORTS, question, limit).await;
+                    answer.map(|answer| (SystemTime::now(), answer))
+                };
+                (member.name, tokio::spawn(asked))
+            })
+            .collect();
+        let mut all = NodeReportAnswers::default();
+        for (name, request) in requests {
+            match request.await {
+                Ok(Ok(answer)) => all.answers.push(answer),
+                _ => all.silent.push(name),
+            }
+        }
+        all.silent.sort();
+        all
+    }
+
+    /// Has all other members forget what a node has reported. Returns the names of those that could not be told.
+    pub async fn forget_node(&self, node: &str) -> Vec<String> {
+        let local = &self.member;
+        let mut missed = Vec::new();
+        let others = local.members().into_iter().filter(|(id, _)| *id != local.id);
+        for (_, (member, _)) in others {
+            let link = local.machine.peers.link(&member, LinkPurpose::Control);
+            let request = serde_json::json!(node).to_string().into_bytes();
+            if link.ask(FORGET_NODE, request, FORGET_TIME).await.is_err() {
+                missed.push(member.name);
+            }
+        }
+        missed
     }
 
     /// Answers other members from now on that ask what nodes have reported here. Only the first source counts.
     pub fn share_node_reports(&self, source: NodeReportSource) {
         let _ = self.member.node_reports.set(source);
     }
-}
-
-/// Asks all other members at once.
-pub(super) async fn other_node_reports(local: &Member, question: &Value) -> NodeReportAnswers {
-    let others = local.members().into_iter().filter(|(id, _)| *id != local.id);
-    let requests: Vec<_> = others
-        .map(|(_, (member, votes))| {
-            let limit =
-                if votes && !local.leadership.only_follows { ASK_TIME } else { FAR_ASK_TIME };
-            let link = local.machine.peers.link(&member, LinkPurpose::Control);
-            let question = question.to_string().into_bytes();
-            let asked = async move {
-                let answer = link.ask(NODE_REPORTS, question, limit).await;
-                answer.map(|answer| (SystemTime::now(), answer))
-            };
-            (member.name, tokio::spawn(asked))
-        })
-        .collect();
-    let mut all = NodeReportAnswers::default();
-    for (name, request) in requests {
-        match request.await {
-            Ok(Ok(answer)) => all.answers.push(answer),
-            _ => all.silent.push(name),
-        }
-    }
-    all.silent.sort();
-    all
 }
 
 /// The answer to another member.
@@ -86,18 +97,4 @@ pub(super) async fn own_node_reports(
         Some(None) => Err((StatusCode::BAD_REQUEST, "the question is of another version".into())),
         None => Err(unavailable("this server does not serve yet")),
     }
-}
-
-/// Has all other members forget what a node has reported. Returns the names of those that could not be told.
-pub(crate) async fn forget_node(local: &Member, node: &str) -> Vec<String> {
-    let mut missed = Vec::new();
-    let others = local.members().into_iter().filter(|(id, _)| *id != local.id);
-    for (_, (member, _)) in others {
-        let link = local.machine.peers.link(&member, LinkPurpose::Control);
-        let request = serde_json::json!(node).to_string().into_bytes();
-        if link.ask(FORGET_NODE, request, FORGET_TIME).await.is_err() {
-            missed.push(member.name);
-        }
-    }
-    missed
 }
