@@ -25,7 +25,7 @@ use super::proposal::submit::{self, submit};
 use super::start::Setting;
 use super::status::{LogStatus, warning};
 use super::sync::{accounts, audit, node_keys, standalone};
-use crate::repair::compare;
+use crate::repair::compare_on_all_members;
 use crate::state_machine::AppliedState;
 use crate::transport::server;
 
@@ -338,7 +338,7 @@ impl Log {
     pub fn compare(&self, subcluster: &str) -> Result<(), Error> {
         match self.cluster() {
             Some(cluster) => {
-                let compared = compare::on_all_members(&cluster, subcluster);
+                let compared = compare_on_all_members(&cluster, subcluster);
                 self.setting.runtime.block_on(cluster.until_stopped(compared))
             }
             None => repair::check(&*self.setting.store.get(subcluster)?),

@@ -7,8 +7,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use ecconfigd_base::backoff::Backoff;
-use ecconfigd_repository::repair;
-use ecconfigd_repository::{Error, SubclusterName};
+use ecconfigd_repository::{Error, SubclusterName, repair};
 use ecconfigd_state::State;
 use openraft::EntryPayload;
 use parking_lot::Mutex;
@@ -16,8 +15,11 @@ use tokio::sync::Notify;
 use tokio::task;
 use tokio::time::{Instant, timeout};
 
+use crate::member::Member;
+use crate::raft::MemberInfo;
 use crate::state_machine::apply::chain;
 use crate::state_machine::machine::StateMachine;
+use crate::transport::{COMPARE, LinkPurpose};
 
 /// Time limit for the comparison of one repository.
 pub const COMPARE_TIME: Duration = Duration::from_secs(60);
@@ -219,6 +221,32 @@ impl StateMachine {
         }
         true
     }
+}
+
+/// Has every member compare its repository of a subcluster with the log, and repair it.
+///
+/// # Errors
+/// [`Error::Corrupt`] with what could not be repaired, and where.
+pub async fn compare_on_all_members(local: &Member, name: &str) -> Result<(), Error> {
+    let request = serde_json::to_vec(name).map_err(io::Error::other)?;
+    let mut faults = Vec::new();
+    for (member, _) in local.members().into_values() {
+        let compared = match member.key == local.key {
+            true => local.repairer.compare(name).await.map_err(|error| error.to_string()),
+            false => compare_at(local, &member, request.clone()).await,
+        };
+        faults.extend(compared.err().map(|error| format!("{}: {error}", member.name)));
+    }
+    match faults.is_empty() {
+        true => Ok(()),
+        false => Err(Error::Corrupt(faults.join("; "))),
+    }
+}
+
+async fn compare_at(local: &Member, member: &MemberInfo, request: Vec<u8>) -> Result<(), String> {
+    let link = local.machine.peers.link(member, LinkPurpose::Control);
+    let answer = link.ask(COMPARE, request, COMPARE_TIME).await.map_err(|e| e.to_string())?;
+    serde_json::from_slice(&answer).map_err(|e| e.to_string())?
 }
 
 #[cfg(test)]

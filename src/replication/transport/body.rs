@@ -6,7 +6,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 use ecconfigd_repository::{Error, Spool, SpoolWriter};
-use http_body_util::channel::{Channel, Sender};
+use http_body_util::channel::Channel;
 use http_body_util::{BodyExt, Empty, Full};
 use hyper::body::Incoming;
 use tokio::task;
@@ -47,10 +47,9 @@ pub fn spool(spool: Spool) -> MemberBody {
 }
 
 fn in_chunks(mut read: impl FnMut(&mut [u8]) -> io::Result<usize> + Send + 'static) -> MemberBody {
-    let (sender, channel) = Channel::<Bytes, io::Error>::new(MAX_WAITING_CHUNKS);
+    let (mut sender, channel) = Channel::<Bytes, io::Error>::new(MAX_WAITING_CHUNKS);
     let runtime = tokio::runtime::Handle::current();
     task::spawn_blocking(move || {
-        let mut sender: Sender<Bytes, io::Error> = sender;
         loop {
             let mut buffer = vec![0; CHUNK_SIZE];
             match read(&mut buffer) {

@@ -7,7 +7,7 @@ use std::{fmt, io};
 use bytes::Bytes;
 use ecconfigd_momentum::Address;
 use ecconfigd_tls::{KeyId, ServerTls};
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use hyper::client::conn::http2::{self, SendRequest};
 use hyper::{Method, Request, Response, StatusCode};
@@ -21,6 +21,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
+use super::body;
 use super::wire::{MAX_ANSWER, MemberBody, PORT};
 use crate::membership::Addresses;
 use crate::raft::MemberInfo;
@@ -81,15 +82,13 @@ impl PeerLink {
         request: Vec<u8>,
         limit: Duration,
     ) -> Result<Bytes, PeerError> {
-        let request_bytes = request.len();
-        let body = Full::new(Bytes::from(request)).map_err(|never| match never {}).boxed_unsync();
+        let (name, bytes) = (&self.0.member.name, request.len());
         let answered = async {
-            let response = self.send(Method::POST, path, body).await?;
+            let response = self.send(Method::POST, path, body::bytes(request)).await?;
             let body = Limited::new(response.into_body(), MAX_ANSWER).collect().await;
             let body = body.map_err(|e| self.0.unreachable(io::Error::other(e)))?;
             Ok(body.to_bytes())
         };
-        let (name, bytes) = (&self.0.member.name, request_bytes);
         match timeout(limit, answered).await {
             Ok(answer) => {
                 tracing::trace!("{path} to {name}, {bytes} bytes: {}", summary(&answer));
