@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use ecconfigd_git::protocol::RefCommand;
+use git2::Repository;
 use git2::build::TreeUpdateBuilder;
-use git2::{FileMode, Repository};
 
 use super::new_objects;
 use crate::changes::signature;
@@ -38,14 +38,9 @@ pub fn commit(
             repository.find_commit(browse::commit_of(subcluster, revision)?)?.tree_id()
         }
         NewFiles::Edited(path, text) => {
-            let present = before.get_path(path.as_ref())?.filemode();
-            let mode = [FileMode::BlobExecutable, FileMode::Link]
-                .into_iter()
-                .find(|it| i32::from(*it) == present);
+            let mode = new_objects::blob_mode(before.get_path(path.as_ref())?.filemode());
             let (mut update, blob) = (TreeUpdateBuilder::new(), repository.blob(text.as_bytes())?);
-            update
-                .upsert(path, blob, mode.unwrap_or(FileMode::Blob))
-                .create_updated(&repository, &before)?
+            update.upsert(path, blob, mode).create_updated(&repository, &before)?
         }
     };
     if tree == before.id() {

@@ -5,7 +5,7 @@ use std::io::BufReader;
 use std::path::Path;
 
 use ecconfigd_git::protocol::Filter;
-use git2::{Oid, Repository};
+use git2::{FileMode, Oid, Repository};
 
 use crate::fetch::answer;
 use crate::fetch::selection::{Selection, Wants};
@@ -42,4 +42,10 @@ pub(super) fn quarantine(
     })?;
     let pack = answer::spool(&mut builder, spool_dir, &|| true)?;
     Quarantine::receive_trusted(subcluster, BufReader::new(pack.reader()))
+}
+
+/// The mode with which a file is written again, from that of its entry in a tree.
+pub(super) fn blob_mode(raw: i32) -> FileMode {
+    let special = [FileMode::BlobExecutable, FileMode::Link];
+    special.into_iter().find(|it| i32::from(*it) == raw).unwrap_or(FileMode::Blob)
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use ecconfigd_git::protocol::RefCommand;
 use git2::build::TreeUpdateBuilder;
-use git2::{Commit, FileMode, Oid, Repository};
+use git2::{Commit, Oid, Repository};
 
 use super::new_objects;
 use crate::push_rules::changed_between;
@@ -72,15 +72,9 @@ fn rebased_tree(
         return Ok(None);
     }
     let (tree, mut update) = (commit.tree()?, TreeUpdateBuilder::new());
-    let mode = |raw| {
-        [FileMode::BlobExecutable, FileMode::Link]
-            .into_iter()
-            .find(|it| i32::from(*it) == raw)
-            .unwrap_or(FileMode::Blob)
-    };
     for path in own {
         match tree.get_path(path.as_ref()) {
-            Ok(entry) => update.upsert(path, entry.id(), mode(entry.filemode())),
+            Ok(entry) => update.upsert(path, entry.id(), new_objects::blob_mode(entry.filemode())),
             Err(error) if error.code() == git2::ErrorCode::NotFound => update.remove(path),
             Err(error) => return Err(error.into()),
         };

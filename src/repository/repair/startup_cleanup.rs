@@ -6,6 +6,7 @@ use std::{fs, io};
 
 use ecconfigd_git::pack_intake::{INCOMING_PREFIX, remove_abandoned};
 
+use super::damage::remove_if_there;
 use crate::changes::{journal, overrides};
 use crate::segments;
 
@@ -53,11 +54,4 @@ fn remove_locks(dir: &Path) -> io::Result<()> {
         }
     }
     Ok(())
-}
-
-fn remove_if_there(path: &Path) -> io::Result<()> {
-    match fs::remove_file(path) {
-        Err(e) if e.kind() != io::ErrorKind::NotFound => Err(e),
-        _ => Ok(()),
-    }
 }

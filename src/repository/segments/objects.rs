@@ -75,9 +75,7 @@ impl Objects {
             let commit = repository.find_commit(id)?;
             parents.extend(commit.parent_ids().filter(|parent| !self.ids.contains(parent)));
         }
-        parents.sort();
-        parents.dedup();
-        Ok(parents)
+        Ok(sorted(parents))
     }
 
     /// Builds a pack of the objects, with a search for deltas.

@@ -51,6 +51,13 @@ impl Slot {
             Self::Unreadable(_) | Self::Repairing(_) => None,
         }
     }
+
+    fn last_opened(&self) -> Option<Arc<Subcluster>> {
+        match self {
+            Self::Open(subcluster) => Some(subcluster.clone()),
+            Self::Unreadable(last) | Self::Repairing(last) => last.clone(),
+        }
+    }
 }
 
 impl Store {
@@ -156,12 +163,7 @@ impl Store {
 
     /// All subclusters that have been opened, also those that cannot be read at the moment.
     pub(crate) fn opened_subclusters(&self) -> Vec<Arc<Subcluster>> {
-        let slots = self.slots();
-        let opened = slots.values().filter_map(|slot| match slot {
-            Slot::Open(subcluster) => Some(subcluster.clone()),
-            Slot::Unreadable(last) | Slot::Repairing(last) => last.clone(),
-        });
-        opened.collect()
+        self.slots().values().filter_map(Slot::last_opened).collect()
     }
 
     /// Completes when a subcluster has been added, removed, or has become readable or unreadable
@@ -220,10 +222,7 @@ impl Store {
 
     /// The subcluster that was last opened with this name, even if it cannot be read now.
     pub(crate) fn last_opened(&self, name: &str) -> Option<Arc<Subcluster>> {
-        match self.slots().get(name)? {
-            Slot::Open(subcluster) => Some(subcluster.clone()),
-            Slot::Unreadable(before) | Slot::Repairing(before) => before.clone(),
-        }
+        self.slots().get(name)?.last_opened()
     }
 
     fn names_on_disk(&self) -> Result<Vec<SubclusterName>, Error> {
