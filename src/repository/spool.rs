@@ -34,10 +34,7 @@ impl SpoolWriter {
 
     /// Whether `more` bytes will be kept in memory too, so that writing them cannot block.
     pub fn stays_in_memory(&self, more: usize) -> bool {
-        match &self.0 {
-            file if file.is_rolled() => false,
-            _ => more <= IN_MEMORY / 4,
-        }
+        !self.0.is_rolled() && more <= IN_MEMORY / 4
     }
 
     /// The number of bytes in memory.

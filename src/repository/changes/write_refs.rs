@@ -9,7 +9,7 @@ use git2::{ErrorCode, Repository, Transaction};
 use crate::changes::signature;
 use crate::refs::snapshot::ref_on_disk;
 use crate::refs::{lock_retry, ref_log};
-use crate::{Author, BOOT, Error, RefUpdate, Snapshot};
+use crate::{Author, Error, RefUpdate, Snapshot};
 
 /// Checks that no reference has the name of a directory that another reference needs: each
 /// reference is a file.
@@ -96,9 +96,4 @@ pub(crate) fn sync_deletions(repository: &Repository, updates: &[RefUpdate]) -> 
         sync_dir(repository.path())?;
     }
     Ok(())
-}
-
-/// Whether these updates change the live configuration.
-pub(crate) fn moves_boot(updates: &[RefUpdate]) -> bool {
-    updates.iter().any(|update| update.name == BOOT)
 }

@@ -88,19 +88,6 @@ struct Commits {
 }
 
 impl Commits {
-    fn select(
-        repository: &Repository,
-        wants: &[Oid],
-        common: &[Oid],
-        cut: Option<&Cut>,
-        client_shallow: &HashSet<Oid>,
-    ) -> Result<Self, Error> {
-        match cut {
-            None => Self::with_full_history(repository, wants, common),
-            Some(cut) => Self::with_cut_history(repository, wants, common, cut, client_shallow),
-        }
-    }
-
     fn with_full_history(
         repository: &Repository,
         wants: &[Oid],
@@ -173,13 +160,13 @@ impl Selection<'_> {
         snapshot: &Snapshot,
         add: &mut Add<'_>,
     ) -> Result<Vec<Oid>, Error> {
-        let commits = Commits::select(
-            repository,
-            &self.wants.commits,
-            self.common,
-            self.cut,
-            self.client_shallow,
-        )?;
+        let (wants, common) = (&self.wants.commits, self.common);
+        let commits = match self.cut {
+            None => Commits::with_full_history(repository, wants, common)?,
+            Some(cut) => {
+                Commits::with_cut_history(repository, wants, common, cut, self.client_shallow)?
+            }
+        };
         let tags = match self.include_tag {
             true => annotated_tags(repository, snapshot),
             false => Vec::new(),

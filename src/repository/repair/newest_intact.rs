@@ -20,16 +20,10 @@ const MAX_LOGGED_VALUES: usize = 10;
 
 /// A reference that has been set back to an older value.
 pub(crate) struct RestoredRef {
-    name: String,
+    pub(crate) name: String,
     to: Oid,
     /// The newer values of the reference whose objects are missing, oldest first.
     missing: Vec<Oid>,
-}
-
-impl RestoredRef {
-    pub(crate) fn into_name(self) -> String {
-        self.name
-    }
 }
 
 /// Sets references whose objects are missing back to their newest intact value, if one is

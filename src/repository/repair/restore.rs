@@ -74,7 +74,19 @@ pub fn restore(
     refs: &[Ref],
     overrides: &Overrides,
 ) -> Result<(), Error> {
-    overwrite(&*get_or_create(store, name)?, refs, overrides)
+    let subcluster = &*get_or_create(store, name)?;
+    {
+        let writer = subcluster.writer();
+        writer.discard_early_change();
+        subcluster.read(|repository| {
+            let updates = differences(&published_refs_on_disk(subcluster, repository)?, refs);
+            let transaction = write_refs::lock_and_compare(repository, &updates)?;
+            write_refs::commit_refs(repository, transaction, &updates, &server_author())?;
+            write_refs::sync_deletions(repository, &updates)
+        })?;
+    }
+    subcluster.writer().change_overrides(|kept| *kept = overrides.clone())?;
+    subcluster.reread()
 }
 
 fn get_or_create(store: &Store, name: &str) -> Result<Arc<Subcluster>, Error> {
@@ -88,21 +100,6 @@ fn get_or_create(store: &Store, name: &str) -> Result<Arc<Subcluster>, Error> {
         None,
     )?;
     store.get(name)
-}
-
-fn overwrite(subcluster: &Subcluster, refs: &[Ref], overrides: &Overrides) -> Result<(), Error> {
-    {
-        let writer = subcluster.writer();
-        writer.discard_early_change();
-        subcluster.read(|repository| {
-            let updates = differences(&published_refs_on_disk(subcluster, repository)?, refs);
-            let transaction = write_refs::lock_and_compare(repository, &updates)?;
-            write_refs::commit_refs(repository, transaction, &updates, &server_author())?;
-            write_refs::sync_deletions(repository, &updates)
-        })?;
-    }
-    subcluster.writer().change_overrides(|kept| *kept = overrides.clone())?;
-    subcluster.reread()
 }
 
 fn published_refs_on_disk(

@@ -93,7 +93,7 @@ impl<N: Fn(Oid) -> Option<u64>> CommitRange<'_, N> {
         Some(SegmentPlan { segments })
     }
 
-    /// The segments from `there` to `tips`, and the commits on the way.
+    /// The segments from `there` to `tips`, each after those that it depends on, and the commits on the way.
     fn walk(
         &self,
         state: &SegmentState,
@@ -105,13 +105,13 @@ impl<N: Fn(Oid) -> Option<u64>> CommitRange<'_, N> {
         let is_there = |id: Oid| {
             there.contains(&id) || (self.number)(id).is_some_and(|number| number <= newest)
         };
-        let mut walk = Walk { segments: Vec::new(), reached: HashSet::new() };
+        let (mut segments, mut reached) = (Vec::new(), HashSet::new());
         let mut stack: Vec<Step> = tips.iter().map(|&tip| Step::To(tip)).collect();
         while let Some(step) = stack.pop() {
             match step {
-                Step::Take(segment) => walk.segments.push(segment),
+                Step::Take(segment) => segments.push(segment),
                 Step::To(commit) => {
-                    if !walk.reached.insert(commit) || is_there(commit) {
+                    if !reached.insert(commit) || is_there(commit) {
                         continue;
                     }
                     let segment = state.update_to(commit)?;
@@ -120,14 +120,8 @@ impl<N: Fn(Oid) -> Option<u64>> CommitRange<'_, N> {
                 }
             }
         }
-        Some((walk.segments, walk.reached))
+        Some((segments, reached))
     }
-}
-
-/// A walk through segments. Those that others depend on come first.
-struct Walk {
-    segments: Vec<Arc<Segment>>,
-    reached: HashSet<Oid>,
 }
 
 enum Step {

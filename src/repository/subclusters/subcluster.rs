@@ -19,11 +19,10 @@ use super::upkeep::Upkeep;
 use crate::changes::early_visibility::{EarlyChange, apply_updates};
 use crate::changes::pack_batch::BatchedPacks;
 use crate::changes::unsynced::UnsyncedFiles;
-use crate::changes::{journal, overrides, write_refs};
+use crate::changes::{journal, overrides};
 use crate::refs::revisions::Revisions;
 use crate::refs::snapshot::ref_on_disk;
-use crate::repair::newest_intact::{self, RestoredRef};
-use crate::repair::startup_cleanup;
+use crate::repair::{newest_intact, startup_cleanup};
 use crate::segments::{self, Segments};
 use crate::{
     Applied, Author, BOOT, Error, Head, RefUpdate, Snapshot, SubclusterName, SuspectedDamage,
@@ -99,8 +98,7 @@ impl Subcluster {
         // Nobody else has this subcluster yet, and its handle is as good as a new one.
         self.read(|repository| self.writer().publish_refs_on_disk(repository))?;
         newest_intact::log_restored_refs(self, &restored_refs);
-        *self.restored_refs.lock() =
-            restored_refs.into_iter().map(RestoredRef::into_name).collect();
+        *self.restored_refs.lock() = restored_refs.into_iter().map(|it| it.name).collect();
         Ok(())
     }
 
@@ -321,8 +319,8 @@ impl SubclusterWriter<'_> {
         self.read(|repository| {
             let refs = apply_updates(repository, self.snapshot().refs().to_vec(), updates)?;
             let mut renumbered = 0;
-            if let (true, Some(boot)) =
-                (write_refs::moves_boot(updates), refs.iter().find(|r| r.name == BOOT))
+            if updates.iter().any(|update| update.name == BOOT)
+                && let Some(boot) = refs.iter().find(|r| r.name == BOOT)
             {
                 renumbered = self.revisions.write().move_to(repository, boot.target.into())?;
             }
