@@ -8,7 +8,7 @@
 //! exactly the right objects (`pushed`), otherwise built once. As both ends are commit ids, a
 //! segment stays valid whatever happens to the references or packs of the repository.
 //!
-//! The pack for a client is assembled from segments (`plan`, `assemble`, `join`) or, if none fit,
+//! The pack for a client is assembled from segments (`plan`, `assemble`) or, if none fit,
 //! built from the repository. In both cases it is made once for all clients with the same request
 //! (`answer_cache`). Segments are a cache (`segment_store`): they lie in a directory of the
 //! repository, are never synced, are checked with their hashes when they are used, and are built
@@ -17,12 +17,10 @@
 mod answer_cache;
 mod assemble;
 mod base;
-mod join;
 mod objects;
 mod pending;
 mod plan;
 mod pushed;
-mod query;
 mod segment_file;
 mod segment_store;
 mod table;
@@ -37,9 +35,9 @@ use sha1::{Digest, Sha1};
 
 pub use self::answer_cache::AnswerInProgress;
 use self::answer_cache::{AnswerCache, key};
+pub(super) use self::plan::SegmentQuery;
 use self::plan::{CommitRange, SegmentPlan};
 pub use self::pushed::PushedPack;
-pub(super) use self::query::SegmentQuery;
 pub(super) use self::segment_file::{UNFINISHED_PREFIX, make_dir};
 use self::segment_store::SegmentStore;
 use super::{Error, Spool};

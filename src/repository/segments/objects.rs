@@ -6,7 +6,7 @@ use std::path::Path;
 use ecconfigd_git::protocol::Filter;
 use git2::{Oid, Repository};
 
-use super::join::{PackPart, join};
+use super::assemble::{PackPart, join};
 use super::table::Table;
 use crate::fetch::answer;
 use crate::fetch::selection::{Selection, Wants};
