@@ -1,20 +1,21 @@
-//! Directories and files of a revision, and the search in them.
+//! Directories and files of a revision, the search in them, and the revisions that have changed them.
 
+use ecconfigd_base::time::utc;
 use ecconfigd_control::Error;
-use ecconfigd_repository::browse;
-use ecconfigd_repository::{self as repository, BrowsedPath, SearchHit};
+use ecconfigd_repository::{self as repository, BrowsedPath, SearchHit, browse};
 
 use super::edit::is_editable;
-use super::phrases::revision_link;
+use super::phrases::{revision_link, revisions};
 use crate::html::{
     FactList, HtmlForm, HtmlTable, Page, Paragraph, Phrase, SourceFile, SourceLines,
 };
+use crate::parameters::address;
 use crate::visit::{Location, Visit};
 
 /// How many entries of a directory a page has.
 const ENTRIES: usize = 200;
 /// How many lines of a file.
-pub(super) const LINES: usize = 1_000;
+const LINES: usize = 1_000;
 
 pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     let at = visit.location()?;
@@ -49,7 +50,7 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
 }
 
 /// Adds one page of the lines of a file. `heading` tells what stands above the line with an index.
-pub(super) fn add_lines(
+fn add_lines(
     visit: &Visit,
     at: &Location<'_>,
     text: &str,
@@ -103,5 +104,50 @@ pub(super) fn search(visit: &Visit) -> Result<Page, Error> {
         ));
     }
     page.add(HtmlTable::new(["File", "Line"], hits.into_iter().map(row)));
+    Ok(page)
+}
+
+/// How many revisions a page lists.
+const REVISIONS: usize = 50;
+
+pub(super) fn history(visit: &Visit) -> Result<Page, Error> {
+    let at = visit.location()?;
+    let (numbers, next) = browse::history(&at.subcluster, at.revision, at.path, REVISIONS)?;
+    let facts: Result<Vec<_>, _> =
+        numbers.into_iter().map(|number| browse::facts(&at.subcluster, number)).collect();
+    let mut page = Page::new(format!("History of {}", at.title()));
+    page.add(revisions(visit, facts?.into_iter().map(|facts| (at.name, facts))));
+    let older =
+        Phrase::link(format_args!("Revision {next} and older"), visit.parameters.with("r", next));
+    page.add(Paragraph::links((next > 0).then_some(older)));
+    Ok(page)
+}
+
+pub(super) fn blame(visit: &Visit) -> Result<Page, Error> {
+    let at = visit.location()?;
+    let (file, blamed) = (
+        browse::content(&at.subcluster, at.revision, at.path)?,
+        browse::blame(&at.subcluster, at.revision, at.path)?,
+    );
+    let mut page = Page::new(format!("Who changed the lines of {}", at.title()));
+    let mut above = None;
+    add_lines(visit, &at, file.text(), &mut page, |index| {
+        let revision = *blamed.get(index)?;
+        if above.replace(revision) == Some(revision) {
+            return None;
+        }
+        let Some(facts) = revision.and_then(|number| browse::facts(&at.subcluster, number).ok())
+        else {
+            return Some("Too far back for this page: eccfg blame tells".into());
+        };
+        let text = format!(
+            "r{} {}, {}: {}",
+            facts.number,
+            visit.app.author(at.name, &facts),
+            utc(facts.time),
+            facts.subject()
+        );
+        Some(Phrase::link(text, address("revision", &[("s", &at.name), ("r", &facts.number)])))
+    });
     Ok(page)
 }

@@ -5,7 +5,6 @@ mod changes;
 mod cluster;
 mod edit;
 mod files;
-mod history;
 mod node;
 mod nodes;
 mod overview;
@@ -30,8 +29,8 @@ pub(crate) fn find(name: &str) -> Option<(PageFunction, &'static [Need])> {
         "compare" => (changes::compare, &[]),
         "files" => (files::page, &[]),
         "search" => (files::search, &[]),
-        "history" => (history::page, &[]),
-        "blame" => (history::blame, &[]),
+        "history" => (files::history, &[]),
+        "blame" => (files::blame, &[]),
         "edit" => (edit::page, &[]),
         "rollback" => (actions::confirm_rollback, &[]),
         "nodes" => (nodes::page, &[Need::Nodes]),

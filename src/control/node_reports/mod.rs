@@ -7,7 +7,6 @@ mod clock;
 mod collector;
 mod deliveries;
 mod exchange;
-mod newest;
 mod received;
 mod registry;
 

@@ -13,7 +13,7 @@ use ecconfigd_repository::{Error, Subcluster, active_settings};
 use tokio::task;
 use tokio::time::sleep;
 
-use super::orders::{newest, propose, rollouts_of};
+use super::{newest, propose, rollouts_of};
 use crate::app::App;
 use crate::changes::ChangeListener;
 use crate::node_reports::{self, AllReports};

@@ -1,7 +1,6 @@
 //! What several routes check and read of a request.
 
 pub(crate) mod json;
-mod spool;
 pub(crate) mod upload;
 
 use ecconfigd_control::Error;
