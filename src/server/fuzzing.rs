@@ -5,7 +5,7 @@ use ecconfigd_git::protocol::Id;
 use hyper::header::{CONTENT_RANGE, HeaderName, HeaderValue};
 use hyper::{HeaderMap, StatusCode};
 
-use crate::routes::files::conditional::Representation;
+use crate::routes::files::conditional::{FileContent, Representation};
 use crate::routes::{Resource, Route};
 
 /// The address of a request, and below it its headers, of which those of conditional and partial
@@ -30,7 +30,8 @@ pub fn http_request(data: &[u8]) {
         }
     }
     let content = Bytes::from_static(b"# common.conf\n");
-    let file = Representation::new("text/plain", content.into(), Id::ZERO, 1_795_400_000);
+    let file =
+        Representation::new("text/plain", FileContent::Memory(content), Id::ZERO, 1_795_400_000);
     if let Ok(answer) = file.respond(&headers) {
         let is_part = answer.headers().contains_key(CONTENT_RANGE);
         assert_eq!(is_part, answer.status() == StatusCode::PARTIAL_CONTENT);

@@ -55,12 +55,13 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
+    use crate::routes::files::conditional::FileContent;
 
     #[test]
     fn small_files_are_cached_and_large_ones_are_not() {
         let files = FileCache::default();
         for (bytes, is_cached) in [(MAX_CACHED_FILE, true), (MAX_CACHED_FILE + 1, false)] {
-            let content = Bytes::from(vec![b'#'; bytes]).into();
+            let content = FileContent::Memory(Bytes::from(vec![b'#'; bytes]));
             let file = Arc::new(Representation::new("text/plain", content, Id::ZERO, 0));
             let key = (Id::ZERO, None, bytes.to_string());
             files.insert(key.clone(), &file);

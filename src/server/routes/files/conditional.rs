@@ -41,18 +41,6 @@ pub(crate) enum FileContent {
     Large(Arc<LargeFile>),
 }
 
-impl From<Bytes> for FileContent {
-    fn from(content: Bytes) -> Self {
-        Self::Memory(content)
-    }
-}
-
-impl From<Arc<LargeFile>> for FileContent {
-    fn from(file: Arc<LargeFile>) -> Self {
-        Self::Large(file)
-    }
-}
-
 /// A file's content with its tag and its date.
 pub(crate) struct Representation {
     content: FileContent,
@@ -257,7 +245,8 @@ mod tests {
 
     #[test]
     fn a_tag_with_a_blank_is_that_of_another_file() {
-        let file = Representation::new("text/plain", Bytes::new().into(), Id::ZERO, 0);
+        let file =
+            Representation::new("text/plain", FileContent::Memory(Bytes::new()), Id::ZERO, 0);
         let mut request = HeaderMap::new();
         request.insert(hyper::header::IF_NONE_MATCH, "\"two words\"".parse().unwrap());
         assert_eq!(file.respond(&request).unwrap().status(), StatusCode::OK);

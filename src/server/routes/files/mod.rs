@@ -14,16 +14,15 @@ use ecconfigd_control::limits::LARGE_FILE;
 use ecconfigd_control::{App, Caller, Error};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_http::response::{Body, JSON, TEXT, redirect};
-use ecconfigd_repository::browse;
 use ecconfigd_repository::{
     self as repository, BOOT, Blob, Head, PathContent, ResolvedRevision, Snapshot, Subcluster,
-    is_text,
+    browse, is_text,
 };
 use hyper::header::HeaderMap;
 use hyper::{Response, Uri};
 
 use self::cache::FileCache;
-use self::conditional::{Representation, add_commit};
+use self::conditional::{FileContent, Representation, add_commit};
 use self::directory::{DirectoryIndex, index_entry};
 use self::large::LargeFiles;
 use crate::Server;
@@ -160,7 +159,7 @@ async fn large(
         Representation::new(content_type, content, id, place.time).at(place.commit, place.revision)
     };
     // If the client has the file already, it need not be read.
-    let representation = answer(BINARY, Bytes::new().into());
+    let representation = answer(BINARY, FileContent::Memory(Bytes::new()));
     if let Some(not_modified) = representation.not_modified(request.headers) {
         return Ok(not_modified);
     }
@@ -174,7 +173,7 @@ async fn large(
             server.app.pools.large_reads.run_for(request.caller, copy).await??
         }
     };
-    answer(content_type(path, file.is_text), file.into()).respond(request.headers)
+    answer(content_type(path, file.is_text), FileContent::Large(file)).respond(request.headers)
 }
 
 /// The newest commit of a branch, and its number if it is a revision of the live configuration.
@@ -201,7 +200,7 @@ fn split_branch<'a>(snapshot: &Snapshot, path: &'a str) -> Result<(&'a str, &'a 
 fn file(path: &str, blob: Blob, place: &ResolvedRevision) -> Representation {
     let Blob { id, content } = blob;
     let content_type = content_type(path, is_text(&content));
-    let content = Bytes::from(content).into();
+    let content = FileContent::Memory(content.into());
     Representation::new(content_type, content, id, place.time).at(place.commit, place.revision)
 }
 
