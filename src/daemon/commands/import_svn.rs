@@ -17,8 +17,7 @@ use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use super::{audit, local_server};
 use crate::daemon::args::{Args, ConversionOptions, ImportOptions};
 use crate::daemon::failure::Failure;
-use crate::daemon::start::opened_state::OpenedState;
-use crate::daemon::start::{system_limits, user};
+use crate::daemon::start::{OpenedState, system_limits, user};
 
 /// Imports a history, through the server if it runs.
 ///

@@ -4,15 +4,27 @@ pub(super) mod backoff;
 pub(super) mod first_start;
 mod initial_accounts;
 pub(super) mod lock;
-pub(super) mod opened_state;
 pub(super) mod state_directory;
 pub(super) mod system_limits;
 pub(super) mod user;
 
 use std::fs;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU16;
+use std::time::SystemTime;
 
+use ecconfigd_accounts as accounts;
+use ecconfigd_backup as backup;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_momentum::ClusterBoot;
+use ecconfigd_replication::{Log, Setting};
+use ecconfigd_repository::Store;
+use tokio::runtime::{self, Runtime};
+
+use self::lock::ServerLock;
+use crate::daemon::args::Args;
+use crate::daemon::failure::Failure;
+use crate::daemon::serve::certificate::Certificate;
 
 /// The name that cluster.boot gives this server, or else its host name.
 pub(crate) fn cluster_name(layout: &Layout) -> String {
@@ -24,5 +36,58 @@ pub(crate) fn cluster_name(layout: &Layout) -> String {
         Some(name) => name,
         None if host.is_empty() => "localhost".into(),
         None => host,
+    }
+}
+
+/// The server's files, opened by the one process that may change them.
+pub(crate) struct OpenedState {
+    pub(crate) log: Log,
+    /// Where this server listens, for the other members.
+    pub(crate) port: Arc<AtomicU16>,
+    pub(crate) runtime: Runtime,
+    pub(crate) store: Arc<Store>,
+    pub(crate) certificate: Arc<Certificate>,
+    pub(crate) lock: ServerLock,
+}
+
+impl OpenedState {
+    /// Takes the lock, makes what is missing except repositories, and starts the log.
+    ///
+    /// # Errors
+    /// If another process has the files, or they cannot be used.
+    pub(crate) fn open(args: &Args) -> Result<Self, Failure> {
+        system_limits::check_threads().map_err(Failure::no_thread)?;
+        let layout = args.layout();
+        first_start::make_state(&layout)?;
+        let lock = lock::take(&layout)?;
+        backup::complete_restore(&layout)?;
+        let has_lost_log = first_start::put_aside(&layout)?;
+        first_start::make_directories(&layout)?;
+        first_start::empty_spool(&layout)?;
+        let certificate = Arc::new(Certificate::start(&layout, SystemTime::now())?);
+        let open = match accounts::AccountsFile::of(&layout).is_of_member() {
+            true => Store::open_for_member,
+            false => Store::open,
+        };
+        let store = open(layout.repositories())
+            .map_err(|e| Failure::repositories(&layout.repositories(), e))?;
+        let store = Arc::new(store);
+        let runtime = runtime::Builder::new_multi_thread().enable_all().build();
+        let runtime = runtime.map_err(Failure::no_thread)?;
+        initial_accounts::make_accounts(&layout)?;
+        let setting = Setting {
+            layout: layout.clone(),
+            store: store.clone(),
+            tls: certificate.tls().clone(),
+            runtime: runtime.handle().clone(),
+            only_votes: args.vote_only,
+            only_follows: args.follow_only,
+            has_lost_log,
+            port: Arc::default(),
+        };
+        let port = setting.port.clone();
+        let log = Log::start(setting, cluster_name(&layout))
+            .map_err(|error| Failure::log_unusable(&layout.cluster(), &error))?;
+        Ok(Self { log, port, runtime, store, certificate, lock })
     }
 }
