@@ -59,10 +59,7 @@ pub(super) fn path(accounts: &Path) -> PathBuf {
 /// # Errors
 /// If the file exists and cannot be read.
 pub(super) fn read(path: &Path) -> io::Result<Vec<AccountChange>> {
-    let text = match fs::read(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        read => read?,
-    };
+    let text = files::if_present(fs::read(path))?.unwrap_or_default();
     let text = String::from_utf8_lossy(&text);
     let mut all = Vec::new();
     for line in text.lines() {
@@ -83,10 +80,7 @@ pub(super) fn read(path: &Path) -> io::Result<Vec<AccountChange>> {
 /// If the file cannot be written or removed.
 pub(super) fn write(path: &Path, all: &[AccountChange]) -> io::Result<()> {
     if all.is_empty() {
-        return match fs::remove_file(path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            _ => Ok(()),
-        };
+        return files::if_present(fs::remove_file(path)).map(drop);
     }
     let mut text = String::new();
     for change in all {

@@ -92,11 +92,8 @@ impl AccountsFile {
     /// # Errors
     /// If the file cannot be read, or a line is malformed.
     pub fn read(&self) -> Result<StoredAccounts, Error> {
-        match fs::read_to_string(&self.path) {
-            Ok(text) => self.parse(&text),
-            Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(BTreeMap::new()),
-            Err(source) => Err(self.failed("read", source)),
-        }
+        let text = files::if_present(fs::read_to_string(&self.path));
+        self.parse(&text.map_err(|source| self.failed("read", source))?.unwrap_or_default())
     }
 
     /// Makes an account or changes its password, and its role if one is given.

@@ -91,11 +91,8 @@ impl LastLogins {
 /// # Errors
 /// If the file cannot be read.
 pub fn read(path: &Path) -> io::Result<BTreeMap<String, LastLogin>> {
-    match fs::read(path) {
-        Ok(text) => Ok(serde_json::from_slice(&text)?),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(BTreeMap::new()),
-        Err(error) => Err(error),
-    }
+    let Some(text) = files::if_present(fs::read(path))? else { return Ok(BTreeMap::new()) };
+    Ok(serde_json::from_slice(&text)?)
 }
 
 #[cfg(test)]

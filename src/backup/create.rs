@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, HashSet};
 use std::fs::File;
-use std::io::{ErrorKind, Read, Write};
+use std::io::{Read, Write};
 use std::path::Path;
 use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use ecconfigd_accounts as accounts;
+use ecconfigd_base::files::if_present;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_replication as replication;
@@ -93,15 +94,11 @@ fn server_files(layout: &Layout, writer: &mut Writer<impl Write>) -> Result<(), 
     }
     for file in PRIVATE.iter().chain(&PLAIN) {
         let path = layout.state().join(file);
-        match File::open(&path) {
-            Ok(content) => {
-                if *file == INTRODUCTION {
-                    writer.directory(&format!("{STATE}/cluster"), 0o750)?;
-                }
-                writer.file(&format!("{STATE}/{file}"), &content)?;
+        if let Some(content) = if_present(File::open(&path)).map_err(Error::file(&path))? {
+            if *file == INTRODUCTION {
+                writer.directory(&format!("{STATE}/cluster"), 0o750)?;
             }
-            Err(error) if error.kind() == ErrorKind::NotFound => {}
-            Err(error) => return Err(Error::file(&path)(error)),
+            writer.file(&format!("{STATE}/{file}"), &content)?;
         }
     }
     Ok(())
@@ -249,10 +246,6 @@ impl Objects<'_> {
     /// Opens a file. `None` if it has been removed in the meantime.
     fn open(&self, file: &str) -> Result<Option<File>, Error> {
         let path = self.on_disk.path().join(file);
-        match File::open(&path) {
-            Ok(opened) => Ok(Some(opened)),
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(Error::file(&path)(error)),
-        }
+        if_present(File::open(&path)).map_err(Error::file(&path))
     }
 }

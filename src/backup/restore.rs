@@ -6,11 +6,11 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::{ErrorKind, Read};
+use std::io::Read;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use ecconfigd_base::files::{sync_dir, sync_tree};
+use ecconfigd_base::files::{if_present, sync_dir, sync_tree};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_momentum::is_same_node;
 use tar::Archive;
@@ -110,12 +110,7 @@ pub fn complete_restore(layout: &Layout) -> Result<(), Error> {
             }
             sync_dir(&state).map_err(Error::file(&state))?;
         }
-        match fs::remove_dir_all(&leftover) {
-            Err(error) if error.kind() != ErrorKind::NotFound => {
-                return Err(Error::file(&leftover)(error));
-            }
-            _ => {}
-        }
+        if_present(fs::remove_dir_all(&leftover)).map_err(Error::file(&leftover))?;
     }
     Ok(())
 }

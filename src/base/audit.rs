@@ -6,7 +6,7 @@
 
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, Read, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
@@ -15,6 +15,7 @@ use std::time::SystemTime;
 use nix::unistd::{Uid, User, geteuid, getuid};
 use serde::{Deserialize, Serialize};
 
+use crate::files::if_present;
 use crate::layout::Layout;
 
 /// Maximum number of bytes of notes that are taken up at once. What is beyond is taken up next.
@@ -133,12 +134,8 @@ impl AuditNotes {
     }
 
     fn read_up_to(&self, limit: u64) -> io::Result<Vec<AuditRecord>> {
-        let mut text = String::new();
-        match File::open(&self.0) {
-            Ok(file) => file.take(limit).read_to_string(&mut text)?,
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-            Err(error) => return Err(error),
-        };
+        let Some(file) = if_present(File::open(&self.0))? else { return Ok(Vec::new()) };
+        let text = io::read_to_string(file.take(limit))?;
         Ok(text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect())
     }
 

@@ -8,6 +8,7 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Component, Path, PathBuf};
 
+use ecconfigd_base::files::if_present;
 use git2::{Index, Oid};
 
 use crate::paths::remove_file;
@@ -83,13 +84,9 @@ impl Generation {
     /// branches with git has made local changes.
     pub fn head(self, repository: &Path) -> Result<Oid, Error> {
         let file = self.directory(repository).join(BASE);
-        let text = match fs::read_to_string(&file) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                Err(Error::damaged(&file, "is missing"))
-            }
-            text => text.map_err(Error::file(&file)),
-        };
-        Oid::from_str(text?.trim()).map_err(|_| Error::damaged(&file, "does not name a commit"))
+        let text = if_present(fs::read_to_string(&file)).map_err(Error::file(&file))?;
+        let text = text.ok_or_else(|| Error::damaged(&file, "is missing"))?;
+        Oid::from_str(text.trim()).map_err(|_| Error::damaged(&file, "does not name a commit"))
     }
 
     /// Records `head` as the commit that is checked out.
@@ -128,12 +125,7 @@ impl Generation {
         subcluster: &str,
     ) -> Result<Index, Error> {
         let directory = self.directory(repository);
-        match fs::remove_dir_all(&directory) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                return Err(Error::file(&directory)(error));
-            }
-            _ => {}
-        }
+        if_present(fs::remove_dir_all(&directory)).map_err(Error::file(&directory))?;
         let references = directory.join(BASE_DIRECTORY);
         fs::create_dir_all(&references).map_err(Error::file(&references))?;
         let write = |file: &Path, text: String| fs::write(file, text).map_err(Error::file(file));
@@ -193,12 +185,7 @@ impl Generation {
         let (file, new) = (directory.join("index"), directory.join("index.new"));
         remove_file(&directory.join("index.new.lock"))?;
         remove_file(&new)?;
-        match fs::copy(&file, &new) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                return Err(Error::file(&new)(error));
-            }
-            _ => {}
-        }
+        if_present(fs::copy(&file, &new)).map_err(Error::file(&new))?;
         let mut index = open_index(&new)?;
         change(&mut index)?;
         index.write()?;

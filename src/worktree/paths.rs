@@ -7,6 +7,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
+use ecconfigd_base::files::if_present;
 use nix::fcntl::{Flock, FlockArg};
 use nix::libc::O_NOFOLLOW;
 
@@ -131,10 +132,7 @@ impl WorkingCopyPaths {
 
 /// Removes a file, if it exists.
 pub fn remove_file(file: &Path) -> Result<(), Error> {
-    match fs::remove_file(file) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(Error::file(file)(error)),
-        _ => Ok(()),
-    }
+    if_present(fs::remove_file(file)).map(drop).map_err(Error::file(file))
 }
 
 /// Held until it is dropped or its process ends.

@@ -10,6 +10,7 @@ use nix::libc::{O_NOFOLLOW, O_NONBLOCK};
 use nix::unistd::geteuid;
 use tempfile::{Builder, NamedTempFile};
 
+use super::if_present;
 use super::owner::Owner;
 use super::sync::sync_dir;
 
@@ -125,24 +126,20 @@ fn wait_or_remove(path: &Path) -> io::Result<()> {
         Ok(file) => {
             file.lock()?;
             match is_at(&file, path)? {
-                true => remove_if_present(path),
+                true => if_present(fs::remove_file(path)).map(drop),
                 false => Ok(()),
             }
         }
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         // It is a link, or something else that is no file.
-        Err(_) => remove_if_present(path),
+        Err(_) => if_present(fs::remove_file(path)).map(drop),
     }
 }
 
 /// Whether the path still leads to this open file.
 fn is_at(file: &File, path: &Path) -> io::Result<bool> {
-    let (file, there) = (file.metadata()?, fs::symlink_metadata(path));
-    match there {
-        Ok(there) => Ok((file.dev(), file.ino()) == (there.dev(), there.ino())),
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
-        Err(error) => Err(error),
-    }
+    let (file, there) = (file.metadata()?, if_present(fs::symlink_metadata(path))?);
+    Ok(there.is_some_and(|there| (file.dev(), file.ino()) == (there.dev(), there.ino())))
 }
 
 /// The owner of the file that is replaced, or of the directory: a key that root writes by hand must
@@ -156,13 +153,6 @@ fn directory_of(path: &Path) -> &Path {
     match path.parent() {
         Some(directory) if directory != Path::new("") => directory,
         _ => Path::new("."),
-    }
-}
-
-fn remove_if_present(path: &Path) -> io::Result<()> {
-    match fs::remove_file(path) {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
     }
 }
 

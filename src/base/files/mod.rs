@@ -18,3 +18,14 @@ pub use owner::{Owner, OwnerError, become_account, become_user};
 pub use path_control::{first_of_other_user, is_controlled_by_root};
 pub use replacement::on_replacement;
 pub use sync::{remove_durably, rename_aside, sync_dir, sync_tree};
+
+/// The result of an operation on a file; `None` if the file does not exist.
+///
+/// # Errors
+/// Every other error of the operation.
+pub fn if_present<T>(result: std::io::Result<T>) -> std::io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+        other => other.map(Some),
+    }
+}

@@ -1,7 +1,6 @@
 //! The files in `etc/.eccfg` that hold the trusted keys or authorities.
 
 use std::fs;
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use ecconfigd_base::files;
@@ -44,7 +43,7 @@ impl TrustStore {
             Self::Authorities(text) => (authorities_file(layout), text.clone(), keys_file(layout)),
         };
         files::replace(&path, &text, MODE, file_owner()).map_err(|e| not_written(&path, e))?;
-        delete(&other)
+        files::if_present(fs::remove_file(&other)).map(drop).map_err(|e| not_written(&other, e))
     }
 }
 
@@ -76,18 +75,8 @@ fn to_text(pins: &[PinnedKey]) -> String {
 
 /// The text of a file; `None` if there is no such file.
 pub(crate) fn read(path: &Path) -> Result<Option<String>, Error> {
-    match fs::read_to_string(path) {
-        Ok(text) => Ok(Some(text)),
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(LocalError::Unreadable { path: path.to_owned(), source: error }.into()),
-    }
-}
-
-fn delete(path: &Path) -> Result<(), Error> {
-    match fs::remove_file(path) {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(not_written(path, error)),
-        _ => Ok(()),
-    }
+    let text = files::if_present(fs::read_to_string(path));
+    text.map_err(|source| LocalError::Unreadable { path: path.to_owned(), source }.into())
 }
 
 #[cfg(test)]

@@ -105,7 +105,7 @@ fn allow_exchange(directory: &Path, user: &User) -> io::Result<()> {
 /// Gives a tree to the user, if it exists and nobody but root can put another one in its place.
 fn hand_over(tree: &Path, user: &User) -> io::Result<()> {
     match is_fixed(tree.parent().unwrap_or(tree))? {
-        true => unless_gone(give_tree(tree, user, None)),
+        true => files::if_present(give_tree(tree, user, None)).map(drop),
         false => Ok(()),
     }
 }
@@ -116,13 +116,6 @@ fn is_fixed(directory: &Path) -> io::Result<bool> {
     let parent = directory.parent().unwrap_or(directory);
     Ok(files::is_controlled_by_root(directory)?
         || !directory.is_symlink() && files::is_controlled_by_root(parent)?)
-}
-
-fn unless_gone(result: io::Result<()>) -> io::Result<()> {
-    match result {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        other => other,
-    }
 }
 
 /// Gives everything in a tree to the user, who may change its directories meanwhile. So each entry
@@ -143,7 +136,7 @@ fn give_tree(path: &Path, user: &User, mount: Option<u64>) -> io::Result<()> {
     if metadata.is_dir() {
         let directory = PathBuf::from(format!("/proc/self/fd/{}", opened.as_raw_fd()));
         for entry in fs::read_dir(&directory)? {
-            unless_gone(entry.and_then(|entry| give_entry(&entry, user, own_mount)))?;
+            files::if_present(entry.and_then(|entry| give_entry(&entry, user, own_mount)))?;
         }
     }
     Ok(())

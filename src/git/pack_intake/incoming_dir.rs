@@ -1,10 +1,11 @@
 //! The directories in which packs are received, and what killed processes leave of them.
 
 use std::fs::{self, DirEntry};
-use std::io::{self, ErrorKind};
+use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+use ecconfigd_base::files::if_present;
 use tempfile::TempDir;
 
 /// The names of incoming directories begin with this, as those of git's own do.
@@ -59,10 +60,7 @@ fn is_older(entry: &DirEntry, min_age: Duration) -> bool {
 /// A pack is published before its index. If the index is still in `incoming`, nothing uses the
 /// pack.
 fn remove_half_published(incoming: &Path, packs: &Path) -> io::Result<()> {
-    let entries = match fs::read_dir(incoming) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
-        entries => entries?,
-    };
+    let Some(entries) = if_present(fs::read_dir(incoming))? else { return Ok(()) };
     for entry in entries {
         let index = entry?.path();
         let is_index = index.extension().is_some_and(|extension| extension == "idx");
@@ -80,10 +78,7 @@ fn remove_pack_without(index: &Path) -> io::Result<()> {
     if index.exists() {
         return Ok(());
     }
-    match fs::remove_file(index.with_extension("pack")) {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
-    }
+    if_present(fs::remove_file(index.with_extension("pack"))).map(drop)
 }
 
 #[cfg(test)]

@@ -1,9 +1,10 @@
 //! Which untracked files git ignores, as gitignore(5) says. libgit2 judges some patterns otherwise.
 
 use std::collections::HashMap;
+use std::fs;
 use std::path::Path;
-use std::{fs, io};
 
+use ecconfigd_base::files::if_present;
 use gix_ignore::glob::Pattern;
 use gix_ignore::glob::pattern::Case;
 use gix_ignore::glob::wildmatch::Mode;
@@ -102,11 +103,8 @@ fn read(file: &Path) -> Result<Vec<Pattern>, Error> {
     if disk::metadata(file)?.is_none_or(|metadata| !metadata.is_file()) {
         return Ok(Vec::new());
     }
-    match fs::read(file) {
-        Ok(content) => Ok(parse(&content)),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-        Err(error) => Err(Error::file(file)(error)),
-    }
+    let content = if_present(fs::read(file)).map_err(Error::file(file))?;
+    Ok(parse(&content.unwrap_or_default()))
 }
 
 #[cfg(test)]

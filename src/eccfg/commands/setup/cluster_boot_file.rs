@@ -1,18 +1,17 @@
 //! Writes the names of the subcluster and of the node into cluster.boot.
 
+use std::fs;
 use std::path::Path;
-use std::{fs, io};
+
+use ecconfigd_base::files::if_present;
 
 use crate::Error;
 
 /// Sets a key such as `cluster_name` in the file, which is created if it is missing. All other lines stay as they
 /// are.
 pub fn set(file: &Path, key: &str, value: &str) -> Result<(), Error> {
-    let before = match fs::read_to_string(file) {
-        Ok(text) => text,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
-        Err(error) => return Err(Error::file(file)(error)),
-    };
+    let before = if_present(fs::read_to_string(file)).map_err(Error::file(file))?;
+    let before = before.unwrap_or_default();
     let after = with(&before, key, value);
     match after == before {
         true => Ok(()),
