@@ -142,7 +142,7 @@ impl Accounts {
 
     /// The account, if this password of it was verified before. Takes microseconds.
     pub fn recall(&self, name: &str, password: &str) -> Option<Account> {
-        let tag = *self.verified().get(name)?;
+        let tag = *self.verified.lock().get(name)?;
         self.mac(name, password).verify_slice(&tag).ok()?;
         Some(Account { name: name.to_owned(), role: self.passwords.get(name)?.role(name) })
     }
@@ -167,7 +167,7 @@ impl Accounts {
         };
         let account = Account { name: name.to_owned(), role: known?.role(name) };
         is_right.then(|| {
-            self.verified().insert(name.to_owned(), self.tag(name, password));
+            self.verified.lock().insert(name.to_owned(), self.tag(name, password));
             (account, is_md5)
         })
     }
@@ -184,10 +184,6 @@ impl Accounts {
         mac.update(&[0]);
         mac.update(password.as_bytes());
         mac
-    }
-
-    fn verified(&self) -> parking_lot::MutexGuard<'_, HashMap<String, [u8; 32]>> {
-        self.verified.lock()
     }
 }
 

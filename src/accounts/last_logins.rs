@@ -9,7 +9,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use std::{fs, io};
 
 use ecconfigd_base::files;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 /// Seconds within which another request of the same account from the same address changes nothing, so
@@ -50,7 +50,7 @@ impl LastLogins {
     pub fn note(&self, name: &str, from: IpAddr) {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let login = LastLogin { when: now, from };
-        let mut logins = self.logins();
+        let mut logins = self.by_name.lock();
         match logins.get_mut(name) {
             Some(last) if last.from == from && now.abs_diff(last.when) < PRECISION => return,
             Some(last) => *last = login,
@@ -61,7 +61,7 @@ impl LastLogins {
 
     /// The last use of an account.
     pub fn of(&self, name: &str) -> Option<LastLogin> {
-        self.logins().get(name).copied()
+        self.by_name.lock().get(name).copied()
     }
 
     /// Writes the file if anything has changed, without accounts that are no more. Blocks.
@@ -69,7 +69,7 @@ impl LastLogins {
         if !self.is_unsaved.swap(false, Ordering::Relaxed) {
             return;
         }
-        let mut logins = self.logins();
+        let mut logins = self.by_name.lock();
         logins.retain(|name, _| exists(name));
         let text = serde_json::to_string(&*logins).expect("names and times can be written as JSON");
         drop(logins);
@@ -79,10 +79,6 @@ impl LastLogins {
                 self.path.display(),
             );
         }
-    }
-
-    fn logins(&self) -> MutexGuard<'_, BTreeMap<String, LastLogin>> {
-        self.by_name.lock()
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::hash::Hash;
 use std::mem;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 /// The cache. Copies of a value should share what is large in it.
 pub struct BoundedCache<K, V> {
@@ -33,7 +33,7 @@ impl<K: Eq + Hash, V: Clone> BoundedCache<K, V> {
 
     /// The value, if it is in the cache.
     pub fn get(&self, key: &K) -> Option<V> {
-        let mut generations = self.lock();
+        let mut generations = self.generations.lock();
         if let Some(entry) = generations.young.get(key) {
             return Some(entry.value.clone());
         }
@@ -46,17 +46,13 @@ impl<K: Eq + Hash, V: Clone> BoundedCache<K, V> {
     /// Adds a value that takes so many bytes with its key, unless half of the cache has no room for it.
     pub fn insert(&self, key: K, value: V, bytes: usize) {
         if bytes <= self.max_bytes / 2 {
-            self.lock().insert(key, Entry { value, bytes }, self.max_bytes);
+            self.generations.lock().insert(key, Entry { value, bytes }, self.max_bytes);
         }
     }
 
     /// Drops what nobody has asked for since the last call.
     pub fn age(&self) {
-        self.lock().age();
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Generations<K, V>> {
-        self.generations.lock()
+        self.generations.lock().age();
     }
 }
 
@@ -89,7 +85,7 @@ mod tests {
             assert_eq!(cache.get(&0), Some(0), "{number}");
         }
         assert_eq!(cache.get(&1), None);
-        let generations = cache.lock();
+        let generations = cache.generations.lock();
         let entries = generations.young.values().chain(generations.old.values());
         assert!(entries.map(|entry| entry.bytes).sum::<usize>() <= 100);
     }

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 /// Some open files and whether their content is on the disk yet.
 pub struct ContentSync(Mutex<State>);
@@ -33,7 +33,7 @@ impl ContentSync {
 
     /// Begins to sync the files in the background, so that [`ContentSync::wait`] takes less time.
     pub fn start(&self) {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         let State::Pending(files) = &*state else { return };
         let files = files.clone();
         // If no thread can be started, `wait` syncs the files.
@@ -47,7 +47,7 @@ impl ContentSync {
     /// # Errors
     /// If a sync has failed. Every later call fails too.
     pub fn wait(&self) -> io::Result<()> {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         let synced = match std::mem::replace(&mut *state, State::Done) {
             State::Pending(files) => sync(&files),
             State::InBackground(background) => background
@@ -60,11 +60,6 @@ impl ContentSync {
             *state = State::Failed(error.kind(), error.to_string());
         }
         synced
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        // The state is replaced as a whole, so a panic leaves a valid one.
-        self.0.lock()
     }
 }
 
