@@ -1,7 +1,6 @@
 //! Random delays, so that a thousand nodes do not ask the server at the same moment: after an error, when a server
 //! stops, and between requests to one that does not keep them open. An update begins without delay.
 
-use std::thread::sleep;
 use std::time::Duration;
 
 use ecconfigd_base::backoff::Backoff;
@@ -11,31 +10,6 @@ const FIRST_RETRY_DELAY: Duration = Duration::from_secs(5);
 /// The delay between attempts does not grow beyond this.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
 
-/// A time to wait before the server is asked again.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[must_use]
-pub struct Delay(Duration);
-
-impl Delay {
-    pub fn none() -> Self {
-        Self(Duration::ZERO)
-    }
-
-    /// A random delay between zero and `limit`.
-    pub fn up_to(limit: Duration) -> Self {
-        Self(limit.mul_f64(random_fraction()))
-    }
-
-    /// A random delay between half of `limit` and all of it.
-    pub fn about(limit: Duration) -> Self {
-        Self(at_least_half(limit))
-    }
-
-    pub fn sleep(self) {
-        sleep(self.0);
-    }
-}
-
 /// The growing delays between attempts that fail.
 #[derive(Default)]
 pub struct RetryDelays {
@@ -44,12 +18,12 @@ pub struct RetryDelays {
 
 impl RetryDelays {
     /// The delay after another failure.
-    pub fn next(&mut self) -> Delay {
+    pub fn next(&mut self) -> Duration {
         let limit = Backoff::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY).delay(self.failures);
         self.failures += 1;
         match self.failures {
-            1 => Delay::up_to(limit),
-            _ => Delay::about(limit),
+            1 => up_to(limit),
+            _ => at_least_half(limit),
         }
     }
 
@@ -57,6 +31,11 @@ impl RetryDelays {
     pub fn reset(&mut self) {
         self.failures = 0;
     }
+}
+
+/// A random time between zero and `limit`.
+pub fn up_to(limit: Duration) -> Duration {
+    limit.mul_f64(random_fraction())
 }
 
 /// A random time between half of `limit` and all of it.
@@ -78,20 +57,19 @@ mod tests {
     fn pauses_grow_to_a_minute_and_begin_anew() {
         let mut delays = RetryDelays::default();
         let mut between = |least: u64, most: u64| {
-            let Delay(delay) = delays.next();
+            let delay = delays.next();
             assert!(delay >= Duration::from_secs(least) && delay <= Duration::from_secs(most));
         };
         for (least, most) in [(0, 5), (5, 10), (10, 20), (20, 40), (30, 60), (30, 60)] {
             between(least, most);
         }
         delays.reset();
-        assert!(delays.next().0 <= FIRST_RETRY_DELAY);
+        assert!(delays.next() <= FIRST_RETRY_DELAY);
     }
 
     #[test]
     fn no_two_nodes_come_back_together() {
-        let mut delays: Vec<Duration> =
-            (0..100).map(|_| Delay::up_to(FIRST_RETRY_DELAY).0).collect();
+        let mut delays: Vec<Duration> = (0..100).map(|_| up_to(FIRST_RETRY_DELAY)).collect();
         delays.sort();
         delays.dedup();
         assert!(delays.len() > 90);

@@ -6,6 +6,7 @@
 
 mod jitter;
 
+use std::convert::Infallible;
 use std::process::{self, exit};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -19,7 +20,7 @@ use ecconfigd_worktree::MergeStrategy;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::signal::unix::{SignalKind, signal};
 
-use self::jitter::{Delay, RetryDelays, at_least_half};
+use self::jitter::{RetryDelays, at_least_half, up_to};
 use super::heads::poll_heads;
 use super::pull::pull;
 use super::update::{UpdateMode, UpdateResult, update_to, working_copy_to_update};
@@ -63,7 +64,7 @@ pub fn run(session: &Session) -> Result<(), Error> {
             // The service manager starts eccfg again, as root, which may repair the cause.
             Err(error) => return Err(error),
         }
-        retry_delays.next().sleep();
+        thread::sleep(retry_delays.next());
     }
 }
 
@@ -97,8 +98,6 @@ fn is_transient(error: &Error) -> bool {
     )
 }
 
-enum Never {}
-
 struct Watch<'a> {
     session: &'a Session,
     shutdown: Shutdown,
@@ -117,7 +116,7 @@ struct ServerState {
 
 impl Watch<'_> {
     /// Connects to the first server that can serve this node, and asks it until that fails.
-    fn follow_server(&mut self, retry_delays: &mut RetryDelays) -> Result<Never, Error> {
+    fn follow_server(&mut self, retry_delays: &mut RetryDelays) -> Result<Infallible, Error> {
         self.session.recover_update()?;
         let servers = self.session.servers(Some(&self.session.working_copy()?))?;
         let mut state = ServerState::default();
@@ -128,7 +127,7 @@ impl Watch<'_> {
             })?;
         loop {
             retry_delays.reset();
-            delay.sleep();
+            thread::sleep(delay);
             delay = self.poll_and_update(&mut remote, &mut state)?;
         }
     }
@@ -139,7 +138,7 @@ impl Watch<'_> {
         &mut self,
         remote: &mut Remote,
         state: &mut ServerState,
-    ) -> Result<Delay, Error> {
+    ) -> Result<Duration, Error> {
         let is_watched = state.heads.iter().any(|head| head.watched);
         let wait = at_least_half(match state.is_update_due {
             true => UPDATE_RETRY,
@@ -156,18 +155,18 @@ impl Watch<'_> {
         let is_early = start.elapsed() < wait / 2 && !has_new_members;
         let delay = match answer {
             HeadsAnswer::Unchanged { is_closing: true } => {
-                return Ok(Delay::up_to(RECONNECT_SPREAD));
+                return Ok(up_to(RECONNECT_SPREAD));
             }
             HeadsAnswer::Heads { heads, etag } if etag.is_none() || etag != state.etag => {
                 (state.heads, state.etag) = (heads, etag);
                 // Without an ETag the server cannot wait for a newer answer.
                 match state.etag {
-                    None => Delay::about(POLL_INTERVAL),
-                    Some(_) => Delay::none(),
+                    None => at_least_half(POLL_INTERVAL),
+                    Some(_) => Duration::ZERO,
                 }
             }
-            _ if is_early => Delay::about(POLL_INTERVAL),
-            _ => Delay::none(),
+            _ if is_early => at_least_half(POLL_INTERVAL),
+            _ => Duration::ZERO,
         };
         state.is_update_due = self.update(remote, &state.heads)?;
         Ok(delay)
