@@ -32,7 +32,8 @@ const INVALID: &str = "Syntax error in ";
 pub struct TreeCheck<'a> {
     session: &'a Session,
     command: String,
-    is_live: bool,
+    /// Whether the command can judge a tree only in the place of the old one.
+    pub is_live: bool,
 }
 
 impl<'a> TreeCheck<'a> {
@@ -60,11 +61,6 @@ impl<'a> TreeCheck<'a> {
             return Ok(None);
         }
         Ok(Some(Self { session, command, is_live }))
-    }
-
-    /// Whether the command can judge a tree only in the place of the old one.
-    pub fn is_live(&self) -> bool {
-        self.is_live
     }
 
     fn has_accepted(&self, output: &Output) -> bool {
@@ -120,7 +116,7 @@ impl<'a> Acceptance<'a> {
         let mut live: Vec<&dyn TreeJudge> = Vec::new();
         let mut hidden: Option<&dyn TreeJudge> = None;
         match &self.check {
-            Some(check) if check.is_live() => live.push(check),
+            Some(check) if check.is_live => live.push(check),
             Some(check) => hidden = Some(check),
             None => {}
         }

@@ -67,7 +67,7 @@ fn check(
     plan: &UpdatePlan,
 ) -> Result<(), Error> {
     let Some(check) = TreeCheck::of(session, working_copy)? else { return Ok(()) };
-    if check.is_live() {
+    if check.is_live {
         session.output.info(
             "The check can only judge files that are live: eccfg pull calls it, and goes back if it refuses \
              them.",

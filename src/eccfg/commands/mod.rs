@@ -96,26 +96,16 @@ pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
         EccfgCommand::Trust(options) => trust::run(session, &options, files),
         EccfgCommand::StorePassword => password::store(session),
         EccfgCommand::Passwd => password::change(session),
-        EccfgCommand::Nodes { command: Some(NodesCommand::Forget { node }), .. } => {
-            nodes::forget(session, &node)
-        }
-        EccfgCommand::Nodes { command: Some(NodesCommand::Revoke { node }), .. } => {
-            nodes::revoke(session, &node)
-        }
-        EccfgCommand::Nodes { command: Some(NodesCommand::Hold { node }), .. } => {
-            nodes::hold(session, &node, true)
-        }
-        EccfgCommand::Nodes { command: Some(NodesCommand::Unhold { node }), .. } => {
-            nodes::hold(session, &node, false)
-        }
-        EccfgCommand::Nodes { command: Some(NodesCommand::Keys), .. } => nodes::list_keys(session),
-        EccfgCommand::Nodes { command: Some(NodesCommand::Wait(options)), .. } => {
-            nodes::wait(session, &options)
-        }
-        EccfgCommand::Nodes { command: Some(NodesCommand::Times(options)), .. } => {
-            nodes::times(session, &options)
-        }
-        EccfgCommand::Nodes { command: None, options } => nodes::run(session, &options),
+        EccfgCommand::Nodes { command, options } => match command {
+            None => nodes::run(session, &options),
+            Some(NodesCommand::Forget { node }) => nodes::forget(session, &node),
+            Some(NodesCommand::Revoke { node }) => nodes::revoke(session, &node),
+            Some(NodesCommand::Hold { node }) => nodes::hold(session, &node, true),
+            Some(NodesCommand::Unhold { node }) => nodes::hold(session, &node, false),
+            Some(NodesCommand::Keys) => nodes::list_keys(session),
+            Some(NodesCommand::Wait(options)) => nodes::wait(session, &options),
+            Some(NodesCommand::Times(options)) => nodes::times(session, &options),
+        },
         EccfgCommand::Drift { wanted } => nodes::drift(session, wanted.as_deref()),
         EccfgCommand::Rollout(options) => rollout::run(session, &options),
         EccfgCommand::Watch => watch::run(session),

@@ -51,7 +51,7 @@ pub fn approve(session: &Session, options: &ApproveOptions) -> Result<(), Error>
         ));
     }
     let is_asked = !options.yes && session.output.can_prompt();
-    if is_asked || !session.output.is_quiet() {
+    if is_asked || !session.output.is_quiet {
         show(session, &shown)?;
     }
     require_consent(session, !is_asked, "Approve this?")?;

@@ -28,7 +28,14 @@ pub fn run(session: &Session, options: &RolloutOptions) -> Result<(), Error> {
     let subcluster = session.subcluster_or_own(options.subcluster.as_deref())?;
     let path = format!("/subclusters/{}/rollout", percent_encode(&subcluster));
     let command = match command {
-        RolloutCommand::Status { format } => return show(session, &mut remote, &path, format),
+        RolloutCommand::Status { format } => {
+            let status: RolloutStatus = remote.get(&path)?;
+            match format {
+                OutputFormat::Json => session.output.print_json(&status),
+                OutputFormat::Text => session.output.print(text(&status)),
+            }
+            return Ok(());
+        }
         RolloutCommand::Wait { timeout, revision } => {
             let revision = awaited_revision(&mut remote, &subcluster, revision.as_deref())?;
             return wait(session, remote, &path, revision, timeout);
@@ -41,20 +48,6 @@ pub fn run(session: &Session, options: &RolloutOptions) -> Result<(), Error> {
     };
     let status = remote.send(Method::POST, &path, &RolloutRequest { command, node: None })?;
     session.output.info(text(&status));
-    Ok(())
-}
-
-fn show(
-    session: &Session,
-    remote: &mut Remote,
-    path: &str,
-    format: OutputFormat,
-) -> Result<(), Error> {
-    let status: RolloutStatus = remote.get(path)?;
-    match format {
-        OutputFormat::Json => session.output.print_json(&status),
-        OutputFormat::Text => session.output.print(text(&status)),
-    }
     Ok(())
 }
 

@@ -12,7 +12,7 @@ use git2::{Commit, FileMode, Oid, Repository, Signature};
 use crate::Error;
 use crate::agent::heads::{fetch_commit, request_heads};
 use crate::output::Output;
-use crate::output::diagnostics::ServerWords;
+use crate::output::diagnostics::tell_server_words;
 use crate::session::Session;
 
 /// How many times to start again because somebody else has committed meanwhile.
@@ -27,8 +27,6 @@ pub struct NewCommit<'a> {
     pub checkout: &'a Checkout,
     /// [`BOOT`] or [`RUNNING`].
     pub branch: &'a str,
-    /// The name of the author.
-    pub author: &'a str,
     /// Why the commit is made.
     pub message: &'a str,
 }
@@ -143,16 +141,16 @@ fn push(
     commit: Oid,
 ) -> Result<PushResult, client::Error> {
     let (name, repository) = (&new.checkout.subcluster, &new.checkout.repository);
-    let (mut display, mut said) = (session.output.progress(), ServerWords::default());
+    let (mut display, mut said) = (session.output.progress(), String::new());
     let progress = &mut |progress: TransferProgress<'_>| match progress {
-        TransferProgress::Server(line) => said.add(line),
+        TransferProgress::Server(line) => said.extend([line, "\n"]),
         other => display.update(other),
     };
     let pushed = timed(format_args!("send {commit} to {name}"), || {
         remote.push(name, repository, new.branch, parent, commit, progress)
     });
     drop(display);
-    said.tell(session, &pushed);
+    tell_server_words(session, &said, &pushed);
     pushed
 }
 
@@ -205,7 +203,7 @@ pub fn create_commit(
     let repository = &new.checkout.repository;
     let tree = repository.find_tree(write_tree(repository, files)?)?;
     let parent = parent.map(|id| repository.find_commit(id)).transpose()?;
-    let who = signature(new.author)?;
+    let who = signature(session.author())?;
     let parents: Vec<_> = parent.iter().collect();
     let Some(signer) = &mut *session.signer.borrow_mut() else {
         return Ok(repository.commit(None, &who, &who, new.message, &tree, &parents)?);

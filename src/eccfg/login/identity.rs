@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_client::state_directory::{self, file_owner};
-use ecconfigd_tls::{self as tls, NodePrivateKey};
+use ecconfigd_tls::NodePrivateKey;
 use nix::libc::O_NOFOLLOW;
 
 use crate::Error;
@@ -50,7 +50,8 @@ impl NodeIdentity {
         {
             return Ok(prepared);
         }
-        let key = NodePrivateKey::generate().map_err(|error| unusable(&path, &error))?;
+        let key = NodePrivateKey::generate().map_err(|error| io::Error::other(error.to_string()));
+        let key = key.map_err(Error::file(&path))?;
         let text = format!("{NAME}{name}\n{}", key.pem());
         fs::create_dir_all(layout.etc()).map_err(Error::file(&path))?;
         state_directory::create(layout)?;
@@ -98,8 +99,4 @@ fn read(path: &Path) -> Result<Option<NodeIdentity>, Error> {
     };
     let (name, key) = identity.ok_or_else(damaged)?;
     Ok(Some(NodeIdentity { name: name.trim().to_owned(), key }))
-}
-
-fn unusable(path: &Path, error: &tls::Error) -> Error {
-    Error::File { path: path.to_owned(), source: io::Error::other(error.to_string()) }
 }

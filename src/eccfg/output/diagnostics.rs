@@ -13,7 +13,7 @@ use crate::validate::Comparison;
 /// Shows what is wrong with a change; with `--quiet`, errors only.
 pub fn tell_mistakes(session: &Session, comparison: &Comparison<'_>, report: &Report) {
     let mut report = report.clone();
-    if session.output.is_quiet() {
+    if session.output.is_quiet {
         report.diagnostics.retain(|found| found.diagnostic.severity == Severity::Error);
     }
     let content = |path: &str| comparison.content(path);
@@ -21,27 +21,15 @@ pub fn tell_mistakes(session: &Session, comparison: &Comparison<'_>, report: &Re
     session.output.error_text(&human_in(&report, &content, Colours::look(&stderr())));
 }
 
-/// What the server has said of a push, line by line.
-#[derive(Default)]
-pub struct ServerWords(String);
-
-impl ServerWords {
-    /// Adds a line.
-    pub fn add(&mut self, line: &str) {
-        self.0.push_str(line);
-        self.0.push('\n');
-    }
-
-    /// Shows what the person does not know yet. Of a push that is repeated, nothing; with `--quiet`, only why one
-    /// was refused.
-    pub fn tell<T>(self, session: &Session, result: &Result<T, client::Error>) {
-        let is_told = match result {
-            Ok(_) => !session.output.is_quiet(),
-            Err(error) => !matches!(error, client::Error::Stale { .. }),
-        };
-        if is_told {
-            session.output.error_text(&unknown(&self.0, &session.told.borrow()));
-        }
+/// Shows the lines of the server about a push that the person does not know yet. Of a push that is repeated, nothing;
+/// with `--quiet`, only why one was refused.
+pub fn tell_server_words<T>(session: &Session, said: &str, result: &Result<T, client::Error>) {
+    let is_told = match result {
+        Ok(_) => !session.output.is_quiet,
+        Err(error) => !matches!(error, client::Error::Stale { .. }),
+    };
+    if is_told {
+        session.output.error_text(&unknown(said, &session.told.borrow()));
     }
 }
 

@@ -22,7 +22,8 @@ use crate::session::Session;
 /// Prints to the standard output and the standard error, as much as `--quiet` allows.
 #[derive(Clone, Copy, Debug)]
 pub struct Output {
-    is_quiet: bool,
+    /// Whether only results and errors are printed.
+    pub is_quiet: bool,
     /// The colours of what is shown.
     pub colours: Colours,
     is_terminal: bool,
@@ -100,11 +101,6 @@ impl Output {
         if !text.is_empty() {
             print::error(text.trim_end_matches('\n'));
         }
-    }
-
-    /// Whether only errors are to be told.
-    pub fn is_quiet(&self) -> bool {
-        self.is_quiet
     }
 
     /// Asks a question to be answered with yes or no; `None` if there is no terminal.

@@ -29,7 +29,10 @@ impl<'r> Comparison<'r> {
     /// Compares the files of these repositories, which are in one working copy of the subcluster.
     pub fn new(subcluster: &str, parts: &[Part<'r>]) -> Self {
         let (mut before, mut after) = (FilesByPath::new(), FilesByPath::new());
-        parts.iter().for_each(|part| part.add_to(&mut before, &mut after));
+        for part in parts {
+            before.extend(part.files(&part.before));
+            after.extend(part.files(&part.after));
+        }
         let global = parts.iter().find(|part| part.prefix == GLOBAL_PREFIX);
         let settings =
             global.and_then(|it| Some(settings_at(it.repository, it.base?))).unwrap_or_default();
@@ -181,12 +184,6 @@ pub struct Part<'r> {
 }
 
 impl<'r> Part<'r> {
-    /// Adds the files to those of other repositories.
-    pub fn add_to(&self, before: &mut FilesByPath<'r>, after: &mut FilesByPath<'r>) {
-        before.extend(self.files(&self.before));
-        after.extend(self.files(&self.after));
-    }
-
     fn files(&self, files: &TreeFiles) -> impl Iterator<Item = (String, File<'r>)> {
         files.iter().map(|(path, version)| {
             let path = format!("{}{}", self.prefix, String::from_utf8_lossy(path));

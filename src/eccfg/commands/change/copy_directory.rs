@@ -57,7 +57,7 @@ pub fn run(
     let default = format!("{action} {} to {}", printable(&source), printable(&destination));
     let message = options.message.clone().unwrap_or(default);
     let mut remote = session.connect(&working_copy, checkout, LoginAs::Caller)?;
-    let new = NewCommit { checkout, branch: BOOT, author: session.author(), message: &message };
+    let new = NewCommit { checkout, branch: BOOT, message: &message };
     let (mut is_agreed, mut is_replaced) = (options.yes || !session.output.can_prompt(), false);
     let pushed = commit_and_push(session, &mut remote, &new, |files| {
         let copied = copy_directory(files, from, to, extra)?;

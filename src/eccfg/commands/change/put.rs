@@ -56,7 +56,7 @@ fn put_file(
     let mut remote = session.connect(&working_copy, checkout, LoginAs::Caller)?;
     let default = format!("Put {}", printable(&tree_path));
     let message = options.message.as_deref().unwrap_or(&default);
-    let new = NewCommit { checkout, branch: BOOT, author: session.author(), message };
+    let new = NewCommit { checkout, branch: BOOT, message };
     put(session, &mut remote, &new, path, content)
 }
 
@@ -104,7 +104,7 @@ fn put_running(session: &Session, options: &PutOptions) -> Result<(), Error> {
     let mut remote = session.connect(&working_copy, checkout, login)?;
     let default = format!("Running configuration of {name}");
     let message = options.message.as_deref().unwrap_or(&default);
-    let new = NewCommit { checkout, branch: RUNNING, author: session.author(), message };
+    let new = NewCommit { checkout, branch: RUNNING, message };
     put(session, &mut remote, &new, path.as_bytes(), &content)
 }
 

@@ -58,7 +58,7 @@ pub fn run(
     }
     let before = commits.clone();
     let message = options.message.as_deref().unwrap_or(&reversal.message);
-    let new = NewCommit { checkout, branch: BOOT, author: session.author(), message };
+    let new = NewCommit { checkout, branch: BOOT, message };
     let commit = create_commit(session, &new, Some(newest), &reversal.after)?;
     commits[number] = commit;
     refuse_local_overlaps(session, &working_copy, &commits)?;

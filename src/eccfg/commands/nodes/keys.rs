@@ -25,7 +25,7 @@ pub fn list_keys(session: &Session) -> Result<(), Error> {
     session.output.print(format_args!("{:<32}  {:<10}  BY", "NODE", "KEY SINCE"));
     for (node, key) in &nodes {
         let (since, by) = match key {
-            Some(key) => (day(key.when), sanitize(key.by.as_bytes())),
+            Some(key) => (format_utc("%F", key.when), sanitize(key.by.as_bytes())),
             None => ("no key".to_owned(), String::new()),
         };
         let line = format!("{:<32}  {since:<10}  {by}", sanitize(node.as_bytes()));
@@ -42,11 +42,6 @@ pub fn list_keys(session: &Session) -> Result<(), Error> {
             ["eccfg register gives it one"],
         )),
     }
-}
-
-/// The day of a time in seconds since 1970, in UTC.
-fn day(when: i64) -> String {
-    format_utc("%F", when)
 }
 
 /// Has all servers refuse the key of a node.

@@ -53,8 +53,8 @@ impl LoginMemory {
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(false);
         options.mode(0o600).custom_flags(O_NOFOLLOW);
-        let mut file = options.open(directory.join(format!("login-{}", login_user())))?;
-        let mut last = LastLogin::parse(&text(&mut file)?);
+        let file = options.open(directory.join(format!("login-{}", login_user())))?;
+        let mut last = LastLogin::parse(&io::read_to_string((&file).take(MAX_FILE))?);
         let has_keyring = is_system && !geteuid().is_root();
         if let (true, None) = (has_keyring, &last.password) {
             last.password = last.account.as_deref().and_then(password_in_keyring);
@@ -130,12 +130,6 @@ fn directory(layout: &Layout, is_system: bool) -> io::Result<PathBuf> {
 fn login_user() -> u32 {
     let by_sudo = env::var("SUDO_UID").ok().filter(|_| geteuid().is_root());
     by_sudo.and_then(|uid| uid.parse().ok()).unwrap_or_else(|| geteuid().as_raw())
-}
-
-fn text(file: &mut File) -> io::Result<String> {
-    let mut text = String::new();
-    file.take(MAX_FILE).read_to_string(&mut text)?;
-    Ok(text)
 }
 
 fn now() -> u64 {
