@@ -24,8 +24,8 @@ use crate::output::changes;
 use crate::output::logging::tell_journal;
 use crate::session::Session;
 
-/// How to update the working copy.
-#[derive(Clone, Copy, Debug)]
+/// How to update the working copy. The default is `eccfg pull` without options.
+#[derive(Clone, Copy, Debug, Default)]
 pub struct UpdateMode {
     /// Whether no person has asked for the update. Then `autoupdate` in cluster.boot decides
     /// whether it is done, the service account logs in, and nothing is printed if nothing is new.

@@ -110,9 +110,10 @@ fn merge_path(
 }
 
 /// How overlapping changes are settled.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MergeStrategy {
     /// Refuse the update and change nothing.
+    #[default]
     Refuse,
     /// Keep the local side.
     Mine,

@@ -20,14 +20,6 @@ use crate::output::{changes, require_consent};
 use crate::session::Session;
 use crate::validate::Comparison;
 
-const MODE: UpdateMode = UpdateMode {
-    is_automatic: false,
-    gives_way: false,
-    strategy: MergeStrategy::Refuse,
-    allows_older: false,
-    retries_refused: false,
-};
-
 /// With `is_manual`, conflicts are left to the person, in the files on disk.
 pub fn run(
     session: &Session,
@@ -54,7 +46,7 @@ pub fn run(
     if reversal.before == reversal.after {
         print_result(session.output, checkout, None);
         drop((lock, remote));
-        return pull(session, MODE);
+        return pull(session, UpdateMode::default());
     }
     let before = commits.clone();
     let message = options.message.as_deref().unwrap_or(&reversal.message);
@@ -81,7 +73,7 @@ pub fn run(
 fn pull_new_revision(session: &Session) -> Result<(), Error> {
     // As after a commit, whoever has made it has it first.
     session.skips_waves.set(true);
-    pull(session, MODE).inspect_err(|error| {
+    pull(session, UpdateMode::default()).inspect_err(|error| {
         if !matches!(error, Error::Reload(_)) {
             session.output.error(
                 "the new revision is committed and goes live on the other nodes; only this node does \
