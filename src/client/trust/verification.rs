@@ -1,6 +1,6 @@
 //! Decides whether a server that this machine does not know yet is to be trusted.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use ecconfigd_base::layout::Layout;
 use ecconfigd_momentum::Address;
@@ -48,33 +48,37 @@ impl TrustStore {
         verification: ServerVerification<'_>,
     ) -> Result<(), Error> {
         let address = &address.with_default_port();
-        match verification {
-            ServerVerification::Authorities(authorities) => *self = authorities,
-            ServerVerification::Fingerprint(expected) => {
-                let presented = PresentedCertificate::of(address)?;
-                presented.must_be(expected, None)?;
-                self.pin(presented);
+        let (expected, file) = match verification {
+            ServerVerification::Authorities(authorities) => {
+                *self = authorities;
+                return Ok(());
             }
+            ServerVerification::Ask(ask) => {
+                let (presented, pin) = presented_by(address)?;
+                if !ask(address, presented) {
+                    return Err(TrustError::Declined(address.clone()).into());
+                }
+                self.pin(pin);
+                return Ok(());
+            }
+            ServerVerification::Fingerprint(expected) => (expected, None),
             ServerVerification::ThisMachine(layout) => {
                 let directory = layout.certificates();
                 let local = tls::fingerprint(&directory).map_err(TrustError::Tls)?;
-                let presented = PresentedCertificate::of(address)?;
-                presented.must_be(local, Some(directory.join("server.crt")))?;
-                self.pin(presented);
+                (local, Some(directory.join("server.crt")))
             }
-            ServerVerification::Ask(ask) => {
-                let presented = PresentedCertificate::of(address)?;
-                if !ask(address, presented.fingerprint) {
-                    return Err(TrustError::Declined(address.clone()).into());
-                }
-                self.pin(presented);
-            }
+        };
+        let (presented, pin) = presented_by(address)?;
+        if presented != expected {
+            return Err(
+                TrustError::Mismatch { server: pin.address, presented, expected, file }.into()
+            );
         }
+        self.pin(pin);
         Ok(())
     }
 
-    fn pin(&mut self, presented: PresentedCertificate) {
-        let new = PinnedKey { key: presented.key, address: presented.address };
+    fn pin(&mut self, new: PinnedKey) {
         let old = match self {
             Self::Keys(pins) => std::mem::take(pins),
             Self::Authorities(_) => Vec::new(),
@@ -84,32 +88,9 @@ impl TrustStore {
     }
 }
 
-/// The certificate that a server presents. The server has proved that it holds the key.
-struct PresentedCertificate {
-    address: Address,
-    fingerprint: Fingerprint,
-    key: KeyId,
-}
-
-impl PresentedCertificate {
-    fn of(address: &Address) -> Result<Self, Error> {
-        let certificate = crate::probe_certificate(address)?;
-        let key = KeyId::of(&certificate).map_err(TrustError::Tls)?;
-        let fingerprint = Fingerprint::of(&certificate);
-        Ok(Self { address: address.clone(), fingerprint, key })
-    }
-
-    /// Fails if the fingerprint is another one. `file` is where the expected one is from.
-    fn must_be(&self, expected: Fingerprint, file: Option<PathBuf>) -> Result<(), Error> {
-        if self.fingerprint == expected {
-            return Ok(());
-        }
-        Err(TrustError::Mismatch {
-            server: self.address.clone(),
-            presented: self.fingerprint,
-            expected,
-            file,
-        }
-        .into())
-    }
+/// The certificate that a server presents, and its key. The server has proved that it holds the key.
+fn presented_by(address: &Address) -> Result<(Fingerprint, PinnedKey), Error> {
+    let certificate = crate::probe_certificate(address)?;
+    let key = KeyId::of(&certificate).map_err(TrustError::Tls)?;
+    Ok((Fingerprint::of(&certificate), PinnedKey { key, address: address.clone() }))
 }
