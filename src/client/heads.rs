@@ -7,7 +7,7 @@ use git2::Oid;
 use hyper::header::{CONNECTION, ETAG};
 use hyper::{Method, StatusCode};
 
-use crate::http::request::{HttpRequest, RequestContent, percent_encode};
+use crate::http::request::{HttpRequest, percent_encode};
 use crate::http::response::HttpResponse;
 use crate::limits::QUICK_RESPONSE_TIMEOUT;
 use crate::remote::read_json;
@@ -138,12 +138,10 @@ impl HeadsQuery<'_> {
     fn request(&self, method: Method) -> HttpRequest {
         HttpRequest {
             method,
-            path: self.path(),
-            headers: &[],
             if_none_match: self.etag.map(str::to_owned),
-            content: RequestContent::empty(),
             response_timeout: self.wait + QUICK_RESPONSE_TIMEOUT,
             is_idempotent: self.wait.is_zero(),
+            ..HttpRequest::get(self.path())
         }
     }
 

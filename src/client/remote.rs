@@ -28,7 +28,7 @@ pub struct Remote {
     /// Whether the server is known to take [`HeadsQuery`] by GET only, because it is an older one.
     pub(crate) is_get_only: bool,
     /// What is sent with each push.
-    pub(crate) push_options: Vec<String>,
+    pub push_options: Vec<String>,
     /// Whether the server may put a pushed commit on top of newer ones.
     pub may_rebase: bool,
 }
@@ -66,11 +66,6 @@ impl Remote {
             }
         };
         self.client.log_in(credentials, authorization);
-    }
-
-    /// Sends these options with the following pushes.
-    pub fn set_push_options(&mut self, options: Vec<String>) {
-        self.push_options = options;
     }
 
     /// Whether to wait for a busy server and ask it again, as is done unless this is called. If not, its

@@ -35,7 +35,7 @@ impl<'a> Arrival<'a> {
     pub(crate) fn begin(
         repository: &Repository,
         known: Option<&Odb<'a>>,
-        tell: impl FnMut(git2::Progress<'_>) + 'a,
+        mut tell: impl FnMut(git2::Progress<'_>) + 'a,
     ) -> Result<Self, Error> {
         let objects = repository.commondir().join("objects");
         if let Err(error) = remove_abandoned(&objects, INCOMING_PREFIX, &objects, LEFT_OVER) {
@@ -43,7 +43,6 @@ impl<'a> Arrival<'a> {
             tracing::debug!("cannot remove what an interrupted fetch left: {error}");
         }
         let dir = create_incoming_dir(&objects).map_err(|e| Error::io(DOING, e))?;
-        let mut tell = tell;
         let indexer = Indexer::new(known, dir.path(), 0o444, true);
         let mut indexer = indexer.map_err(|e| Error::git(DOING, e))?;
         indexer.progress(move |progress| {

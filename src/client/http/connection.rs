@@ -1,5 +1,6 @@
 //! HTTP/1.1 on one connection that is kept open.
 
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use ecconfigd_momentum::Address;
@@ -61,7 +62,7 @@ impl HttpConnection {
         response_timeout: Duration,
         on_sent: &mut dyn FnMut(u64),
     ) -> Result<Response<Incoming>, SendError> {
-        let (sent, length) = (request.body().sent(), request.body().len());
+        let (sent, length) = (request.body().sent.clone(), request.body().content.len());
         let response = self.sender.try_send_request(request);
         tokio::pin!(response);
         let (mut sent_before, mut last_progress) = (0, Instant::now());
@@ -76,7 +77,7 @@ impl HttpConnection {
                     None => SendError::ConnectionLost(error.into_error()),
                 });
             }
-            let sent = sent.get();
+            let sent = sent.load(Ordering::Relaxed);
             if sent != sent_before {
                 (sent_before, last_progress) = (sent, Instant::now());
                 on_sent(sent);

@@ -118,13 +118,10 @@ pub(crate) enum RequestContent {
 
 /// [`RequestContent`] that is being sent once.
 pub(crate) struct RequestStream {
-    content: RequestContent,
-    sent: SentBytes,
+    pub(crate) content: RequestContent,
+    /// The number of bytes that were sent so far.
+    pub(crate) sent: Arc<AtomicU64>,
 }
-
-/// Counts the bytes that were sent so far.
-#[derive(Clone, Default)]
-pub(crate) struct SentBytes(Arc<AtomicU64>);
 
 impl RequestContent {
     pub(crate) fn empty() -> Self {
@@ -141,7 +138,7 @@ impl RequestContent {
 
     /// A stream from the first byte.
     pub(crate) fn stream(&self) -> RequestStream {
-        RequestStream { content: self.clone(), sent: SentBytes::default() }
+        RequestStream { content: self.clone(), sent: Arc::default() }
     }
 
     fn read_chunk(&self, offset: u64) -> io::Result<Bytes> {
@@ -156,23 +153,6 @@ impl RequestContent {
     }
 }
 
-impl RequestStream {
-    /// Bytes in all.
-    pub(crate) fn len(&self) -> u64 {
-        self.content.len()
-    }
-
-    pub(crate) fn sent(&self) -> SentBytes {
-        self.sent.clone()
-    }
-}
-
-impl SentBytes {
-    pub(crate) fn get(&self) -> u64 {
-        self.0.load(Ordering::Relaxed)
-    }
-}
-
 impl Body for RequestStream {
     type Data = Bytes;
     type Error = io::Error;
@@ -182,22 +162,22 @@ impl Body for RequestStream {
         self: Pin<&mut Self>,
         _: &mut Context<'_>,
     ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
-        let offset = self.sent.get();
+        let offset = self.sent.load(Ordering::Relaxed);
         if offset == self.content.len() {
             return Poll::Ready(None);
         }
         let chunk = self.content.read_chunk(offset);
         if let Ok(chunk) = &chunk {
-            self.sent.0.store(offset + chunk.len() as u64, Ordering::Relaxed);
+            self.sent.store(offset + chunk.len() as u64, Ordering::Relaxed);
         }
         Poll::Ready(Some(chunk.map(Frame::data)))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.sent.get() == self.content.len()
+        self.sent.load(Ordering::Relaxed) == self.content.len()
     }
 
     fn size_hint(&self) -> SizeHint {
-        SizeHint::with_exact(self.content.len() - self.sent.get())
+        SizeHint::with_exact(self.content.len() - self.sent.load(Ordering::Relaxed))
     }
 }

@@ -181,7 +181,7 @@ fn commit_checkout(
     let base = checkout.files(Some(working_copy.head(checkout)?))?;
     let edits = store_edits(working_copy, changes)?;
     let mut remote = session.connect(working_copy, checkout, LoginAs::Caller)?;
-    remote.set_push_options(options.going_live.push_options());
+    remote.push_options = options.going_live.push_options();
     let new = NewCommit { checkout, branch: BOOT, message };
     // It changes these files whatever the others are, which is not so for a rollback or a copy.
     remote.may_rebase = true;
