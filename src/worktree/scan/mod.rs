@@ -52,59 +52,31 @@ pub fn scan(
     base: &TreeFiles,
     index: &Index,
 ) -> Result<ScannedTree, Error> {
-    let index = index.iter().map(|entry| (entry.path.clone(), entry)).collect();
+    let index: BTreeMap<_, _> = index.iter().map(|entry| (entry.path.clone(), entry)).collect();
     let found = walk(root, excluded)?;
-    let scanner = Scanner { root, base, index, now: now() };
+    let now = now();
     let mut scanned = ScannedTree { directories: found.directories, ..ScannedTree::default() };
     for (path, metadata) in found.files {
-        match scanner.scan_file(&path, &metadata)? {
-            ScanResult::Tracked(file) => _ = scanned.tracked.insert(path, file),
-            ScanResult::Untracked => _ = scanned.untracked.insert(path, FileStat::of(&metadata)),
-            ScanResult::Deleted => {}
+        let (stat, entry) = (FileStat::of(&metadata), index.get(&path));
+        let is_tracked = entry.is_some() || base.contains_key(&path);
+        let Some(mode) = disk::git_mode(&metadata).filter(|_| is_tracked) else {
+            scanned.untracked.insert(path, stat);
+            continue;
+        };
+        // The file is read only if its metadata does not show that it is unchanged.
+        let version = match entry {
+            Some(entry) if stat.matches_index_entry(entry) => {
+                Some(FileVersion { id: entry.id, mode })
+            }
+            _ => disk::version(&disk::join(root, &path), &metadata)?,
+        };
+        // It may have been deleted since its directory was read.
+        if let Some(version) = version {
+            let stat = stat.is_reliable(now).then_some(stat);
+            scanned.tracked.insert(path, ScannedFile { version, stat });
         }
     }
     Ok(scanned)
-}
-
-struct Scanner<'a> {
-    root: &'a Path,
-    base: &'a TreeFiles,
-    index: BTreeMap<Vec<u8>, IndexEntry>,
-    now: Duration,
-}
-
-enum ScanResult {
-    Tracked(ScannedFile),
-    Untracked,
-    /// The file was deleted since its directory was read.
-    Deleted,
-}
-
-impl Scanner<'_> {
-    fn scan_file(&self, path: &[u8], metadata: &Metadata) -> Result<ScanResult, Error> {
-        match disk::git_mode(metadata) {
-            Some(mode) if self.base.contains_key(path) || self.index.contains_key(path) => {
-                match self.scan_tracked(path, mode, FileStat::of(metadata)) {
-                    Ok(file) => Ok(ScanResult::Tracked(file)),
-                    Err(Error::File { source, .. }) if disk::is_absent(&source) => {
-                        Ok(ScanResult::Deleted)
-                    }
-                    Err(error) => Err(error),
-                }
-            }
-            _ => Ok(ScanResult::Untracked),
-        }
-    }
-
-    /// Reads the file only if its metadata does not show that it is unchanged.
-    fn scan_tracked(&self, path: &[u8], mode: u32, stat: FileStat) -> Result<ScannedFile, Error> {
-        let id = match self.index.get(path) {
-            Some(entry) if stat.matches_index_entry(entry) => entry.id,
-            _ => disk::blob_id(&disk::join(self.root, path), mode)?,
-        };
-        let version = FileVersion { id, mode };
-        Ok(ScannedFile { version, stat: stat.is_reliable(self.now).then_some(stat) })
-    }
 }
 
 /// File systems round the times of files by so much at the most, unless they keep whole seconds only.
