@@ -35,13 +35,8 @@ pub fn git_mode_of(mode: u32) -> Option<u32> {
 
 /// The id that git gives to the content of this file, byte for byte and without any conversion.
 pub fn blob_id(path: &Path, mode: u32) -> Result<Oid, Error> {
-    if mode == LINK {
-        let target = fs::read_link(path).map_err(Error::file(path))?;
-        return Ok(Oid::hash_object(ObjectType::Blob, target.as_os_str().as_bytes())?);
-    }
     // libgit2 can hash files itself, but fails if somebody writes to the file meanwhile.
-    let content = fs::read(path).map_err(Error::file(path))?;
-    Ok(Oid::hash_object(ObjectType::Blob, &content)?)
+    Ok(Oid::hash_object(ObjectType::Blob, &content(path, mode)?)?)
 }
 
 /// The version that git would take this file for; `None` if the file is gone or git cannot keep it.
@@ -56,12 +51,16 @@ pub fn version(file: &Path, metadata: &Metadata) -> Result<Option<FileVersion>, 
 
 /// Writes the content of this file into the repository.
 pub fn store_blob(repository: &Repository, path: &Path, mode: u32) -> Result<FileVersion, Error> {
+    Ok(FileVersion { id: repository.blob(&content(path, mode)?)?, mode })
+}
+
+/// The content of a file of this git mode. That of a link is its target.
+pub fn content(path: &Path, mode: u32) -> Result<Vec<u8>, Error> {
     let content = match mode {
         LINK => fs::read_link(path).map(|target| target.into_os_string().into_encoded_bytes()),
         _ => fs::read(path),
     };
-    let content = content.map_err(Error::file(path))?;
-    Ok(FileVersion { id: repository.blob(&content)?, mode })
+    content.map_err(Error::file(path))
 }
 
 /// What is at a path of a tree. Symbolic links are never followed: what they lead to is not part of

@@ -1,15 +1,12 @@
 //! A tree of configuration files, its repositories, and lookups by path in the whole tree.
 
-use std::fs;
 use std::os::unix::fs::MetadataExt;
-use std::path::PathBuf;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use ecconfigd_momentum::Address;
 use git2::Oid;
 
 use crate::generation::Generation;
-use crate::tree_files::LINK;
 use crate::{
     Checkout, Error, GLOBAL, LocalChange, TreeEditor, Updater, WorkingCopyLock, WorkingCopyPaths,
     disk,
@@ -187,22 +184,8 @@ impl WorkingCopy {
     /// [`Error::File`] if the file cannot be read.
     pub fn content(&self, change: &LocalChange) -> Result<Option<Vec<u8>>, Error> {
         let root = self.checkouts[change.checkout].root_in(&self.paths.tree);
-        let path = self.file(change);
-        let Some(metadata) = disk::file_at(&root, &change.path)? else { return Ok(None) };
-        let content = match disk::git_mode(&metadata) {
-            Some(LINK) => {
-                fs::read_link(&path).map(|target| target.into_os_string().into_encoded_bytes())
-            }
-            Some(_) => fs::read(&path),
-            None => return Ok(None),
-        };
-        content.map(Some).map_err(Error::file(&path))
-    }
-
-    /// The path of a changed file on disk.
-    pub(crate) fn file(&self, change: &LocalChange) -> PathBuf {
-        let root = self.checkouts[change.checkout].root_in(&self.paths.tree);
-        disk::join(&root, &change.path)
+        let mode = disk::file_at(&root, &change.path)?.and_then(|found| disk::git_mode(&found));
+        mode.map(|mode| disk::content(&disk::join(&root, &change.path), mode)).transpose()
     }
 
     /// Whether a commit, which was fetched, is the newest one that a server had before, or the one that
