@@ -8,8 +8,8 @@ use rustls::client::ResolvesClientCert;
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::crypto::{CryptoProvider, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, UnixTime};
-use rustls::server::NoServerSessionStorage;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::server::{NoServerSessionStorage, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use rustls::version::TLS13;
 use rustls::{
@@ -39,13 +39,7 @@ impl ServerTls {
     /// # Errors
     /// [`Error::Tls`] if TLS cannot be set up.
     pub fn for_members(&self, known: Arc<dyn KnownKeys>) -> Result<ServerConfig, Error> {
-        let (provider, verifier) = key_verifier(known, usize::MAX);
-        let mut config = ServerConfig::builder_with_provider(provider)
-            .with_protocol_versions(&[&TLS13])
-            .map_err(Error::Tls)?
-            .with_client_cert_verifier(verifier)
-            .with_cert_resolver(self.shown.clone());
-        config.alpn_protocols = vec![MEMBER_PROTOCOL.to_vec()];
+        let mut config = config_for_keys(known, usize::MAX, self.shown.clone(), MEMBER_PROTOCOL)?;
         // A server that is no longer a member must not be able to connect with an old ticket.
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
@@ -85,14 +79,22 @@ impl ResolvesClientCert for ShownCertificate {
     }
 }
 
-/// Accepts clients that prove to have one of these keys, with the cryptography that it uses. Their certificates may
-/// take so many bytes: they stay in memory for as long as the connection.
-pub(super) fn key_verifier(
+/// Accepts clients of one protocol that prove to have one of these keys. Their certificates may take so many bytes:
+/// they stay in memory for as long as the connection.
+pub(super) fn config_for_keys(
     known: Arc<dyn KnownKeys>,
     max_bytes: usize,
-) -> (Arc<CryptoProvider>, Arc<dyn ClientCertVerifier>) {
+    shown: Arc<dyn ResolvesServerCert>,
+    protocol: &[u8],
+) -> Result<ServerConfig, Error> {
     let provider = Arc::new(default_provider());
-    (provider.clone(), Arc::new(KeyVerifier { known, max_bytes, provider }))
+    let mut config = ServerConfig::builder_with_provider(provider.clone())
+        .with_protocol_versions(&[&TLS13])
+        .map_err(Error::Tls)?
+        .with_client_cert_verifier(Arc::new(KeyVerifier { known, max_bytes, provider }))
+        .with_cert_resolver(shown);
+    config.alpn_protocols = vec![protocol.to_vec()];
+    Ok(config)
 }
 
 /// Accepts clients that prove to have a known key. The names and dates of their certificates do not

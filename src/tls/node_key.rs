@@ -12,12 +12,11 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::server::{NoServerSessionStorage, ResolvesServerCert};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::version::TLS13;
 use rustls::{ClientConfig, ServerConfig};
 
 use super::error::Error;
 use super::key::PrivateKey;
-use super::members::{KnownKeys, key_verifier};
+use super::members::{KnownKeys, config_for_keys};
 use super::names::Names;
 use super::self_signed::issue;
 use super::trust::KeyId;
@@ -106,13 +105,7 @@ impl KnownKeys for AnyKey {
 /// # Errors
 /// [`Error::Tls`] if the system gives no random numbers for the keys of tickets.
 pub(super) fn server_config(shown: Arc<dyn ResolvesServerCert>) -> Result<ServerConfig, Error> {
-    let (provider, verifier) = key_verifier(Arc::new(AnyKey), MAX_CERTIFICATE);
-    let mut config = ServerConfig::builder_with_provider(provider)
-        .with_protocol_versions(&[&TLS13])
-        .map_err(Error::Tls)?
-        .with_client_cert_verifier(verifier)
-        .with_cert_resolver(shown);
-    config.alpn_protocols = vec![NODE_PROTOCOL.to_vec()];
+    let mut config = config_for_keys(Arc::new(AnyKey), MAX_CERTIFICATE, shown, NODE_PROTOCOL)?;
     // These tickets hold the client's certificate, and must not open a connection of another kind.
     config.ticketer = Ticketer::new().map_err(Error::Tls)?;
     config.session_storage = Arc::new(NoServerSessionStorage {});
