@@ -83,7 +83,8 @@ pub(super) struct LeafCertificate {
     pub(super) ours: bool,
     not_before: ASN1Time,
     not_after: ASN1Time,
-    public_key: Vec<u8>,
+    /// A SubjectPublicKeyInfo in DER.
+    pub(super) public_key: Vec<u8>,
 }
 
 impl LeafCertificate {
@@ -120,11 +121,6 @@ impl LeafCertificate {
     /// The day of expiry in UTC, as `2027-01-31`.
     pub(super) fn last_day(&self) -> String {
         self.not_after.to_datetime().date().to_string()
-    }
-
-    /// The certificate's key: a SubjectPublicKeyInfo in DER.
-    pub(super) fn public_key(&self) -> &[u8] {
-        &self.public_key
     }
 
     /// Whether this is the certificate's key.

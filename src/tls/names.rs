@@ -16,8 +16,10 @@ const COMMON_NAME_MAX: usize = 64;
 /// valid.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Names {
-    common: String,
-    alternatives: Vec<String>,
+    /// The name for the certificate's subject.
+    pub(super) common: String,
+    /// Host names and IP addresses.
+    pub(super) alternatives: Vec<String>,
 }
 
 impl Names {
@@ -81,16 +83,6 @@ impl Names {
         names.map(String::as_str).find(|name| !others.alternatives.iter().any(|it| it == name))
     }
 
-    /// The name for the certificate's subject.
-    pub(super) fn common(&self) -> &str {
-        &self.common
-    }
-
-    /// Host names and IP addresses for the certificate's alternative names.
-    pub(super) fn alternatives(&self) -> &[String] {
-        &self.alternatives
-    }
-
     fn add(&mut self, names: impl IntoIterator<Item = String>) {
         for name in names {
             if !self.alternatives.contains(&name) {
@@ -136,11 +128,8 @@ mod tests {
     #[test]
     fn a_full_name_brings_its_short_form_and_the_loopback() {
         let names = names("Mgr.Example.com.", &[]);
-        assert_eq!(names.common(), "mgr.example.com");
-        assert_eq!(
-            names.alternatives(),
-            ["mgr.example.com", "mgr", "localhost", "127.0.0.1", "::1"]
-        );
+        assert_eq!(names.common, "mgr.example.com");
+        assert_eq!(names.alternatives, ["mgr.example.com", "mgr", "localhost", "127.0.0.1", "::1"]);
     }
 
     #[test]
@@ -150,22 +139,22 @@ mod tests {
             &["127.0.0.1", "169.254.1.1", "fe80::1", "10.0.0.1", "2001:db8::1", "10.0.0.1"],
         );
         assert_eq!(
-            names.alternatives(),
+            names.alternatives,
             ["localhost", "127.0.0.1", "::1", "10.0.0.1", "2001:db8::1"]
         );
     }
 
     #[test]
     fn an_address_may_stand_for_the_host_name() {
-        assert_eq!(names("10.1.2.3", &[]).common(), "10.1.2.3");
-        assert_eq!(names("10.1.2.3", &[]).alternatives()[..2], ["10.1.2.3", "localhost"]);
+        assert_eq!(names("10.1.2.3", &[]).common, "10.1.2.3");
+        assert_eq!(names("10.1.2.3", &[]).alternatives[..2], ["10.1.2.3", "localhost"]);
     }
 
     #[test]
     fn a_name_too_long_for_the_subject_is_there_by_its_short_form() {
         let long = format!("mgr.{}.example", "x".repeat(60));
-        assert_eq!(names(&long, &[]).common(), "mgr");
-        assert_eq!(names(&long, &[]).alternatives()[0], long);
+        assert_eq!(names(&long, &[]).common, "mgr");
+        assert_eq!(names(&long, &[]).alternatives[0], long);
     }
 
     #[test]
@@ -179,7 +168,7 @@ mod tests {
     fn refreshing_keeps_what_was_there() {
         let old = Names::given("mgr".into(), ["mgr".into(), "192.0.2.77".into()]);
         let new = old.refreshed().unwrap();
-        assert_eq!(new.alternatives()[..2], ["mgr", "192.0.2.77"]);
-        assert!(new.alternatives().contains(&"::1".to_owned()));
+        assert_eq!(new.alternatives[..2], ["mgr", "192.0.2.77"]);
+        assert!(new.alternatives.contains(&"::1".to_owned()));
     }
 }

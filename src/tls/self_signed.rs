@@ -26,7 +26,7 @@ pub(super) fn issue(
     key: &PrivateKey,
     now: SystemTime,
 ) -> Result<String, rcgen::Error> {
-    let mut params = CertificateParams::new(names.alternatives())?;
+    let mut params = CertificateParams::new(names.alternatives.clone())?;
     params.distinguished_name = subject(names);
     params.not_before = (now - CLOCK_SKEW).into();
     params.not_after = (now + VALIDITY).into();
@@ -44,7 +44,7 @@ pub(super) fn issue(
 fn subject(names: &Names) -> DistinguishedName {
     let mut subject = DistinguishedName::new();
     subject.push(DnType::OrganizationName, ORGANIZATION);
-    subject.push(DnType::CommonName, names.common());
+    subject.push(DnType::CommonName, &names.common);
     subject
 }
 

@@ -26,7 +26,7 @@ impl KeyId {
     /// [`Error::Presented`] if the certificate is damaged.
     pub fn of(certificate: &CertificateDer<'_>) -> Result<Self, Error> {
         let leaf = LeafCertificate::parse(certificate).map_err(Error::Presented)?;
-        Ok(Self(Sha256::digest(leaf.public_key()).into()))
+        Ok(Self(Sha256::digest(leaf.public_key).into()))
     }
 }
 
