@@ -80,13 +80,16 @@ impl FetchRequest {
         push_id(&mut self.haves, hex, line, "haves", MAX_HAVES)
     }
 
-    pub(super) fn push_shallow(&mut self, hex: &[u8], line: &[u8]) -> Result<(), Error> {
-        push_id(&mut self.shallow, hex, line, "shallow commits", MAX_SHALLOWS)
-    }
-
-    /// Reads a line that begins with `deepen`. Returns `false` if it is another line.
-    pub(super) fn take_deepen(&mut self, line: &[u8]) -> Result<bool, Error> {
-        let Some(rest) = line.strip_prefix(b"deepen") else { return Ok(false) };
+    /// Reads a line that limits what is sent: `shallow`, `filter` or `deepen`. Any other is an error.
+    pub(super) fn take_restriction(&mut self, line: &[u8]) -> Result<(), Error> {
+        if let Some(hex) = line.strip_prefix(b"shallow ") {
+            return push_id(&mut self.shallow, hex, line, "shallow commits", MAX_SHALLOWS);
+        }
+        if let Some(spec) = line.strip_prefix(b"filter ") {
+            self.filter = Filter::parse(spec)?;
+            return Ok(());
+        }
+        let rest = line.strip_prefix(b"deepen").ok_or_else(|| Error::unexpected(line))?;
         let rest = std::str::from_utf8(rest).map_err(|_| Error::unexpected(line))?;
         if let Some(depth) = rest.strip_prefix(' ') {
             let depth = depth.parse().ok().filter(|&depth| depth > 0);
@@ -110,7 +113,7 @@ impl FetchRequest {
         } else {
             return Err(Error::unexpected(line));
         }
-        Ok(true)
+        Ok(())
     }
 
     /// Makes the depth relative to the end of the client's history.

@@ -4,7 +4,7 @@
 
 use std::io::Read;
 
-use super::{Error, FetchRequest, Filter, MultiAck, Pkt, PktReader, Sideband};
+use super::{Error, FetchRequest, MultiAck, Pkt, PktReader, Sideband};
 
 /// How the batch of haves ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,15 +48,8 @@ fn want_line(request: &mut FetchRequest, line: &[u8]) -> Result<(), Error> {
             take_capabilities(request, capabilities);
         }
         request.push_want(hex, line)
-    } else if let Some(hex) = line.strip_prefix(b"shallow ") {
-        request.push_shallow(hex, line)
-    } else if let Some(spec) = line.strip_prefix(b"filter ") {
-        request.filter = Filter::parse(spec)?;
-        Ok(())
-    } else if request.take_deepen(line)? {
-        Ok(())
     } else {
-        Err(Error::unexpected(line))
+        request.take_restriction(line)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::io::Read;
 
-use super::{Error, FetchRequest, Filter, LsRefs, Pkt, PktReader, Sideband};
+use super::{Error, FetchRequest, LsRefs, Pkt, PktReader, Sideband};
 
 /// A command of version 2.
 #[derive(Debug, PartialEq, Eq)]
@@ -87,12 +87,8 @@ fn fetch_argument(request: &mut FetchRequest, line: &[u8]) -> Result<(), Error> 
                 request.push_want(hex, line)?;
             } else if let Some(hex) = line.strip_prefix(b"have ") {
                 request.push_have(hex, line)?;
-            } else if let Some(hex) = line.strip_prefix(b"shallow ") {
-                request.push_shallow(hex, line)?;
-            } else if let Some(spec) = line.strip_prefix(b"filter ") {
-                request.filter = Filter::parse(spec)?;
-            } else if !request.take_deepen(line)? {
-                return Err(Error::unexpected(line));
+            } else {
+                request.take_restriction(line)?;
             }
         }
     }
