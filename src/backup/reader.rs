@@ -164,6 +164,7 @@ fn write(path: &Path, content: impl Read, length: u64, mode: u32) -> Result<Chec
     copy_summing(content, length, &mut file, path)
 }
 
+/// Unlike [`io::copy`], this tells whether reading or writing has failed.
 fn copy_summing(
     content: impl Read,
     length: u64,
@@ -171,19 +172,11 @@ fn copy_summing(
     path: &Path,
 ) -> Result<Checksum, Error> {
     let mut summing = ChecksumReader::new(content, length);
-    copy(&mut summing, to, path)?;
-    summing.finish().map_err(|_| Error::Damaged("it ends too early".into()))
-}
-
-/// Like [`io::copy`], but tells whether reading or writing has failed.
-fn copy(from: &mut impl Read, to: &mut impl io::Write, path: &Path) -> Result<(), Error> {
     let mut buffer = vec![0; 128 << 10];
-    loop {
-        match from.read(&mut buffer).map_err(cannot_read)? {
-            0 => return Ok(()),
-            read => to.write_all(&buffer[..read]).map_err(Error::file(path))?,
-        }
+    while let read @ 1.. = summing.read(&mut buffer).map_err(cannot_read)? {
+        to.write_all(&buffer[..read]).map_err(Error::file(path))?;
     }
+    summing.finish().map_err(|_| Error::Damaged("it ends too early".into()))
 }
 
 /// Creates a directory and those above it.

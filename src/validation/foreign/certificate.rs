@@ -1,12 +1,12 @@
 //! Certificates and private keys in PEM.
 
-use std::hash::{DefaultHasher, Hash, Hasher};
-
 use ecconfigd_momentum::config::{Code, Diagnostic, Span};
 use rustls::crypto::aws_lc_rs::sign::any_supported_type;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use x509_parser::prelude::{FromDer, X509Certificate};
+
+use crate::configuration::hash;
 
 const BEGIN: &str = "-----BEGIN ";
 
@@ -59,17 +59,11 @@ fn read_certificate(span: Span, block: &str) -> Option<ExaminedCertificate> {
     let der = CertificateDer::from_pem_slice(block.as_bytes()).ok()?;
     let (_, certificate) = X509Certificate::from_der(&der).ok()?;
     let end = certificate.validity().not_after.timestamp();
-    Some(ExaminedCertificate { span, end, key: number(certificate.public_key().raw) })
+    Some(ExaminedCertificate { span, end, key: hash(certificate.public_key().raw) })
 }
 
 fn public_half(block: &str) -> Option<u64> {
     let der = PrivateKeyDer::from_pem_slice(block.as_bytes()).ok()?;
     let key = any_supported_type(&der).ok()?;
-    key.public_key().map(|key| number(key.as_ref()))
-}
-
-fn number(bytes: &[u8]) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    bytes.hash(&mut hasher);
-    hasher.finish()
+    key.public_key().map(|key| hash(&key[..]))
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ecconfigd_momentum::config::{Severity, Span};
+use ecconfigd_momentum::config::Span;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Serialize;
 
@@ -118,11 +118,7 @@ fn finding(FileDiagnostic { file, diagnostic }: &FileDiagnostic, texts: &mut Tex
     let related = diagnostic.related.iter();
     Finding {
         rule_id: diagnostic.code.name(),
-        level: match diagnostic.severity {
-            Severity::Error => "error",
-            Severity::Warning => "warning",
-            Severity::Note => "note",
-        },
+        level: diagnostic.severity.into(),
         message: Message { text },
         locations: [location(file, diagnostic.span, None, texts)],
         related_locations: related

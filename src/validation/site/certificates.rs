@@ -28,7 +28,7 @@ pub(super) fn find(site: &Site, findings: &mut SiteFindings<'_>) {
             let warning = Diagnostic::warning(
                 certificate.span,
                 Code::ExpiredCertificate,
-                format!("this certificate expired on {}", day(certificate.end)),
+                format!("this certificate expired on {}", format_utc("%F", certificate.end)),
             );
             findings.add(file, None, warning.with_help("replace it by a new one"));
         }
@@ -55,8 +55,4 @@ pub(super) fn find(site: &Site, findings: &mut SiteFindings<'_>) {
             );
         }
     }
-}
-
-fn day(timestamp: i64) -> String {
-    format_utc("%F", timestamp)
 }

@@ -149,10 +149,6 @@ pub(super) fn missing_value(parser: &mut Parser<'_>, name: Token, equals: Token)
     error(parser, name.span.to(equals.span), Code::MissingValue, message, help)
 }
 
-pub(super) fn missing_entry_value(parser: &mut Parser<'_>, key: Token) -> Parsed<()> {
-    stands_alone(parser, key, Code::MissingValue)
-}
-
 pub(super) fn stands_alone(parser: &mut Parser<'_>, name: Token, code: Code) -> Parsed<()> {
     let text = excerpt(name.text(parser.text));
     let text = text.trim_matches('"');

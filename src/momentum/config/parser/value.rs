@@ -1,9 +1,7 @@
 //! Values: text, lists and dictionaries.
 
-use super::brackets;
-use super::lookahead;
-use super::mistakes;
-use super::{Parsed, Parser};
+use super::{Parsed, Parser, brackets, lookahead, mistakes};
+use crate::config::diagnostic::Code;
 use crate::config::token::{Kind, Token};
 use crate::config::tree::{Assignment, Value};
 
@@ -103,7 +101,7 @@ impl<'t> Parser<'t> {
                 return self.rest_of_list(opener);
             }
             if next.starts_line || !self.begins_value(next) {
-                mistakes::missing_entry_value(self, key)?;
+                mistakes::stands_alone(self, key, Code::MissingValue)?;
                 return Ok(Entry::Skipped);
             }
             mistakes::missing_equals(self, key, next)?;
