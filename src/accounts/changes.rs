@@ -15,7 +15,7 @@ use ecconfigd_base::files;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use super::entry::{StoredAccount, StoredAccounts};
+use super::file::{StoredAccount, StoredAccounts};
 
 /// A change of one account.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,16 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::fs;
+use std::fs::{self, File, OpenOptions};
 use std::io;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use ecconfigd_base::files;
+use ecconfigd_base::files::{self, Owner};
 use ecconfigd_base::layout::Layout;
+use nix::libc::O_NOFOLLOW;
+use nix::unistd::geteuid;
+use serde::{Deserialize, Serialize};
 
 use super::changes::{self, AccountChange};
-use super::entry::{StoredAccount, StoredAccounts};
-use super::lock_file::open_lock;
 use super::{Error, Role, htdigest, password};
 
 const HEADER: &str =
@@ -257,6 +259,35 @@ pub fn check_name(name: &str) -> Result<(), Error> {
         true => Ok(()),
         false => Err(Error::BadName(name.escape_default().to_string())),
     }
+}
+
+/// One account as it is stored.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredAccount {
+    /// What the account may do.
+    pub role: Role,
+    /// The hash of its password, in the PHC string format.
+    pub hash: String,
+}
+
+/// Stored accounts by name.
+pub type StoredAccounts = BTreeMap<String, StoredAccount>;
+
+/// Opens the lock file, and makes it if it is missing. A link in its place is not followed: the user
+/// that owns the directory could lead root, who runs `ecconfigd passwd`, to any file. The file gets
+/// the owner of the directory, as the server is not root.
+///
+/// # Errors
+/// If the file cannot be opened, or is a link.
+fn open_lock(path: &Path) -> io::Result<File> {
+    let mut options = OpenOptions::new();
+    options.write(true).create(true).truncate(false).mode(0o640).custom_flags(O_NOFOLLOW);
+    let file = options.open(path)?;
+    if geteuid().is_root() {
+        let directory = path.parent().expect("a file lies in a directory");
+        Owner::of(&fs::metadata(directory)?).take(&file)?;
+    }
+    Ok(file)
 }
 
 #[cfg(test)]

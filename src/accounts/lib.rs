@@ -11,34 +11,25 @@
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
 mod changes;
-mod current;
-mod entry;
 mod error;
 mod file;
 mod htdigest;
 mod in_memory;
 mod last_logins;
-mod lock_file;
-mod new_password;
 mod original;
 mod password;
 mod role;
-mod strength;
 mod svn_access;
 
 pub use changes::AccountChange;
-pub use current::CurrentAccounts;
-pub use entry::{StoredAccount, StoredAccounts};
 pub use error::Error;
-pub use file::{AccountsFile, LockedAccounts, check_name};
+pub use file::{AccountsFile, LockedAccounts, StoredAccount, StoredAccounts, check_name};
 pub use htdigest::{HtDigestLine, htdigest_lines, htdigest_names};
-pub use in_memory::{Account, Accounts, ClusterAccounts};
+pub use in_memory::{Account, Accounts, ClusterAccounts, CurrentAccounts};
 pub use last_logins::{LastLogin, LastLogins, read as read_last_logins};
-pub use new_password::read_new_password;
 pub use original::differences;
-pub use password::{check_password, generate};
+pub use password::{check_password, check_strength, generate, read_new_password};
 pub use role::Role;
-pub use strength::check_strength;
 pub use svn_access::{SvnAccess, SvnRight};
 
 /// The name of the first administrator's account.

@@ -1,9 +1,12 @@
-//! Passwords and their hashes.
+//! Passwords: asking for a new one, checking its strength, generating and hashing.
+
+use std::io::{self, IsTerminal, stdin};
 
 use argon2::Argon2;
 use argon2::password_hash::phc::PasswordHash;
 use argon2::password_hash::{PasswordHasher, PasswordVerifier};
 use base64::prelude::{BASE64_STANDARD, Engine};
+use zxcvbn::{Score, zxcvbn};
 
 use super::{Error, MAX_PASSWORD, htdigest};
 
@@ -75,6 +78,40 @@ pub fn check_password(password: &str) -> Result<(), Error> {
     if good { Ok(()) } else { Err(Error::BadPassword) }
 }
 
+/// Words that somebody who attacks this server tries as well.
+const LOCAL_WORDS: [&str; 5] = ["ecconfigd", "ecelerity", "ecuser", "momentum", "config"];
+
+/// Checks that a new password of this account is not among the first million that somebody would try.
+///
+/// # Errors
+/// [`Error::WeakPassword`] with the reason.
+pub fn check_strength(name: &str, password: &str) -> Result<(), Error> {
+    let words: Vec<&str> = LOCAL_WORDS.into_iter().chain([name]).collect();
+    let estimate = zxcvbn(password, &words);
+    if estimate.score() >= Score::Two {
+        return Ok(());
+    }
+    let warning = estimate.feedback().and_then(|feedback| feedback.warning());
+    let warning = warning.map(|warning| warning.to_string().trim_end_matches('.').to_lowercase());
+    Err(Error::WeakPassword(warning.unwrap_or_else(|| "it is short or simple".into())))
+}
+
+/// Asks twice on a terminal, and otherwise reads the first line of the standard input. `None` if the two
+/// answers differ.
+///
+/// # Errors
+/// If the terminal or the standard input cannot be read.
+pub fn read_new_password(name: &str) -> io::Result<Option<String>> {
+    if !stdin().is_terminal() {
+        let mut line = String::new();
+        stdin().read_line(&mut line)?;
+        return Ok(Some(line.trim_end_matches(['\n', '\r']).to_owned()));
+    }
+    let first = rpassword::prompt_password(format!("New password of {name}: "))?;
+    let again = rpassword::prompt_password("The same again: ")?;
+    Ok((first == again).then_some(first))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -96,6 +133,18 @@ mod tests {
     fn empty_and_unreasonable_passwords_are_refused() {
         for password in ["", "two\nlines", &"x".repeat(MAX_PASSWORD + 1)] {
             assert!(matches!(hash(password), Err(Error::BadPassword)));
+        }
+    }
+
+    #[test]
+    fn short_and_common_passwords_are_refused_with_the_reason() {
+        for password in ["secret", "jane", "Password1", "ecuser", "ab", "qwertyuiop", "aaaaaaaaaa"]
+        {
+            let refused = check_strength("jane", password).unwrap_err().to_string();
+            assert!(refused.starts_with("this password is easy to guess ("), "{refused}");
+        }
+        for password in ["correct horse battery", &super::super::generate().unwrap()] {
+            check_strength("jane", password).unwrap();
         }
     }
 }

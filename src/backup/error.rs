@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use ecconfigd_repository as repository;
 
-use super::limits::MAX_ENTRIES;
+use super::file_rules::MAX_ENTRIES;
 
 /// Why a backup cannot be created, checked or restored.
 #[derive(Debug, thiserror::Error)]

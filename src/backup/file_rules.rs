@@ -1,9 +1,7 @@
-//! The files that an archive may contain. No other file is written into an archive, or extracted
-//! from one.
+//! The files that an archive may contain, and their limits. No other file is written into an archive,
+//! or extracted from one.
 
 use ecconfigd_repository::{FileKind, SubclusterName, file_kind};
-
-use super::limits::{MAX_FILE, MAX_FORMAT, MAX_MANIFEST, MAX_PACK};
 
 /// The directory in the archive with the files of the server.
 pub(super) const STATE: &str = "ecconfigd";
@@ -62,6 +60,17 @@ pub(super) fn rule_for(path: &str) -> Option<FileRule> {
 pub(super) fn in_repository(name: &SubclusterName, file: &str) -> String {
     format!("{STATE}/repo/{name}/{file}")
 }
+
+/// Maximum number of files and directories.
+pub(super) const MAX_ENTRIES: usize = 1_000_000;
+/// Maximum size of a file that is no pack, in bytes.
+pub(super) const MAX_FILE: u64 = 256 << 20;
+/// Maximum size of a pack, in bytes.
+pub(super) const MAX_PACK: u64 = 1 << 40;
+/// Maximum size of the header file, in bytes.
+pub(super) const MAX_FORMAT: u64 = 1 << 20;
+/// Maximum size of the manifest, in bytes. It is held in memory.
+pub(super) const MAX_MANIFEST: u64 = 256 << 20;
 
 #[cfg(test)]
 mod tests {

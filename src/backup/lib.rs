@@ -10,7 +10,7 @@
 //! An archive is created while a server may be changing the files (`create`): first the references
 //! are read, then the packs, until the archive has all objects that the references reach.
 //!
-//! Invariant: an archive is hostile input (`reader`, `file_rules`, `limits`). No file is extracted that
+//! Invariant: an archive is hostile input (`reader`, `file_rules`). No file is extracted that
 //! a backup cannot contain, and nothing is put in place before the whole archive has been checked.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
@@ -21,7 +21,6 @@ mod create;
 mod error;
 mod file_rules;
 mod incremental;
-mod limits;
 mod manifest;
 mod reader;
 mod restore;

@@ -13,8 +13,7 @@ use tar::{Archive, Entries, EntryType};
 
 use super::checksum::{Checksum, ChecksumReader};
 use super::create::DIRECTORIES;
-use super::file_rules::{self, in_repository, rule_for};
-use super::limits::MAX_ENTRIES;
+use super::file_rules::{self, MAX_ENTRIES, in_repository, rule_for};
 use super::manifest::{self, ArchiveFormat, Manifest};
 use super::{Error, incremental};
 

@@ -10,10 +10,10 @@ use nix::unistd::{Gid, Group, Uid, User};
 use serde::Serialize;
 use tar::{Builder, EntryType, Header};
 
+use super::Error;
 use super::checksum::{Checksum, ChecksumReader};
-use super::file_rules::rule_for;
-use super::limits::MAX_ENTRIES;
-use super::{Error, file_rules, manifest::Manifest};
+use super::file_rules::{self, MAX_ENTRIES, rule_for};
+use super::manifest::Manifest;
 
 /// An archive that is being written.
 pub(super) struct Writer<W: Write> {

@@ -1,7 +1,6 @@
 //! Files that are written so that readers, and a machine that loses its power, find the old content
 //! or the new one; to which account files belong; and what is mounted among them.
 
-mod act_as_owner;
 mod atomic;
 mod file_stamp;
 mod mounts;
@@ -10,11 +9,12 @@ mod path_control;
 mod replacement;
 mod sync;
 
-pub use act_as_owner::{ActingAsOwner, act_as_owner, act_as_owner_of};
 pub use atomic::{AtomicFile, replace, replace_private};
 pub use file_stamp::FileStamp;
 pub use mounts::{Unavailable, check_available, check_visible, mount_id, mount_points_below};
-pub use owner::{Owner, OwnerError, become_account, become_user};
+pub use owner::{
+    ActingAsOwner, Owner, OwnerError, act_as_owner, act_as_owner_of, become_account, become_user,
+};
 pub use path_control::{first_of_other_user, is_controlled_by_root};
 pub use replacement::on_replacement;
 pub use sync::{remove_durably, rename_aside, sync_dir, sync_tree};

@@ -24,9 +24,8 @@ mod push;
 mod report;
 mod server_response;
 mod sideband;
-mod version;
 
-pub use advertisement::{Advertised, Service, advertise, advertise_v2};
+pub use advertisement::{Advertised, Service, Version, advertise, advertise_v2};
 pub use client_request::{PUSH_OPTIONS, encode_fetch, encode_ls_refs, encode_push_head};
 pub use error::Error;
 pub use fetch::{Deepen, FetchRequest, MultiAck};
@@ -44,7 +43,6 @@ pub use push::{
 pub use report::{RefResult, report};
 pub use server_response::{PushReport, SidebandReader, read_refs};
 pub use sideband::{Band, Sideband};
-pub use version::Version;
 
 /// The name of this program in `agent=`.
 pub const AGENT: &str = concat!("ecconfigd/", env!("CARGO_PKG_VERSION"));

@@ -1,26 +1,25 @@
 //! The client's side of TLS 1.2 and 1.3: which servers it accepts. Every server must prove that it
 //! has the key of its certificate.
 
-mod authority;
-mod key_id;
 mod pinned;
 
 use std::path::Path;
 use std::sync::Arc;
 
-pub use authority::authorities;
-pub use key_id::KeyId;
 use pinned::{Accepted, PinVerifier};
-pub use pinned::{UnknownKey, UnprovenKey};
 use rustls::client::{ResolvesClientCert, WantsClientCert};
 use rustls::crypto::CryptoProvider;
 use rustls::crypto::aws_lc_rs::default_provider;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
 use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, ConfigBuilder, RootCertStore, WantsVerifier};
 
 use super::error::Error;
 use super::files::PairFiles;
 use super::leaf::Fingerprint;
+
+pub use pinned::{KeyId, UnknownKey, UnprovenKey};
 
 /// The fingerprint of the certificate under `prefix`. Anybody may read that file.
 ///
@@ -101,4 +100,21 @@ fn builder(
 ) -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, Error> {
     let builder = ClientConfig::builder_with_provider(provider);
     builder.with_protocol_versions(&[&TLS13, &TLS12]).map_err(Error::Tls)
+}
+
+/// The certificates in a text in PEM, each of which may have signed a server's.
+///
+/// # Errors
+/// [`Error::Authority`] if it holds no certificate, or one that is damaged.
+pub fn authorities(text: &[u8]) -> Result<RootCertStore, Error> {
+    let bad = |reason: String| Error::Authority(format!("a certificate is damaged: {reason}"));
+    let mut store = RootCertStore::empty();
+    for certificate in CertificateDer::pem_slice_iter(text) {
+        let certificate = certificate.map_err(|e| bad(e.to_string()))?;
+        store.add(certificate).map_err(|e| bad(e.to_string()))?;
+    }
+    match store.is_empty() {
+        true => Err(Error::Authority("there is no certificate in PEM form".into())),
+        false => Ok(store),
+    }
 }
