@@ -4,7 +4,7 @@ use std::fmt;
 
 use strum::{IntoStaticStr, VariantArray};
 
-use super::span::Span;
+use super::span::{Position, Span};
 
 /// Something that a person should know about a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -142,5 +142,26 @@ pub(crate) fn excerpt(text: &str) -> String {
     match text.char_indices().nth(LENGTH) {
         Some((end, _)) => format!("{:?}...", &text[..end]),
         None => format!("{text:?}"),
+    }
+}
+
+/// A fault in a configuration file, with its position.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{position}: {message}")]
+pub struct ParseError {
+    /// The position of the word, bracket or quotation mark that the message refers to.
+    pub position: Position,
+    /// What is wrong, and what would be right.
+    pub message: String,
+}
+
+impl ParseError {
+    /// This mistake of the file `text`.
+    pub fn new(diagnostic: &Diagnostic, text: &str) -> Self {
+        let message = match &diagnostic.help {
+            Some(help) => format!("{}; {help}", diagnostic.message),
+            None => diagnostic.message.clone(),
+        };
+        Self { position: Position::of(diagnostic.span.start, text), message }
     }
 }

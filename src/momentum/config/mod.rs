@@ -11,7 +11,6 @@
 
 mod diagnostic;
 mod encoding;
-mod error;
 mod lexer;
 mod parser;
 mod span;
@@ -21,9 +20,8 @@ mod token;
 mod tree;
 
 pub(super) use diagnostic::excerpt;
-pub use diagnostic::{Code, Diagnostic, Severity};
+pub use diagnostic::{Code, Diagnostic, ParseError, Severity};
 pub use encoding::decode;
-pub use error::ParseError;
 pub(super) use lexer::{LexerLayout, tokens};
 pub use parser::{MAX_DEPTH, Syntax, parse};
 pub use span::{Position, Span};

@@ -5,18 +5,17 @@
 //! author's business.
 
 mod brackets;
-mod cursor;
 mod lookahead;
 mod mistakes;
 mod scope;
 mod statement;
 mod value;
 
-use super::diagnostic::Diagnostic;
+use super::diagnostic::{Code, Diagnostic};
 use super::lexer::{LexerLayout, tokens};
 use super::span::Span;
 use super::token::{Kind, Token};
-use super::tree::Scope;
+use super::tree::{Scope, Word};
 
 /// Maximum depth of nested stanzas, lists and dictionaries. Real files stay below ten. The parser
 /// is recursive, so that the limit protects the stack from hostile files.
@@ -107,4 +106,86 @@ impl<'t> Parser<'t> {
             false => self.scope(None),
         }
     }
+
+    /// The next token.
+    fn peek(&self) -> Token {
+        self.peek_at(0)
+    }
+
+    /// The token that comes `distance` tokens after the next one. Behind the end, it is the end.
+    fn peek_at(&self, distance: usize) -> Token {
+        let last = self.tokens.len() - 1;
+        self.tokens[(self.next + distance).min(last)]
+    }
+
+    fn bump(&mut self) -> Token {
+        let token = self.peek();
+        self.next = (self.next + 1).min(self.tokens.len() - 1);
+        token
+    }
+
+    /// Goes on if the next token is this mark.
+    fn bump_if(&mut self, mark: char) -> bool {
+        let is_next = self.peek().kind == Kind::Mark(mark);
+        if is_next {
+            self.bump();
+        }
+        is_next
+    }
+
+    fn word(&self, token: Token) -> Word<'t> {
+        Word { text: token.text(self.text), span: token.span }
+    }
+
+    fn report(&mut self, diagnostic: Diagnostic) -> Parsed<()> {
+        self.diagnostics.push(diagnostic);
+        match self.layout == LexerLayout::Ignored || self.diagnostics.len() >= MAX_MISTAKES {
+            true => Err(Stop),
+            false => Ok(()),
+        }
+    }
+
+    /// Reads what is between brackets.
+    fn nested<T>(&mut self, opener: Token, read: impl FnOnce(&mut Self) -> Parsed<T>) -> Parsed<T> {
+        if self.brackets.len() == MAX_DEPTH {
+            let message = format!("brackets are nested more than {MAX_DEPTH} deep here");
+            self.diagnostics.push(Diagnostic::error(opener.span, Code::TooDeep, message));
+            return Err(Stop);
+        }
+        let mark = if let Kind::Mark(mark) = opener.kind { mark } else { '{' };
+        self.brackets.push(mark);
+        let result = read(self);
+        self.brackets.pop();
+        result
+    }
+
+    /// Skips the rest of the line, up to a brace that closes the stanza around it.
+    fn skip_line(&mut self) {
+        while !self.is_at_line_end() {
+            self.bump();
+        }
+    }
+
+    /// Whether nothing follows in this line but brackets that close what is around it.
+    fn is_at_line_end(&self) -> bool {
+        let next = self.peek();
+        next.starts_line || matches!(next.kind, Kind::End | Kind::Mark('}' | ')' | ']'))
+    }
+
+    /// Whether a statement begins `distance` tokens after the next one.
+    fn is_statement_at(&self, distance: usize) -> bool {
+        let [name, second, third] = [0, 1, 2].map(|further| self.peek_at(distance + further));
+        let is_text = matches!(second.kind, Kind::Word | Kind::Quoted) && !second.starts_line;
+        name.kind == Kind::Word
+            && match second.kind {
+                Kind::Mark('=' | '{' | '[') => true,
+                _ if is_include(name.text(self.text)) => is_text,
+                _ => is_text && third.kind == Kind::Mark('{'),
+            }
+    }
+}
+
+/// Whether this is the word before the path of another file.
+fn is_include(word: &str) -> bool {
+    ["include", "readonly_include"].iter().any(|keyword| word.eq_ignore_ascii_case(keyword))
 }

@@ -1,11 +1,7 @@
 //! Statements: options, stanzas and includes.
 
-use super::brackets;
-use super::cursor::is_include;
-use super::lookahead;
-use super::mistakes;
-use super::mistakes::is_foreign_comment;
-use super::{LexerLayout, Parsed, Parser};
+use super::mistakes::{self, is_foreign_comment};
+use super::{LexerLayout, Parsed, Parser, brackets, is_include, lookahead};
 use crate::config::diagnostic::Code;
 use crate::config::token::{Kind, Token};
 use crate::config::tree::{Assignment, Include, Stanza, Statement, Value};

@@ -1,0 +1,307 @@
+//! Divides configuration files into tokens.
+
+use super::diagnostic::{Code, Diagnostic};
+use super::span::Span;
+use super::token::{Kind, TYPOGRAPHIC, Token};
+
+/// Maximum number of mistakes that are reported of the tokens of a file.
+const MAX_MISTAKES: usize = 50;
+
+/// Whether line breaks and indentation tell what is meant. They mean nothing in a valid file, and tell
+/// where a quotation mark or a bracket is missing in another one.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LexerLayout {
+    Ignored,
+    Trusted,
+}
+
+/// Divides a file into tokens. The last one is [`Kind::End`].
+pub(crate) fn tokens(text: &str, layout: LexerLayout) -> (Vec<Token>, Vec<Diagnostic>) {
+    let mut lexer = Lexer {
+        text,
+        at: 0,
+        line: 0,
+        indent: indent(text),
+        starts_line: true,
+        is_in_conflict: false,
+        invisible_in: None,
+        layout,
+        tokens: Vec::with_capacity(text.len() / 4 + 1),
+        diagnostics: Vec::new(),
+    };
+    while lexer.at < text.len() {
+        lexer.token();
+    }
+    lexer.push(Kind::End, 0);
+    (lexer.tokens, lexer.diagnostics)
+}
+
+struct Lexer<'t> {
+    text: &'t str,
+    at: usize,
+    line: u32,
+    indent: u32,
+    starts_line: bool,
+    /// Whether a conflict marker has been reported whose end has not come yet.
+    is_in_conflict: bool,
+    /// The last line in which an invisible character has been reported.
+    invisible_in: Option<u32>,
+    layout: LexerLayout,
+    tokens: Vec<Token>,
+    diagnostics: Vec<Diagnostic>,
+}
+
+impl<'t> Lexer<'t> {
+    fn rest(&self) -> &'t str {
+        &self.text[self.at..]
+    }
+
+    fn token(&mut self) {
+        let rest = self.rest();
+        let first = rest.chars().next().expect("the file has not ended");
+        match first {
+            '<' | '=' | '>' | '|' if self.is_conflict_marker(first) => self.conflict_marker(first),
+            '"' | '\'' => self.quoted(first),
+            '=' | '{' | '}' | '[' | ']' | '(' | ')' => self.push(Kind::Mark(first), 1),
+            '#' => self.push(Kind::Blank, line_length(rest)),
+            '/' if rest.starts_with("/*") => self.comment(),
+            c if c.is_ascii_whitespace() => {
+                self.push(Kind::Blank, rest.len() - rest.trim_ascii_start().len());
+            }
+            c if is_invisible(c) => self.invisible(),
+            c if TYPOGRAPHIC.contains(&c) => self.typographic(),
+            _ => self.word(),
+        }
+    }
+
+    fn push(&mut self, kind: Kind, length: usize) {
+        let span = Span { start: self.at, end: self.at + length };
+        let Self { line, indent: columns, starts_line, .. } = *self;
+        self.tokens.push(Token { kind, span, line, indent: columns, starts_line });
+        self.at = span.end;
+        let taken = &self.text[span.start..span.end];
+        let may_have_lines = matches!(kind, Kind::Blank | Kind::Quoted);
+        match may_have_lines.then(|| taken.rfind('\n')).flatten() {
+            Some(last) => {
+                self.line += taken.bytes().filter(|&byte| byte == b'\n').count() as u32;
+                self.indent = indent(&self.text[span.start + last + 1..]);
+                self.starts_line = kind == Kind::Blank;
+            }
+            None => self.starts_line &= kind == Kind::Blank,
+        }
+    }
+
+    /// Reports the next bytes.
+    fn report(&mut self, length: usize, code: Code, message: &str, help: impl Into<String>) {
+        if self.diagnostics.len() == MAX_MISTAKES {
+            return;
+        }
+        let span = Span { start: self.at, end: self.at + length };
+        self.diagnostics.push(Diagnostic::error(span, code, message).with_help(help));
+    }
+
+    fn comment(&mut self) {
+        let rest = self.rest();
+        // The search begins after the opening: in "/*/", the star belongs to the opening only.
+        let length = match rest[2..].find("*/") {
+            Some(end) => 2 + end + 2,
+            None => {
+                let message = "the comment that begins here never ends";
+                self.report(2, Code::UnclosedComment, message, r#"close it with "*/""#);
+                rest.len()
+            }
+        };
+        self.push(Kind::Blank, length);
+    }
+
+    fn word(&mut self) {
+        let rest = self.rest();
+        let mut length = word_length(rest);
+        while let Some(quote) = self.quote_in_word(&rest[length..]) {
+            let end = length + 1 + word_length(&rest[length + 1..]);
+            let message = "a quotation mark in a word begins a text, and this one never ends";
+            let text =
+                if quote == '"' { rest[..end].replace('"', "") } else { rest[..end].to_owned() };
+            self.report(end, Code::QuoteInWord, message, format!("write \"{text}\""));
+            length = end;
+        }
+        if !rest.as_bytes()[..length].is_ascii() && rest[..length].contains(TYPOGRAPHIC) {
+            self.report_typographic(length);
+        }
+        self.push(Kind::Word, length);
+    }
+
+    /// Reads quoted text. A backslash is an ordinary character, because patterns such as
+    /// `"/^mail\.example\.com$/"` contain it.
+    fn quoted(&mut self, quote: char) {
+        let inner = &self.rest()[1..];
+        match inner.find(quote) {
+            Some(end) if !self.is_doubtful(inner, end) => self.push(Kind::Quoted, end + 2),
+            _ => self.unclosed_quote(quote, &inner[..line_length(inner)]),
+        }
+    }
+
+    /// Whether text that ends at `end` has several lines and looks as if its last quotation mark was the one
+    /// that begins the next text.
+    fn is_doubtful(&self, inner: &str, end: usize) -> bool {
+        if self.layout == LexerLayout::Ignored {
+            return false;
+        }
+        let Some((_, before)) = inner[..end].rsplit_once('\n') else { return false };
+        let before = before.trim_ascii_end();
+        let opens_value = before.ends_with(['=', '(', '[']);
+        let is_name = !before.is_empty()
+            && before.trim_ascii_start().chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+        let is_glued = inner[end + 1..].starts_with(|c: char| c.is_alphanumeric() || c == '/');
+        opens_value || is_name || is_glued
+    }
+
+    fn unclosed_quote(&mut self, quote: char, line: &str) {
+        // What follows the text in the line are brackets and comments, as far as that can be told.
+        let end = line.find(" #").unwrap_or(line.len());
+        let text = line[..end].trim_ascii_end();
+        let marks =
+            |c: char| matches!(c, '{' | '}' | '(' | ')' | '[' | ']') || c.is_ascii_whitespace();
+        let text = match text.trim_end_matches(marks) {
+            cut if text[cut.len()..].starts_with(|c: char| c.is_ascii_whitespace()) => cut,
+            _ => text,
+        };
+        let (length, text) = (1 + text.len(), text.trim_end_matches(TYPOGRAPHIC));
+        let message = "the quotation mark here is never closed";
+        let help = format!("write {quote}{}{quote}", text.chars().take(60).collect::<String>());
+        self.report(length, Code::UnclosedQuote, message, help);
+        self.push(Kind::Quoted, length);
+    }
+
+    /// The quotation mark at the beginning of `rest`, which follows a word, if it is none that begins a text.
+    fn quote_in_word(&self, rest: &str) -> Option<char> {
+        let quote = rest.chars().next().filter(|c| matches!(c, '"' | '\''))?;
+        let is_closed =
+            || rest[1..].find([quote, '\n']).is_some_and(|at| rest[1 + at..].starts_with(quote));
+        (self.layout == LexerLayout::Trusted && !is_closed()).then_some(quote)
+    }
+
+    fn typographic(&mut self) {
+        let mut chars = self.rest().char_indices().skip(1);
+        let closing = chars.find(|&(_, c)| matches!(c, '"' | '\n') || TYPOGRAPHIC.contains(&c));
+        let Some((end, quote)) = closing.filter(|&(_, c)| c != '\n') else { return self.word() };
+        let length = end + quote.len_utf8();
+        self.report_typographic(length);
+        self.push(Kind::Quoted, length);
+    }
+
+    fn report_typographic(&mut self, length: usize) {
+        let text: String = self.rest()[..length].replace(TYPOGRAPHIC, "");
+        let message = "this quotation mark is one of typesetting, which means nothing here";
+        self.report(length, Code::TypographicQuote, message, format!("write \"{text}\""));
+    }
+
+    fn invisible(&mut self) {
+        let rest = self.rest();
+        let visible = rest.trim_start_matches(is_invisible);
+        let length = rest.len() - visible.len();
+        // Some have no width: a caret below them would not be seen.
+        let beside = visible.chars().next().filter(|c| !c.is_ascii_whitespace());
+        let shown = length + beside.map_or(0, char::len_utf8);
+        if self.at == 0 && rest.starts_with('\u{feff}') {
+            let message =
+                "the file begins with a byte order mark, which becomes part of the first name";
+            self.report(shown, Code::ByteOrderMark, message, "save it as UTF-8 without one");
+        } else if self.invisible_in.replace(self.line) != Some(self.line) {
+            let code = rest.chars().next().map_or(0, u32::from);
+            let message =
+                format!("an invisible character that is no blank stands here (U+{code:04X})");
+            self.report(shown, Code::InvisibleCharacter, &message, "put an ordinary blank there");
+        }
+        self.push(Kind::Blank, length);
+    }
+
+    /// Whether this line is `<<<<<<< mine` or one like it.
+    fn is_conflict_marker(&self, first: char) -> bool {
+        const LENGTH: usize = 7;
+        let is_at_start = self.at == 0 || self.text.as_bytes()[self.at - 1] == b'\n';
+        if !is_at_start {
+            return false;
+        }
+        let line = &self.rest()[..line_length(self.rest())];
+        let label = line.trim_start_matches(first);
+        let has_label = label.starts_with(' ') && first != '=' || label.trim_ascii().is_empty();
+        line.len() - label.len() == LENGTH && has_label
+    }
+
+    fn conflict_marker(&mut self, first: char) {
+        let length = line_length(self.rest());
+        if !self.is_in_conflict {
+            let message = "git's or Subversion's marker of a conflict is still in the file";
+            let help = "keep one of the two versions below it, and delete the lines of markers";
+            self.report(length, Code::ConflictMarker, message, help);
+        }
+        self.is_in_conflict = first != '>';
+        self.push(Kind::Blank, length);
+    }
+}
+
+/// The length of the first line of `text`, without its end.
+fn line_length(text: &str) -> usize {
+    text.find('\n').unwrap_or(text.len())
+}
+
+/// The indentation of the first line of `text` in columns.
+fn indent(text: &str) -> u32 {
+    const TAB: u32 = 8;
+    let mut columns = 0;
+    for byte in text.bytes() {
+        match byte {
+            b' ' => columns += 1,
+            b'\t' => columns += TAB - columns % TAB,
+            _ => break,
+        }
+    }
+    columns
+}
+
+/// The length of the word at the beginning of `text`. The manual asks for quotation marks around a
+/// slash, but its own examples have none (`Listen /tmp/2025 {}`): therefore a slash is part of a
+/// word unless it begins a comment.
+fn word_length(text: &str) -> usize {
+    let pattern = pattern_length(text);
+    let tail = &text[pattern..];
+    let ends_word = |(at, byte): (usize, u8)| match byte {
+        b'=' | b'{' | b'}' | b'[' | b']' | b'(' | b')' | b'#' | b'"' | b'\'' => true,
+        b'/' => tail[at..].starts_with("/*"),
+        ..=b' ' | 0x7f => true,
+        0x80.. => tail.is_char_boundary(at) && tail[at..].starts_with(is_invisible),
+        _ => false,
+    };
+    pattern + tail.bytes().enumerate().position(ends_word).unwrap_or(tail.len())
+}
+
+/// The length of a pattern between slashes at the beginning of `text`, or 0. The manual has
+/// `Domain /example\.(com|org)$/ {` without quotation marks. Patterns with braces or spaces need
+/// them.
+fn pattern_length(text: &str) -> usize {
+    let mut chars = text.char_indices();
+    if chars.next() != Some((0, '/')) {
+        return 0;
+    }
+    while let Some((at, c)) = chars.next() {
+        match c {
+            '/' => return at + 1,
+            '\\' => drop(chars.next()),
+            '{' | '}' | '#' | '"' | '\'' => return 0,
+            _ if c.is_ascii_whitespace() => return 0,
+            _ => {}
+        }
+    }
+    0
+}
+
+/// Whether nobody sees this character in an editor, and the mail server takes it for a part of a word.
+fn is_invisible(c: char) -> bool {
+    match c {
+        '\0'..='\u{1f}' | '\u{7f}' => !c.is_ascii_whitespace(),
+        _ if c.is_ascii() => false,
+        '\u{200b}'..='\u{200f}' | '\u{2060}'..='\u{2064}' | '\u{feff}' | '\u{ad}' => true,
+        _ => c.is_whitespace() || c.is_control(),
+    }
+}
