@@ -2,19 +2,18 @@
 //! What is wrong with them is a warning, for this program does not know what they are for.
 
 mod certificate;
-mod host;
-mod json;
 mod lua;
 #[cfg(test)]
 mod tests;
-mod xml;
 
 pub(super) use certificate::{Certificates, ExaminedCertificate, certificates};
+
 use ecconfigd_momentum::config::{Code, Diagnostic, Span};
-pub(super) use host::{cluster_boot, environment};
-pub(super) use json::json;
+use ecconfigd_momentum::{ClusterBoot, ClusterBootError, Environment};
+use roxmltree::{Document, Error, ParsingOptions};
+use serde::de::IgnoredAny;
+
 pub(super) use lua::lua;
-pub(super) use xml::xml;
 
 /// Maximum number of mistakes that are reported of one file.
 const MAX_MISTAKES: usize = 20;
@@ -31,4 +30,59 @@ fn offset(text: &str, line: usize, column: usize) -> usize {
     let start: usize = text.split_inclusive('\n').take(line.saturating_sub(1)).map(str::len).sum();
     let characters = text[start..].char_indices().map(|(at, _)| start + at);
     characters.take(column).last().unwrap_or(text.len())
+}
+
+/// The first mistake in a JSON file.
+pub(crate) fn json(text: &str) -> Option<Diagnostic> {
+    let error = serde_json::from_str::<IgnoredAny>(text).err()?;
+    let (line, column) = (error.line(), error.column());
+    let message = error.to_string().replace(&format!(" at line {line} column {column}"), "");
+    let message = format!("this is no valid JSON: {message}");
+    Some(invalid(text, offset(text, line, column), Code::InvalidJson, message))
+}
+
+/// Maximum number of elements and texts. A larger file is not read further.
+const MAX_NODES: u32 = 200_000;
+
+/// The first mistake in an XML file.
+pub(crate) fn xml(text: &str) -> Option<Diagnostic> {
+    let options = ParsingOptions { allow_dtd: true, nodes_limit: MAX_NODES, entity_resolver: None };
+    let error = match Document::parse_with_options(text, options) {
+        // An entity may be defined in a file that is not read here.
+        Ok(_) | Err(Error::NodesLimitReached | Error::UnknownEntityReference(..)) => return None,
+        Err(error) => error,
+    };
+    let position = error.pos();
+    let message = error.to_string().replace(&format!(" at {position}"), "");
+    let start = offset(text, position.row as usize, position.col as usize);
+    let message = format!("this is no valid XML: {message}");
+    Some(invalid(text, start, Code::InvalidXml, message))
+}
+
+/// The first mistake in a `cluster.boot`.
+pub(crate) fn cluster_boot(text: &str) -> Option<Diagnostic> {
+    let error = ClusterBoot::parse(text).err()?;
+    let line = match error {
+        ClusterBootError::NoClusterName => 1,
+        ClusterBootError::NoAssignment(line, _) | ClusterBootError::BadValue { line, .. } => line,
+    };
+    let message = error.to_string();
+    // Compares text: only to avoid printing the line number twice.
+    let message = message.strip_prefix(&format!("cluster.boot, line {line}: ")).unwrap_or(&message);
+    Some(Diagnostic::warning(line_span(text, line), Code::InvalidClusterBoot, message))
+}
+
+/// The lines of an `environment` that are left out.
+pub(crate) fn environment(text: &str) -> Vec<Diagnostic> {
+    let warning = |bad: ecconfigd_momentum::BadLine| {
+        let message = format!("this line is left out: {}", bad.problem);
+        Diagnostic::warning(line_span(text, bad.line), Code::InvalidEnvironment, message)
+    };
+    Environment::parse(text).bad_lines.into_iter().take(MAX_MISTAKES).map(warning).collect()
+}
+
+fn line_span(text: &str, line: usize) -> Span {
+    let start = text.split_inclusive('\n').take(line - 1).map(str::len).sum();
+    let length = text[start..].lines().next().map_or(0, str::len);
+    Span { start, end: start + length }
 }

@@ -2,8 +2,7 @@
 
 use ecconfigd_momentum::config::Severity;
 
-use super::Content;
-use super::texts::Texts;
+use super::{Content, Texts};
 use crate::Report;
 
 /// The report as workflow commands. `content` returns the content of a file that the report names.

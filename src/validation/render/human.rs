@@ -7,10 +7,9 @@ use codespan_reporting::term::{self, Chars, Config};
 use ecconfigd_base::print::harmless;
 use ecconfigd_momentum::config::{Diagnostic, Severity};
 
-use super::Content;
 use super::ansi::Ansi;
 use super::snippet::Snippet;
-use super::texts::Texts;
+use super::{Content, Texts};
 use crate::{FileDiagnostic, Report};
 
 /// More than this nobody reads at once.

@@ -3,8 +3,7 @@
 use ecconfigd_momentum::config::Severity;
 use serde_json::{Value, json};
 
-use super::Content;
-use super::texts::Texts;
+use super::{Content, Texts};
 use crate::{FileDiagnostic, Report};
 
 /// The report as JSON. `content` returns the content of a file that the report names.

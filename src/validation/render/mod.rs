@@ -6,15 +6,16 @@ mod human;
 mod json;
 mod sarif;
 mod snippet;
-mod texts;
 
 use clap::ValueEnum;
+use ecconfigd_momentum::config::{Position, Span, decode};
+
+use super::Report;
+
 pub use github::github;
 pub use human::{Look, human, human_in};
 pub use json::json;
 pub use sarif::sarif;
-
-use super::Report;
 
 /// Returns the content of a file that a report names.
 pub type Content<'c> = dyn Fn(&str) -> Option<Vec<u8>> + 'c;
@@ -47,3 +48,32 @@ impl ReportFormat {
 
 #[cfg(test)]
 mod tests;
+
+/// Reads the files one after the other. A report has the diagnostics of each file together, so that only the
+/// last text is kept.
+struct Texts<'c> {
+    content: &'c Content<'c>,
+    last: Option<(String, String)>,
+}
+
+impl<'c> Texts<'c> {
+    fn new(content: &'c Content<'c>) -> Self {
+        Self { content, last: None }
+    }
+
+    /// The text of a file; empty if it is not there any more.
+    fn of(&mut self, file: &str) -> &str {
+        let last = self.last.take().filter(|(name, _)| name == file);
+        let read = || {
+            let bytes = (self.content)(file).unwrap_or_default();
+            (file.to_owned(), decode(&bytes).0.into_owned())
+        };
+        &self.last.insert(last.unwrap_or_else(read)).1
+    }
+
+    /// Where a part of a file begins, and where the text behind it does.
+    fn places(&mut self, file: &str, span: Span) -> (Position, Position) {
+        let text = self.of(file);
+        (Position::of(span.start, text), Position::of(span.end, text))
+    }
+}

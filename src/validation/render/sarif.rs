@@ -6,8 +6,7 @@ use ecconfigd_momentum::config::Span;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Serialize;
 
-use super::Content;
-use super::texts::Texts;
+use super::{Content, Texts};
 use crate::{FileDiagnostic, Report};
 
 /// What a path may have in a URI as it is.

@@ -1,28 +1,30 @@
 //! What is wrong with files because of others.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
-use ecconfigd_momentum::config::{Code, Diagnostic};
+use ecconfigd_base::time::{format_utc, unix_now};
+use ecconfigd_momentum::config::{Code, Diagnostic, Severity};
 use ecconfigd_settings::ValidationSettings;
 
 use super::places::places;
 use super::tree::IncludedFiles;
-use super::{Site, certificates, cycle, references};
-use crate::configuration::{OutlineInclude, Place, TopLevel, wrong_scope};
-use crate::options::similar;
+use super::{Inclusion, Site};
+use crate::configuration::{OutlineInclude, Place, Reference, TopLevel, wrong_scope};
+use crate::foreign::ExaminedCertificate;
+use crate::options::{OptionScope, similar};
 
-/// Maximum number of proposals that are looked for, each among all files.
+/// Maximum number of proposals that are looked for, each among all files or names.
 const MAX_PROPOSALS: usize = 20;
 
 /// What has been found, by the numbers of the files.
-pub(super) struct SiteFindings<'s> {
+struct SiteFindings<'s> {
     policy: &'s ValidationSettings,
     found: BTreeMap<usize, Vec<Diagnostic>>,
 }
 
 impl SiteFindings<'_> {
     /// Adds a mistake, unless it is one in an option or stanza that administrators allow.
-    pub(super) fn add(&mut self, file: usize, name: Option<&str>, diagnostic: Diagnostic) {
+    fn add(&mut self, file: usize, name: Option<&str>, diagnostic: Diagnostic) {
         if !name.is_some_and(|name| self.policy.allows_unknown(name)) {
             self.found.entry(file).or_default().push(diagnostic);
         }
@@ -46,15 +48,15 @@ impl Site {
             }
         }
         self.find_missing(&mut findings);
-        for inclusion in cycle::cycles(self) {
+        for inclusion in cycles(self) {
             if let Some(include) = self.include(inclusion) {
                 let message = "this include leads back to this file, again and again";
                 let warning = Diagnostic::warning(include.span, Code::IncludeCycle, message);
                 findings.add(inclusion.file, None, warning.with_help("delete one of the includes"));
             }
         }
-        references::find(self, &places, &mut findings);
-        certificates::find(self, &mut findings);
+        find_undefined(self, &places, &mut findings);
+        find_bad_certificates(self, &mut findings);
         let path = |(file, found): (usize, _)| (self.tree.paths()[file].as_str(), found);
         findings.found.into_iter().map(path).collect()
     }
@@ -104,5 +106,144 @@ fn top_level(statement: &TopLevel, places: &BTreeSet<Place>) -> Option<Diagnosti
         Some(fault) if is_known || fault.1 => Some(fault.0.clone()),
         _ if !is_known => None,
         _ => wrong_scope(&statement.name, statement.span, statement.known, &scopes?, true),
+    }
+}
+
+/// The includes that lead back to a file through which they are read.
+fn cycles(site: &Site) -> Vec<&Inclusion> {
+    #[derive(Clone, Copy, PartialEq)]
+    enum State {
+        New,
+        /// It includes, perhaps through others, the file that is looked at.
+        Open,
+        Done,
+    }
+    let mut states = vec![State::New; site.tree.paths().len()];
+    let mut found = Vec::new();
+    for file in 0..states.len() {
+        let mut open = match states[file] {
+            State::New => vec![(file, edges(site, file))],
+            _ => continue,
+        };
+        states[file] = State::Open;
+        while let Some((file, edges)) = open.last_mut() {
+            let Some((inclusion, target)) = edges.next() else {
+                states[*file] = State::Done;
+                open.pop();
+                continue;
+            };
+            match states[target] {
+                State::New => {
+                    states[target] = State::Open;
+                    open.push((target, self::edges(site, target)));
+                }
+                State::Open => found.push(inclusion),
+                State::Done => {}
+            }
+        }
+    }
+    found
+}
+
+/// Where the includes of a file lead on every node.
+fn edges(site: &Site, file: usize) -> Box<dyn Iterator<Item = (&Inclusion, usize)> + '_> {
+    let certain = site.includes_of(file).iter().filter_map(|inclusion| match &inclusion.target {
+        IncludedFiles::Files(files) => Some((inclusion, files)),
+        _ => None,
+    });
+    Box::new(
+        certain.flat_map(|(inclusion, files)| files.iter().map(move |&file| (inclusion, file))),
+    )
+}
+
+/// Reports names of stanzas that no file has. If the nodes read files that are not in the working copy, or
+/// one has mistakes, nothing is known.
+fn find_undefined(site: &Site, places: &[BTreeSet<Place>], findings: &mut SiteFindings<'_>) {
+    let leads_away = |target: &IncludedFiles| {
+        matches!(target, IncludedFiles::Elsewhere | IncludedFiles::Missing)
+    };
+    let is_error = |found: &Diagnostic| found.severity == Severity::Error;
+    if site.includes.iter().any(|inclusion| leads_away(&inclusion.target))
+        || site.files.values().any(|examined| examined.diagnostics.iter().any(is_error))
+    {
+        return;
+    }
+    let outlines = || site.files.values().map(|examined| &examined.outline);
+    let defined = outlines().flat_map(|outline| &outline.defined);
+    let defined: HashSet<(OptionScope, String)> =
+        defined.map(|(scope, name)| (*scope, name.to_ascii_lowercase())).collect();
+    let is_defined = |reference: &Reference| {
+        let name = reference.name.to_ascii_lowercase();
+        reference.stanzas.iter().any(|&scope| defined.contains(&(scope, name.clone())))
+    };
+    let mut proposals = MAX_PROPOSALS;
+    for (file, places) in places.iter().enumerate() {
+        let Some(examined) = site.examined(file) else { continue };
+        if places.is_empty() || places.contains(&Place::TopLevel) {
+            continue;
+        }
+        let missing = examined.outline.references.iter().filter(|reference| !is_defined(reference));
+        for reference in missing {
+            let names = defined.iter().filter(|(scope, _)| reference.stanzas.contains(scope));
+            let names = names.map(|(_, name)| name.as_str());
+            let meant = if proposals > 0 { similar(&reference.name, names) } else { None };
+            proposals = proposals.saturating_sub(1);
+            let help = match meant {
+                Some(meant) => format!("did you mean {meant:?}?"),
+                None => "correct the name, or add the stanza".to_owned(),
+            };
+            let stanzas: Vec<_> = reference.stanzas.iter().map(|stanza| stanza.label()).collect();
+            let message = format!("there is no {} with this name", stanzas.join(" or "));
+            let warning = Diagnostic::warning(reference.span, Code::UndefinedReference, message);
+            findings.add(file, None, warning.with_help(help));
+        }
+    }
+}
+
+/// Reports certificates that have expired, and private keys that belong to another one. A key belongs to the
+/// certificate in the same file, or to that in the file with the same name and another ending.
+fn find_bad_certificates(site: &Site, findings: &mut SiteFindings<'_>) {
+    let now = unix_now();
+    let mut certificates: HashMap<&str, (usize, &ExaminedCertificate)> = HashMap::new();
+    let files = || {
+        let paths = site.tree.paths().iter().enumerate();
+        paths.filter_map(|(file, path)| {
+            let stem = path.rsplit_once('.').map_or(path.as_str(), |(stem, _)| stem);
+            Some((file, stem, site.examined(file)?.certificates.as_deref()?))
+        })
+    };
+    for (file, stem, found) in files() {
+        let Some(certificate) = &found.certificate else { continue };
+        certificates.insert(stem, (file, certificate));
+        if certificate.end < now {
+            let warning = Diagnostic::warning(
+                certificate.span,
+                Code::ExpiredCertificate,
+                format!("this certificate expired on {}", format_utc("%F", certificate.end)),
+            );
+            findings.add(file, None, warning.with_help("replace it by a new one"));
+        }
+    }
+    for (file, stem, found) in files() {
+        let Some((span, key)) = found.private_key else { continue };
+        let own = found.certificate.as_ref().map(|certificate| (file, certificate));
+        let Some((other, certificate)) = own.or_else(|| certificates.get(stem).copied()) else {
+            continue;
+        };
+        if certificate.key != key {
+            let message = match file == other {
+                true => "this key does not belong to the certificate in this file".to_owned(),
+                false => format!(
+                    "this key does not belong to the certificate {}",
+                    site.tree.paths()[other]
+                ),
+            };
+            let warning = Diagnostic::warning(span, Code::WrongKey, message);
+            findings.add(
+                file,
+                None,
+                warning.with_help("put the key and its certificate there together"),
+            );
+        }
     }
 }

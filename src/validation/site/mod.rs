@@ -5,14 +5,10 @@
 //! | `tree` | where an include leads |
 //! | `places` | in which scopes a file stands, by the files that include it |
 //! | `findings` | what is wrong with files because of others |
-//! | `cycle`, `references`, `certificates` | some of that |
 //! | `restarts` | which changes take effect only when the mail server is started again |
 
-mod certificates;
-mod cycle;
 mod findings;
 mod places;
-mod references;
 mod restarts;
 #[cfg(test)]
 mod tests;
