@@ -30,7 +30,7 @@ pub use ecconfigd_api::SubclusterHead;
 pub use error::{ConnectionError, Error, LocalError};
 pub use files::SaveResult;
 pub use git::TransferProgress;
-pub use git::push_report::PushResult;
+pub use git::push::PushResult;
 pub use git::small_packs::combine_small_packs;
 pub use heads::{HeadsAnswer, HeadsQuery};
 pub use http::dial::probe_certificate;

@@ -2,8 +2,7 @@
 
 mod arrival;
 mod fetch;
-mod push;
-pub mod push_report;
+pub mod push;
 pub mod small_packs;
 
 /// How far a transfer has come.

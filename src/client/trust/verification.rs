@@ -6,7 +6,7 @@ use ecconfigd_base::layout::Layout;
 use ecconfigd_momentum::Address;
 use ecconfigd_tls::{self as tls, Fingerprint, KeyId};
 
-use super::{PinnedKey, TrustError, TrustStore, storage};
+use super::{PinnedKey, TrustError, TrustStore};
 use crate::Error;
 
 /// How the certificate of a server is verified before it is trusted.
@@ -29,7 +29,7 @@ impl TrustStore {
     /// [`Error::Certificate`] or [`Error::Local`] if the file is of no use.
     pub fn of_authorities(path: &Path) -> Result<Self, Error> {
         let missing = || TrustError::NoAuthorities(path.to_owned());
-        let text = storage::read(path)?.ok_or_else(missing)?;
+        let text = super::read(path)?.ok_or_else(missing)?;
         tls::authorities(text.as_bytes())
             .map_err(|error| TrustError::InvalidAuthorities(path.to_owned(), error))?;
         Ok(Self::Authorities(text))

@@ -1,8 +1,6 @@
 //! `eccfg nodes`: lists which node has which revision, tells how long revisions took, waits for them, and has nodes forgotten.
 
 mod drift;
-mod forget;
-mod hold;
 mod keys;
 mod table;
 mod times;
@@ -10,21 +8,23 @@ mod wait;
 
 use std::collections::BTreeMap;
 
-use ecconfigd_api::{NodeState, NodeStatus};
-use ecconfigd_client::{NodeList, SubclusterHead};
+use ecconfigd_api::{
+    NodeRemoval, NodeState, NodeStatus, RolloutAction, RolloutRequest, RolloutStatus,
+};
+use ecconfigd_client::{NodeList, SubclusterHead, percent_encode};
+use hyper::Method;
 
-pub use self::drift::drift;
-pub use self::forget::forget;
-pub use self::hold::hold;
-pub use self::keys::{list_keys, revoke};
-pub use self::table::lines;
 use self::table::print_table;
-pub use self::times::times;
-pub use self::wait::{awaited_revision, wait};
 use crate::Error;
 use crate::cli::args::{NodesOptions, OutputFormat};
 use crate::login::LoginAs;
 use crate::session::Session;
+
+pub use self::drift::drift;
+pub use self::keys::{list_keys, revoke};
+pub use self::table::lines;
+pub use self::times::times;
+pub use self::wait::{awaited_revision, wait};
 
 /// Lists all nodes, or those that the options choose.
 pub fn run(session: &Session, options: &NodesOptions) -> Result<(), Error> {
@@ -113,4 +113,52 @@ fn count_nodes<'a>(rows: impl IntoIterator<Item = &'a NodeStatus>) -> usize {
         *machines = rows.max(*machines);
     }
     nodes.values().sum()
+}
+
+/// Has all servers forget a node.
+pub fn forget(session: &Session, node: &str) -> Result<(), Error> {
+    let (mut remote, _) = session.connect_to_any(LoginAs::Caller)?;
+    let path = format!("/nodes/{}", percent_encode(node));
+    let NodeRemoval { known, missed } = remote.call(Method::DELETE, &path)?;
+    match known {
+        true => session.output.info(format_args!("{node} is forgotten.")),
+        false => session.output.info(format_args!("{} has not heard of {node}.", remote.address())),
+    }
+    match missed.is_empty() {
+        true => Ok(()),
+        false => Err(Error::refused(
+            format!("{} could not be told and may still list {node}", missed.join(", ")),
+            ["repeat this when they answer"],
+        )),
+    }
+}
+
+/// Holds a node in all of its subclusters, or lets it go.
+///
+/// # Errors
+/// [`Error::Refused`] if no node of this name has asked yet.
+pub fn hold(session: &Session, node: &str, is_held: bool) -> Result<(), Error> {
+    let (mut remote, _) = session.connect_to_any(LoginAs::Caller)?;
+    let list = remote.nodes(None)?;
+    let rows = list.rows.iter().filter(|row| row.node.eq_ignore_ascii_case(node));
+    let mut subclusters: Vec<&str> = rows.map(|row| &*row.subcluster).collect();
+    subclusters.sort_unstable();
+    subclusters.dedup();
+    if subclusters.is_empty() {
+        return Err(Error::refused(
+            format!("no node {node} has asked yet"),
+            ["eccfg nodes lists all nodes"],
+        ));
+    }
+    let command = if is_held { RolloutAction::Hold } else { RolloutAction::Unhold };
+    let request = RolloutRequest { command, node: Some(node.to_owned()) };
+    for subcluster in subclusters {
+        let path = format!("/subclusters/{}/rollout", percent_encode(subcluster));
+        remote.send::<RolloutStatus>(Method::POST, &path, &request)?;
+    }
+    session.output.info(match is_held {
+        true => format!("{node} keeps what it has: eccfg nodes unhold {node} lets it go."),
+        false => format!("{node} gets the newest revisions again."),
+    });
+    Ok(())
 }

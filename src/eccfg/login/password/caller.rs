@@ -2,22 +2,19 @@
 
 use std::cell::Cell;
 use std::env;
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, BufRead, IsTerminal, Read, Write};
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use ecconfigd_base::layout::Layout;
 use ecconfigd_client::{Credentials, PasswordSource};
+use nix::unistd::{User, getuid};
 
-use super::account_name::{ACCOUNT_VARIABLE, usual_account};
 use super::login_memory::LoginMemory;
-use super::{PASSWORD_VARIABLE, first_line};
+use super::{MAX_PASSWORD_FILE, PASSWORD_VARIABLE, first_line};
 use crate::Error;
 use crate::cli::args::GlobalOptions;
-
-/// Maximum number of bytes that are read of a password file: far more than any password has.
-const MAX_PASSWORD_FILE: u64 = 64 << 10;
 
 /// The person who calls eccfg, as far as that is known without a question.
 pub(crate) struct CallingUser {
@@ -149,4 +146,37 @@ fn prompt(name: &str) -> Result<String, Error> {
         account: name.to_owned(),
         has_terminal: error.kind() == io::ErrorKind::UnexpectedEof,
     })
+}
+
+/// The environment variable that may name the account.
+const ACCOUNT_VARIABLE: &str = "ECCFG_USERNAME";
+/// The user whose name says nothing about the person.
+const ROOT: &str = "root";
+
+/// The account from the first of these places that has one: the variable [`ACCOUNT_VARIABLE`], the file
+/// `eccfg/account` in the caller's directory of configuration, the last login, the name of the user
+/// unless that is root.
+fn usual_account(last: Option<&str>) -> Option<String> {
+    variable(ACCOUNT_VARIABLE)
+        .or_else(chosen_account)
+        .or_else(|| last.map(str::to_owned))
+        .or_else(|| user_name().filter(|name| name != ROOT))
+}
+
+fn variable(name: &str) -> Option<String> {
+    env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+/// The first line of the caller's own file (XDG Base Directory Specification).
+fn chosen_account() -> Option<String> {
+    let home = || Some(PathBuf::from(variable("HOME")?).join(".config"));
+    let directory = variable("XDG_CONFIG_HOME").map(PathBuf::from).or_else(home)?;
+    let text = fs::read_to_string(directory.join("eccfg/account")).ok()?;
+    Some(first_line(&text).trim().to_owned()).filter(|name| !name.is_empty())
+}
+
+/// The value of `$USER`, or else the name of the user that runs this process.
+fn user_name() -> Option<String> {
+    let of_process = || User::from_uid(getuid()).ok().flatten().map(|user| user.name);
+    variable("USER").or_else(of_process)
 }
