@@ -57,9 +57,7 @@ impl Remote {
         let SavedCommit { commit } = read_json(response)?;
         Ok(commit.map_or(SaveResult::Unchanged, |id| SaveResult::Committed(Oid::from(id))))
     }
-}
 
-impl Remote {
     /// What is at `SUBCLUSTER/BRANCH/PATH`, in this commit or in the newest one. None if nothing is.
     ///
     /// # Errors

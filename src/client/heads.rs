@@ -75,6 +75,22 @@ impl Remote {
         let node = node.map_or(String::new(), |node| format!("&rollouts={}", percent_encode(node)));
         self.get(&format!("/subclusters?{}{node}&consistent", name_parameters(names)))
     }
+
+    /// Sends the query. One that waits is not sent again on another connection, because another
+    /// server may answer there: the caller has to start anew.
+    ///
+    /// # Errors
+    /// [`Error::NotFound`] if there is no such subcluster, or the error that the server reports.
+    pub fn poll_heads(&mut self, query: &HeadsQuery<'_>) -> Result<HeadsAnswer, Error> {
+        if !query.node_status.is_empty() && !self.is_get_only {
+            let response = self.client.execute(&query.request(Method::POST), &mut |_| {})?;
+            if response.status() != StatusCode::METHOD_NOT_ALLOWED {
+                return read_answer(response);
+            }
+            self.is_get_only = true;
+        }
+        read_answer(self.client.execute(&query.request(Method::GET), &mut |_| {})?)
+    }
 }
 
 /// A request for the newest revisions.
@@ -105,24 +121,6 @@ pub enum HeadsAnswer {
         /// The ETag of this answer, if the server sends one.
         etag: Option<String>,
     },
-}
-
-impl Remote {
-    /// Sends the query. One that waits is not sent again on another connection, because another
-    /// server may answer there: the caller has to start anew.
-    ///
-    /// # Errors
-    /// [`Error::NotFound`] if there is no such subcluster, or the error that the server reports.
-    pub fn poll_heads(&mut self, query: &HeadsQuery<'_>) -> Result<HeadsAnswer, Error> {
-        if !query.node_status.is_empty() && !self.is_get_only {
-            let response = self.client.execute(&query.request(Method::POST), &mut |_| {})?;
-            if response.status() != StatusCode::METHOD_NOT_ALLOWED {
-                return read_answer(response);
-            }
-            self.is_get_only = true;
-        }
-        read_answer(self.client.execute(&query.request(Method::GET), &mut |_| {})?)
-    }
 }
 
 fn read_answer(response: HttpResponse<'_>) -> Result<HeadsAnswer, Error> {

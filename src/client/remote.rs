@@ -98,9 +98,7 @@ impl Remote {
     pub fn fingerprint(&self) -> Fingerprint {
         Fingerprint::of(self.certificate())
     }
-}
 
-impl Remote {
     /// Gets the resource at this path, which must be percent-encoded.
     ///
     /// # Errors
@@ -156,6 +154,20 @@ impl Remote {
         };
         read_json(self.client.execute(&request, &mut |_| {})?)
     }
+
+    /// All nodes, or those of one subcluster.
+    ///
+    /// # Errors
+    /// [`Error::NotFound`] if there is no such subcluster, or the error that the server reports.
+    pub fn nodes(&mut self, subcluster: Option<&str>) -> Result<NodeList, Error> {
+        let query = subcluster.map(|name| format!("?subcluster={}", percent_encode(name)));
+        let request = HttpRequest::get(format!("/nodes{}", query.unwrap_or_default()));
+        let response = self.client.execute(&request, &mut |_| {})?;
+        let silent = response.header(X_SILENT_MEMBERS).unwrap_or_default();
+        let silent = silent.split(", ").filter(|name| !name.is_empty());
+        let silent = silent.map(|name| sanitize(name.as_bytes())).collect();
+        Ok(NodeList { rows: read_json(response)?, silent })
+    }
 }
 
 /// Decodes the JSON body of a response. No content is `null`.
@@ -181,20 +193,4 @@ pub struct NodeList {
     pub rows: Vec<NodeStatus>,
     /// The servers that have not told what they know.
     pub silent: Vec<String>,
-}
-
-impl Remote {
-    /// All nodes, or those of one subcluster.
-    ///
-    /// # Errors
-    /// [`Error::NotFound`] if there is no such subcluster, or the error that the server reports.
-    pub fn nodes(&mut self, subcluster: Option<&str>) -> Result<NodeList, Error> {
-        let query = subcluster.map(|name| format!("?subcluster={}", percent_encode(name)));
-        let request = HttpRequest::get(format!("/nodes{}", query.unwrap_or_default()));
-        let response = self.client.execute(&request, &mut |_| {})?;
-        let silent = response.header(X_SILENT_MEMBERS).unwrap_or_default();
-        let silent = silent.split(", ").filter(|name| !name.is_empty());
-        let silent = silent.map(|name| sanitize(name.as_bytes())).collect();
-        Ok(NodeList { rows: read_json(response)?, silent })
-    }
 }

@@ -148,9 +148,7 @@ impl Session {
     pub fn is_unattended(&self) -> bool {
         self.options.username.is_none() && !io::stdin().is_terminal()
     }
-}
 
-impl Session {
     /// Locks the working copy to change it, and finishes what a killed eccfg has left.
     pub fn lock_working_copy(&self) -> Result<(WorkingCopyLock, WorkingCopy), Error> {
         Ok(self.lock_unless_busy(false)?.expect("the lock is waited for"))

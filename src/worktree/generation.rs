@@ -141,24 +141,7 @@ impl Generation {
         }
         Ok(Index::open(&directory.join("index"))?)
     }
-}
 
-/// The path from one absolute directory to another.
-fn relative_path(from: &Path, to: &Path) -> PathBuf {
-    let common = from.components().zip(to.components()).take_while(|(one, other)| one == other);
-    let common = common.count();
-    let up = from.components().skip(common).map(|_| Component::ParentDir);
-    up.chain(to.components().skip(common)).collect()
-}
-
-/// Writes a file that will replace another one: it must not be found empty after a loss of power.
-fn write_durably(file: &Path, content: &[u8]) -> io::Result<()> {
-    let mut file = File::create(file)?;
-    file.write_all(content)?;
-    file.sync_all()
-}
-
-impl Generation {
     /// Reads the index. It is empty if its file is gone: git can fill it again.
     pub fn index(self, repository: &Path) -> Result<Index, Error> {
         open_index(&self.directory(repository).join("index"))
@@ -211,6 +194,21 @@ impl Generation {
         let file = directory.join("index");
         fs::rename(directory.join("index.new"), &file).map_err(Error::file(&file))
     }
+}
+
+/// The path from one absolute directory to another.
+fn relative_path(from: &Path, to: &Path) -> PathBuf {
+    let common = from.components().zip(to.components()).take_while(|(one, other)| one == other);
+    let common = common.count();
+    let up = from.components().skip(common).map(|_| Component::ParentDir);
+    up.chain(to.components().skip(common)).collect()
+}
+
+/// Writes a file that will replace another one: it must not be found empty after a loss of power.
+fn write_durably(file: &Path, content: &[u8]) -> io::Result<()> {
+    let mut file = File::create(file)?;
+    file.write_all(content)?;
+    file.sync_all()
 }
 
 /// Opens an index. A damaged one is deleted and started anew.

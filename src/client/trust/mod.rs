@@ -93,17 +93,7 @@ impl TrustStore {
         };
         config.map_err(|error| TrustError::Tls(error).into())
     }
-}
 
-/// Everybody may know which servers this machine trusts.
-const MODE: u32 = 0o644;
-
-const HEADER: &str = "\
-# The keys of the configuration servers that this machine trusts, and where each was first met.
-# Written by eccfg: `eccfg trust HOST:PORT` accepts another one.
-";
-
-impl TrustStore {
     /// Loads what was saved; [`TrustStore::empty`] if nothing was.
     ///
     /// # Errors
@@ -131,6 +121,14 @@ impl TrustStore {
         files::if_present(fs::remove_file(&other)).map(drop).map_err(|e| not_written(&other, e))
     }
 }
+
+/// Everybody may know which servers this machine trusts.
+const MODE: u32 = 0o644;
+
+const HEADER: &str = "\
+# The keys of the configuration servers that this machine trusts, and where each was first met.
+# Written by eccfg: `eccfg trust HOST:PORT` accepts another one.
+";
 
 fn keys_file(layout: &Layout) -> PathBuf {
     layout.eccfg().join("trust")

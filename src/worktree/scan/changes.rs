@@ -178,6 +178,29 @@ impl WorkingCopy {
         }
         Ok(found)
     }
+
+    /// The local changes, without new files that nobody has added.
+    ///
+    /// # Errors
+    /// As [`WorkingCopy::changes`].
+    pub fn tracked_changes(&self) -> Result<Vec<LocalChange>, Error> {
+        if self.checkouts.iter().all(|checkout| self.is_unchanged(checkout) == Some(true)) {
+            return Ok(Vec::new());
+        }
+        tracing::debug!("something differs from the index: all files are compared");
+        let mut changes = self.changes()?;
+        changes.retain(|change| change.status != FileStatus::Unknown);
+        Ok(changes)
+    }
+
+    /// A node asks this after every update, so it lists no directory and reads no tree: each file is compared with its
+    /// entry in the index, and the entries must add up to the id of the checked-out tree.
+    fn is_unchanged(&self, checkout: &Checkout) -> Option<bool> {
+        let index = checkout.index(self.generation).ok().filter(|index| !index.has_conflicts())?;
+        let (entries, root) = (Vec::from_iter(index.iter()), checkout.root_in(&self.paths.tree));
+        let found = tree_id(&root, &open_directory(AT_FDCWD, &root)?, &entries, 0)?;
+        Some(found == checkout.tree(checkout.head(self.generation).ok()??).ok()?)
+    }
 }
 
 /// The status of a file. Its text is one letter, for the beginning of a line.
@@ -233,31 +256,6 @@ impl fmt::Display for FileStatus {
             Self::Missing => "!",
             Self::Ignored => "I",
         })
-    }
-}
-
-impl WorkingCopy {
-    /// The local changes, without new files that nobody has added.
-    ///
-    /// # Errors
-    /// As [`WorkingCopy::changes`].
-    pub fn tracked_changes(&self) -> Result<Vec<LocalChange>, Error> {
-        if self.checkouts.iter().all(|checkout| self.is_unchanged(checkout) == Some(true)) {
-            return Ok(Vec::new());
-        }
-        tracing::debug!("something differs from the index: all files are compared");
-        let mut changes = self.changes()?;
-        changes.retain(|change| change.status != FileStatus::Unknown);
-        Ok(changes)
-    }
-
-    /// A node asks this after every update, so it lists no directory and reads no tree: each file is compared with its
-    /// entry in the index, and the entries must add up to the id of the checked-out tree.
-    fn is_unchanged(&self, checkout: &Checkout) -> Option<bool> {
-        let index = checkout.index(self.generation).ok().filter(|index| !index.has_conflicts())?;
-        let (entries, root) = (Vec::from_iter(index.iter()), checkout.root_in(&self.paths.tree));
-        let found = tree_id(&root, &open_directory(AT_FDCWD, &root)?, &entries, 0)?;
-        Some(found == checkout.tree(checkout.head(self.generation).ok()??).ok()?)
     }
 }
 
