@@ -120,14 +120,16 @@ fn a_server_that_has_the_certificate_and_not_its_key_is_refused() {
     let server = Server::start();
     let mut trust = Node::of(&server).trust;
     let shown_by_all = CertificateDer::from_pem_file(server.certificate()).unwrap();
-    let thief = serving(vec![shown_by_all], &KeyPair::generate().unwrap());
-    let error = connect(&thief.address, &trust).err().unwrap();
-    assert!(matches!(&error, Error::Certificate(_)), "{error}");
-    assert!(error.to_string().contains("cannot prove that it has the key"), "{error}");
-    let error =
-        trust.accept(&thief.address, ServerVerification::Ask(&mut |_, _| true)).unwrap_err();
-    assert!(matches!(&error, Error::Certificate(_)), "{error}");
-    assert_eq!(thief.requests(), [""; 0]);
+    for algorithm in [&rcgen::PKCS_ECDSA_P256_SHA256, &rcgen::PKCS_ECDSA_P384_SHA384] {
+        let thief = serving(vec![shown_by_all.clone()], &KeyPair::generate_for(algorithm).unwrap());
+        let error = connect(&thief.address, &trust).err().unwrap();
+        assert!(matches!(&error, Error::Certificate(_)), "{error}");
+        assert!(error.to_string().contains("cannot prove that it has the key"), "{error}");
+        let error =
+            trust.accept(&thief.address, ServerVerification::Ask(&mut |_, _| true)).unwrap_err();
+        assert!(matches!(&error, Error::Certificate(_)), "{error}");
+        assert_eq!(thief.requests(), [""; 0]);
+    }
 }
 
 #[test]

@@ -78,9 +78,10 @@ fn unknown(found: UnknownKey) -> CertificateError {
 
 fn unproven(error: rustls::Error) -> rustls::Error {
     match error {
-        rustls::Error::InvalidCertificate(CertificateError::BadSignature) => {
-            CertificateError::Other(OtherError(Arc::new(UnprovenKey))).into()
-        }
+        rustls::Error::InvalidCertificate(
+            CertificateError::BadSignature
+            | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. },
+        ) => CertificateError::Other(OtherError(Arc::new(UnprovenKey))).into(),
         other => other,
     }
 }
