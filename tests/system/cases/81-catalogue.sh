@@ -100,6 +100,16 @@ check "a copy that lacks what its references name" in_host systemctl start eccon
 check_within 10 "its newest revisions are missed" is_explained "Subcluster default lacks"
 check "the service is stopped again" in_host systemctl stop ecconfigd.socket ecconfigd.service
 
+# systemd never passes a time of zero. The timer of the watchdog panics with it.
+drop_in=/run/systemd/system/ecconfigd.service.d
+in_host sh -c "mkdir -p $drop_in && printf '[Service]\\nEnvironment=WATCHDOG_USEC=0\\n' >$drop_in/panic.conf"
+in_host systemctl daemon-reload
+in_host systemctl start --no-block ecconfigd
+check_within 20 "a background task panics" is_explained "A background task has failed"
+in_host rm "$drop_in/panic.conf"
+in_host systemctl daemon-reload
+check "the service is stopped at last" in_host systemctl stop ecconfigd.socket ecconfigd.service
+
 for id in $(sed -n 's/^-- //p' "$catalogue"); do
     subject=$(sed -n "/^-- $id/,/^$/s/^Subject: //p" "$catalogue")
     # What the event is about stands where the catalogue has a field of it.
