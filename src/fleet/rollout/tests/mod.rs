@@ -137,7 +137,7 @@ fn a_node_that_is_held_keeps_what_it_has_until_it_is_let_go() {
 fn a_wave_ends_when_a_mail_server_has_run_the_revision_for_the_bake_time() {
     let plan = Plan { bake: 60, ..plan(vec![Wave::Share(100)], 10, 0) };
     let rollouts = begun(plan).after(Order::Release(u32::MAX)).unwrap();
-    #[allow(clippy::disallowed_methods, reason = "an Instant cannot be constructed otherwise")]
+    #[expect(clippy::disallowed_methods, reason = "an Instant cannot be constructed otherwise")]
     let (mut watch, start) = (RolloutWatch::default(), Instant::now());
     let mut at = |seconds, query: &str| {
         let query = format!("node=mta1&commit={}&{query}", NEW.commit);
