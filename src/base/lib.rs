@@ -12,6 +12,7 @@ pub mod events;
 pub mod files;
 pub mod glob;
 pub mod layout;
+pub mod message;
 pub mod metrics;
 pub mod package_switch;
 pub mod print;

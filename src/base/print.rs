@@ -1,11 +1,13 @@
-//! Printing what a command has to say. Whoever reads it may have gone (`ecconfigd members | head -1`): then
-//! nobody is left to be told, and the command goes on to its end.
+//! Output of the commands. If the reader has closed the pipe (`ecconfigd members | head -1`), the output is dropped
+//! and the command continues.
 
 use std::fmt::Display;
 use std::io::{ErrorKind, Write, stderr, stdout};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::ValueEnum;
+
+use crate::message::{Label, Message, use_color};
 
 /// The form of a result, for the option `--format`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -30,7 +32,7 @@ pub fn line(line: impl Display) {
     match writeln!(stdout(), "{line}") {
         Err(cause) if cause.kind() != ErrorKind::BrokenPipe => {
             IS_INCOMPLETE.store(true, Ordering::Relaxed);
-            error(format_args!("the standard output cannot be written: {cause}"));
+            error(format_args!("cannot write to standard output: {cause}"));
         }
         _ => {}
     }
@@ -41,8 +43,23 @@ pub fn text(text: &str) {
     text.lines().for_each(line);
 }
 
-/// Prints a line about something that went wrong.
-pub fn error(line: impl Display) {
+/// Prints a [`Message`] with the label `error:` to standard error.
+pub fn error(text: impl Display) {
+    message(Label::Error, text);
+}
+
+/// Prints a [`Message`] with the label `warning:` to standard error.
+pub fn warning(text: impl Display) {
+    message(Label::Warning, text);
+}
+
+/// Prints a [`Message`] to standard error, in color on a terminal.
+pub fn message(label: Label, text: impl Display) {
+    stderr_line(Message::new(text).render(label, use_color(&stderr())));
+}
+
+/// Prints a line to standard error without a label, such as a prompt.
+pub fn stderr_line(line: impl Display) {
     let _ = writeln!(stderr(), "{line}");
 }
 

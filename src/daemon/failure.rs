@@ -159,12 +159,12 @@ impl Failure {
     pub(super) fn report(&self) -> ExitCode {
         let Self { code, message } = self;
         if !tracing::dispatcher::has_been_set() {
-            print::error(format_args!("ecconfigd: {message}"));
+            print::stderr_line(format_args!("ecconfigd: {message}"));
         } else if libsystemd::logging::connected_to_journal() {
             // An old journald cannot find the unit of a datagram whose sender has exited, so `journalctl -u`
             // would miss it. The unit of the standard error is known. 3 is the priority (sd-daemon(3)).
             super::logging::flush();
-            print::error(format_args!("<3>{message}"));
+            print::stderr_line(format_args!("<3>{message}"));
         } else {
             tracing::error!(target: TARGET, "{message}");
         }

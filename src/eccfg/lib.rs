@@ -68,7 +68,7 @@ pub fn main() -> ExitCode {
         }
     };
     if let Err(error) = password::hide_from_process_list(&arguments) {
-        print::error(format_args!(
+        print::stderr_line(format_args!(
             "eccfg: others can see the password in the process list: {error}"
         ));
     }
@@ -76,7 +76,7 @@ pub fn main() -> ExitCode {
     let command_line = match matches.and_then(|matches| CommandLine::from_arg_matches(&matches)) {
         Ok(command_line) => command_line,
         Err(error) if error.kind() == ErrorKind::MissingSubcommand => {
-            print::error(command().render_help());
+            print::stderr_line(command().render_help());
             return ExitCode::from(2);
         }
         Err(mut error) => {
@@ -113,7 +113,7 @@ fn read_arguments() -> Result<Vec<OsString>, Error> {
     let words = cli::spelling::normalise(std::env::args_os().collect())?;
     let is_quiet = words.arguments.iter().any(|word| word == "-q" || word == "--quiet");
     for remark in words.remarks.iter().filter(|_| !is_quiet) {
-        print::error(format_args!("eccfg: {remark}"));
+        print::stderr_line(format_args!("eccfg: {remark}"));
     }
     Ok(words.arguments)
 }
@@ -121,10 +121,10 @@ fn read_arguments() -> Result<Vec<OsString>, Error> {
 fn print_failure(error: &Error) {
     let (code, words) = (error.exit_code(), error.exit_code_in_words());
     match connected_to_journal() {
-        true => print::error(format_args!("eccfg: {error} (exit status {code}: {words})")),
-        false => print::error(format_args!("eccfg: {error}")),
+        true => print::stderr_line(format_args!("eccfg: {error} (exit status {code}: {words})")),
+        false => print::stderr_line(format_args!("eccfg: {error}")),
     }
-    error.hints().iter().for_each(|hint| print::error(format_args!("hint: {hint}")));
+    error.hints().iter().for_each(|hint| print::stderr_line(format_args!("hint: {hint}")));
 }
 
 fn run(command_line: CommandLine) -> Result<(), Error> {

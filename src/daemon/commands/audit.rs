@@ -30,7 +30,7 @@ pub(crate) fn audit(args: &Args, count: usize) -> Result<(), Failure> {
 /// Notes what the caller of this command has changed. The server logs it.
 pub(crate) fn note(layout: &Layout, what: impl Display) {
     if let Err(error) = AuditNotes::of(layout).add(what.to_string()) {
-        print::error(format_args!(
+        print::stderr_line(format_args!(
             "ecconfigd: it is done, but who did it cannot be written to {}: {error}",
             layout.audit_notes().display(),
         ));

@@ -52,7 +52,7 @@ pub(crate) fn backup(layout: &Layout, file: &Path, since: Option<&Path>) -> Resu
     };
     target.finish()?;
     // On the standard error, as the backup may go to the standard output.
-    made.left_out.iter().for_each(|what| print::error(format_args!("ecconfigd: {what}")));
+    made.left_out.iter().for_each(|what| print::stderr_line(format_args!("ecconfigd: {what}")));
     Ok(())
 }
 

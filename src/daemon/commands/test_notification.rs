@@ -18,7 +18,7 @@ pub(crate) fn send(layout: &Layout, name: &str) -> Result<(), Failure> {
     let active = settings_on_disk(&repositories)
         .map_err(|error| Failure::repositories(&repositories, error))?;
     if let Some(problem) = &active.problem {
-        print::error(format_args!("warning: {problem}"));
+        print::stderr_line(format_args!("warning: {problem}"));
     }
     let receivers = active.settings.receivers;
     let receiver = receivers.iter().find(|receiver| receiver.name == name).ok_or_else(|| {

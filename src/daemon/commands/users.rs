@@ -23,7 +23,7 @@ pub(crate) fn users(layout: &Layout) -> Result<(), Failure> {
     let accounts = Accounts::load(&file, &layout.htdigest(), None)?;
     let logins = accounts::read_last_logins(&layout.logins()).unwrap_or_else(|error| {
         let path = layout.logins();
-        print::error(format_args!(
+        print::stderr_line(format_args!(
             "the last logins are not known, because {} cannot be read: {error}",
             path.display()
         ));
@@ -134,7 +134,7 @@ fn wants_new(name: &str) -> Result<bool, Failure> {
     if !stdin().is_terminal() || !stderr().is_terminal() {
         return Ok(false);
     }
-    print::error(format_args!("There is no account {name} yet. Make it? [y/N]"));
+    print::stderr_line(format_args!("There is no account {name} yet. Make it? [y/N]"));
     let mut answer = String::new();
     let read = stdin().read_line(&mut answer);
     read.map_err(|e| Failure::system(format!("the terminal cannot be read: {e}")))?;

@@ -93,13 +93,13 @@ impl Output {
 
     /// Prints an error that does not end the command, with `--quiet` too.
     pub fn error(&self, line: impl Display) {
-        print::error(format_args!("eccfg: {line}"));
+        print::stderr_line(format_args!("eccfg: {line}"));
     }
 
     /// Prints a text of several lines about something that went wrong.
     pub fn error_text(&self, text: &str) {
         if !text.is_empty() {
-            print::error(text.trim_end_matches('\n'));
+            print::stderr_line(text.trim_end_matches('\n'));
         }
     }
 

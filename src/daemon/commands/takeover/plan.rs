@@ -138,7 +138,7 @@ impl<'a> TakeoverPlan<'a> {
             "6. Put the package's files in place, give that directory to ecuser, and start on port 2027.",
         );
         if let Err(failure) = super::switch(self.layout, "plan") {
-            print::error(failure.message);
+            print::stderr_line(failure.message);
         }
         print::line(format_args!(
             "\nThe working copy, cluster.boot and environment in {} stay as they are.",

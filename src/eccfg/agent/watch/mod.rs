@@ -76,7 +76,7 @@ fn exit_on_replacement(session: &Session) -> Result<(), Error> {
     let error = Error::file(&directory)(io::Error::other(cause));
     let (message, code) = (format!("eccfg: {error}"), error.exit_code());
     let exit = move || {
-        print::error(message);
+        print::stderr_line(message);
         process::exit(code.into());
     };
     match files::on_replacement(directory.clone(), exit) {
