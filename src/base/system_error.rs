@@ -1,4 +1,4 @@
-//! Replaces messages of the operating system by what a person can do about them.
+//! Replaces error messages of the operating system with advice.
 
 /// Parts of the system's messages (strerror(3), untranslated), and what is printed instead. Errors
 /// of libgit2 hold these texts but no error number.
@@ -30,7 +30,7 @@ pub fn with_advice(message: &str) -> String {
     known.map_or_else(|| without_number(message).to_owned(), |(_, advice)| (*advice).to_owned())
 }
 
-/// Removes the error number that Rust adds, which tells people nothing.
+/// Removes the "(os error N)" that Rust appends.
 fn without_number(message: &str) -> &str {
     message.rsplit_once(" (os error ").map_or(message, |(text, _)| text)
 }
