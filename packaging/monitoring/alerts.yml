@@ -1,4 +1,4 @@
-# Alert rules for Prometheus: name this file in rule_files. See /usr/share/doc/ecconfigd/metrics.md.
+# Alert rules for Prometheus: name this file in rule_files. See /usr/share/doc/ecconfigd/monitoring.md.
 groups:
   - name: ecconfigd
     rules:

@@ -171,7 +171,7 @@ impl ValidationSettings {
 }
 
 stanza! {
-    /// `nodes ["SUBCLUSTER"] { ... }` controls how [nodes](nodes.md) apply a revision.
+    /// `nodes ["SUBCLUSTER"] { ... }` controls how [nodes](troubleshooting.md) apply a revision.
     "nodes" => NodeSettings {
         /// Seconds that the mail server has to become healthy with a new revision, before the node reverts it.
         "confirm" => confirm: u32 = Integer { from: 1, to: 600, default: 60 },
@@ -353,7 +353,7 @@ pub enum EventKind {
 }
 
 stanza! {
-    /// `metrics { ... }` controls access to the [metrics](metrics.md).
+    /// `metrics { ... }` controls access to the [metrics](monitoring.md).
     "metrics" => MetricsSettings {
         /// The clients that may read `/metrics` without an account.
         "allow" => allow: Arc<[IpNet]> = NETWORKS,

@@ -11,7 +11,7 @@ import incident
 from servers import PROJECT, Server, cluster, free_port, run, until
 
 MONITORING = PROJECT / "packaging/monitoring"
-DOCUMENTED = re.findall(r"^\| `(\w+)` \|.*\| (histogram)?.+ \|$", (PROJECT / "docs/metrics.md").read_text(), re.M)
+DOCUMENTED = re.findall(r"^\| `(\w+)` \|.*\| (histogram)?.+ \|$", (PROJECT / "docs/monitoring.md").read_text(), re.M)
 
 
 class Metrics(TestCase):

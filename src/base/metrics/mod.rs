@@ -1,4 +1,4 @@
-//! What is counted while the server works, by whichever floor does the work. `docs/metrics.md` describes each.
+//! What is counted while the server works, by whichever floor does the work. `docs/monitoring.md` describes each.
 
 mod requests;
 

@@ -19,7 +19,7 @@ const ROUTES: usize = RouteKind::VARIANTS.len();
 /// The label `route`. Clients cannot add values to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr, VariantArray)]
 #[strum(serialize_all = "snake_case")]
-#[expect(missing_docs, reason = "docs/metrics.md says what each means")]
+#[expect(missing_docs, reason = "docs/monitoring.md says what each means")]
 pub enum RouteKind {
     File,
     InfoRefs,

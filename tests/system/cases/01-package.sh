@@ -53,7 +53,7 @@ documented=$(sed 's/^-\([rwx-]*\)/-\1 root\/root/' <<'END_OF_LIST' | sort -k 3
 -rw-r--r-- /usr/share/doc/ecconfigd/architecture.md
 -rw-r--r-- /usr/share/doc/ecconfigd/backup.md
 -rw-r--r-- /usr/share/doc/ecconfigd/cluster.md
--rw-r--r-- /usr/share/doc/ecconfigd/coming-over.md
+-rw-r--r-- /usr/share/doc/ecconfigd/migration.md
 -rw-r--r-- /usr/share/doc/ecconfigd/concepts.md
 -rw-r--r-- /usr/share/doc/ecconfigd/console.md
 -rw-r--r-- /usr/share/doc/ecconfigd/copyright
@@ -65,8 +65,8 @@ documented=$(sed 's/^-\([rwx-]*\)/-\1 root\/root/' <<'END_OF_LIST' | sort -k 3
 -rw-r--r-- /usr/share/doc/ecconfigd/json.md
 -rw-r--r-- /usr/share/doc/ecconfigd/limits.md
 -rw-r--r-- /usr/share/doc/ecconfigd/logging.md
--rw-r--r-- /usr/share/doc/ecconfigd/metrics.md
--rw-r--r-- /usr/share/doc/ecconfigd/nodes.md
+-rw-r--r-- /usr/share/doc/ecconfigd/monitoring.md
+-rw-r--r-- /usr/share/doc/ecconfigd/troubleshooting.md
 -rw-r--r-- /usr/share/doc/ecconfigd/notifications.md
 -rw-r--r-- /usr/share/doc/ecconfigd/overrides.md
 -rw-r--r-- /usr/share/doc/ecconfigd/performance.md

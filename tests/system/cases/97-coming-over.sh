@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# docs/coming-over.md, each block typed: a site of the original is rehearsed, taken over, given back and
+# docs/migration.md, each block typed: a site of the original is rehearsed, taken over, given back and
 # taken over again, and its server moves to another host.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 . lib/hosts.sh
@@ -7,7 +7,7 @@
 . lib/package.sh
 . lib/documentation.sh
 
-page=../../docs/coming-over.md
+page=../../docs/migration.md
 conf=/opt/msys/ecelerity/etc/conf
 typed_blocks=()
 
@@ -15,7 +15,7 @@ typed_blocks=()
 section() { # TITLE [PATTERN OF THE BLOCKS]
     local block host
     rm -rf "$blocks"
-    read_blocks coming-over.md "$1"
+    read_blocks migration.md "$1"
     for block in "$blocks"/${2:-*}; do
         host=$(sed -n '1s/^# on //p' "$block")
         sed -i "1c PATH=/usr/lib/ecconfigd:\$PATH" "$block"
