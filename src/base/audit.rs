@@ -1,8 +1,8 @@
-//! Who changed what: accounts, roles, members, overrides, certificates and settings.
+//! The audit log: who changed accounts, roles, members, overrides, certificates and settings.
 //!
-//! The server records what comes to it by the network. A command on the server's host leaves a note in a
-//! file, which the server takes up within a second, or when it is started: so the record is complete, and has
-//! the person who typed the command and not the user of the service.
+//! The server records changes that arrive over the network. A command on the server's host appends a note to a file,
+//! which the server imports within a second or at its next start. The log is therefore complete, and names the
+//! operator who typed the command instead of the service user.
 
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
@@ -18,40 +18,40 @@ use serde::{Deserialize, Serialize};
 use crate::files::if_present;
 use crate::layout::Layout;
 
-/// Maximum number of bytes of notes that are taken up at once. What is beyond is taken up next.
+/// Maximum number of bytes of notes to import in one batch.
 const MAX_READ: u64 = 1 << 20;
-/// The login user id of a process that belongs to no login (`loginuid` in proc(5)).
+/// The `loginuid` of a process outside any login session (proc(5)).
 const NO_LOGIN: u32 = u32::MAX;
 
-/// One change.
+/// An entry of the audit log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditRecord {
-    /// When, in seconds since 1970.
+    /// The time in Unix seconds.
     pub when: i64,
-    /// The account, or the user of the host and the login.
+    /// The account name, or the Unix user and login name.
     pub who: String,
-    /// The address of the client, or the host on which a command was typed.
+    /// The client's address, or the host on which the command ran.
     pub from: String,
-    /// What was changed, as a sentence without its subject.
+    /// The action as a sentence without a subject, such as `deleted account postmaster`.
     pub what: String,
-    /// The revision that went live although it was invalid.
+    /// Set if the action forced an invalid revision to go live.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forced: Option<ForcedRevision>,
 }
 
-/// A revision that an administrator has had go live although it was invalid.
+/// An invalid revision that an administrator forced to go live.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ForcedRevision {
-    /// The subcluster.
+    /// The subcluster name.
     pub subcluster: String,
-    /// The id of its commit.
+    /// The commit ID.
     pub commit: String,
-    /// Why.
+    /// The administrator's justification.
     pub reason: String,
 }
 
 impl AuditRecord {
-    /// A change that happens now.
+    /// Creates a record with the current time.
     pub fn now(who: impl Into<String>, from: impl Into<String>, what: impl Into<String>) -> Self {
         let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
         let when = since.map_or(0, |since| since.as_secs().cast_signed());
@@ -69,17 +69,17 @@ impl fmt::Display for AuditRecord {
 
 static OPERATOR: OnceLock<String> = OnceLock::new();
 
-/// Remembers who has started this process, before it becomes another user.
+/// Records who started this process. Call it before dropping privileges.
 pub fn remember_operator() {
     let _ = OPERATOR.set(operator());
 }
 
-/// Who has started this process.
+/// The user who started this process.
 pub fn operator_name() -> &'static str {
     OPERATOR.get_or_init(operator)
 }
 
-/// The user of this process, and the login if that was another one: `root (login jane)`.
+/// The Unix user, followed by the login name if that differs: `root (login postmaster)`.
 fn operator() -> String {
     let name = |uid: Uid| match User::from_uid(uid) {
         Ok(Some(user)) => user.name,
@@ -94,24 +94,23 @@ fn operator() -> String {
     }
 }
 
-/// The notes of commands on this host, one record in JSON on each line.
+/// Audit records from local commands that the server has yet to import, one JSON object per line.
 pub struct AuditNotes(PathBuf);
 
 impl AuditNotes {
-    /// Those of this installation.
+    /// The notes of the installation at `layout`.
     pub fn of(layout: &Layout) -> Self {
         Self(layout.audit_notes())
     }
 
-    /// Those of the server that uses the certificate in this directory, if it is one that this process may
-    /// write for.
+    /// The notes of the server that owns this certificate directory, if it runs as the same user as this process.
     pub fn beside(certificates: &Path) -> Option<Self> {
         let state = certificates.parent()?;
         let is_own = fs::metadata(state).is_ok_and(|found| found.uid() == geteuid().as_raw());
         (is_own && state.join("accounts").exists()).then(|| Self(state.join("audit-notes")))
     }
 
-    /// Notes what the person who has started this process changed.
+    /// Appends a record of an action by the user who started this process.
     ///
     /// # Errors
     /// If the file cannot be written.
@@ -125,7 +124,7 @@ impl AuditNotes {
         file.sync_all()
     }
 
-    /// The oldest notes; none without a file. A line that is damaged counts as none. Blocks.
+    /// Reads the oldest batch of notes, skipping corrupt lines. A missing file counts as empty. Blocks.
     ///
     /// # Errors
     /// If the file cannot be read.
@@ -145,14 +144,14 @@ impl AuditNotes {
     /// If the file cannot be written.
     pub fn remove(&self, recorded: &[AuditRecord]) -> io::Result<()> {
         let file = self.open()?;
-        let mut left = self.read_up_to(u64::MAX)?;
-        left.retain(|note| !recorded.contains(note));
-        let lines = left.iter().map(serde_json::to_string).collect::<Result<Vec<_>, _>>()?;
+        let mut remaining = self.read_up_to(u64::MAX)?;
+        remaining.retain(|note| !recorded.contains(note));
+        let lines = remaining.iter().map(serde_json::to_string).collect::<Result<Vec<_>, _>>()?;
         file.set_len(0)?;
         lines.iter().try_for_each(|line| writeln!(&file, "{line}"))
     }
 
-    /// Opens the file and locks it until it is closed.
+    /// Opens the file with an exclusive lock, which closing it releases.
     fn open(&self) -> io::Result<File> {
         let file = OpenOptions::new().create(true).append(true).mode(0o600).open(&self.0)?;
         file.lock()?;
@@ -169,19 +168,19 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let notes = AuditNotes(dir.path().join("notes"));
         assert_eq!(notes.read().unwrap(), []);
-        notes.add("deleted the account jane").unwrap();
+        notes.add("deleted account postmaster").unwrap();
         let first = notes.read().unwrap();
-        assert!(first[0].to_string().contains(" deleted the account jane from "), "{first:?}");
+        assert!(first[0].to_string().contains(" deleted account postmaster from "), "{first:?}");
         fs::write(&notes.0, fs::read_to_string(&notes.0).unwrap() + "{\"damaged\n").unwrap();
-        notes.add("set the password of joe").unwrap();
+        notes.add("set the password of account auditor").unwrap();
         notes.remove(&first).unwrap();
         let [left] = notes.read().unwrap().try_into().unwrap();
-        assert_eq!(left.what, "set the password of joe");
+        assert_eq!(left.what, "set the password of account auditor");
     }
 
     #[test]
-    fn a_record_is_one_line_whatever_is_in_it() {
-        let record = AuditRecord::now("jane\n", "here", "did\tthis");
-        assert_eq!(record.to_string(), "jane  did this from here");
+    fn record_is_displayed_on_one_line() {
+        let record = AuditRecord::now("root\n", "here", "did\tthis");
+        assert_eq!(record.to_string(), "root  did this from here");
     }
 }

@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_delay_doubles_up_to_the_limit_and_starts_again_after_a_reset() {
+    fn delay_doubles_up_to_the_limit_and_restarts_after_a_reset() {
         let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(5));
         assert_eq!([(); 5].map(|()| backoff.next_delay().as_secs()), [1, 2, 4, 5, 5]);
         assert_eq!(backoff.delay(u32::MAX).as_secs(), 5);

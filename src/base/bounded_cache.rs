@@ -1,4 +1,4 @@
-//! A cache that is bounded in bytes. It drops what nobody has asked for while half of it was filled anew.
+//! A size-bounded cache that approximates LRU with two generations, each of which holds half of the capacity.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -6,7 +6,7 @@ use std::mem;
 
 use parking_lot::Mutex;
 
-/// The cache. Copies of a value should share what is large in it.
+/// A thread-safe cache. Lookups clone the value, so values should be cheap to clone.
 pub struct BoundedCache<K, V> {
     max_bytes: usize,
     generations: Mutex<Generations<K, V>>,
@@ -25,13 +25,13 @@ struct Entry<V> {
 }
 
 impl<K: Eq + Hash, V: Clone> BoundedCache<K, V> {
-    /// A cache for values that take no more than `max_bytes` together.
+    /// Creates a cache that holds at most `max_bytes` in total.
     pub fn new(max_bytes: usize) -> Self {
         let (young, old) = (HashMap::new(), HashMap::new());
         Self { max_bytes, generations: Mutex::new(Generations { young, old, young_bytes: 0 }) }
     }
 
-    /// The value, if it is in the cache.
+    /// Looks up a value and marks it as recently used.
     pub fn get(&self, key: &K) -> Option<V> {
         let mut generations = self.generations.lock();
         if let Some(entry) = generations.young.get(key) {
@@ -43,14 +43,14 @@ impl<K: Eq + Hash, V: Clone> BoundedCache<K, V> {
         Some(value)
     }
 
-    /// Adds a value that takes so many bytes with its key, unless half of the cache has no room for it.
+    /// Adds an entry whose key and value occupy `bytes`. Ignores entries larger than half of the capacity.
     pub fn insert(&self, key: K, value: V, bytes: usize) {
         if bytes <= self.max_bytes / 2 {
             self.generations.lock().insert(key, Entry { value, bytes }, self.max_bytes);
         }
     }
 
-    /// Drops what nobody has asked for since the last call.
+    /// Evicts the entries that have not been used since the last call.
     pub fn age(&self) {
         self.generations.lock().age();
     }
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_asked_for_stays_and_the_rest_makes_room() {
+    fn evicts_unused_entries_and_keeps_used_ones() {
         let cache = BoundedCache::new(100);
         for number in 0..50 {
             cache.insert(number, number, 10);
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_larger_than_half_of_it_is_not_kept() {
+    fn ignores_entries_larger_than_half_of_the_capacity() {
         let cache = BoundedCache::new(100);
         cache.insert(0, 0, 51);
         assert_eq!(cache.get(&0), None);

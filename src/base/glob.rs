@@ -1,9 +1,9 @@
-//! The patterns of the settings: fnmatch(3) without flags, so `*` and `?` match slashes too. Every pattern also
+//! Glob patterns in the settings: fnmatch(3) without flags, so `*` and `?` match slashes too. Every pattern also
 //! matches with `?`, `[` and `\` taken literally, so that a rule for a file with such a name needs no escapes.
 //!
 //! Matching takes time proportional to the length of the pattern times the length of the text.
 
-/// Whether the pattern matches the whole text.
+/// Whether the pattern matches the entire text.
 pub fn matches(pattern: &str, text: &str) -> bool {
     scan(pattern, text, literal, false) || scan(pattern, text, element, false)
 }
@@ -13,17 +13,17 @@ pub fn covers(pattern: &str, path: &str) -> bool {
     covers_stars(pattern, path) || scan(normalize(pattern), path, element, true)
 }
 
-/// Like [`covers`], if only `*` is special.
+/// Like [`covers`], but only `*` is special.
 pub fn covers_stars(pattern: &str, path: &str) -> bool {
     scan(normalize(pattern), path, literal, true)
 }
 
-/// A pattern for paths without `./` and `/` at its start and `/` at its end, which have no meaning.
+/// Strips leading `./` and `/` and trailing `/`, which have no meaning in a path pattern.
 pub fn normalize(pattern: &str) -> &str {
     pattern.trim_start_matches("./").trim_matches('/')
 }
 
-/// Whether the pattern matches the whole text if only `*` is special, as in the mail server's includes.
+/// Like [`matches()`], but only `*` is special, as in the mail server's includes.
 pub fn matches_stars(pattern: &str, text: &str) -> bool {
     scan(pattern, text, literal, false)
 }

@@ -1,8 +1,8 @@
-//! Every path the product knows, below one root.
+//! All paths that the product uses, relative to one root.
 
 use std::path::{Path, PathBuf};
 
-/// Where things are. In production the root is `/`; `--root DIR` moves all of it.
+/// The paths of an installation. The root is `/` in production, and `--root DIR` relocates everything.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Layout {
     root: PathBuf,
@@ -24,7 +24,7 @@ impl Layout {
         self.state().join("repo")
     }
 
-    /// The repositories of deleted subclusters, for a while: `/var/ecconfigd/removed`.
+    /// The repositories of recently deleted subclusters: `/var/ecconfigd/removed`.
     pub fn removed(&self) -> PathBuf {
         self.state().join("removed")
     }
@@ -39,7 +39,7 @@ impl Layout {
         self.state().join("accounts")
     }
 
-    /// Who could do what on the original: `/var/ecconfigd/repo/svn-access`.
+    /// The original's access rules: `/var/ecconfigd/repo/svn-access`.
     pub fn svn_access(&self) -> PathBuf {
         self.repositories().join("svn-access")
     }
@@ -49,17 +49,17 @@ impl Layout {
         self.repositories().join("svn-auth.htdigest")
     }
 
-    /// The passwords made at the first start: `/var/ecconfigd/initial-passwords`.
+    /// The passwords generated at the first start: `/var/ecconfigd/initial-passwords`.
     pub fn initial_passwords(&self) -> PathBuf {
         self.state().join("initial-passwords")
     }
 
-    /// What each node has last said of itself: `/var/ecconfigd/nodes`.
+    /// The latest report from each node: `/var/ecconfigd/nodes`.
     pub fn nodes(&self) -> PathBuf {
         self.state().join("nodes")
     }
 
-    /// A copy of the nodes' keys, from which a log begins that has none: `/var/ecconfigd/node-keys`.
+    /// A copy of the node keys, which seeds a new log: `/var/ecconfigd/node-keys`.
     pub fn node_keys(&self) -> PathBuf {
         self.state().join("node-keys")
     }
@@ -74,7 +74,7 @@ impl Layout {
         self.state().join("lock")
     }
 
-    /// What this server is in a cluster: `/var/ecconfigd/cluster`.
+    /// This server's cluster state: `/var/ecconfigd/cluster`.
     pub fn cluster(&self) -> PathBuf {
         self.state().join("cluster")
     }
@@ -84,33 +84,32 @@ impl Layout {
         self.cluster().join("log")
     }
 
-    /// Who the members are, told by whoever let this server in:
-    /// `/var/ecconfigd/cluster/introduction`.
+    /// The member list received when this server joined: `/var/ecconfigd/cluster/introduction`.
     pub fn introduction(&self) -> PathBuf {
         self.cluster().join("introduction")
     }
 
-    /// The same once more, outside of the directory that may be lost: `/var/ecconfigd/cluster-members`.
+    /// A copy of the member list that survives the loss of [`Layout::cluster`]: `/var/ecconfigd/cluster-members`.
     pub fn cluster_members(&self) -> PathBuf {
         self.state().join("cluster-members")
     }
 
-    /// What commands on this host have changed, until the server has recorded it: `/var/ecconfigd/audit-notes`.
+    /// Audit records from local commands that the server has yet to import: `/var/ecconfigd/audit-notes`.
     pub fn audit_notes(&self) -> PathBuf {
         self.state().join("audit-notes")
     }
 
-    /// Uploads and packs on their way: `/var/ecconfigd/tmp`. Emptied at each start.
+    /// Uploads and packs in transit: `/var/ecconfigd/tmp`. Emptied at each start.
     pub fn spool(&self) -> PathBuf {
         self.state().join("tmp")
     }
 
-    /// Root's backup of the original, and what is needed to bring it back: `/var/ecconfigd-takeover`.
+    /// Root's backup of the original, and the state needed to undo a takeover: `/var/ecconfigd-takeover`.
     pub fn takeover(&self) -> PathBuf {
         self.root.join("var/ecconfigd-takeover")
     }
 
-    /// What one run of the service passes to the next until a reboot. systemd-tmpfiles creates it.
+    /// State that survives a service restart but not a reboot. systemd-tmpfiles creates it.
     pub fn runtime(&self) -> PathBuf {
         self.root.join("run/ecconfigd")
     }
@@ -120,7 +119,7 @@ impl Layout {
         self.root.join("etc/credstore")
     }
 
-    /// What the administrator of a node edits: `/opt/msys/ecelerity/etc`.
+    /// A node's configuration directory: `/opt/msys/ecelerity/etc`.
     pub fn etc(&self) -> PathBuf {
         self.root.join("opt/msys/ecelerity/etc")
     }
@@ -130,23 +129,22 @@ impl Layout {
         self.etc().join("conf")
     }
 
-    /// Which configuration this node takes: `/opt/msys/ecelerity/etc/cluster.boot`.
+    /// The file that selects this node's subcluster: `/opt/msys/ecelerity/etc/cluster.boot`.
     pub fn cluster_boot(&self) -> PathBuf {
         self.etc().join("cluster.boot")
     }
 
-    /// What eccfg knows of its servers: `/opt/msys/ecelerity/etc/.eccfg`.
+    /// The credentials and pinned keys of eccfg: `/opt/msys/ecelerity/etc/.eccfg`.
     pub fn eccfg(&self) -> PathBuf {
         self.etc().join(".eccfg")
     }
 
-    /// Assignments for the whole product, `EXTRA_ARGS` among them:
-    /// `/opt/msys/ecelerity/etc/environment`.
+    /// Product-wide environment variables, such as `EXTRA_ARGS`: `/opt/msys/ecelerity/etc/environment`.
     pub fn environment(&self) -> PathBuf {
         self.etc().join("environment")
     }
 
-    /// Where the mail server's commands are: `/opt/msys/ecelerity/bin`.
+    /// The mail server's commands: `/opt/msys/ecelerity/bin`.
     pub fn programs(&self) -> PathBuf {
         self.root.join("opt/msys/ecelerity/bin")
     }
@@ -162,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_path_lies_below_the_root() {
+    fn every_path_is_below_the_root() {
         let layout = Layout::new("/demo");
         let paths = [
             layout.state(),

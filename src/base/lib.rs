@@ -1,4 +1,4 @@
-//! What every other crate needs from the host: paths, atomic files, process setup, metrics and message ids.
+//! Host facilities shared by all crates: paths, atomic files, process setup, messages, metrics and message IDs.
 //!
 //! Invariant: it depends on no other crate of the workspace, and on neither an async runtime nor libgit2, so that
 //! the pure crates can use it.

@@ -1,5 +1,5 @@
-//! The package's script that exchanges the original's programs, init script and cron file with its own, and
-//! starts and stops either server: `packaging/switch`.
+//! Runs `packaging/switch`, which swaps the original's programs, init script and cron file with the package's, and
+//! starts and stops either server.
 
 use std::io::{self, Write};
 use std::path::Path;
@@ -10,25 +10,24 @@ use nix::unistd::geteuid;
 use crate::layout::Layout;
 
 const SCRIPT: &str = "/usr/lib/ecconfigd/switch";
-/// Exists while the original's files are in the places of the package's.
+/// Exists while the original's files are installed instead of the package's.
 const WAITING: &str = "/var/lib/ecconfigd/waiting";
 
-/// Whether this installation is that of the package. No other has anything to exchange.
+/// Whether this is the packaged installation. Other installations have nothing to swap.
 pub fn is_packaged(layout: &Layout) -> bool {
     layout.root() == Path::new("/") && Path::new(SCRIPT).exists()
 }
 
-/// Whether the package waits for a takeover.
+/// Whether the package is waiting for a takeover.
 pub fn is_waiting(layout: &Layout) -> bool {
     is_packaged(layout) && Path::new(WAITING).exists()
 }
 
-/// A step of the script that root has prepared. It can be taken after root's rights were given up, and is not
-/// taken if this is dropped.
+/// A script step that root has prepared. It can run after privileges are dropped. Dropping it cancels the step.
 pub struct SwitchStep(Option<Child>);
 
 impl SwitchStep {
-    /// Starts a shell that runs `step` of the script once [`Self::take`] is called. Requires root on a packaged host.
+    /// Starts a shell that runs `step` of the script once [`Self::run`] is called. Requires root on a packaged host.
     ///
     /// # Errors
     /// If the caller is not root, or the shell cannot be started.
@@ -37,7 +36,7 @@ impl SwitchStep {
             return Ok(Self(None));
         }
         if !geteuid().is_root() {
-            return Err(io::Error::other("only root can exchange the programs of this host"));
+            return Err(io::Error::other("only root can switch the programs on this host"));
         }
         let mut shell = Command::new("/bin/sh");
         shell.args(["-c", "read -r _ && exec \"$0\" \"$1\" </dev/null", SCRIPT, step]);
@@ -52,13 +51,13 @@ impl SwitchStep {
     /// Runs the step and waits for it.
     ///
     /// # Errors
-    /// If the script fails. It has printed the reason.
-    pub fn take(self) -> io::Result<()> {
+    /// If the script fails, in which case it has printed the reason.
+    pub fn run(self) -> io::Result<()> {
         let Some(mut child) = self.0 else { return Ok(()) };
         child.stdin.take().expect("the input is a pipe").write_all(b"\n")?;
         match child.wait()?.success() {
             true => Ok(()),
-            false => Err(io::Error::other(format!("{SCRIPT} has failed, and has said why"))),
+            false => Err(io::Error::other(format!("{SCRIPT} failed (see its output above)"))),
         }
     }
 }

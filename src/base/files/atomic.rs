@@ -1,4 +1,4 @@
-//! The one way to replace a file: the new version is written beside it, synced, and renamed.
+//! Atomic file replacement: write a temporary file in the same directory, sync it, and rename it.
 
 use std::ffi::OsStr;
 use std::fs::{self, File, Permissions};
@@ -14,16 +14,15 @@ use super::if_present;
 use super::owner::Owner;
 use super::sync::sync_dir;
 
-/// The new version of a file. Readers find the old version until [`AtomicFile::commit`]; dropping
-/// this without it deletes the new version.
+/// A new version of a file. Readers see the old version until [`AtomicFile::commit`]. Dropping it without a commit
+/// deletes the new version.
 pub struct AtomicFile {
     new: NamedTempFile,
     path: PathBuf,
 }
 
 impl AtomicFile {
-    /// Creates an empty new version of `path` with these permissions. Several writers may write at
-    /// the same time: the last one to commit wins.
+    /// Creates an empty new version of `path`. Concurrent writers are allowed, and the last commit wins.
     ///
     /// # Errors
     /// If no file can be created in the directory of `path`.
@@ -35,7 +34,7 @@ impl AtomicFile {
         Ok(Self { new: new.tempfile_in(directory_of(path))?, path: path.to_owned() })
     }
 
-    /// Replaces the old version by this one. When this returns, the new version is on the disk.
+    /// Replaces the old version. The new version is durable when this returns.
     ///
     /// # Errors
     /// If the file or its directory cannot be synced, or the file cannot be renamed.
@@ -56,15 +55,12 @@ impl Write for AtomicFile {
     }
 }
 
-/// Replaces the content of the file `path`, or creates it. A reader sees the old content or the new
-/// one, and the new one is on the disk when this returns. Writers take turns, also those of other
-/// processes.
+/// Atomically and durably replaces or creates the file `path`. Writers are serialized, even across processes.
 ///
-/// If no `owner` is given and this is root, the file keeps its owner, and a new one belongs to the
-/// owner of the directory.
+/// If root passes no `owner`, an existing file keeps its owner and a new file inherits the directory's owner.
 ///
 /// # Errors
-/// If the file cannot be written, given to its owner, synced or renamed.
+/// If writing, changing the owner, syncing or renaming fails.
 pub fn replace(
     path: &Path,
     content: &(impl AsRef<[u8]> + ?Sized),
@@ -76,20 +72,20 @@ pub fn replace(
     let new = create_locked(directory_of(path), &name)?;
     let owner = match owner {
         None if geteuid().is_root() => Some(inherited(path)?),
-        asked_for => asked_for,
+        requested => requested,
     };
-    owner.map_or(Ok(()), |owner| owner.take(new.as_file()))?;
+    owner.map_or(Ok(()), |owner| owner.chown(new.as_file()))?;
     new.as_file().set_permissions(Permissions::from_mode(mode))?;
     let mut new = AtomicFile { new, path: path.to_owned() };
     new.write_all(content.as_ref())?;
     new.commit()
 }
 
-/// Replaces the content of a file that nobody but its owner may read. If this is root, the file is
-/// given to the owner of the directory: the server that reads it need not run as root.
+/// Like [`replace`], with mode 0600. When root calls it, the file gets the directory's owner, because the server that
+/// reads it usually runs unprivileged.
 ///
 /// # Errors
-/// Like [`replace`].
+/// If writing, changing the owner, syncing or renaming fails.
 pub fn replace_private(path: &Path, content: &(impl AsRef<[u8]> + ?Sized)) -> io::Result<()> {
     let owner = match geteuid().is_root() {
         true => Some(Owner::of(&fs::metadata(directory_of(path))?)),
@@ -98,7 +94,7 @@ pub fn replace_private(path: &Path, content: &(impl AsRef<[u8]> + ?Sized)) -> io
     replace(path, content, 0o600, owner)
 }
 
-/// Creates the file `name` and locks it, after any other writer that has it.
+/// Creates and locks the file `name`, waiting for any other writer that holds it.
 fn create_locked(directory: &Path, name: &OsStr) -> io::Result<NamedTempFile> {
     let path = directory.join(name);
     loop {
@@ -108,8 +104,7 @@ fn create_locked(directory: &Path, name: &OsStr) -> io::Result<NamedTempFile> {
                 if is_at(new.as_file(), &path)? {
                     return Ok(new);
                 }
-                // Another writer took the file for an abandoned one before it was locked, and
-                // removed it.
+                // Before we locked the file, another writer mistook it for a stale file and removed it.
                 let _ = new.into_temp_path().keep();
             }
             Err(error) if error.kind() == ErrorKind::AlreadyExists => wait_or_remove(&path)?,
@@ -118,8 +113,7 @@ fn create_locked(directory: &Path, name: &OsStr) -> io::Result<NamedTempFile> {
     }
 }
 
-/// Waits for the writer that holds the lock. A file that nobody has locked was left by a killed
-/// writer and is removed.
+/// Waits for the writer that holds the lock. An unlocked file was left by a killed writer, and is removed.
 fn wait_or_remove(path: &Path) -> io::Result<()> {
     let mut options = File::options();
     match options.read(true).custom_flags(O_NOFOLLOW | O_NONBLOCK).open(path) {
@@ -131,19 +125,19 @@ fn wait_or_remove(path: &Path) -> io::Result<()> {
             }
         }
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-        // It is a link, or something else that is no file.
+        // It is a symbolic link or some other non-regular file.
         Err(_) => if_present(fs::remove_file(path)).map(drop),
     }
 }
 
-/// Whether the path still leads to this open file.
+/// Whether `path` still refers to this open file.
 fn is_at(file: &File, path: &Path) -> io::Result<bool> {
-    let (file, there) = (file.metadata()?, if_present(fs::symlink_metadata(path))?);
-    Ok(there.is_some_and(|there| (file.dev(), file.ino()) == (there.dev(), there.ino())))
+    let (file, current) = (file.metadata()?, if_present(fs::symlink_metadata(path))?);
+    Ok(current.is_some_and(|current| (file.dev(), file.ino()) == (current.dev(), current.ino())))
 }
 
-/// The owner of the file that is replaced, or of the directory: a key that root writes by hand must
-/// not lock the service's own account out.
+/// The owner of the existing file, or else of its directory. A key that root writes manually must stay readable for
+/// the service user.
 fn inherited(path: &Path) -> io::Result<Owner> {
     let metadata = fs::symlink_metadata(path).or_else(|_| fs::metadata(directory_of(path)))?;
     Ok(Owner::of(&metadata))
@@ -163,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_many_writers_each_one_replaces_the_whole_and_none_fails() {
+    fn concurrent_writers_all_succeed_and_never_interleave() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("file");
         thread::scope(|scope| {
@@ -181,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_killed_writer_left_is_in_nobodys_way() {
+    fn stale_temporary_file_does_not_block_writers() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("file");
         let left = dir.path().join("file.new");
@@ -194,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_version_is_seen_when_it_is_committed_and_is_gone_when_it_is_not() {
+    fn new_version_is_visible_after_commit_and_discarded_without_it() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("file");
         fs::write(&path, "old").unwrap();

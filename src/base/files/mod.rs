@@ -1,5 +1,4 @@
-//! Files that are written so that readers, and a machine that loses its power, find the old content
-//! or the new one; to which account files belong; and what is mounted among them.
+//! File system helpers: atomic and durable writes, file ownership, and mounts.
 
 mod atomic;
 mod file_stamp;
@@ -19,10 +18,10 @@ pub use path_control::{first_of_other_user, is_controlled_by_root};
 pub use replacement::on_replacement;
 pub use sync::{remove_durably, rename_aside, sync_dir, sync_tree};
 
-/// The result of an operation on a file; `None` if the file does not exist.
+/// Turns the "not found" error of a file operation into `None`.
 ///
 /// # Errors
-/// Every other error of the operation.
+/// Any other error of the operation.
 pub fn if_present<T>(result: std::io::Result<T>) -> std::io::Result<Option<T>> {
     match result {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),

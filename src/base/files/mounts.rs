@@ -1,5 +1,5 @@
-//! What is mounted, and what should be. Device numbers are not enough for this: a bind mount has that of the
-//! file system that it shows.
+//! Actual and configured mounts. Device numbers are not enough to identify them, because a bind mount shares the
+//! device number of its source.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -13,17 +13,18 @@ const HOMES: [&str; 3] = ["/home", "/root", "/run/user"];
 /// The kernel's limit for symbolic links in one path (path_resolution(7)).
 const MAX_LINKS: usize = 40;
 
-/// Why a path does not lead to the files that the administrator has put there.
+/// Why the files that the administrator put at a path are not reachable.
 #[derive(Debug, thiserror::Error)]
 pub enum Unavailable {
     /// Anything created at the path now would be hidden by the mount later.
     #[error(
-        "{0} is not mounted, although {1} lists it. Run `mount {0}`, or remove the entry if it is obsolete."
+        "{0} is not mounted, although {1} lists it\nhint: run `mount {0}`, or remove the entry if it is obsolete"
     )]
     NotMounted(String, String),
     /// The service's sandbox hides the path.
     #[error(
-        "{0} is hidden from this service by ProtectHome=true. Move it out of {1}, or set ProtectHome=no with `systemctl edit`."
+        "{0} is hidden from this service by ProtectHome=true\n\
+         hint: move it out of {1}, or set ProtectHome=no with `systemctl edit`"
     )]
     ProtectHome(String, &'static str),
 }
@@ -63,7 +64,7 @@ pub fn mount_points_below(directory: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(points.filter(|point| point != directory && point.starts_with(directory)).collect())
 }
 
-/// Checks that an absolute path, which need not exist, is on the file system that it is configured to be on.
+/// Checks that the file system configured for an absolute path is mounted. The path need not exist.
 ///
 /// # Errors
 /// If `/etc/fstab` or a mount unit in `/etc/systemd/system` lists it or one of its parents and that is not
@@ -145,7 +146,7 @@ fn resolve(path: &Path) -> PathBuf {
     resolved
 }
 
-/// The number of the mount that an opened file or directory lies on (proc_pid_fdinfo(5)).
+/// The ID of the mount that contains an open file or directory (proc_pid_fdinfo(5)).
 ///
 /// # Errors
 /// If `/proc` is not mounted.
@@ -155,7 +156,7 @@ pub fn mount_id(opened: &File) -> io::Result<u64> {
     id.ok_or_else(|| io::Error::other("/proc does not tell what is mounted"))
 }
 
-/// Blanks, line breaks and backslashes are written as a backslash and three octal digits.
+/// Decodes the octal escapes that stand for spaces, line breaks and backslashes.
 fn unescape(text: &[u8]) -> Vec<u8> {
     let mut plain = Vec::with_capacity(text.len());
     let mut rest = text;
@@ -179,19 +180,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_with_blanks_are_read_as_they_are() {
+    fn decodes_octal_escapes() {
         assert_eq!(unescape(br"/a\040b\134\011c\9"), b"/a b\\\tc\\9");
     }
 
     #[test]
-    fn fstab_comments_and_empty_lines_list_nothing() {
+    fn fstab_comments_and_empty_lines_are_ignored() {
         let fstab =
             b"# /dev/a /old xfs\n\n  #/dev/b /older xfs\nUUID=1\t/var/a\\040b/  xfs nofail 0 0\n";
         assert_eq!(fstab_points(fstab), [Path::new("/var/a b")]);
     }
 
     #[test]
-    fn a_directory_that_the_sandbox_binds_onto_itself_is_not_mounted() {
+    fn sandbox_bind_mount_onto_itself_does_not_count_as_mounted() {
         let is_mounted_with = |line: &str| {
             let table = format!("1 0 8:1 / / rw\n2 1 8:2 /volume /var rw\n{line}\n");
             is_mounted(&parse_mounts(table.as_bytes()), Path::new("/var/ecconfigd"))
@@ -216,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn proc_is_below_the_root_and_on_a_mount_of_its_own() {
+    fn proc_is_a_separate_mount_below_the_root() {
         assert!(mount_points_below(Path::new("/")).unwrap().contains(&"/proc".into()));
         assert!(mount_points_below(Path::new("/proc/self")).unwrap().is_empty());
         let of = |path| mount_id(&File::open(path).unwrap()).unwrap();

@@ -1,4 +1,4 @@
-//! The account and group that files belong to, and becoming another account for good or for a while.
+//! File ownership, and dropping privileges permanently or temporarily.
 
 use std::ffi::CString;
 use std::fs::{self, File, Metadata};
@@ -12,35 +12,36 @@ use nix::unistd::{
     setuid,
 };
 
-/// The account and group that files belong to.
+/// The user and group that own a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Owner {
     uid: u32,
     gid: u32,
 }
 
-/// Why files cannot be given to an account. Causes are part of the message.
+/// Why files cannot be assigned to a user. The message includes the cause.
 #[derive(Debug, thiserror::Error)]
 pub enum OwnerError {
-    /// The account that is to own the files is unknown.
-    #[error("the account {0} does not exist; create it, or name another one as USER")]
+    /// The intended owner is unknown.
+    #[error("user {0} does not exist\nhint: create the user, or pass a different USER")]
     NoSuchUser(String),
-    /// Giving files away is root's privilege.
-    #[error("only root can give files to {0}; run this as root, or name your own account as USER")]
+    /// Only root may change a file's owner.
+    #[error(
+        "only root can create files owned by {0}\nhint: run this command as root, or pass your own user name as USER"
+    )]
     NotRoot(String),
-    /// The account database did not answer.
-    #[error("the account {0} cannot be looked up: {1}; check the name service (nsswitch.conf)")]
+    /// The user database lookup failed.
+    #[error("cannot look up user {0}: {1}\nhint: check the name service in /etc/nsswitch.conf")]
     Lookup(String, io::Error),
-    /// Root could not become the account.
-    #[error("cannot become the account {0}: {1}")]
+    /// Dropping privileges failed.
+    #[error("cannot switch to user {0}: {1}")]
     Become(String, io::Error),
 }
 
-/// Makes the process run as this user, with the user's groups, for good. Only root can do this, and
-/// must do it before the process has a second thread.
+/// Permanently switches to this user and its groups. Requires root, and must run before a second thread starts.
 ///
 /// # Errors
-/// If the system refuses the change of user or groups.
+/// If the user or groups cannot be changed.
 pub fn become_user(user: &User) -> nix::Result<()> {
     let name = CString::new(user.name.as_str()).map_err(|_| Errno::EINVAL)?;
     initgroups(&name, user.gid)?;
@@ -48,10 +49,10 @@ pub fn become_user(user: &User) -> nix::Result<()> {
     setuid(user.uid)
 }
 
-/// Like [`become_user`], by the name of the account.
+/// Like [`become_user`], given a user name.
 ///
 /// # Errors
-/// If there is no such account, or the system refuses the change.
+/// If the user does not exist, or the switch fails.
 pub fn become_account(name: &str) -> Result<(), OwnerError> {
     let user = User::from_name(name)
         .map_err(|errno| OwnerError::Lookup(name.to_owned(), errno.into()))?
@@ -65,17 +66,16 @@ impl Owner {
         Owner { uid: metadata.uid(), gid: metadata.gid() }
     }
 
-    /// The account of this user, with the user's primary group.
+    /// This user with its primary group.
     pub fn of_account(user: &User) -> Owner {
         Owner { uid: user.uid.as_raw(), gid: user.gid.as_raw() }
     }
 
-    /// The account `user` with its group, if `caller` may give files to it. `None` if there is no
-    /// such account and `caller` is not root: the files then stay with `caller`.
+    /// Looks up `user` and checks that `caller` may create files owned by it. Returns `None` if the user does not exist
+    /// and `caller` is not root, in which case `caller` owns the files.
     ///
     /// # Errors
-    /// If `caller` is root and the account does not exist, or `caller` is another account than
-    /// `user`.
+    /// If `caller` is root and the user does not exist, or if `caller` is neither root nor `user`.
     pub fn account(user: &str, caller: Uid) -> Result<Option<Owner>, OwnerError> {
         let account = User::from_name(user)
             .map_err(|errno| OwnerError::Lookup(user.to_owned(), errno.into()))?;
@@ -94,36 +94,35 @@ impl Owner {
         self.uid == 0
     }
 
-    /// Gives an open file or directory to this owner.
+    /// Changes the owner of an open file or directory.
     ///
     /// # Errors
-    /// If the system refuses it, as for everybody but root.
-    pub fn take(self, file: &File) -> io::Result<()> {
+    /// If the change is not permitted, which is usual for anyone but root.
+    pub fn chown(self, file: &File) -> io::Result<()> {
         fchown(file, Some(self.uid), Some(self.gid))
     }
 }
 
-/// Guard: the process has given up the rights of root until this is dropped.
+/// A guard that restores root privileges when it is dropped.
 pub struct ActingAsOwner {
     gid: Gid,
     groups: Vec<Gid>,
 }
 
-/// Makes a process of root act with the rights of the owner of a directory. Root must not follow
-/// links that the owner may have created there, nor leave files that the owner cannot change.
-/// Returns `None` if the process is not root, or if the directory belongs to root. Must be called
-/// while the process has one thread.
+/// Temporarily switches from root to the owner of a directory. Root must not follow links that the owner may have
+/// created there, nor leave files that the owner cannot change. Returns `None` if the process is not root or if root
+/// owns the directory. Call it only while the process is single-threaded.
 ///
 /// # Errors
-/// If the directory does not exist, or the system refuses the change of account.
+/// If the directory does not exist, or the switch fails.
 pub fn act_as_owner_of(dir: &Path) -> io::Result<Option<ActingAsOwner>> {
     act_as_owner(&fs::metadata(dir)?)
 }
 
-/// The same for the owner of anything, a link included.
+/// Like [`act_as_owner_of`], for the owner of any file, including a symbolic link.
 ///
 /// # Errors
-/// If the system refuses the change of account.
+/// If the switch fails.
 pub fn act_as_owner(owner: &fs::Metadata) -> io::Result<Option<ActingAsOwner>> {
     if !geteuid().is_root() || owner.uid() == 0 {
         return Ok(None);
@@ -144,10 +143,10 @@ pub fn act_as_owner(owner: &fs::Metadata) -> io::Result<Option<ActingAsOwner>> {
 
 impl Drop for ActingAsOwner {
     fn drop(&mut self) {
-        let back = seteuid(Uid::from_raw(0))
+        let restored = seteuid(Uid::from_raw(0))
             .and_then(|()| setegid(self.gid))
             .and_then(|()| setgroups(&self.groups));
-        back.expect("a process whose real user is root may become root again");
+        restored.expect("a process whose real user is root may become root again");
     }
 }
 
@@ -158,7 +157,7 @@ mod tests {
     const NOBODY_KNOWS: &str = "no-such-account";
 
     #[test]
-    fn root_may_give_files_to_accounts_that_exist() {
+    fn root_may_choose_any_existing_user() {
         let root = Uid::from_raw(0);
         let owner = Owner { uid: 0, gid: 0 };
         assert_eq!(Owner::account("root", root).unwrap(), Some(owner));
@@ -167,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn others_keep_their_files_or_are_told_that_they_are_not_root() {
+    fn other_users_cannot_choose_another_owner() {
         let caller = Uid::from_raw(54_321);
         assert_eq!(Owner::account(NOBODY_KNOWS, caller).unwrap(), None);
         let error = Owner::account("root", caller).unwrap_err();

@@ -1,4 +1,4 @@
-//! Whether root alone decides what a path leads to, or another account can change it too.
+//! Checks whether a user other than root can redirect a path.
 
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -8,12 +8,12 @@ use std::path::{Component, Path, PathBuf};
 use nix::errno::Errno;
 use nix::libc::{S_ISVTX, S_IWGRP, S_IWOTH};
 
-/// Maximum number of symbolic links on one path: as many as Linux follows.
+/// The kernel's limit for symbolic links in one path.
 const MAX_LINKS: u32 = 40;
 
-/// Whether nobody but root can change what this absolute path leads to: no directory on the way, no
-/// symbolic link, and not the file at the end, whether it exists or not. Only then is it safe that
-/// root writes to the path: another account could otherwise redirect it at any moment.
+/// Whether only root can change what this absolute path refers to, considering every directory, every symbolic link
+/// and the final file, which need not exist. Otherwise root must not write to the path, because another user could
+/// redirect it at any moment.
 ///
 /// # Errors
 /// If the metadata of a part of the path cannot be read.
@@ -22,11 +22,11 @@ pub fn is_controlled_by_root(path: &Path) -> io::Result<bool> {
     is_controlled_from(PathBuf::from("/"), path, &mut links_left)
 }
 
-/// For root, the outermost part of a path that belongs to another user, who could have the path lead anywhere.
-/// So root is to read it with the rights of that user.
+/// When running as root, returns the outermost ancestor of `path` that another user owns. That user could point the
+/// path anywhere, so root must read it with that user's privileges.
 pub fn first_of_other_user(path: &Path) -> Option<&Path> {
-    let is_of_other = |part: &&Path| fs::symlink_metadata(part).is_ok_and(|it| it.uid() != 0);
-    path.ancestors().filter(is_of_other).last().filter(|_| nix::unistd::geteuid().is_root())
+    let is_non_root = |part: &&Path| fs::symlink_metadata(part).is_ok_and(|it| it.uid() != 0);
+    path.ancestors().filter(is_non_root).last().filter(|_| nix::unistd::geteuid().is_root())
 }
 
 /// Like [`is_controlled_by_root`], for a path relative to the directory `here`, which root
@@ -83,7 +83,7 @@ mod tests {
     const SOMEBODY: Option<u32> = Some(54_321);
 
     #[test]
-    fn a_path_is_roots_until_another_account_owns_or_may_write_a_part_of_it() {
+    fn root_controls_a_path_unless_another_user_owns_or_can_write_a_component() {
         if !geteuid().is_root() {
             return;
         }

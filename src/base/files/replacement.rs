@@ -1,4 +1,4 @@
-//! Notices that a path has stopped leading to the same directory.
+//! Detects that a path no longer refers to the same directory.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -29,7 +29,7 @@ pub fn on_replacement(
     let expected = identity(original.metadata()?);
     let is_same = move || match fs::metadata(&directory) {
         Ok(metadata) => identity(metadata) == expected,
-        // An I/O error is no replacement. Those who use the files report it.
+        // An I/O error is not a replacement. The code that uses the files reports it.
         Err(error) => error.kind() != ErrorKind::NotFound,
     };
     let watch = move || {

@@ -1,10 +1,10 @@
-//! Changes of directories that survive a loss of power.
+//! Directory changes that survive a power loss.
 
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Syncs a directory: the names in it are on the disk when this returns.
+/// Makes the entries of a directory durable.
 ///
 /// # Errors
 /// If the directory cannot be opened or synced.
@@ -27,8 +27,7 @@ pub fn sync_tree(dir: &Path) -> io::Result<()> {
     sync_dir(dir)
 }
 
-/// Removes a file, so that it stays removed after a loss of power. A file that is gone already is
-/// no error.
+/// Durably removes a file. A missing file is not an error.
 ///
 /// # Errors
 /// If the file cannot be removed or its directory cannot be synced.
@@ -36,7 +35,7 @@ pub fn remove_durably(path: &Path) -> io::Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         Err(error) => Err(error),
-        Ok(()) => sync_dir(path.parent().expect("a file that was removed lay in a directory")),
+        Ok(()) => sync_dir(path.parent().expect("a removed file has a parent directory")),
     }
 }
 

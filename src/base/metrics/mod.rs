@@ -1,4 +1,4 @@
-//! What is counted while the server works, by whichever floor does the work. `docs/monitoring.md` describes each.
+//! The server's counters and histograms, shared by all layers. `docs/monitoring.md` describes them.
 
 mod requests;
 
@@ -21,7 +21,7 @@ type Durations = Family<[(&'static str, String); 1], Histogram>;
 /// Counters and histograms.
 #[expect(missing_docs, reason = "`Metrics::new` gives each field its help text")]
 pub struct Metrics {
-    /// All of them but `requests`.
+    /// Holds every metric except `requests`.
     pub registry: Registry,
     pub requests: RequestMetrics,
     pub leader_changes: Counter,
@@ -51,29 +51,29 @@ impl Metrics {
             leader_changes: counter(
                 all,
                 "leader_changes_seen",
-                "New leaders that this server has seen",
+                "Leader changes seen by this server",
             ),
             proposals_failed: counter(
                 all,
                 "proposals_failed",
-                "Entries that no majority took in time",
+                "Log entries that did not reach a majority in time",
             ),
             proposals_pending: add(
                 all,
                 "proposals_pending",
-                "Entries that wait for a majority",
+                "Log entries waiting for a majority",
                 Gauge::default(),
             ),
             log_fsync: add(
                 all,
                 "log_fsync_duration_seconds",
-                "Waits of the log for the disk",
+                "Time to sync the write-ahead log to disk",
                 durations(),
             ),
             peer_round_trip: add(
                 all,
                 "peer_round_trip_time_seconds",
-                "Heartbeats of the leader",
+                "Round-trip time of the leader's heartbeats",
                 Durations::new_with_constructor(durations),
             ),
             snapshots_sent: counter(
@@ -84,34 +84,38 @@ impl Metrics {
             snapshot_install: add(
                 all,
                 "snapshot_install_duration_seconds",
-                "Snapshots that this server has taken",
+                "Time to install a snapshot from the leader",
                 durations(),
             ),
-            auth_failures: counter(all, "auth_failures", "Wrong passwords and tokens"),
+            auth_failures: counter(all, "auth_failures", "Invalid passwords and tokens"),
             log_messages_dropped: counter(
                 all,
                 "log_messages_dropped",
                 "Log messages lost because the journal was stalled",
             ),
-            upload_pack_bytes: counter(all, "upload_pack_bytes", "Packs for fetches"),
-            receive_pack_bytes: counter(all, "receive_pack_bytes", "Bodies of pushes"),
+            upload_pack_bytes: counter(all, "upload_pack_bytes", "Pack bytes sent for fetches"),
+            receive_pack_bytes: counter(
+                all,
+                "receive_pack_bytes",
+                "Request bytes received for pushes",
+            ),
             propagation: add(
                 all,
                 "propagation_seconds",
-                "From a new revision until a node runs it",
+                "Time from a commit until a node runs the revision",
                 Histogram::new(exponential_buckets(0.125, 2.0, 16)),
             ),
             refusals: Counters::new(
                 all,
                 "refusals",
-                "Refused requests and pushed references",
+                "Rejected requests and reference updates",
                 "reason",
                 &reasons,
             ),
             validation: Counters::new(
                 all,
                 "validation",
-                "Findings in changed files",
+                "Diagnostics reported for changed files",
                 "severity",
                 &["error", "warning", "note"],
             ),
@@ -119,7 +123,7 @@ impl Metrics {
         }
     }
 
-    /// Counts an entry as pending for as long as the result is kept.
+    /// Counts an entry as pending until the returned guard is dropped.
     pub fn pending_proposal(&self) -> impl Drop {
         struct Pending(Gauge);
         impl Drop for Pending {
@@ -139,7 +143,7 @@ pub struct Counters {
 }
 
 impl Counters {
-    /// All values begin at zero: Prometheus sees no increase in a series that begins at one.
+    /// Initializes every series to zero, because Prometheus sees no increase in a series that starts at one.
     fn new(
         registry: &mut Registry,
         name: &str,

@@ -1,4 +1,4 @@
-//! Counts requests. Each one passes here, so nothing is looked up by a name.
+//! Request metrics. They are on the hot path, so they use array indexes instead of label lookups.
 
 use std::array;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,14 +12,14 @@ use strum::{IntoStaticStr, VariantArray};
 
 use super::{Durations, durations};
 
-/// No status that this server gives is so high.
+/// An upper bound for the status codes that this server sends.
 const STATUSES: usize = 512;
 const ROUTES: usize = RouteKind::VARIANTS.len();
 
 /// The label `route`. Clients cannot add values to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr, VariantArray)]
 #[strum(serialize_all = "snake_case")]
-#[expect(missing_docs, reason = "docs/monitoring.md says what each means")]
+#[expect(missing_docs, reason = "docs/monitoring.md describes each value")]
 pub enum RouteKind {
     File,
     InfoRefs,
@@ -34,7 +34,7 @@ pub enum RouteKind {
 }
 
 impl RouteKind {
-    /// That of an address as it came.
+    /// Classifies a request by its raw path and query.
     pub fn of(path: &str, query: Option<&str>) -> Self {
         match path.split('/').nth(1).unwrap_or_default() {
             "config" if path.ends_with("/git-upload-pack") => Self::UploadPack,
@@ -51,7 +51,7 @@ impl RouteKind {
     }
 }
 
-/// How long the requests of each route took, and how many got each status.
+/// Request durations and status counts by route.
 pub struct RequestMetrics {
     durations: Durations,
     routes: [(Histogram, Box<[AtomicU64]>); ROUTES],
@@ -69,7 +69,7 @@ impl Default for RequestMetrics {
 }
 
 impl RequestMetrics {
-    /// Counts a request whose answer has begun after this time.
+    /// Records a request. `time` is the delay until its response started.
     pub fn count(&self, route: RouteKind, status: u16, time: Duration) {
         let (durations, statuses) = &self.routes[route as usize];
         durations.observe(time.as_secs_f64());
@@ -78,7 +78,7 @@ impl RequestMetrics {
         }
     }
 
-    /// Adds the present numbers to the metrics of one scrape.
+    /// Adds the current values to the registry of one scrape.
     pub fn register(&self, registry: &mut Registry) {
         let requests = Family::<[(&str, String); 2], Counter>::default();
         for (route, (_, statuses)) in self.routes.iter().enumerate() {
@@ -87,15 +87,23 @@ impl RequestMetrics {
                 requests.get_or_create(&[label(route), ("code", status.to_string())]).inc_by(count);
             }
         }
-        registry.register("http_requests", "Answered requests", requests);
+        registry.register("http_requests", "HTTP requests served", requests);
         registry.register(
             "http_request_duration_seconds",
-            "Until the answer begins",
+            "Time until the response starts",
             self.durations.clone(),
         );
         let of = |route: RouteKind| self.routes[route as usize].0.clone();
-        registry.register("upload_pack_duration_seconds", "Fetches", of(RouteKind::UploadPack));
-        registry.register("receive_pack_duration_seconds", "Pushes", of(RouteKind::ReceivePack));
+        registry.register(
+            "upload_pack_duration_seconds",
+            "Duration of fetches",
+            of(RouteKind::UploadPack),
+        );
+        registry.register(
+            "receive_pack_duration_seconds",
+            "Duration of pushes",
+            of(RouteKind::ReceivePack),
+        );
     }
 }
 
