@@ -9,25 +9,24 @@ use clap::ValueEnum;
 
 use crate::message::{Label, Message, use_color};
 
-/// The form of a result, for the option `--format`.
+/// The value of the option `--format`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum OutputFormat {
-    /// Lines for people.
+    /// Human-readable text.
     #[default]
     Text,
-    /// JSON for programs: docs/json.md has the schemas.
+    /// JSON, with the schemas in docs/json.md.
     Json,
 }
 
-/// Whether a part of the result could not be written.
 static IS_INCOMPLETE: AtomicBool = AtomicBool::new(false);
 
-/// Whether a part of the result could not be written, such as to a full disk.
+/// Whether some output could not be written, for example because the disk is full.
 pub fn is_incomplete() -> bool {
     IS_INCOMPLETE.load(Ordering::Relaxed)
 }
 
-/// Prints a line of the result.
+/// Prints a line to standard output.
 pub fn line(line: impl Display) {
     match writeln!(stdout(), "{line}") {
         Err(cause) if cause.kind() != ErrorKind::BrokenPipe => {
@@ -38,7 +37,7 @@ pub fn line(line: impl Display) {
     }
 }
 
-/// Prints a text that has its own line ends.
+/// Prints a text that already contains its line breaks.
 pub fn text(text: &str) {
     text.lines().for_each(line);
 }
@@ -63,19 +62,17 @@ pub fn stderr_line(line: impl Display) {
     let _ = writeln!(stderr(), "{line}");
 }
 
-/// A character of a file as it can be printed on any terminal: a replacement character for each control
-/// character, and for each that changes the direction of the text.
+/// Replaces control characters and bidirectional formatting characters, so that any terminal can show the result.
 pub fn harmless(c: char) -> char {
     if c.is_control() || turns_text(c) { char::REPLACEMENT_CHARACTER } else { c }
 }
 
-/// Whether a character has a terminal show others in another order (Unicode Standard Annex 9).
+/// Whether a character changes the order in which others are displayed (Unicode Standard Annex 9).
 fn turns_text(c: char) -> bool {
     matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// A path or another text, with a replacement character for each control character, each that changes the
-/// direction of the text, and each byte that is not UTF-8.
+/// Makes a path or other text safe to print by replacing invalid UTF-8 and applying [`harmless`].
 pub fn printable(text: &[u8]) -> impl Display {
     String::from_utf8_lossy(text).chars().map(harmless).collect::<String>()
 }

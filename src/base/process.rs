@@ -1,22 +1,20 @@
-//! What each program of ours gives up before it does anything else.
+//! Process hardening that every program applies first.
 
 use nix::sys::prctl::set_dumpable;
 use nix::sys::resource::{Resource, setrlimit};
 use nix::sys::stat::{Mode, umask};
 
-/// Nothing that this process makes can be written by others, whatever umask it was started with, and
-/// its memory, which holds keys and passwords, is never written to a disk.
-///
-/// What the umask takes away besides stays taken away.
+/// Tightens the inherited umask so that only the owner can write new files, and disables core dumps, because the
+/// process's memory holds keys and passwords.
 pub fn harden() {
-    let usual = umask(Mode::empty());
-    umask(usual | Mode::S_IWGRP | Mode::S_IWOTH);
+    let inherited = umask(Mode::empty());
+    umask(inherited | Mode::S_IWGRP | Mode::S_IWOTH);
     keep_memory();
 }
 
-/// The limit is for this process and those that it starts; where the system hands dumps to a program,
-/// it is a request. That the process cannot be dumped is for everybody, and keeps other processes of
-/// the same account from tracing it. Neither needs privileges, so neither fails.
+/// The limit is inherited by children, but is only advisory if the system pipes dumps to a program. Clearing the
+/// dumpable flag always works, and also stops other processes of the same user from tracing this one. Neither call
+/// needs privileges, so neither can fail.
 fn keep_memory() {
     let _ = setrlimit(Resource::RLIMIT_CORE, 0, 0);
     let _ = set_dumpable(false);

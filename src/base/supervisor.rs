@@ -48,7 +48,7 @@ pub struct TaskFailure {
     pub cause: String,
 }
 
-/// The first failure, and who waits for it.
+/// The first failure, and the task that waits for it.
 struct Supervisor(Mutex<(Option<TaskFailure>, Option<Waker>)>);
 
 impl Supervisor {

@@ -1,33 +1,31 @@
-//! Replaces error messages of the operating system with advice.
+//! Adds hints to the operating system's error messages.
 
-/// Parts of the system's messages (strerror(3), untranslated), and what is printed instead. Errors
-/// of libgit2 hold these texts but no error number.
-const ADVICE: [(&str, &str); 7] = [
-    ("No space left on device", "the disk is full: make room and try again"),
-    ("Disk quota exceeded", "the disk quota is used up: make room and try again"),
+/// Substrings of the system's messages (strerror(3), untranslated), each with its hint.
+const HINTS: [(&str, &str); 7] = [
+    ("No space left on device", "free some disk space and try again"),
+    ("Disk quota exceeded", "free some disk space or raise the quota, and try again"),
     (
         "Read-only file system",
-        "the file system is read-only: mount it writable and try again; if it was writable before, \
-         the disk may be failing, which dmesg tells",
+        "remount the file system read-write; if it was writable before, check `dmesg` for disk errors",
     ),
-    (
-        "Permission denied",
-        "permission denied: run eccfg as root or as ecuser, who must be allowed to use it",
-    ),
+    ("Permission denied", "run eccfg as root or ecuser, and check that ecuser can access the file"),
     (
         "Operation not permitted",
-        "the system does not permit it, perhaps for a file attribute that lsattr shows: run eccfg as \
-         root or as ecuser",
+        "run eccfg as root or ecuser, and check the file's attributes with `lsattr`",
     ),
-    ("Input/output error", "the disk cannot read or write it: dmesg tells why"),
-    ("Too many open files", "too many files are open: raise the limit (ulimit -n) and try again"),
+    ("Input/output error", "check `dmesg` for disk errors"),
+    ("Too many open files", "raise the open file limit (`ulimit -n`) and try again"),
 ];
 
-/// The advice for a message of the system or of libgit2, or the message itself if there is none.
+/// Returns a message from the system or libgit2, followed by a `hint:` line if the error is a common one. The result
+/// must come last in any message that includes it.
 pub fn with_advice(message: &str) -> String {
+    let text = without_number(message);
     // Compares text: libgit2 keeps errno only as its strerror(3) text.
-    let known = ADVICE.iter().find(|(part, _)| message.contains(part));
-    known.map_or_else(|| without_number(message).to_owned(), |(_, advice)| (*advice).to_owned())
+    match HINTS.iter().find(|(part, _)| message.contains(part)) {
+        Some((_, hint)) => format!("{text}\nhint: {hint}"),
+        None => text.to_owned(),
+    }
 }
 
 /// Removes the "(os error N)" that Rust appends.
@@ -44,12 +42,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_the_system_says_gets_a_next_step() {
+    fn common_errors_keep_their_text_and_get_a_hint() {
         for (errno, words) in [
-            (Errno::ENOSPC, "disk is full: make room"),
-            (Errno::EDQUOT, "quota is used up: make room"),
-            (Errno::EROFS, "mount it writable"),
-            (Errno::EACCES, "as root or as ecuser"),
+            (Errno::ENOSPC, "No space left on device\nhint: free some disk space"),
+            (Errno::EDQUOT, "Disk quota exceeded\nhint: free some disk space"),
+            (Errno::EROFS, "Read-only file system\nhint: remount"),
+            (Errno::EACCES, "Permission denied\nhint: run eccfg as root or ecuser"),
             (Errno::EPERM, "lsattr"),
             (Errno::EIO, "dmesg"),
             (Errno::EMFILE, "ulimit -n"),

@@ -1,11 +1,11 @@
-//! Wall-clock time as Unix seconds, and the forms in which people read it.
+//! Wall-clock time in Unix seconds, and its formatting.
 
 use std::fmt::Display;
 use std::time::Instant;
 
 use jiff::Timestamp;
 
-/// Seconds since 1970 by this host's clock.
+/// The current time in Unix seconds.
 pub fn unix_now() -> i64 {
     Timestamp::now().as_second()
 }
@@ -25,7 +25,7 @@ pub fn format_utc(pattern: &str, seconds: i64) -> String {
     }
 }
 
-/// Does `work`, and logs how long it took.
+/// Runs `work` and logs its duration.
 pub fn timed<T>(what: impl Display, work: impl FnOnce() -> T) -> T {
     let start = Instant::now();
     let result = work();
