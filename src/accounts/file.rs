@@ -285,7 +285,7 @@ fn open_lock(path: &Path) -> io::Result<File> {
     let file = options.open(path)?;
     if geteuid().is_root() {
         let directory = path.parent().expect("a file lies in a directory");
-        Owner::of(&fs::metadata(directory)?).take(&file)?;
+        Owner::of(&fs::metadata(directory)?).chown(&file)?;
     }
     Ok(file)
 }

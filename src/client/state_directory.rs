@@ -31,7 +31,7 @@ fn create_directory(path: &Path) -> io::Result<()> {
     let directory = options.read(true).custom_flags(O_DIRECTORY | O_NOFOLLOW).open(path)?;
     // The mode cannot be given at creation, because the umask would remove bits from it.
     directory.set_permissions(Permissions::from_mode(0o755))?;
-    file_owner().map_or(Ok(()), |owner| owner.take(&directory))
+    file_owner().map_or(Ok(()), |owner| owner.chown(&directory))
 }
 
 /// The error for a file in this directory, or the directory itself, that cannot be written.

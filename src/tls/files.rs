@@ -131,7 +131,7 @@ fn create_directory(path: &Path, owner: Option<Owner>) -> io::Result<()> {
     let directory =
         OpenOptions::new().read(true).custom_flags(O_DIRECTORY | O_NOFOLLOW).open(path)?;
     directory.set_permissions(Permissions::from_mode(DIRECTORY_MODE))?;
-    owner.map_or(Ok(()), |owner| owner.take(&directory))
+    owner.map_or(Ok(()), |owner| owner.chown(&directory))
 }
 
 fn not_read(path: PathBuf, source: io::Error) -> Error {

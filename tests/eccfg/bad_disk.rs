@@ -44,7 +44,10 @@ fn a_disk_without_room_for_what_is_sent_is_told() {
         ) else {
             return;
         };
-        assert!(printed.contains("the disk is full: make room and try again"), "{printed}");
+        assert!(
+            printed.contains("No space left on device\nhint: free some disk space"),
+            "{printed}"
+        );
     }
 }
 
@@ -59,7 +62,7 @@ fn a_disk_without_room_for_the_new_tree_is_told() {
             return;
         };
         assert!(
-            printed.contains("big.conf: the disk is full: make room and try again"),
+            printed.contains("big.conf: No space left on device\nhint: free some disk space"),
             "{printed}"
         );
     }
@@ -72,7 +75,7 @@ fn a_disk_that_became_read_only_is_told() {
         let (spoil, fix) =
             ("mount -o remount,bind,ro \"$root\"", "mount -o remount,bind,rw \"$root\"");
         let Some(printed) = pull_on_a_bad_disk(before, spoil, fix) else { return };
-        let expected = "the file system is read-only: mount it writable and try again";
+        let expected = "Read-only file system\nhint: remount the file system read-write";
         assert!(printed.contains(expected), "{printed}");
     }
 }

@@ -29,7 +29,7 @@ fn a_full_disk_is_told_and_leaves_nothing_behind() {
         .unwrap();
     assert_eq!(output.status.code(), Some(6), "{}", text(&output));
     let printed = text(&output);
-    assert!(printed.contains("the disk is full: make room and try again"), "{printed}");
+    assert!(printed.contains("No space left on device\nhint: free some disk space"), "{printed}");
     assert!(!printed.contains("incoming-") && !printed.contains(".pack"), "{printed}");
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
 }

@@ -36,7 +36,7 @@ impl Staging {
         let create = || {
             remove_if_there(&root)?;
             let directory = create_private(&root)?;
-            owner.map_or(Ok(()), |owner| owner.take(&directory))?;
+            owner.map_or(Ok(()), |owner| owner.chown(&directory))?;
             directory.metadata()
         };
         Ok(Self { metadata: create().map_err(Error::file(&root))?, layout: Layout::new(root) })

@@ -98,5 +98,5 @@ fn finish(layout: &Layout, record: TakeoverRecord) -> Result<(), Failure> {
 }
 
 fn switch(layout: &Layout, step: &str) -> Result<(), Failure> {
-    SwitchStep::prepare(layout, step).and_then(SwitchStep::take).map_err(Failure::system)
+    SwitchStep::prepare(layout, step).and_then(SwitchStep::run).map_err(Failure::system)
 }

@@ -70,7 +70,7 @@ pub fn run(
         }
     }
     switch
-        .map_or(Ok(()), SwitchStep::take)
+        .map_or(Ok(()), SwitchStep::run)
         .map_err(|error| Error::refused(error, ["correct that, and run this command again"]))
 }
 
