@@ -10,19 +10,19 @@ pub const STOPPING: &str = "8d9f28ad4c384d58b5ca0791b2b23e5e";
 /// A change to a repository was accepted and is durable.
 pub const COMMITTED: &str = "d5a4c2f769e54e19b3ffa31eb765d3fb";
 /// A change to a repository was rejected.
-pub const COMMIT_REFUSED: &str = "436e2e83328c4b92bdeecf742f1ed88d";
+pub const COMMIT_REJECTED: &str = "436e2e83328c4b92bdeecf742f1ed88d";
 /// An administrator forced an invalid configuration to go live.
 pub const INVALID_FORCED: &str = "e2616b283a7e4bdc807f8c197b9b0f1d";
 /// Logins from one address are failing repeatedly.
-pub const LOGINS_REFUSED: &str = "3965520657c54cfe8c3ea2b04c62bfe5";
+pub const LOGINS_FAILING: &str = "3965520657c54cfe8c3ea2b04c62bfe5";
 /// Two machines are using the same node key.
 pub const SHARED_KEY: &str = "6b0d4c0c8a0e4f0f9c3b51d26f1ae774";
 /// All connection slots are in use.
-pub const NO_PLACE: &str = "b08b06561c80490eb90603647e6eda33";
+pub const CONNECTION_LIMIT: &str = "b08b06561c80490eb90603647e6eda33";
 /// The server renewed its certificate or loaded a new one.
 pub const CERTIFICATE_RENEWED: &str = "e3f8b4fba9474ac89613b57e0ee2db3c";
 /// A certificate that the operator installed is about to expire.
-pub const CERTIFICATE_ENDING: &str = "24419b4599b64164a2009bd5c98ddd56";
+pub const CERTIFICATE_EXPIRING: &str = "24419b4599b64164a2009bd5c98ddd56";
 /// A repository cannot be read.
 pub const REPOSITORY_UNREADABLE: &str = "7ca6e12a0458450f9b66159d8a070c14";
 /// A repository was restored without its latest revisions.
@@ -30,7 +30,7 @@ pub const REVISIONS_MISSING: &str = "73416fdcf95c4d8394c9114e71f60fa8";
 /// A subcluster is in CONFLICT.
 pub const CONFLICT: &str = "f991f75b8e0440b48b5edd37c0a55bdf";
 /// A subcluster is no longer in CONFLICT.
-pub const CONFLICT_ENDED: &str = "670fc24cf1454bf5a641c272531d011b";
+pub const CONFLICT_RESOLVED: &str = "670fc24cf1454bf5a641c272531d011b";
 /// A rollout was halted because the revision failed on some nodes.
 pub const ROLLOUT_STOPPED: &str = "748765398d7d43b38f937f44456662c5";
 /// The disk is full.

@@ -14,7 +14,7 @@ use std::env;
 use std::fmt::{self, Display};
 use std::io::IsTerminal;
 
-use crate::print::harmless;
+use crate::print::printable_char;
 
 /// The label of a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,7 +72,8 @@ impl Message {
     /// Divides a text at its line breaks. Lines after the first are details, unless they begin with `note: ` or
     /// `hint: `. Use [`quote`] for text from another program.
     pub fn new(text: impl Display) -> Self {
-        let clean = |line: &str| line.replace('\t', " ").chars().map(harmless).collect::<String>();
+        let clean =
+            |line: &str| line.replace('\t', " ").chars().map(printable_char).collect::<String>();
         let text = text.to_string();
         let mut lines = text.lines().map(str::trim_end).filter(|line| !line.is_empty());
         let mut message =

@@ -63,18 +63,18 @@ pub fn stderr_line(line: impl Display) {
 }
 
 /// Replaces control characters and bidirectional formatting characters, so that any terminal can show the result.
-pub fn harmless(c: char) -> char {
-    if c.is_control() || turns_text(c) { char::REPLACEMENT_CHARACTER } else { c }
+pub fn printable_char(c: char) -> char {
+    if c.is_control() || is_bidi_control(c) { char::REPLACEMENT_CHARACTER } else { c }
 }
 
 /// Whether a character changes the order in which others are displayed (Unicode Standard Annex 9).
-fn turns_text(c: char) -> bool {
+fn is_bidi_control(c: char) -> bool {
     matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// Makes a path or other text safe to print by replacing invalid UTF-8 and applying [`harmless`].
+/// Makes a path or other text safe to print by replacing invalid UTF-8 and applying [`printable_char`].
 pub fn printable(text: &[u8]) -> impl Display {
-    String::from_utf8_lossy(text).chars().map(harmless).collect::<String>()
+    String::from_utf8_lossy(text).chars().map(printable_char).collect::<String>()
 }
 
 /// Several paths, separated by commas.
@@ -83,7 +83,7 @@ pub fn printable_list<'a>(paths: impl Iterator<Item = &'a [u8]>) -> String {
 }
 
 /// The first `count` of these paths, separated by commas, and how many more there are.
-pub fn printable_beginning(paths: &[Vec<u8>], count: usize) -> String {
+pub fn printable_truncated_list(paths: &[Vec<u8>], count: usize) -> String {
     let listed = printable_list(paths.iter().take(count).map(Vec::as_slice));
     match paths.len().saturating_sub(count) {
         0 => listed,

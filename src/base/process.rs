@@ -9,13 +9,13 @@ use nix::sys::stat::{Mode, umask};
 pub fn harden() {
     let inherited = umask(Mode::empty());
     umask(inherited | Mode::S_IWGRP | Mode::S_IWOTH);
-    keep_memory();
+    disable_core_dumps();
 }
 
 /// The limit is inherited by children, but is only advisory if the system pipes dumps to a program. Clearing the
 /// dumpable flag always works, and also stops other processes of the same user from tracing this one. Neither call
 /// needs privileges, so neither can fail.
-fn keep_memory() {
+fn disable_core_dumps() {
     let _ = setrlimit(Resource::RLIMIT_CORE, 0, 0);
     let _ = set_dumpable(false);
 }

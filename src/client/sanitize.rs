@@ -1,6 +1,6 @@
 //! Makes texts from servers safe to print on a terminal.
 
-use ecconfigd_base::print::harmless;
+use ecconfigd_base::print::printable_char;
 
 use crate::limits::MAX_MESSAGE_CHARS;
 
@@ -22,7 +22,7 @@ pub fn sanitize(text: &[u8]) -> String {
 /// A line of a longer text, with its blanks: they put a caret below its place.
 pub(crate) fn sanitize_line(line: &str) -> String {
     let visible = line.chars().filter(|&c| !is_invisible_control(c));
-    visible.map(harmless).take(MAX_MESSAGE_CHARS).collect()
+    visible.map(printable_char).take(MAX_MESSAGE_CHARS).collect()
 }
 
 fn is_space(c: char) -> bool {

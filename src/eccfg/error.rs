@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use ecconfigd_accounts::SERVICE;
-use ecconfigd_base::print::{printable, printable_beginning};
+use ecconfigd_base::print::{printable, printable_truncated_list};
 use ecconfigd_base::system_error::with_advice;
 use ecconfigd_client as client;
 use ecconfigd_momentum::{Address, AddressError};
@@ -55,7 +55,7 @@ pub enum Error {
     WouldBeRejected(TreeRejection),
     #[error(
         "nothing was committed, because these files are new or missing, and there is no terminal to ask whether \
-         they belong to the change: {}", printable_beginning(.0, 10)
+         they belong to the change: {}", printable_truncated_list(.0, 10)
     )]
     Undecided(Vec<Vec<u8>>),
     #[error("the configuration has errors: the mail server cannot read it as it is")]

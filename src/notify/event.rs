@@ -3,7 +3,7 @@
 use std::time::UNIX_EPOCH;
 
 use ecconfigd_api::Event;
-use ecconfigd_base::print::harmless;
+use ecconfigd_base::print::printable_char;
 
 /// Maximum number of characters of the sentence.
 const MAX_TEXT: usize = 600;
@@ -16,7 +16,7 @@ pub fn new_event(kind: impl Into<&'static str>, server: &str, text: &str) -> Eve
         event: kind.into().to_owned(),
         time: now.as_secs().cast_signed(),
         server: server.to_owned(),
-        text: text.chars().map(harmless).take(MAX_TEXT).collect(),
+        text: text.chars().map(printable_char).take(MAX_TEXT).collect(),
         ..Event::default()
     }
 }

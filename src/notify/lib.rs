@@ -41,7 +41,9 @@ pub async fn send(
         EventChannel::Webhook(to) => webhook::send(to, &event).await,
         EventChannel::Mail(to) => blocking(move || mail::send(&to, &event, &details(&event))).await,
     };
-    sent.map_err(|why| why.chars().map(ecconfigd_base::print::harmless).take(MAX_REASON).collect())
+    sent.map_err(|why| {
+        why.chars().map(ecconfigd_base::print::printable_char).take(MAX_REASON).collect()
+    })
 }
 
 async fn blocking<T: Send + 'static>(

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use ecconfigd_base::print::{printable, printable_beginning};
+use ecconfigd_base::print::{printable, printable_truncated_list};
 use ecconfigd_base::system_error::with_advice;
 use git2::{ErrorClass, ErrorCode};
 use nix::errno::Errno;
@@ -48,7 +48,7 @@ pub enum Error {
     #[error("the file system of {tree} cannot exchange two directories ({})", .errno.desc())]
     NoExchange { tree: PathBuf, errno: Errno },
 
-    #[error("files are in conflict: {}", printable_beginning(.0, usize::MAX))]
+    #[error("files are in conflict: {}", printable_truncated_list(.0, usize::MAX))]
     Conflicts(Vec<Vec<u8>>),
     #[error("{root} is no directory, but the files of the subcluster {subcluster} belong there")]
     RootIsNoDirectory { root: PathBuf, subcluster: String },

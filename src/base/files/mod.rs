@@ -14,7 +14,7 @@ pub use mounts::{Unavailable, check_available, check_visible, mount_id, mount_po
 pub use owner::{
     ActingAsOwner, Owner, OwnerError, act_as_owner, act_as_owner_of, become_account, become_user,
 };
-pub use path_control::{first_of_other_user, is_controlled_by_root};
+pub use path_control::{first_non_root_ancestor, is_controlled_by_root};
 pub use replacement::on_replacement;
 pub use sync::{remove_durably, rename_aside, sync_dir, sync_tree};
 

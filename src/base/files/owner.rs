@@ -154,21 +154,21 @@ impl Drop for ActingAsOwner {
 mod tests {
     use super::*;
 
-    const NOBODY_KNOWS: &str = "no-such-account";
+    const UNKNOWN_USER: &str = "no-such-account";
 
     #[test]
     fn root_may_choose_any_existing_user() {
         let root = Uid::from_raw(0);
         let owner = Owner { uid: 0, gid: 0 };
         assert_eq!(Owner::account("root", root).unwrap(), Some(owner));
-        let error = Owner::account(NOBODY_KNOWS, root).unwrap_err();
+        let error = Owner::account(UNKNOWN_USER, root).unwrap_err();
         assert!(matches!(error, OwnerError::NoSuchUser(_)));
     }
 
     #[test]
     fn other_users_cannot_choose_another_owner() {
         let caller = Uid::from_raw(54_321);
-        assert_eq!(Owner::account(NOBODY_KNOWS, caller).unwrap(), None);
+        assert_eq!(Owner::account(UNKNOWN_USER, caller).unwrap(), None);
         let error = Owner::account("root", caller).unwrap_err();
         assert!(matches!(error, OwnerError::NotRoot(_)));
     }

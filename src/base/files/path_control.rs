@@ -24,7 +24,7 @@ pub fn is_controlled_by_root(path: &Path) -> io::Result<bool> {
 
 /// When running as root, returns the outermost ancestor of `path` that another user owns. That user could point the
 /// path anywhere, so root must read it with that user's privileges.
-pub fn first_of_other_user(path: &Path) -> Option<&Path> {
+pub fn first_non_root_ancestor(path: &Path) -> Option<&Path> {
     let is_non_root = |part: &&Path| fs::symlink_metadata(part).is_ok_and(|it| it.uid() != 0);
     path.ancestors().filter(is_non_root).last().filter(|_| nix::unistd::geteuid().is_root())
 }
@@ -80,7 +80,7 @@ mod tests {
 
     use super::*;
 
-    const SOMEBODY: Option<u32> = Some(54_321);
+    const OTHER_USER: Option<u32> = Some(54_321);
 
     #[test]
     fn root_controls_a_path_unless_another_user_owns_or_can_write_a_component() {
@@ -97,7 +97,7 @@ mod tests {
 
         fs::create_dir_all(at("theirs")).unwrap();
         symlink(at("own"), at("theirs/link")).unwrap();
-        chown(at("theirs"), SOMEBODY, SOMEBODY).unwrap();
+        chown(at("theirs"), OTHER_USER, OTHER_USER).unwrap();
         symlink(at("theirs"), at("to-theirs")).unwrap();
         symlink(at("loop"), at("loop")).unwrap();
         for path in ["theirs", "theirs/missing", "theirs/link/deep", "to-theirs/link"] {

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use askama::Template;
-use ecconfigd_base::print::harmless;
+use ecconfigd_base::print::printable_char;
 
 /// A text within a line. It may be a link, and have a bar before it. The widths of that are attributes, because the
 /// policy allows no styles in the page.
@@ -61,7 +61,7 @@ impl Phrase {
 
 /// Characters that reverse the direction of a text would make it look like another.
 pub(super) fn shown(text: &str) -> String {
-    text.chars().map(|c| if matches!(c, '\t' | '\n') { c } else { harmless(c) }).collect()
+    text.chars().map(|c| if matches!(c, '\t' | '\n') { c } else { printable_char(c) }).collect()
 }
 
 #[derive(Template)]

@@ -111,7 +111,7 @@ fn log_refused(account: &str, client: IpAddr, failures: u32) {
         );
     } else if (failures - FREE_FAILURES).is_power_of_two() {
         tracing::warn!(
-            message_id = events::LOGINS_REFUSED,
+            message_id = events::LOGINS_FAILING,
             account,
             %client,
             failures,

@@ -17,7 +17,7 @@ impl Push<'_> {
         let paths = paths(verdict);
         match outcome {
             Err(reason) => tracing::info!(
-                message_id = events::COMMIT_REFUSED,
+                message_id = events::COMMIT_REJECTED,
                 account = who,
                 %client,
                 subcluster = %name,

@@ -52,7 +52,7 @@ fn end_conflict(administrator: &Administrator, name: &str) -> Result<(), Error> 
     if !administrator.propose(name, Operation::EndConflict, None)?.unchanged {
         let (who, client) = (&caller.account.name, caller.client);
         tracing::info!(
-            message_id = events::CONFLICT_ENDED,
+            message_id = events::CONFLICT_RESOLVED,
             account = who,
             %client,
             subcluster = %name,

@@ -145,7 +145,7 @@ impl Certificate {
                 self.tls.swap(pair);
             }
             Ok((pair, Maintenance::OperatorMustRenew { days_left })) => tracing::warn!(
-                message_id = events::CERTIFICATE_ENDING,
+                message_id = events::CERTIFICATE_EXPIRING,
                 days_left,
                 "the certificate in {} ends on {} ({days_left} days left): put a new one there, or every node's pull will fail",
                 self.dir.display(),

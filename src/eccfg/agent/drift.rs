@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use ecconfigd_base::print::{printable, printable_beginning};
+use ecconfigd_base::print::{printable, printable_truncated_list};
 use ecconfigd_base::time::{timed, unix_now};
 use ecconfigd_client::Remote;
 use ecconfigd_momentum::IncludeTarget;
@@ -50,7 +50,7 @@ pub fn local_edits(working_copy: &WorkingCopy) -> Result<Option<String>, Error> 
 fn find(working_copy: &WorkingCopy) -> Result<Option<String>, Error> {
     let changes = working_copy.tracked_changes()?;
     let paths: Vec<Vec<u8>> = changes.iter().map(|change| working_copy.path_of(change)).collect();
-    Ok((!paths.is_empty()).then(|| printable_beginning(&paths, LISTED)))
+    Ok((!paths.is_empty()).then(|| printable_truncated_list(&paths, LISTED)))
 }
 
 /// Maximum number of bytes of the patch: it stays in the history of the branch `running`.
@@ -120,7 +120,7 @@ pub fn compare_running(
         None => drifted_options(running, node, &mut |path| committed(working_copy, path)),
     };
     let names: Vec<Vec<u8>> = drifted.into_iter().map(|option| option.name.into()).collect();
-    let found = (checked_out(working_copy)?, printable_beginning(&names, LISTED));
+    let found = (checked_out(working_copy)?, printable_truncated_list(&names, LISTED));
     AgentState::update(&working_copy.paths.state, |record| {
         record.running_differences = (!names.is_empty()).then_some(found)
     })

@@ -1,6 +1,6 @@
 //! `eccfg pull`: updates the working copy to the newest revision.
 
-use ecconfigd_base::print::printable_beginning;
+use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_worktree::{FileStatus, MergeStrategy};
 
 use crate::Error;
@@ -59,7 +59,7 @@ fn warn_of_missing_files(session: &Session) -> Result<(), Error> {
     if !paths.is_empty() {
         session.output.warn(format_args!(
             "missing here: {}; eccfg revert FILE brings a file back",
-            printable_beginning(&paths, LISTED)
+            printable_truncated_list(&paths, LISTED)
         ));
     }
     Ok(())

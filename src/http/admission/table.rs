@@ -125,7 +125,7 @@ impl SlotTable {
     pub(crate) fn warn(&mut self, client: IpAddr, sentence: impl FnOnce() -> String) {
         if self.warned.is_none_or(|warned| warned.elapsed() >= WARNING_INTERVAL) {
             self.warned = Some(Instant::now());
-            tracing::warn!(message_id = events::NO_PLACE, %client, "{}", sentence());
+            tracing::warn!(message_id = events::CONNECTION_LIMIT, %client, "{}", sentence());
         }
     }
 }

@@ -8,7 +8,7 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
 
-use ecconfigd_base::files::{first_of_other_user, is_controlled_by_root};
+use ecconfigd_base::files::{first_non_root_ancestor, is_controlled_by_root};
 use ecconfigd_momentum::is_subversion_repository;
 use flate2::read::MultiGzDecoder;
 
@@ -39,7 +39,12 @@ impl DumpSource {
             Box::new(Program::start("svnrdump", source, options, None)?)
         } else if is_subversion_repository(source) {
             let source = std::path::absolute(source)?;
-            Box::new(Program::start("svnadmin", &source, options, first_of_other_user(&source))?)
+            Box::new(Program::start(
+                "svnadmin",
+                &source,
+                options,
+                first_non_root_ancestor(&source),
+            )?)
         } else if source.is_dir() {
             return Err(refused(io::Error::other(
                 "it is a directory, and no repository of Subversion",

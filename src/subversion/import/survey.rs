@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ecconfigd_base::print::harmless;
+use ecconfigd_base::print::printable_char;
 use ecconfigd_momentum::is_subversion_metadata;
 
 use super::Error;
@@ -74,7 +74,7 @@ impl Survey {
                     .then(|| format!("    and {} more", paths.len() - MAX_LISTED)),
             );
         }
-        lines.iter().map(|line| line.chars().map(harmless).collect()).collect()
+        lines.iter().map(|line| line.chars().map(printable_char).collect()).collect()
     }
 
     fn note(&mut self, what: &str, path: String) {

@@ -164,7 +164,7 @@ fn repositories(
 /// Reads a file with the rights of whoever could have chosen another one, by a link or in `conf`.
 fn read(path: &Path, conf: &Path) -> Result<Option<String>, Error> {
     let read = || -> io::Result<Vec<u8>> {
-        let owned = files::first_of_other_user(conf).or(files::first_of_other_user(path));
+        let owned = files::first_non_root_ancestor(conf).or(files::first_non_root_ancestor(path));
         let _owner = owned.map(|it| files::act_as_owner(&fs::symlink_metadata(it)?)).transpose()?;
         fs::read(path)
     };

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use codespan_reporting::diagnostic as shown;
 use codespan_reporting::term::{self, Chars, Config};
-use ecconfigd_base::print::harmless;
+use ecconfigd_base::print::printable_char;
 use ecconfigd_momentum::config::{Diagnostic, Severity};
 
 use super::ansi::Ansi;
@@ -107,5 +107,5 @@ fn shown(diagnostic: &Diagnostic, snippet: &Snippet) -> shown::Diagnostic<()> {
 
 /// A message as any terminal can show it: it may have words of the file.
 fn line(text: &str) -> String {
-    text.chars().map(harmless).collect()
+    text.chars().map(printable_char).collect()
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use codespan_reporting::files::{Error, Files, line_starts};
-use ecconfigd_base::print::harmless;
+use ecconfigd_base::print::printable_char;
 use ecconfigd_momentum::config::{Position, Span};
 
 /// What stands for the rest of a long line.
@@ -38,7 +38,7 @@ impl Snippet {
             wanted.entry(pair[0] + 1).or_default();
         }
         let marks = spans.iter().map(|span| (0..0, Position::of(span.start, file))).collect();
-        let (name, text) = (name.chars().map(harmless).collect(), String::new());
+        let (name, text) = (name.chars().map(printable_char).collect(), String::new());
         let mut snippet = Self { name, text, lines: BTreeMap::new(), marks };
         for (line, marks) in wanted {
             let end = starts.get(line + 1).copied().unwrap_or(file.len());
@@ -77,7 +77,7 @@ impl Snippet {
             places.push((start + from + at, self.text.len()));
             match character {
                 '\t' => self.text.push_str(TAB),
-                other => self.text.push(harmless(other)),
+                other => self.text.push(printable_char(other)),
             }
         }
         let end = self.text.len();

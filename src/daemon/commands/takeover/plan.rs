@@ -222,6 +222,6 @@ impl<'a> TakeoverPlan<'a> {
 /// These lines have names that others than root have chosen.
 fn list(lines: impl Iterator<Item = impl Display>) {
     for line in lines {
-        print::line(format!("     {line}").chars().map(print::harmless).collect::<String>());
+        print::line(format!("     {line}").chars().map(print::printable_char).collect::<String>());
     }
 }

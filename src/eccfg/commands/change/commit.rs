@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use ecconfigd_base::print::{printable, printable_beginning, printable_list};
+use ecconfigd_base::print::{printable, printable_list, printable_truncated_list};
 use ecconfigd_policy::{approval, writers};
 use ecconfigd_worktree::{
     BOOT, Checkout, FileEdits, FileStatus, FileVersion, LocalChange, TreeFiles, WorkingCopy,
@@ -152,7 +152,7 @@ fn check_all_parts(
 fn default_message(working_copy: &WorkingCopy, changes: &[LocalChange]) -> String {
     const LISTED: usize = 3;
     let paths: Vec<_> = changes.iter().map(|change| working_copy.path_of(change)).collect();
-    format!("Change {}", printable_beginning(&paths, LISTED))
+    format!("Change {}", printable_truncated_list(&paths, LISTED))
 }
 
 /// The changes as `eccfg status` lists them, for the person to see what the reason is asked for.

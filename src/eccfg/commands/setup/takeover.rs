@@ -1,7 +1,7 @@
 //! `eccfg takeover`: makes a working copy of Subversion one of ours.
 
 use ecconfigd_base::package_switch::{self, SwitchStep};
-use ecconfigd_base::print::printable_beginning;
+use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_momentum::{Address, GLOBAL, RepoSource, subversion_repositories};
 use ecconfigd_settings::SETTINGS_FILE;
 use ecconfigd_worktree::{
@@ -131,13 +131,13 @@ fn convert(
     if !modes.changed.is_empty() {
         session.output.warn(format_args!(
             "changed the executable bit of these files to match the repository: {}\nhint: to keep the previous mode of a file, restore it with chmod and run `eccfg commit FILE`",
-            printable_beginning(&modes.changed, MAX_LISTED)
+            printable_truncated_list(&modes.changed, MAX_LISTED)
         ));
     }
     if !modes.kept.is_empty() {
         session.output.warn(format_args!(
             "these scripts stay executable, although the repository has another mode: {}\nnote: that is a local change, which stops updates with autoupdate=ifunchanged\nhint: to keep the mode, run `eccfg commit FILE`",
-            printable_beginning(&modes.kept, MAX_LISTED)
+            printable_truncated_list(&modes.kept, MAX_LISTED)
         ));
     }
     Ok(())
@@ -157,7 +157,7 @@ fn warn_of_new_global_files(
     if !paths.is_empty() {
         session.output.warn(format_args!(
             "this node had no checkout of global, so the next pull adds {}\nnote: files in global take precedence over files of the same name in the subcluster",
-            printable_beginning(&paths, MAX_LISTED)
+            printable_truncated_list(&paths, MAX_LISTED)
         ));
     }
     Ok(())

@@ -93,7 +93,7 @@ fn no_file_can_command_the_terminal() {
     let mut report = report(text);
     report.diagnostics[0].file = "a\x1b[2J.conf".to_owned();
     let shown = human(&report, &|_| Some(text.into()));
-    let is_harmless = |c: char| c == '\n' || ecconfigd_base::print::harmless(c) == c;
+    let is_harmless = |c: char| c == '\n' || ecconfigd_base::print::printable_char(c) == c;
     assert!(shown.chars().all(is_harmless), "{shown:?}");
 }
 
