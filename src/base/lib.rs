@@ -11,6 +11,7 @@ pub mod bounded_cache;
 pub mod events;
 pub mod files;
 pub mod glob;
+pub mod help;
 pub mod layout;
 pub mod message;
 pub mod metrics;
