@@ -1,12 +1,17 @@
-//! Errors as RFC 9457 problem details. Programs decide by the code; the sentence is for people and may change.
+//! Errors as RFC 9457 problem details. Programs match on the code, because the text may change.
 
 use std::fmt;
 
+use ecconfigd_base::message::{Label, Message, shorten};
 use serde::{Deserialize, Serialize};
 use strum::{EnumString, IntoStaticStr, VariantArray};
 
 /// The media type of a [`Problem`].
 pub const PROBLEM_JSON: &str = "application/problem+json";
+/// The maximum number of hints in a [`Problem`].
+const MAX_HINTS: usize = 2;
+/// The maximum length of a hint, in characters.
+const MAX_HINT_LENGTH: usize = 500;
 
 macro_rules! error_codes {
     ($($code:ident $status:literal $title:literal,)*) => {
@@ -85,18 +90,20 @@ impl fmt::Display for ErrorCode {
     }
 }
 
-/// Why a request or a push failed. It displays as its [`detail`](Self::detail).
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[error("{detail}")]
+/// Why a request or a push failed. It displays as a [`Message`]: the detail, then one line per hint.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Problem {
-    /// What programs decide by.
+    /// The stable identifier that programs match on.
     pub code: ErrorCode,
     /// The HTTP status; 0 for a reason in git's protocol that has no known code.
     pub status: u16,
-    /// One sentence for people. Text from the network is not yet safe for a terminal.
+    /// A one-line description. Sanitize it before printing if it came from the network.
     pub detail: String,
-    /// The subcluster that is missing, exists already, is in CONFLICT or cannot be read.
+    /// What to do next, without the `hint:` label. Servers up to 5.0 send none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub hints: Vec<String>,
+    /// The subcluster that is missing, already exists, is in CONFLICT or cannot be read.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub subcluster: Option<String>,
     /// With `too-large`: the maximum size in bytes.
@@ -104,10 +111,27 @@ pub struct Problem {
     pub limit: Option<u64>,
 }
 
+impl fmt::Display for Problem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.detail)?;
+        self.hints.iter().try_for_each(|hint| write!(f, "\nhint: {hint}"))
+    }
+}
+
+impl std::error::Error for Problem {}
+
 impl Problem {
-    /// A problem with the status of its code and no further fields.
-    pub fn new(code: ErrorCode, detail: impl Into<String>) -> Self {
-        Self { code, status: code.status(), detail: detail.into(), ..Self::default() }
+    /// Splits a [`Message`] into a one-line detail and its hints. Escape any untrusted name in `text`, or a line break
+    /// in that name could add a hint.
+    pub fn new(code: ErrorCode, text: impl Into<String>) -> Self {
+        let message = Message::new(text.into());
+        let (detail, hints) = (message.one_line(), bounded(&message.hints));
+        Self { code, status: code.status(), detail, hints, ..Self::default() }
+    }
+
+    /// The `error:` and `hint:` lines for git's side-band, without a final line break.
+    pub fn render(&self) -> String {
+        Message::new(self).render(Label::Error, false)
     }
 
     /// The response body: these fields, and the `type` and `title` that follow from the code.
@@ -123,16 +147,27 @@ impl Problem {
         Document { r#type, title: self.code.title(), problem: self }
     }
 
-    /// Decodes the body of an error response. It never fails: a proxy or an earlier server sends plain text, and
-    /// with any other body the status is all that is known.
+    /// Decodes the body of an error response. This never fails: proxies and older servers send plain text, and for any
+    /// other body only the status is known.
     pub fn from_response(status: u16, media_type: &str, body: &[u8]) -> Self {
         let problem = match media_type {
             PROBLEM_JSON => serde_json::from_slice(body).unwrap_or_default(),
             "text/plain" => {
-                Self { detail: String::from_utf8_lossy(body).into(), ..Self::default() }
+                let text = String::from_utf8_lossy(body);
+                // Compares text: the label marks a body in the layout of `Message`.
+                match text.strip_prefix("error: ") {
+                    Some(message) => Self::new(ErrorCode::Unknown, message),
+                    None => Self { detail: text.into_owned(), ..Self::default() },
+                }
             }
             _ => Self::default(),
         };
-        Self { status, ..problem }
+        Self { status, hints: bounded(&problem.hints), ..problem }
     }
+}
+
+/// Limits the number and length of hints, and keeps each on one line.
+fn bounded(hints: &[String]) -> Vec<String> {
+    let bound = |hint: &String| shorten(&Message::new(hint).summary, MAX_HINT_LENGTH);
+    hints.iter().take(MAX_HINTS).map(bound).collect()
 }

@@ -99,6 +99,28 @@ fn a_problem_keeps_its_format() {
 }
 
 #[test]
+fn a_multi_line_error_becomes_a_one_line_detail_and_hints() {
+    let text = "cannot commit\ndisk full\nnote: nothing was changed\nhint: run `df`";
+    let problem = Problem::new(ErrorCode::DiskFull, text);
+    let detail = "cannot commit: disk full (nothing was changed)";
+    assert_eq!(problem.detail, detail);
+    assert_eq!(json!(problem.document())["hints"], json!(["run `df`"]));
+    assert_eq!(problem.to_git_reason(), format!("disk-full: {detail}"));
+    assert_eq!(problem.render(), format!("error: {detail}\nhint: run `df`"));
+    assert_eq!(Problem::new(problem.code, problem.to_string()), problem);
+    let decoded = Problem::from_response(507, "text/plain", format!("error: {text}\n").as_bytes());
+    assert_eq!((decoded.detail, decoded.hints), (problem.detail, problem.hints));
+}
+
+#[test]
+fn hints_from_the_network_are_bounded() {
+    let body = json!({ "hints": ["one\nhint: forged", "word ".repeat(1000), "three"] }).to_string();
+    let hints = Problem::from_response(400, PROBLEM_JSON, body.as_bytes()).hints;
+    assert_eq!((hints.len(), hints[0].as_str()), (2, "one"));
+    assert!(hints[1].len() <= 500);
+}
+
+#[test]
 fn any_error_response_can_be_decoded() {
     for (media_type, body, detail) in [
         (PROBLEM_JSON, r#"{"code": "later", "status": 200, "detail": "why", "more": 1}"#, "why"),

@@ -3,13 +3,18 @@
 
 use std::borrow::Cow;
 use std::error::Error as _;
+use std::fmt::Display;
 
 use ecconfigd_api::{ErrorCode, Problem};
 use ecconfigd_base::events;
+use ecconfigd_base::message::Message;
+use ecconfigd_base::print::printable;
 use ecconfigd_git::protocol;
 use ecconfigd_policy::PolicyRejection;
 use ecconfigd_repository as repository;
 use hyper::StatusCode;
+
+const LOG_HINT: &str = "hint: to see the cause, run `journalctl -u ecconfigd` on the server";
 
 /// Why a request was not done.
 #[derive(Debug, thiserror::Error)]
@@ -142,20 +147,25 @@ impl Error {
         problem
     }
 
-    /// The sentence for the client: all that is known if the client is at fault, else nothing but
-    /// advice.
+    /// The [`Message`] for the client. Client errors are described in full, but server errors only point to the log.
     pub fn public(&self) -> String {
+        use repository::Error::{DiskFull, DiskReadOnly, NoSubcluster, Unreadable};
         match self {
-            Self::Repository(repository::Error::DiskFull) => {
-                "the server's disk is full: nothing was changed; tell its administrator".into()
+            Self::Repository(DiskFull) => "the server's disk is full\nnote: nothing was changed\n\
+                 hint: free some space in /var/ecconfigd on the server, then retry"
+                .into(),
+            Self::Repository(DiskReadOnly) => {
+                format!("the server's disk is read-only\nnote: nothing was changed\n{LOG_HINT}")
             }
-            Self::Repository(repository::Error::DiskReadOnly) => {
-                "the server's disk cannot be written: nothing was changed; tell its administrator"
-                    .into()
+            Self::Repository(Unreadable { name, .. }) => {
+                format!("{}\n{LOG_HINT}", unreadable(name))
             }
-            Self::Repository(repository::Error::Unreadable { name, .. }) => unreadable(name),
+            // The name comes straight from the request, and a line break in it would add a hint.
+            Self::Repository(NoSubcluster(name)) => {
+                NoSubcluster(printable(name.as_bytes()).to_string()).to_string()
+            }
             error if error.status() == StatusCode::INTERNAL_SERVER_ERROR => {
-                "the server failed; its log tells its administrator why".into()
+                format!("internal server error\n{LOG_HINT}")
             }
             error => error.to_string(),
         }
@@ -184,27 +194,25 @@ impl Error {
         }
     }
 
-    /// The error and its causes in one line, for the log.
+    /// The error and its causes on one line and without hints, for the log.
     pub fn chain(&self) -> String {
-        let mut text = self.to_string();
+        let one_line = |error: &dyn Display| Message::new(error).one_line();
+        let mut text = one_line(self);
         let mut next = self.source();
         while let Some(cause) = next {
-            let cause_text = cause.to_string();
+            let cause_text = one_line(&cause);
             if !text.ends_with(&cause_text) {
                 text = format!("{text}: {cause_text}");
             }
             next = cause.source();
         }
-        // What libgit2 quotes may have line feeds.
-        text.replace(char::is_control, " ")
+        text
     }
 }
 
-/// The sentence for clients about a repository that cannot be read.
+/// The one-line message for clients about a repository that cannot be read.
 pub fn unreadable(subcluster: &str) -> String {
-    format!(
-        "subcluster {subcluster} cannot be read at the moment; the server's log tells its administrator why"
-    )
+    format!("the server cannot read the repository of subcluster {subcluster}")
 }
 
 fn repository_code(error: &repository::Error) -> ErrorCode {
