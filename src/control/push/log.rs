@@ -24,7 +24,8 @@ impl Push<'_> {
                 reference,
                 commit = %command.new,
                 reason = reason.detail,
-                "push of {who} from {client} to {reference} of {name} refused: {reason}",
+                "rejected push by {who} from {client} to {reference} of {name}: {}",
+                reason.detail,
             ),
             Ok(Applied { head: Some(head), .. }) if reference == BOOT => tracing::info!(
                 message_id = events::COMMITTED,

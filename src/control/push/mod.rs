@@ -21,7 +21,7 @@ use ecconfigd_repository::{
 
 pub use self::options::PushOptions;
 pub use self::rebase::CommitQueues;
-use self::report::{CommandOutcome, of_others, result};
+use self::report::{CommandOutcome, hint_lines, of_others, result};
 use crate::app::App;
 use crate::caller::Caller;
 use crate::error::Error;
@@ -227,7 +227,8 @@ impl Push<'_> {
             .iter()
             .map(|command| result(command, Some("unpacker error".into())))
             .collect();
-        report(request, Err(&error.public()), &results, "")
+        let problem = error.problem();
+        report(request, Err(&problem.detail), &results, &hint_lines([&problem]))
     }
 
     fn decide(

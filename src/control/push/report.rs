@@ -8,6 +8,8 @@ use super::Push;
 
 /// How many authors the message names.
 const MAX_AUTHORS: usize = 5;
+/// The maximum number of rejections that are repeated on the side-band with their hints.
+const MAX_EXPLAINED: usize = 3;
 
 /// The outcome of a command: done, or why not.
 pub(crate) type CommandOutcome = Result<Applied, Problem>;
@@ -22,13 +24,28 @@ impl Push<'_> {
     ) -> Vec<u8> {
         let account = &self.caller.account.name;
         let committed = committed(request, account, of_others(&judgement.verdicts), &outcomes);
-        let message = findings_text(judgement) + &committed;
+        let hints = hint_lines(outcomes.iter().filter_map(|outcome| outcome.as_ref().err()));
+        let message = findings_text(judgement) + &hints + &committed;
         let finished = request.commands.iter().zip(outcomes);
         let results: Vec<_> = finished
             .map(|(command, outcome)| result(command, outcome.err().map(|why| why.to_git_reason())))
             .collect();
         report(request, Ok(()), &results, &message)
     }
+}
+
+/// The `error:` and `hint:` lines of the distinct problems that have hints, which do not fit in git's one-line reason.
+pub(super) fn hint_lines<'a>(problems: impl IntoIterator<Item = &'a Problem>) -> String {
+    let mut distinct = Vec::new();
+    for problem in problems {
+        if !problem.hints.is_empty()
+            && distinct.len() < MAX_EXPLAINED
+            && !distinct.contains(&problem)
+        {
+            distinct.push(problem);
+        }
+    }
+    distinct.into_iter().map(|problem| problem.render() + "\n").collect()
 }
 
 /// What the original said of a new revision. A second line names the authors, if the account has pushed
@@ -69,13 +86,17 @@ pub(crate) fn result(command: &RefCommand, refused: Option<String>) -> RefResult
 /// The text for the person who pushes: each mistake, and what becomes of them.
 fn findings_text(Judgement { findings, forced, .. }: &Judgement) -> String {
     let end = match forced {
-        Some(reason) => format!("This goes live all the same: {reason}\n"),
+        Some(reason) => {
+            format!("warning: validation errors are overridden by {FORCE_INVALID}: {reason}\n")
+        }
         None if findings.is_fatal => format!(
-            "Nothing was changed. {FORCE_INVALID} does not override errors in the settings.\n"
+            "note: nothing was changed, and {FORCE_INVALID} does not override errors in the settings\n"
         ),
         None if findings.has_errors => format!(
-            "Nothing was changed. If this must go live all the same:\n\
-             git push -o {FORCE_INVALID}=REASON, or eccfg commit --{FORCE_INVALID} REASON\n"
+            "note: nothing was changed\n\
+             hint: to commit anyway, run `eccfg commit --force-invalid REASON` or `git push -o \
+             {FORCE_INVALID}=REASON`\n\
+             "
         ),
         None => String::new(),
     };
