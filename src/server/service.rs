@@ -6,6 +6,7 @@ use std::time::SystemTime;
 
 use ecconfigd_accounts::REALM;
 use ecconfigd_api::{IndexEntry, IndexKind, PROBLEM_JSON};
+use ecconfigd_base::message::{Label, Message};
 use ecconfigd_console::{self as console, Console};
 use ecconfigd_control::{App, Caller, Error, limits, node_identity};
 use ecconfigd_git::protocol::{MEMBERS_HEADER, Service};
@@ -303,7 +304,7 @@ fn error_response(error: &Error, as_problem: bool) -> Response<Body> {
         let document = serde_json::to_string(&error.problem().document()).unwrap_or_default();
         answer(error.status(), PROBLEM_JSON, full(document + "\n"))
     } else {
-        text(error.status(), &error.public())
+        text(error.status(), &Message::new(error.public()).render(Label::Error, false))
     };
     let headers = response.headers_mut();
     match error {
