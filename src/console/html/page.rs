@@ -1,6 +1,7 @@
 //! The frame of each page, and its headers.
 
 use askama::Template;
+use ecconfigd_base::message::Message;
 use ecconfigd_control::Error;
 use ecconfigd_http::response::{Body, answer, full, redirect};
 use hyper::header::{CONTENT_SECURITY_POLICY, HeaderValue, REFERRER_POLICY};
@@ -73,10 +74,10 @@ impl Page {
         self.add(block);
     }
 
-    /// Says why something was not done.
-    pub(crate) fn fail(&mut self, status: StatusCode, sentence: &str) {
+    /// Sets an error status and shows the [`Message`], with its notes and hints on lines of their own.
+    pub(crate) fn fail(&mut self, status: StatusCode, message: &str) {
         self.status = status;
-        self.add(Paragraph::marked("alert", sentence));
+        self.add(Paragraph::marked("alert", &Message::new(message).to_string()));
     }
 
     /// The bytes of markup so far.

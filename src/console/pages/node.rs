@@ -24,7 +24,9 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     let mut rows = visit.fleet();
     rows.retain(|row| row.node().eq_ignore_ascii_case(name));
     if rows.is_empty() {
-        return Err(repository::Error::NotFound(format!("no node {name} has asked yet")).into());
+        return Err(
+            repository::Error::NotFound(format!("node {name:?} has not reported yet")).into()
+        );
     }
     let mut page = Page::live(format!("Node {name}"));
     for machine in
