@@ -88,6 +88,10 @@ impl Visit {
     pub(crate) fn location(&self) -> Result<Location<'_>, Error> {
         let (name, path) =
             (self.parameters.get("s"), self.parameters.get("path").trim_matches('/'));
+        // Errors quote the path, and a line break in it would add a hint.
+        if path.contains(char::is_control) {
+            return Err(Error::BadUrl);
+        }
         let subcluster = self.app.store.get(name)?;
         let newest = subcluster.snapshot().head.map_or(0, |head| head.revision);
         Ok(Location {
