@@ -1,5 +1,5 @@
-//! The server as its users meet it: the real binary, real git and curl. One file for each
-//! behaviour, one program for all of them, so that there is one link.
+//! End-to-end tests of the server, with the real binary, git and curl. Each file covers one topic. They form a single
+//! test binary, to save link time.
 
 mod fixture;
 
