@@ -31,14 +31,14 @@ fn tls_1_2_and_1_3_are_spoken_and_nothing_older() {
             ["--verbose".into(), format!("--tlsv{version}"), "--tls-max".into(), version.into()];
         let reply = server.curl("/livez").args(only).send();
         assert_eq!(reply.status, 200, "{reply:?}");
-        assert!(reply.said.contains(&format!("SSL connection using {name} ")), "{reply:?}");
+        assert!(reply.stderr.contains(&format!("SSL connection using {name} ")), "{reply:?}");
     }
     for version in ["1.0", "1.1"] {
         // Without these ciphers OpenSSL would not even ask.
         let weak = ["--ciphers", "DEFAULT@SECLEVEL=0", "--tlsv1.0", "--tls-max", version];
         let reply = server.curl("/livez").args(weak).send();
         assert_eq!(reply.status, 0, "{reply:?}");
-        assert!(reply.said.contains(" alert "), "{reply:?}");
+        assert!(reply.stderr.contains(" alert "), "{reply:?}");
     }
 }
 
@@ -87,7 +87,7 @@ fn curl_verifies_it_by_every_name_of_the_machine_and_no_other() {
         assert_eq!(reply.status, 200, "{name}: {reply:?}");
     }
     let reply = ask("other.example.com");
-    assert!(reply.said.contains("no alternative certificate subject name matches"), "{reply:?}");
+    assert!(reply.stderr.contains("no alternative certificate subject name matches"), "{reply:?}");
 }
 
 #[test]

@@ -76,7 +76,7 @@ fn a_client_of_http2_gets_the_end_of_an_answer_that_it_takes_slowly() {
     let mut client = Raw::connect_http2(&server);
     client.send([frame::preface_with_narrow_window(), get_livez()].concat());
     let mut answer = Http2Answer::of(&mut client);
-    assert_eq!(answer.some(), b"o");
+    assert_eq!(answer.next_data(), b"o");
     server.signal(Signal::SIGTERM);
     server.wait_for("STOPPING=1");
     outlast_the_wait_for_a_last_request();

@@ -25,7 +25,7 @@ fn a_thousand_waiting_nodes_are_cheap_and_all_told_at_once() {
     let mut orders = Orders::new(&server);
     for round in 0..setting("ROUNDS").unwrap_or(2) {
         let known = etag(&server);
-        herd.ask(&server, "?name=default&name=global&wait=300", &known);
+        herd.poll(&server, "?name=default&name=global&wait=300", &known);
         settle(&server);
         // Free memory goes back to the system every few seconds.
         eventually(&format!("{nodes} waiting nodes take less than {limit} kB"), || {
