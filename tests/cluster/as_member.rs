@@ -19,7 +19,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 /// What a server has answered by then or never does.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A connection.
 pub struct AsMember {
@@ -44,7 +44,7 @@ impl AsMember {
             tokio::spawn(connection);
             Ok::<_, String>(sender)
         };
-        let sender = runtime.block_on(async { timeout(PATIENCE, connected).await.unwrap() })?;
+        let sender = runtime.block_on(async { timeout(TIMEOUT, connected).await.unwrap() })?;
         Ok(Self { runtime, sender })
     }
 
@@ -59,7 +59,7 @@ impl AsMember {
             let body = answer.into_body().collect().await.map_err(|e| e.to_string())?.to_bytes();
             Ok((status, String::from_utf8_lossy(&body).into_owned()))
         };
-        self.runtime.block_on(async { timeout(PATIENCE, answered).await.unwrap() })
+        self.runtime.block_on(async { timeout(TIMEOUT, answered).await.unwrap() })
     }
 
     /// Whether the other side has ended the connection.

@@ -174,7 +174,7 @@ fn edits_of_global_are_carried_over_as_well() {
     assert!(printed.contains("global/both.mine"), "{printed}");
     assert_eq!(machine.read("global/both.mine"), "mine\n");
     assert_eq!(machine.read("global/new"), "new\n");
-    machine.assert_tidy();
+    machine.assert_no_leftovers();
 }
 
 #[test]
@@ -189,7 +189,7 @@ fn edits_made_in_both_trees_are_both_kept() {
     assert!(output.status.success(), "{}", text(&output));
     assert_eq!(site.read("replaced"), "later\n");
     assert_eq!(site.read("replaced.mine"), "late\n");
-    site.machine.assert_tidy();
+    site.machine.assert_no_leftovers();
 }
 
 #[test]
@@ -202,7 +202,7 @@ fn edits_of_unknown_files_made_in_the_new_tree_alone_stay() {
     site.machine.ok("pull");
     assert_eq!(site.read("unknown-replaced"), "late\n");
     assert!(!site.machine.has("default/unknown-deleted"));
-    site.machine.assert_tidy();
+    site.machine.assert_no_leftovers();
 }
 
 #[test]
@@ -223,7 +223,7 @@ fn carrying_over_that_is_cut_short_is_done_again() {
     assert!(!site.machine.has("default/both.mine2"), "{printed}");
     assert_eq!(site.read("replaced"), LINES.replace('1', "one"));
     assert_eq!(site.read("merged-replaced"), LINES.replace('1', "one").replace('9', "nine"));
-    site.machine.assert_tidy();
+    site.machine.assert_no_leftovers();
 }
 
 /// A machine with a working copy, and a clone in which new revisions are made.
@@ -314,7 +314,7 @@ impl Site {
         edit(&site, &site.path(""));
         let output = stopped.resume();
         assert!(output.status.success(), "{}", text(&output));
-        site.machine.assert_tidy();
+        site.machine.assert_no_leftovers();
         assert_eq!(site.read("last"), "theirs\n");
         (site, text(&output))
     }

@@ -95,7 +95,7 @@ fn a_revision_that_the_mail_server_does_not_take_goes_back_and_is_not_tried_agai
         );
         assert!(printed.contains("Reconfigure failed: line 1"), "{printed}");
         assert_eq!(site.live(), "first\n");
-        site.machine.assert_tidy();
+        site.machine.assert_no_leftovers();
         let told = site.machine.fails(1, "nodes default");
         assert!(told.contains("failed: the mail server did not confirm"), "{told}");
         assert!(told.contains("Reconfigure failed"), "{told}");
@@ -172,7 +172,7 @@ fn who_is_killed_meanwhile_goes_back_with_the_next_command_although_no_server_an
     assert_eq!(output.status.code(), Some(4), "{}", text(&output));
     assert!(text(&output).contains("this node has gone back"), "{}", text(&output));
     assert_eq!(site.live(), "first\n");
-    site.machine.assert_tidy();
+    site.machine.assert_no_leftovers();
 }
 
 #[test]
@@ -198,7 +198,7 @@ fn a_node_killed_at_any_moment_ends_on_one_revision_and_its_mail_server_with_it(
             let expected = if verdict == "healthy" { (Some(0), new) } else { (Some(9), old) };
             let found = (output.status.code(), site.live());
             assert_eq!(found, expected, "{killed}, then {}", text(&output));
-            site.machine.assert_tidy();
+            site.machine.assert_no_leftovers();
             if is_over {
                 break;
             }
@@ -237,7 +237,7 @@ fn so_does_one_that_is_killed_at_random_moments_while_its_mail_server_takes_its_
         let output = site.pull("");
         let expected = if *verdict == "healthy" { (Some(0), new) } else { (Some(9), old) };
         assert_eq!((output.status.code(), site.live()), expected, "{}", text(&output));
-        site.machine.assert_tidy();
+        site.machine.assert_no_leftovers();
     }
     println!(
         "{rounds} kills; verdict, whether it was over, whether the new file was live: {outcomes:?}"

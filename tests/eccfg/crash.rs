@@ -89,7 +89,7 @@ fn a_pull_killed_at_each_of_its_steps_is_ended_by_the_next_command() {
             let output = site.machine.run(next);
             assert!(output.status.success(), "{what}: {}", text(&output));
             if next != "status" {
-                site.machine.assert_tidy();
+                site.machine.assert_no_leftovers();
             }
             site.check_next_pull(&what);
             let expected = if next.starts_with("revert") { "before\n" } else { &edited };
@@ -104,7 +104,7 @@ fn a_note_that_was_not_written_to_its_end_goes_with_the_next_command() {
     for torn in ["", "{\"generation\":"] {
         site.machine.write_etc(".eccfg/conf/pending", torn);
         site.machine.ok(&format!("revert '{}'", site.machine.conf.display()));
-        site.machine.assert_tidy();
+        site.machine.assert_no_leftovers();
     }
 }
 
@@ -135,7 +135,7 @@ fn commands_that_were_killed_can_be_given_again() {
             assert!(is_done, "{what}: {printed}");
         }
         assert_eq!(machine.read("default/mine.conf"), format!("mine {round}\n"));
-        machine.assert_tidy();
+        machine.assert_no_leftovers();
         machine.ok("pull");
     }
     site.server.fsck("default");
@@ -259,7 +259,7 @@ impl Site {
         let marker = read_tree(&self.machine.conf, &tree).unwrap();
         assert_eq!(marker, self.upstream.read("default/00.conf").trim(), "{what}");
         assert_eq!(self.machine.read(ONE), self.upstream.read(ONE), "{what}");
-        self.machine.assert_tidy();
+        self.machine.assert_no_leftovers();
     }
 
     fn kill_at(&self, stage: UpdateStage) {

@@ -46,7 +46,7 @@ fn a_change_is_undone_and_kept_beside_its_file() {
         assert_eq!(machine.read("a.conf"), "a\n");
         assert_eq!(machine.has("a.conf.mine2"), is_new, "the same edit is kept once");
     }
-    machine.assert_tidy();
+    machine.assert_no_leftovers();
 }
 
 #[test]

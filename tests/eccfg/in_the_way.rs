@@ -84,7 +84,7 @@ fn a_file_that_nobody_may_remove_hinders_neither_the_reload_nor_later_updates() 
     }
     assert_eq!(machine.read("local/here.conf"), "local\n");
     assert_eq!(machine.reloads(), 3);
-    machine.assert_tidy();
+    machine.assert_no_leftovers();
     let kept = Command::new("find").arg(&remains.0).args(["-type", "f"]).output().unwrap();
     assert_eq!(succeeds(kept).lines().count(), 1, "all others are gone");
     drop((immutable, remains));

@@ -10,7 +10,7 @@ use ecconfigd_eccfg::password::store_service_password;
 use tempfile::TempDir;
 
 use crate::fake_server::{Fake, answer, json};
-use crate::fixture::{answers_unseen, fails, succeeds};
+use crate::fixture::{fails, respond_to_prompts, succeeds};
 use crate::passwords::{asked_as, installation};
 
 const ECCFG: &str = env!("CARGO_BIN_EXE_eccfg");
@@ -31,7 +31,7 @@ fn typed(dir: &TempDir, settings: &str, arguments: &str) -> String {
 
 #[track_caller]
 fn answered(command: &str, answers: &[(&str, &str)]) -> String {
-    let (status, shown) = answers_unseen(command, answers);
+    let (status, shown) = respond_to_prompts(command, answers);
     assert!(status.success(), "{shown}");
     shown
 }

@@ -10,7 +10,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tempfile::TempDir;
 
-use crate::fixture::{Git, PATIENCE, Server, eventually, on_terminal, succeeds, text};
+use crate::fixture::{Git, Server, TIMEOUT, eventually, on_terminal, succeeds, text};
 
 pub const ECCFG: &str = env!("CARGO_BIN_EXE_eccfg");
 
@@ -84,7 +84,7 @@ impl Machine {
     /// mail server adds a line to the file `reloads`.
     pub fn eccfg(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new("timeout");
-        command.arg(PATIENCE.as_secs().to_string()).arg(ECCFG).arg("--root").arg(&self.root);
+        command.arg(TIMEOUT.as_secs().to_string()).arg(ECCFG).arg("--root").arg(&self.root);
         self.environment(&mut command);
         command.args(arguments).stdin(Stdio::null());
         command
@@ -261,12 +261,12 @@ impl Machine {
             assert_eq!(self.git(directory, &["status", "--porcelain"]), "", "{directory}");
             assert_eq!(self.git(directory, &["diff", "HEAD"]), "", "{directory}");
         }
-        self.assert_tidy();
+        self.assert_no_leftovers();
     }
 
     /// Asserts that no temporary files are left around the working copy.
     #[track_caller]
-    pub fn assert_tidy(&self) {
+    pub fn assert_no_leftovers(&self) {
         let etc = self.conf.parent().unwrap();
         for name in names(etc) {
             assert!([".eccfg", "cluster.boot", "conf", "environment"].contains(&&*name), "{name}");

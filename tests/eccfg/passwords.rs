@@ -12,7 +12,7 @@ use headers::authorization::Credentials;
 use tempfile::TempDir;
 
 use crate::fake_server::{Fake, json};
-use crate::fixture::{answers_unseen, fails, succeeds};
+use crate::fixture::{fails, respond_to_prompts, succeeds};
 
 const ECCFG: &str = env!("CARGO_BIN_EXE_eccfg");
 
@@ -112,7 +112,7 @@ fn on_a_terminal_it_is_asked_for_and_not_shown() {
     let root = dir.path().display();
     let command =
         format!("env --unset ECCFG_PASSWORD USER=jane {ECCFG} --root {root} subcluster clusters");
-    let (status, shown) = answers_unseen(&command, &[("Password of jane: ", "s3cret\n")]);
+    let (status, shown) = respond_to_prompts(&command, &[("Password of jane: ", "s3cret\n")]);
     assert!(status.success(), "{shown}");
     assert!(!shown.contains("s3cret"), "{shown}");
     assert_eq!(asked_as(&fake), jane("s3cret"));

@@ -98,7 +98,7 @@ fn edits_in_the_directory_that_goes_are_carried_over() {
         assert_eq!(output.status.code(), Some(code), "{}", text(&output));
         assert_eq!(content(&machine), kept);
         assert_eq!([SAME, "site/mta/new"].map(|path| machine.read(path)), ["late\n"; 2]);
-        machine.assert_tidy();
+        machine.assert_no_leftovers();
     }
 }
 
@@ -176,6 +176,6 @@ fn an_interrupted_exchange_of_the_directory_is_recovered_after_an_upgrade() {
         succeeds(machine.run("pull"));
         assert_eq!(content(&machine), "second");
         assert_eq!(machine.ok("status"), "?    site/mta/late\n");
-        machine.assert_tidy();
+        machine.assert_no_leftovers();
     }
 }

@@ -131,7 +131,7 @@ fn a_local_edit_that_overlaps_is_refused_or_settled_as_asked() {
         assert_eq!(site.machine.read(PATH), "mine\n");
         site.machine.ok(&format!("pull {option}"));
         assert_eq!(site.machine.read(PATH), expected);
-        site.machine.assert_tidy();
+        site.machine.assert_no_leftovers();
     }
     let site = Site::new();
     site.machine.write(PATH, "mine\n");
@@ -163,7 +163,7 @@ fn a_file_that_is_no_such_file_here_is_a_conflict() {
         let printed = site.machine.fails(1, "pull");
         assert!(printed.contains(&format!("C    {PATH}")), "{what}: {printed}");
         assert_eq!((site.trees(), site.machine.files()), (before, files), "{what}");
-        site.machine.assert_tidy();
+        site.machine.assert_no_leftovers();
     }
 }
 
@@ -176,7 +176,7 @@ fn nothing_is_changed_behind_a_link_in_the_place_of_its_directory() {
     site.upstream.push_file(PATH, "theirs\n");
     site.machine.run("pull");
     assert_eq!(fs::read_to_string(outside.join("one.conf")).unwrap(), LINES);
-    site.machine.assert_tidy();
+    site.machine.assert_no_leftovers();
 }
 
 #[test]
@@ -190,7 +190,7 @@ fn a_late_edit_is_merged() {
         LINES.replace('1', "one").replace('9', "nine"),
         "{printed}"
     );
-    site.machine.assert_tidy();
+    site.machine.assert_no_leftovers();
 }
 
 #[test]
@@ -201,7 +201,7 @@ fn a_late_edit_that_overlaps_is_put_aside_with_a_word() {
     assert!(printed.contains(&format!("{PATH}.mine")), "{printed}");
     assert_eq!(site.machine.read(PATH), "theirs\n");
     assert_eq!(site.machine.read(&format!("{PATH}.mine")), "mine\n");
-    site.machine.assert_tidy();
+    site.machine.assert_no_leftovers();
 }
 
 #[test]
@@ -212,7 +212,7 @@ fn a_late_directory_in_its_place_is_put_aside() {
     let printed = text(&stopped.resume());
     assert_eq!(site.machine.read(PATH), "theirs\n", "{printed}");
     assert_eq!(site.machine.read(&format!("{PATH}.mine/inside")), "mine\n", "{printed}");
-    site.machine.assert_tidy();
+    site.machine.assert_no_leftovers();
 }
 
 #[test]
@@ -240,7 +240,7 @@ fn an_update_killed_at_each_of_its_steps_is_ended_by_the_next_command() {
             site.machine.write("default/edited", format!("{what}\n"));
             let output = site.machine.run(next);
             assert!(output.status.success(), "{what}: {}", text(&output));
-            site.machine.assert_tidy();
+            site.machine.assert_no_leftovers();
             assert_eq!(site.trees(), before, "{what}");
             let output = site.machine.run("pull");
             assert!(output.status.success(), "{what}: {}", text(&output));
@@ -267,7 +267,7 @@ fn an_edit_of_what_was_replaced_survives_a_kill() {
     assert!(output.status.success(), "{}", text(&output));
     assert_eq!(site.machine.read(PATH), edited(&new), "{}", text(&output));
     assert_eq!(site.machine.ok("status"), format!("M    {PATH}\n"));
-    site.machine.assert_tidy();
+    site.machine.assert_no_leftovers();
 }
 
 #[test]

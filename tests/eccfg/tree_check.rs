@@ -49,7 +49,7 @@ fn refused_files_are_never_live_and_everybody_learns_why() {
     assert_eq!((machine.read("x.conf"), machine.read("mine")), ("1\n".into(), "mine\n".into()));
     assert!(!machine.has("new.conf"));
     assert_eq!((inode(), machine.reloads()), (before, 0));
-    machine.assert_tidy();
+    machine.assert_no_leftovers();
     let told = machine.fails(1, "nodes default");
     assert!(told.contains(&format!("failed: {why}")) && told.contains("x.conf:1:broken"), "{told}");
     machine.ok("revert x.conf");
@@ -133,7 +133,7 @@ fn a_single_file_is_judged_among_all_others_and_changes_alone() {
     clone.push_file("x.conf", "2\n");
     machine.ok("pull");
     assert_eq!((machine.read("x.conf"), inode()), ("2\n".into(), before));
-    machine.assert_tidy();
+    machine.assert_no_leftovers();
 }
 
 #[test]
@@ -170,7 +170,7 @@ fn live_files_that_are_refused_go_back_with_the_edits_made_meanwhile() {
     assert!(!machine.has("new.conf") && !machine.has("gone"));
     assert_eq!(machine.ok("status"), "?    late\n?    new.conf.mine\n?    old\n");
     assert_eq!(machine.reloads(), 0);
-    machine.assert_tidy();
+    machine.assert_no_leftovers();
 
     machine.remove("new.conf.mine");
     machine.write("gone", "gone\n");
@@ -196,7 +196,7 @@ fn a_single_live_file_that_is_refused_goes_back_alone() {
     clone.push_file("x.conf", lines.replace('1', "broken"));
     assert!(machine.fails(9, "pull").contains("x.conf:1:broken"));
     assert_eq!(machine.read("x.conf"), lines.replace('9', "nine"));
-    machine.assert_tidy();
+    machine.assert_no_leftovers();
     machine.ok("revert x.conf");
     clone.push_file("x.conf", lines.replace('1', "one"));
     machine.ok("pull");

@@ -26,7 +26,7 @@ fn files_that_were_not_judged_to_the_end_go_back_although_no_server_answers() {
         machine.fails(4, "pull");
         assert_eq!(machine.has(path).then(|| machine.read(path)), before);
         assert_eq!(machine.read("mine"), "mine\nlate\n");
-        machine.assert_tidy();
+        machine.assert_no_leftovers();
     }
 }
 
@@ -78,7 +78,7 @@ fn kill_at_each_step(paths: &[&str]) {
             assert_eq!(content(&machine, paths), *expected, "{new}");
             let edits = ["default/mine", "default/late"].map(|path| machine.read(path));
             assert_eq!(edits, [&new[..], &new[..]]);
-            machine.assert_tidy();
+            machine.assert_no_leftovers();
             if is_over {
                 break;
             }

@@ -11,7 +11,7 @@ use nix::sys::signal::Signal::{SIGCONT, SIGSTOP};
 use nix::sys::signal::kill;
 use nix::unistd::Pid;
 
-use crate::fixture::PATIENCE;
+use crate::fixture::TIMEOUT;
 use crate::machine::{ECCFG, Machine};
 
 /// The file whose exchange is recognised if an update changes no other file.
@@ -109,7 +109,7 @@ impl WatchedProcess {
         what: &str,
         mut is_reached: impl FnMut(EventMask, &str) -> bool,
     ) -> bool {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         let mut buffer = [0; 4096];
         loop {
             let is_over = self.child.try_wait().unwrap().is_some();

@@ -61,7 +61,7 @@ fn assert_takes_the_next_revision(server: &Server, machine: &Machine) {
     server.git().clone_of("default").push_file("default/a.conf", "# fixed\n");
     machine.ok("pull --auto");
     assert_eq!(machine.read("default/a.conf"), "# fixed\n");
-    machine.assert_tidy();
+    machine.assert_no_leftovers();
     let entries = fs::read_dir(machine.etc(".eccfg/conf")).unwrap();
     let mut names: Vec<_> = entries.map(|entry| entry.unwrap().file_name()).collect();
     names.sort();

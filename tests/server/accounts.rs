@@ -12,7 +12,7 @@ use headers::authorization::Credentials;
 use serde_json::json;
 
 use crate::fixture::{
-    BINARY, Raw, Reply, Server, answers_unseen, eventually, fails, on_terminal, succeeds, text,
+    BINARY, Raw, Reply, Server, eventually, fails, on_terminal, respond_to_prompts, succeeds, text,
 };
 
 #[test]
@@ -407,7 +407,7 @@ fn answers_of(command: &str, answers: &[(&str, &str)]) -> (ExitStatus, String) {
 fn passwd_on_terminal(server: &Server, answers: [&str; 2]) -> (ExitStatus, String) {
     let command = format!("{BINARY} passwd --create --force jane --root {}", server.root.display());
     let questions = ["New password of jane: ", "The same again: "];
-    answers_unseen(&command, &[(questions[0], answers[0]), (questions[1], answers[1])])
+    respond_to_prompts(&command, &[(questions[0], answers[0]), (questions[1], answers[1])])
 }
 
 fn login(server: &Server, name: &str, password: &str) -> Reply {

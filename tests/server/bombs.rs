@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use git2::{ObjectType, Oid};
 
 use crate::fixture::pack::{BLOB, Pack, delta, zlib};
-use crate::fixture::post::{post, push_of, request_type};
+use crate::fixture::post::{post, push_body, request_type};
 use crate::fixture::{Raw, Reply, Server, authorization, eventually};
 
 const BASE: usize = 65_536;
@@ -127,7 +127,7 @@ fn chain(length: usize) -> Vec<u8> {
         let copy = [0xf0, keep as u8, (keep >> 8) as u8, (keep >> 16) as u8];
         let made = delta(SIZE, SIZE, &[&copy[..], &[4], &last].concat());
         let entry = pack.length();
-        pack = pack.far_delta(before, &made);
+        pack = pack.large_ofs_delta(before, &made);
         before = pack.length() - entry;
     }
     pack.bytes()
@@ -153,7 +153,7 @@ fn push(server: &Server, account: &str, pack: &[u8]) -> Reply {
 }
 
 fn body(pack: &[u8]) -> Vec<u8> {
-    push_of("0".repeat(40), "1".repeat(40), "refs/heads/running", pack)
+    push_body("0".repeat(40), "1".repeat(40), "refs/heads/running", pack)
 }
 
 /// The same push, as it goes over the wire.

@@ -8,7 +8,7 @@ use std::path::Path;
 use nix::sys::signal::Signal;
 use nix::unistd::geteuid;
 
-use crate::fixture::{Options, Raw, Server, authorization, fails, succeeds, tells_no_path};
+use crate::fixture::{Options, Raw, Server, assert_no_server_path, authorization, fails, succeeds};
 
 /// Kinds of damage to the directory of a repository.
 type Damage = fn(&Path);
@@ -118,7 +118,7 @@ fn one_that_is_mended_is_opened_once() {
     let git = server.git();
     let said = fails(git.run(&["clone", &git.url("default"), "x"]));
     assert!(said.contains("remote: subcluster default cannot be read at the moment"), "{said}");
-    tells_no_path(&server.root, said.as_bytes());
+    assert_no_server_path(&server.root, said.as_bytes());
     assert_works(&server, "global");
     spare.fix();
     let mut clients: Vec<Raw> = (0..32).map(|_| Raw::connect(&server)).collect();

@@ -39,7 +39,7 @@ fn each_of_many_pushers_to_one_branch_is_acknowledged_or_refused() {
     committed.sort_unstable();
     assert_eq!(committed, acknowledged);
     assert_eq!(server.revision("default"), acknowledged.len() + 1);
-    server.assert_tidy("default");
+    server.assert_no_leftovers("default");
     server.fsck("default");
 }
 
@@ -62,7 +62,7 @@ fn pushers_to_branches_of_their_own_do_not_hinder_each_other_nor_readers() {
         assert_eq!(numbers(&server, &format!("topic/{number}")), [number]);
     }
     assert_eq!(server.revision("default"), 1);
-    server.assert_tidy("default");
+    server.assert_no_leftovers("default");
     server.fsck("default");
 }
 

@@ -9,7 +9,7 @@ use std::thread;
 use serde_json::{Value, json};
 
 use crate::fixture::pack::Pack;
-use crate::fixture::post::{fetch_v2, post, push_of, request_type};
+use crate::fixture::post::{fetch_v2, post, push_body, request_type};
 use crate::fixture::{Options, Random, Reply, Server, eventually, fails, rounds, succeeds};
 
 const SENTENCE: &str = "subcluster default is in CONFLICT: updates and commits are refused until an \
@@ -50,7 +50,7 @@ fn those_who_are_under_way_are_refused_too() {
     let head = server.git().clone_of("default").rev("HEAD");
     begin(&server, "default");
     let service = |name: &str| server.curl(&format!("/config/default/git-{name}"));
-    let push = push_of("0".repeat(40), &head, "refs/heads/topic", &Pack::new().bytes());
+    let push = push_body("0".repeat(40), &head, "refs/heads/topic", &Pack::new().bytes());
     let reply = post(service("receive-pack"), &request_type("receive-pack"), push);
     assert!(
         reply.text().contains(&format!("ng refs/heads/topic subcluster-in-conflict: {SENTENCE}")),
@@ -109,7 +109,7 @@ fn it_is_told_and_survives_restarts() {
     let server = server.restart();
     assert_eq!(conflicts(&server), [false, false]);
     server.git().clone_of("default").push_file("default/a.conf", "a\n");
-    server.assert_tidy("default");
+    server.assert_no_leftovers("default");
 }
 
 #[test]
@@ -330,7 +330,7 @@ fn a_server_that_is_killed_keeps_what_it_acknowledged() {
         let (acknowledged, lost) = last;
         assert!(Some(is_in_conflict) == acknowledged || is_in_conflict == lost);
         end(&server, "default");
-        server.assert_tidy("default");
+        server.assert_no_leftovers("default");
     }
 }
 

@@ -56,7 +56,7 @@ fn many_pushes_leave_few_packs_and_every_object() {
     eventually("there are few packs", || packs(&server) <= 12);
     eventually("git sees all objects", || objects(&server).is_superset(&before));
     server.fsck("default");
-    server.assert_tidy("default");
+    server.assert_no_leftovers("default");
     assert_eq!(server.git().clone_of("default").rev("HEAD"), clone.rev("HEAD"));
 }
 
@@ -115,7 +115,7 @@ fn a_server_killed_while_packs_become_one_loses_nothing() {
         });
         left += unfinished(&server);
         server = server.start_again(Options::default());
-        server.assert_tidy("default");
+        server.assert_no_leftovers("default");
         server.fsck("default");
         eventually("git sees all objects", || objects(&server).is_superset(&before));
         clone = server.git().clone_of("default");

@@ -36,7 +36,7 @@ fn with_history_the_new_one_has_all_but_the_running_configurations() {
     let objects = server.bare("west", &["cat-file", "--batch-check", "--batch-all-objects"]);
     assert!(!objects.contains(&running));
     server.fsck("west");
-    server.assert_tidy("west");
+    server.assert_no_leftovers("west");
     west.push_file("default/b.conf", "b\n");
     assert_eq!((server.revision("west"), server.revision("default")), (4, 3));
     let server = server.restart();
@@ -88,7 +88,7 @@ fn without_history_files_of_the_source_win_and_others_stay() {
         format!("admin|admin|Copy revision 2 of west over east\n\nFiles of west (commit {tip})");
     assert!(log.starts_with(&told), "{log}");
     server.fsck("east");
-    server.assert_tidy("east");
+    server.assert_no_leftovers("east");
     assert_eq!(server.revision("west"), 2);
 }
 

@@ -41,7 +41,7 @@ fn a_killed_server_keeps_what_it_acknowledged_and_nothing_half_done() {
         });
         left.count(&server.repository("default"));
         server = server.start_again(Options::default());
-        server.assert_tidy("default");
+        server.assert_no_leftovers("default");
         server.fsck("default");
         pushers.iter().for_each(|pusher| pusher.check(&server));
     }

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::fixture::post::{post, push_of, request_type};
+use crate::fixture::post::{post, push_body, request_type};
 use crate::fixture::{Curl, Server};
 
 const WORD: &str = "/subclusters?name=default&node=mta1&reload=failed&error=forged";
@@ -56,7 +56,7 @@ fn no_page_changes_anything() {
     let head = server.git().clone_of("default").rev("HEAD");
     let copy = r#"{"to": "east", "history": true}"#;
     let zero = "0".repeat(40);
-    let push = push_of(zero, &head, "refs/heads/topic", b"");
+    let push = push_body(zero, &head, "refs/heads/topic", b"");
     let requests = |with: &dyn Fn(Curl) -> Curl| {
         let at = |path: &str| with(server.curl(path));
         [

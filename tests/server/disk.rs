@@ -12,7 +12,7 @@ use nix::sys::statvfs::statvfs;
 
 use crate::fixture::post::{lines, post, request_type};
 use crate::fixture::{
-    Options, Server, ecconfigd, eventually, fails, succeeds, tells_no_path, text,
+    Options, Server, assert_no_server_path, ecconfigd, eventually, fails, succeeds, text,
 };
 
 const KB: u64 = 1 << 10;
@@ -50,7 +50,7 @@ fn a_push_to_a_full_disk_is_refused_in_words_and_works_when_there_is_room() {
             fill(server, left);
             let output = clone.git(&["push"]);
             let said = text(&output);
-            tells_no_path(&server.root, said.as_bytes());
+            assert_no_server_path(&server.root, said.as_bytes());
             let is_readable =
                 server.curl("/config/default/boot/default/ecelerity.conf").send().status == 200;
             assert!(is_readable, "{what}");
@@ -69,7 +69,7 @@ fn a_push_to_a_full_disk_is_refused_in_words_and_works_when_there_is_room() {
                 assert_eq!(errors.lines().count(), 1, "{what}: {errors}");
             }
             make_room(server);
-            assert_tidy(server, &what);
+            assert_no_leftovers(server, &what);
             succeeds(clone.git(&["push", "--quiet"]));
             assert_eq!(head(server), commit, "{what}");
         }
@@ -124,7 +124,7 @@ fn an_atomic_push_to_a_full_disk_changes_all_or_nothing() {
                 }
             }
             make_room(&server);
-            assert_tidy(&server, &format!("{pages} pages"));
+            assert_no_leftovers(&server, &format!("{pages} pages"));
         }
         assert!((1..17).contains(&refused), "{refused} were refused");
         // Readers see the state that is on the disk.
@@ -200,7 +200,7 @@ fn a_disk_that_cannot_be_written_is_told_of_and_what_is_there_is_served() {
             let logged = server.log().len();
             let said = fails(clone.git(&["push"]));
             assert!(said.contains("the server's disk cannot be written"), "{size}: {said}");
-            tells_no_path(&server.root, said.as_bytes());
+            assert_no_server_path(&server.root, said.as_bytes());
             let errors = errors(&server.log()[logged..]);
             assert!(errors.contains("it is mounted read-only"), "{size}: {errors}");
             assert_eq!(errors.lines().count(), 1, "{size}: {errors}");
@@ -214,7 +214,7 @@ fn a_disk_that_cannot_be_written_is_told_of_and_what_is_there_is_served() {
         }
         succeeds(clone.git(&["push", "--quiet"]));
         assert_eq!(head(server), clone.rev("HEAD"));
-        assert_tidy(server, "read-only");
+        assert_no_leftovers(server, "read-only");
     });
 }
 
@@ -352,7 +352,7 @@ fn errors(log: &str) -> String {
 /// The repository is whole, and nothing of what failed has been left. Directories of a push that
 /// succeeded are cleared away after its answer.
 #[track_caller]
-fn assert_tidy(server: &Server, what: &str) {
+fn assert_no_leftovers(server: &Server, what: &str) {
     server.fsck("default");
     eventually(&format!("nothing is left: {what}"), || {
         left(server.repository("default")) + left(server.state("tmp")) == 0

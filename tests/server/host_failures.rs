@@ -11,7 +11,7 @@ use std::process::{Command, Output};
 use nix::sys::stat::Mode;
 use nix::unistd::{geteuid, mkfifo};
 
-use crate::fixture::{BINARY, Options, PATIENCE, Raw, Server, authorization, private_mounts, text};
+use crate::fixture::{BINARY, Options, Raw, Server, TIMEOUT, authorization, private_mounts, text};
 
 const EX_OSERR: i32 = 71;
 const EX_TEMPFAIL: i32 = 75;
@@ -102,7 +102,7 @@ fn a_stalled_log_does_not_stop_serving_and_its_losses_are_reported() {
     let (found, report) = std::sync::mpsc::channel();
     let mut lines = BufReader::new(log).lines().map(Result::unwrap);
     std::thread::spawn(move || found.send(lines.find(|line| line.contains(" WARN dropped "))));
-    assert!(report.recv_timeout(PATIENCE).unwrap().unwrap().contains("log messages because"));
+    assert!(report.recv_timeout(TIMEOUT).unwrap().unwrap().contains("log messages because"));
 }
 
 #[test]
@@ -156,7 +156,7 @@ fn a_configuration_error_leaves_no_client_waiting_in_the_passed_socket() {
     command.args(["-c", "LISTEN_PID=$$ LISTEN_FDS=1 exec \"$0\" --no-such-option 3<&0", BINARY]);
     let output = command.stdin(OwnedFd::from(socket.try_clone().unwrap())).output().unwrap();
     assert_eq!(output.status.code(), Some(64), "{}", text(&output));
-    client.set_read_timeout(Some(PATIENCE)).unwrap();
+    client.set_read_timeout(Some(TIMEOUT)).unwrap();
     assert_eq!(client.read(&mut [0]).unwrap(), 0);
 }
 

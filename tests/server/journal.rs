@@ -11,8 +11,8 @@ use nix::sys::signal::Signal;
 use tempfile::{TempDir, tempdir};
 
 use crate::fixture::pack::Pack;
-use crate::fixture::post::{post, push_of, request_type};
-use crate::fixture::{Options, PATIENCE, Server, private_mounts};
+use crate::fixture::post::{post, push_body, request_type};
+use crate::fixture::{Options, Server, TIMEOUT, private_mounts};
 
 #[test]
 fn the_journal_gets_fields_to_search_by() {
@@ -48,7 +48,7 @@ fn the_journal_gets_fields_to_search_by() {
 fn push_branch(server: &Server, name: &str) -> String {
     let boot = server.bare("default", &["rev-parse", "boot"]);
     let body =
-        push_of("0".repeat(40), boot.trim(), &format!("refs/heads/{name}"), &Pack::new().bytes());
+        push_body("0".repeat(40), boot.trim(), &format!("refs/heads/{name}"), &Pack::new().bytes());
     let curl = server.curl("/config/default/git-receive-pack");
     let reply = post(curl, &request_type("receive-pack"), body);
     reply.header("x-request-id").unwrap().to_owned()
@@ -176,7 +176,7 @@ impl Journal {
     /// Waits for the entry whose message begins with this text.
     #[track_caller]
     fn wait_for(&self, start: &str) -> JournalEntry {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             let entry = self.entries.recv_timeout(left).expect(start);

@@ -11,7 +11,7 @@ use nix::sys::signal::Signal;
 use nix::sys::socket::setsockopt;
 use nix::sys::socket::sockopt::RcvBuf;
 
-use crate::fixture::{Http2Answer, Raw, Server, authorization, frame};
+use crate::fixture::{Http2Response, Raw, Server, authorization, frame};
 
 /// More bytes than the buffers between client and server can take.
 const LARGE: usize = 8 << 20;
@@ -64,7 +64,7 @@ fn a_client_of_http2_that_does_not_listen_does_not_hold_the_end_up() {
     let mut server = Server::start();
     let mut client = Raw::connect_http2(&server);
     client.send([frame::preface(), get_livez()].concat());
-    assert_eq!(Http2Answer::of(&mut client).rest(), b"ok\n");
+    assert_eq!(Http2Response::of(&mut client).rest(), b"ok\n");
     let told = Instant::now();
     assert!(server.stop().success());
     assert!(told.elapsed() < DRAIN_TIMEOUT / 2, "{:?}", told.elapsed());
@@ -75,7 +75,7 @@ fn a_client_of_http2_gets_the_end_of_an_answer_that_it_takes_slowly() {
     let mut server = Server::start();
     let mut client = Raw::connect_http2(&server);
     client.send([frame::preface_with_narrow_window(), get_livez()].concat());
-    let mut answer = Http2Answer::of(&mut client);
+    let mut answer = Http2Response::of(&mut client);
     assert_eq!(answer.next_data(), b"o");
     server.signal(Signal::SIGTERM);
     server.wait_for("STOPPING=1");

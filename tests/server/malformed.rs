@@ -8,7 +8,7 @@ use std::time::Duration;
 use git2::{ObjectType, Oid};
 
 use crate::fixture::pack::{BLOB, COMMIT, Pack, TAG, TREE, delta, gzip, zlib};
-use crate::fixture::post::{fetch_v2, line, lines, post, push_of, request_type};
+use crate::fixture::post::{fetch_v2, line, lines, post, push_body, request_type};
 use crate::fixture::{Raw, Reply, Server, authorization, succeeds};
 
 const HELLO: &[u8] = b"hello";
@@ -228,9 +228,9 @@ fn malformed_pushes_are_refused() {
         lines([format!("{zero}  {commit} refs/heads/x")], "0000"),
         lines([format!("{zero} {commit} refs/heads/x")], "0001"),
         lines(["push-cert\0 report-status"], "0000"),
-        push_of(zero, commit, &format!("refs/heads/{}", "a/".repeat(1000)), b""),
-        push_of(zero, commit, "refs/heads/a\x1b[31m", b""),
-        push_of(zero, commit, "refs/heads/a\r", b""),
+        push_body(zero, commit, &format!("refs/heads/{}", "a/".repeat(1000)), b""),
+        push_body(zero, commit, "refs/heads/a\x1b[31m", b""),
+        push_body(zero, commit, "refs/heads/a\r", b""),
     ];
     for body in bodies {
         let reply = push_body(&server, &body);
@@ -293,7 +293,7 @@ fn broken_gzip_is_the_clients_fault() {
     let server = Server::start();
     let before = state(&server);
     let (pack, commit) = a_commit();
-    let body = push_of(Oid::ZERO_SHA1, commit, "refs/heads/x", &pack.bytes());
+    let body = push_body(Oid::ZERO_SHA1, commit, "refs/heads/x", &pack.bytes());
     let packed = gzip(&body);
     let mut wrong_sum = packed.clone();
     let at = wrong_sum.len() - 5;
@@ -340,7 +340,7 @@ fn bombs_do_not_fill_the_memory() {
         assert_eq!(post(curl, &request_type("upload-pack"), line_without_end).status, 400);
         let curl = server.curl("/config/default/git-receive-pack");
         let curl = curl.header("Content-Encoding: gzip");
-        let body = push_of(Oid::ZERO_SHA1, commit, "refs/heads/x", &zeros);
+        let body = push_body(Oid::ZERO_SHA1, commit, "refs/heads/x", &zeros);
         let reply = post(curl, &request_type("receive-pack"), gzip(&body));
         assert!(reply.text().contains("does not begin"), "{reply:?}");
     });
@@ -385,7 +385,7 @@ fn trees_that_unfold_without_end_are_refused() {
     let text = text.replacen("author", &format!("parent {parent}\nauthor"), 1);
     let new = id(COMMIT, text.as_bytes());
     let pack = pack.object(COMMIT, text.as_bytes()).bytes();
-    let reply = push_body(&server, &push_of(&parent, new, "refs/heads/boot", &pack));
+    let reply = push_body(&server, &push_body(&parent, new, "refs/heads/boot", &pack));
     assert!(reply.text().contains("ng refs/heads/boot "), "{reply:?}");
     assert_eq!(state(&server), before);
     assert_unharmed(&server);
@@ -414,7 +414,8 @@ fn a_push_that_is_cut_off_leaves_nothing() {
     let (pack, commit) = a_commit();
     let noise: Vec<u8> =
         (0..2_000_000u32).map(|n| (n.wrapping_mul(2_654_435_761) >> 13) as u8).collect();
-    let body = push_of(Oid::ZERO_SHA1, commit, "refs/heads/x", &pack.object(BLOB, &noise).bytes());
+    let body =
+        push_body(Oid::ZERO_SHA1, commit, "refs/heads/x", &pack.object(BLOB, &noise).bytes());
     for cut in [10, 200, body.len() - 1] {
         let mut raw = Raw::connect(&server);
         raw.send(format!(
@@ -484,7 +485,7 @@ fn push(server: &Server, new: Oid, pack: &[u8]) -> Reply {
 }
 
 fn push_to(server: &Server, new: Oid, name: &str, pack: &[u8]) -> Reply {
-    push_body(server, &push_of(Oid::ZERO_SHA1, new, name, pack))
+    push_body(server, &push_body(Oid::ZERO_SHA1, new, name, pack))
 }
 
 fn push_of_name(server: &Server, new: Oid, name: &str) {

@@ -37,7 +37,7 @@ fn an_override_to_this_server_is_kept_until_it_is_resumed() {
     }
     let server = server.restart();
     assert_eq!(master(&server)["override"], json!(false));
-    server.assert_tidy("default");
+    server.assert_no_leftovers("default");
     let log = server.log();
     for line in [
         format!("admin made {} the MASTER of subcluster default from 127.0.0.1", host()),

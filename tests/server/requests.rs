@@ -309,7 +309,7 @@ fn http2_clients_that_misbehave_hurt_nobody_else() {
         ("streams opened and reset", (0..20_000).flat_map(open_and_reset).collect()),
         ("pings", frame::ping().repeat(100_000)),
         ("settings", frame::settings().repeat(100_000)),
-        ("a head without end", frame::endless_head(&head, 20_000)),
+        ("a head without end", frame::endless_headers(&head, 20_000)),
         ("empty data", [frame::open(1, &head), frame::data(1, b"").repeat(100_000)].concat()),
         ("a window that overflows", frame::window(0, 0x7fff_ffff).repeat(3)),
     ];

@@ -13,7 +13,7 @@ use ecconfigd_http::limits::DRAIN_TIMEOUT;
 use nix::sys::signal::Signal;
 
 use crate::fixture::{
-    ANONYMOUS_DRAIN_TIMEOUT, Curl, Http2Answer, Options, PATIENCE, Raw, Server, authorization,
+    ANONYMOUS_DRAIN_TIMEOUT, Curl, Http2Response, Options, Raw, Server, TIMEOUT, authorization,
     eventually, frame, succeeds,
 };
 
@@ -29,7 +29,7 @@ fn both_signals_end_it_with_success() {
         let mut server = Server::start();
         server.signal(signal);
         assert!(server.wait().success());
-        assert!(server.told_within(PATIENCE).unwrap().contains("STOPPING=1"));
+        assert!(server.next_notification(TIMEOUT).unwrap().contains("STOPPING=1"));
         assert!(server.log().contains(&format!("stopping because of {name}")));
         assert!(server.log().lines().last().unwrap().contains("stopped"));
     }
@@ -130,7 +130,7 @@ fn connections_that_were_made_before_the_end_are_answered() {
             if protocol == b"h2" {
                 let get = frame::headers(1, &frame::get("/livez", "nobody"));
                 client.send([frame::preface(), get].concat());
-                assert_eq!(Http2Answer::of(&mut client).rest(), b"ok\n");
+                assert_eq!(Http2Response::of(&mut client).rest(), b"ok\n");
             } else {
                 client.send("GET /livez HTTP/1.1\r\nhost: localhost\r\n\r\n");
                 assert_eq!(client.reply().unwrap().status, 200);

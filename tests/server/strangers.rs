@@ -156,9 +156,9 @@ fn bodies_that_wait_for_their_password_take_little_memory() {
         let head = frame::post("/config/default/git-receive-pack", &guess(account, 0), &[]);
         raw.send(frame::preface());
         // The server's settings have come before.
-        raw.take_until(&frame::settings_taken()).expect("the connection ended");
+        raw.take_until(&frame::settings_ack()).expect("the connection ended");
         // As much as the window of HTTP/2 allows.
-        raw.send([frame::settings_taken(), frame::open(1, &head), piece.repeat(63)].concat());
+        raw.send([frame::settings_ack(), frame::open(1, &head), piece.repeat(63)].concat());
         raw
     });
     assert!(each < UNAUTHENTICATED_LIMIT, "{each} kB for each connection");

@@ -22,7 +22,7 @@ fn a_new_one_has_the_templates_as_at_installation() {
     assert_eq!(west.rev("HEAD^{tree}"), default.rev("HEAD^{tree}"));
     assert_eq!(succeeds(west.git(&["log", "--format=%an %cn"])), "admin admin\n");
     server.fsck("west");
-    server.assert_tidy("west");
+    server.assert_no_leftovers("west");
     assert_eq!(unfinished(&server), [""; 0]);
     west.push_file("default/a.conf", "a\n");
     let server = server.restart();
@@ -205,7 +205,7 @@ fn check(server: &Server, names: &[String], acknowledged: &[String]) {
         };
         assert_eq!(one["revision"], if is_copy { 2 } else { 1 }, "{one}");
         server.fsck(name);
-        server.assert_tidy(name);
+        server.assert_no_leftovers(name);
     }
 }
 

@@ -83,7 +83,7 @@ fn the_status_counts_subclusters_that_a_reload_has_found() {
 #[test]
 fn nothing_is_fed_that_nobody_watches() {
     let server = Server::start();
-    assert_eq!(server.told_within(WATCHDOG * 2), None);
+    assert_eq!(server.next_notification(WATCHDOG * 2), None);
 }
 
 #[test]
@@ -100,8 +100,8 @@ fn a_server_that_hangs_does_not_feed_it() {
     server.wait_for("WATCHDOG=1");
     server.signal(Signal::SIGSTOP);
     // The messages that it sent before it was stopped.
-    while server.told_within(WATCHDOG / 8).is_some() {}
-    assert_eq!(server.told_within(WATCHDOG * 3), None);
+    while server.next_notification(WATCHDOG / 8).is_some() {}
+    assert_eq!(server.next_notification(WATCHDOG * 3), None);
     server.signal(Signal::SIGCONT);
     server.wait_for("WATCHDOG=1");
 }
@@ -112,8 +112,8 @@ fn a_server_that_has_lost_its_repositories_does_not_feed_it_and_says_why() {
     let (here, away) = (server.state("repo"), server.state("away"));
     fs::rename(&here, &away).unwrap();
     server.wait_for_log("the watchdog is not reset");
-    while server.told_within(WATCHDOG / 8).is_some() {}
-    assert_eq!(server.told_within(WATCHDOG * 3), None);
+    while server.next_notification(WATCHDOG / 8).is_some() {}
+    assert_eq!(server.next_notification(WATCHDOG * 3), None);
     fs::rename(&away, &here).unwrap();
     server.wait_for("WATCHDOG=1");
 }
@@ -136,7 +136,7 @@ fn the_watchdog_is_fed_while_the_last_requests_are_finished() {
 #[test]
 fn a_systemd_that_does_not_listen_stops_neither_the_service_nor_its_end() {
     let mut server = Server::start();
-    server.deafen();
+    server.fill_notify_socket();
     let clone = server.git().clone_of("default");
     for number in 0..3 {
         // A status line follows each of these messages.
@@ -153,7 +153,7 @@ fn watched() -> Options {
 }
 
 fn told(server: &Server) -> String {
-    server.told_within(crate::fixture::PATIENCE).unwrap()
+    server.next_notification(crate::fixture::TIMEOUT).unwrap()
 }
 
 /// Not less than the monotonic clock, which does not count while the machine sleeps.

@@ -6,7 +6,7 @@ use std::process::Command;
 use nix::sys::signal::Signal;
 use serde_json::json;
 
-use crate::fixture::post::{packets, post, push_of, request_type};
+use crate::fixture::post::{packets, post, push_body, request_type};
 use crate::fixture::{Clone, Server, eventually, fails, run_with_input, succeeds, text};
 
 /// Its first brace is never closed.
@@ -68,7 +68,7 @@ fn a_client_without_side_band_gets_the_sentence() {
     let mut command = clone.git.command(&clone.path);
     command.args(["pack-objects", "--quiet", "--revs", "--stdout"]);
     let pack = run_with_input(&mut command, format!("{new}\n^{old}\n")).stdout;
-    let request = push_of(old, new, "refs/heads/boot", &pack);
+    let request = push_body(old, new, "refs/heads/boot", &pack);
     let curl = server.curl("/config/default/git-receive-pack");
     let reply = post(curl, &request_type("receive-pack"), request);
     let lines = packets(&reply.body);

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use ecconfigd_http::limits::{DRAIN_TIMEOUT, HEAD_TIMEOUT};
 use nix::sys::signal::Signal;
 
-use crate::fixture::{PATIENCE, Raw, Reply, Server, authorization, eventually, succeeds};
+use crate::fixture::{Raw, Reply, Server, TIMEOUT, authorization, eventually, succeeds};
 
 const GET_LIVEZ: &str = "GET /livez HTTP/1.1\r\nhost: localhost\r\n\r\n";
 
@@ -115,7 +115,7 @@ fn nobody_waits_who_does_not_ask_to_or_knows_something_else() {
     assert_eq!(server.curl("/subclusters?wait=300").send().status, 200);
     let head = server.curl("/subclusters?wait=300").args(["--head"]);
     assert_eq!(head.header(&format!("If-None-Match: {known}")).send().status, 304);
-    assert!(asked.elapsed() < PATIENCE);
+    assert!(asked.elapsed() < TIMEOUT);
 }
 
 #[test]
@@ -275,7 +275,7 @@ impl<'a> Waiting<'a> {
     }
 
     fn is_answered(&mut self) -> bool {
-        self.client.has_answer()
+        self.client.has_unread_data()
     }
 
     #[track_caller]

@@ -33,7 +33,7 @@ fn a_thousand_waiting_nodes_are_cheap_and_all_told_at_once() {
         });
         let idle = memory(&server);
         let (mut sent, mut acknowledged) = (Instant::now(), Instant::now());
-        let told = herd.answers_to("HTTP/1.1 200", || {
+        let told = herd.response_times("HTTP/1.1 200", || {
             sent = Instant::now();
             acknowledged = orders.change();
         });

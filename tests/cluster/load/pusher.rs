@@ -10,8 +10,8 @@ use git2::{Oid, Repository, Signature};
 use super::done::Commit;
 use super::door::Connection;
 use super::{FILE, Shared};
-use crate::fixture::post::push_of;
-use crate::fixture::{Clone, PATIENCE};
+use crate::fixture::post::push_body;
+use crate::fixture::{Clone, TIMEOUT};
 
 const BOOT: &str = "refs/heads/boot";
 /// A member that has refused is not asked again sooner.
@@ -75,7 +75,7 @@ impl Pusher {
                 Err(said) => self.refusals.push(format!("member {}: {said}", self.at)),
             }
             let refusals = &self.refusals;
-            assert!(began.elapsed() < PATIENCE, "nobody takes a commit: {refusals:?}");
+            assert!(began.elapsed() < TIMEOUT, "nobody takes a commit: {refusals:?}");
             self.go_to((self.at + 1) % self.shared.doors.len());
             sleep(PAUSE);
         }
@@ -83,7 +83,7 @@ impl Pusher {
 
     fn push(&mut self, Push { old, new, pack }: &Push) -> Result<(), String> {
         let line = format!("POST /config/{}/git-receive-pack", self.subcluster);
-        let body = push_of(old, new, BOOT, pack);
+        let body = push_body(old, new, BOOT, pack);
         let door = &self.shared.doors[self.at];
         let reply = self.connection.ask(door, &line, &body).map_err(|e| e.to_string())?;
         let text = reply.text();

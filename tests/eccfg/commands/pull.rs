@@ -112,7 +112,7 @@ fn overlapping_changes_are_refused_and_listed() {
     assert_eq!(fs::metadata(&pair.two.conf).unwrap().ino(), before);
     assert_eq!(pair.two.read("both.conf"), "mine\n");
     assert_eq!(pair.two.reloads(), 0);
-    pair.two.assert_tidy();
+    pair.two.assert_no_leftovers();
 }
 
 #[test]

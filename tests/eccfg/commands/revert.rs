@@ -117,7 +117,7 @@ fn a_directory_in_the_place_of_a_file_and_the_other_way_round_is_told() {
         printed.contains("default/common.conf is a directory now\nhint: move it away first"),
         "{printed}"
     );
-    machine.assert_tidy();
+    machine.assert_no_leftovers();
     machine.remove("default/common.conf/inside");
     machine.ok("revert default/common.conf");
     machine.assert_clean();

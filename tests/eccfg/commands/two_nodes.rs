@@ -104,6 +104,6 @@ fn two_nodes_share_a_configuration() {
     assert_eq!(boot.files(), two.files());
     for subcluster in ["default", "global"] {
         server.fsck(subcluster);
-        server.assert_tidy(subcluster);
+        server.assert_no_leftovers(subcluster);
     }
 }

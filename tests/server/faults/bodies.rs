@@ -2,7 +2,7 @@
 
 use std::process::Output;
 
-use crate::fixture::post::{fetch_v2, lines, push_of};
+use crate::fixture::post::{fetch_v2, lines, push_body};
 use crate::fixture::{Clone, Raw, Server, authorization, pack, run_with_input, succeeds, text};
 
 #[test]
@@ -52,7 +52,7 @@ fn fault_3_bodies_come_gzipped_and_chunked_in_every_combination() {
     let server = Server::start();
     let head = server.git().clone_of("default").rev("HEAD");
     let fetch = fetch_v2([format!("want {head}"), "done".into()]);
-    let push = |name: &str| push_of("0".repeat(40), &head, name, &pack::Pack::new().bytes());
+    let push = |name: &str| push_body("0".repeat(40), &head, name, &pack::Pack::new().bytes());
     for (number, framing) in [Framing::Length, Framing::Chunks].into_iter().enumerate() {
         for gzip in [false, true] {
             let reply = send(&server, "upload-pack", &fetch, framing, gzip);

@@ -7,7 +7,7 @@ use std::thread;
 
 use nix::sys::signal::Signal;
 
-use crate::fixture::{Options, PATIENCE, Raw, Server, authorization, frame, shortened};
+use crate::fixture::{Options, Raw, Server, TIMEOUT, authorization, frame, shortened};
 
 #[test]
 fn fault_11_who_does_not_finish_a_handshake_stops_nobody_and_is_let_go() {
@@ -19,7 +19,7 @@ fn fault_11_who_does_not_finish_a_handshake_stops_nobody_and_is_let_go() {
         .map(|number| {
             let mut socket = TcpStream::connect(server.address).unwrap();
             socket.write_all(beginnings[number % 4]).unwrap();
-            socket.set_read_timeout(Some(PATIENCE)).unwrap();
+            socket.set_read_timeout(Some(TIMEOUT)).unwrap();
             socket
         })
         .collect();

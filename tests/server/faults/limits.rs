@@ -4,7 +4,7 @@ use std::io::Write;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::fixture::pack::Pack;
-use crate::fixture::post::{fetch_v2, line, lines, post, push_of, request_type};
+use crate::fixture::post::{fetch_v2, line, lines, post, push_body, request_type};
 use crate::fixture::{Clone, Curl, Raw, Reply, Server, authorization, frame, succeeds};
 
 #[test]
@@ -26,7 +26,7 @@ fn fault_9_packs_that_are_built_keep_nobody_else_waiting() {
     }
     let git = server.git();
     assert!(succeeds(git.run(&["ls-remote", &git.url("default")])).contains(&head));
-    let done = waiting.iter_mut().filter_map(|raw| raw.has_answer().then_some(())).count();
+    let done = waiting.iter_mut().filter_map(|raw| raw.has_unread_data().then_some(())).count();
     assert!(done < 20, "others were answered when {done} packs of 40 were done");
 }
 
@@ -135,7 +135,7 @@ fn fault_10_a_push_that_is_too_large_is_told_so_in_its_report() {
     let server = Server::start();
     let (zero, new) = ("0".repeat(40), "1".repeat(40));
     let mut file = tempfile::NamedTempFile::new().unwrap();
-    file.write_all(&push_of(zero, new, "refs/heads/large", b"PACK")).unwrap();
+    file.write_all(&push_body(zero, new, "refs/heads/large", b"PACK")).unwrap();
     file.as_file().set_len((2 << 30) + 1).unwrap();
     let curl = server.curl("/config/default/git-receive-pack");
     let content_type = format!("Content-Type: {}", request_type("receive-pack"));

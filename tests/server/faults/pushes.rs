@@ -6,7 +6,7 @@ use std::process::{Output, Stdio};
 use std::thread;
 
 use crate::fixture::pack::Pack;
-use crate::fixture::post::{lines, post, push_of, request_type};
+use crate::fixture::post::{lines, post, push_body, request_type};
 use crate::fixture::{Clone, Raw, Reply, Server, authorization, eventually, fails, succeeds};
 
 #[test]
@@ -79,7 +79,7 @@ fn fault_6_thin_packs_are_accepted() {
     let mut command = clone.git.command(empty.path());
     let said = fails(feed(command.args(["index-pack", "--stdin"]), &pack));
     assert!(said.contains("unresolved delta"), "the pack is not thin: {said}");
-    let reply = receive_pack(&server, &push_of(&old, &new, "refs/heads/boot", &pack));
+    let reply = receive_pack(&server, &push_body(&old, &new, "refs/heads/boot", &pack));
     assert!(reply.text().contains("ok refs/heads/boot"), "{reply:?}");
     server.fsck("default");
     assert_eq!(server.git().clone_of("default").rev("HEAD"), new);
@@ -100,7 +100,7 @@ fn fault_7_nothing_is_kept_of_a_push_before_it_was_judged() {
     let refused = clone.commit("Refused");
     // The server has received half of the push and waits for the rest.
     let pack = pack_of(&clone, &refused, &old, &[]);
-    let body = push_of(&old, &refused, "refs/heads/boot", &pack);
+    let body = push_body(&old, &refused, "refs/heads/boot", &pack);
     let mut raw = Raw::connect(&server);
     raw.send(format!(
         "POST /config/default/git-receive-pack HTTP/1.1\r\nHost: x\r\n{}\
@@ -132,7 +132,7 @@ fn fault_8_of_pushes_at_once_from_the_same_commit_one_wins() {
             clone.write("default/a.conf", format!("{number}\n"));
             let new = clone.commit("Race");
             let pack = pack_of(&clone, &new, &old, &[]);
-            (new.clone(), push_of(&old, &new, "refs/heads/boot", &pack))
+            (new.clone(), push_body(&old, &new, "refs/heads/boot", &pack))
         })
         .collect();
     let replies: Vec<String> = thread::scope(|scope| {
@@ -168,7 +168,7 @@ fn fault_8_a_value_that_is_not_the_branchs_changes_nothing() {
         ("refs/heads/new", &first, &second),
         ("refs/heads/new", &first, &zero),
     ] {
-        let reply = receive_pack(&server, &push_of(old, new, name, &Pack::new().bytes()));
+        let reply = receive_pack(&server, &push_body(old, new, name, &Pack::new().bytes()));
         assert!(reply.text().contains(&format!("ng {name} ")), "{name} {old} {new}: {reply:?}");
     }
     let refs = succeeds(clone.git(&["ls-remote", "--quiet", "--heads", "origin"]));
