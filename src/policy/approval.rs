@@ -10,7 +10,7 @@ use crate::{ChangeSource, ConfigChange, PolicyRejection};
 /// The prefix of the branches that hold proposals.
 pub const PROPOSALS: &str = "refs/heads/proposals/";
 
-/// These files hold the rules and the members of the cluster, so whoever changes one can change all others.
+/// These files define the rules and the cluster membership, so write access to one implies access to everything.
 const KEY_FILES: [&str; 3] = [SETTINGS_FILE, "global/msgc_server.conf", "global/mbus.conf"];
 
 /// Rejects a change that would go live with fewer approvals than one of its files needs.
@@ -33,19 +33,19 @@ pub(crate) fn check(
     }
 }
 
-/// How many other administrators must approve a change of the file at this path of the repository.
+/// The number of approvals from other administrators that a change to `path` requires.
 pub fn required(settings: &Settings, subcluster: &str, path: &str) -> usize {
     let matching = rules(settings, subcluster)
         .filter(|(pattern, _)| rule_matches(glob::covers, pattern, subcluster, path));
     matching.map(|(_, required)| required as usize).max().unwrap_or_default()
 }
 
-/// How many approvals a proposal for these files needs: one, even if none of them is protected.
+/// The number of approvals that a proposal requires: at least one, even if no file is protected.
 pub fn required_for_proposal(settings: &Settings, subcluster: &str, paths: &[String]) -> usize {
     paths.iter().map(|path| required(settings, subcluster, path)).fold(1, usize::max)
 }
 
-/// Whether the subcluster can have a file that needs approval.
+/// Whether any path in the subcluster could require approval.
 pub(crate) fn protects(settings: &Settings, subcluster: &str) -> bool {
     rules(settings, subcluster).any(|(pattern, _)| can_match(pattern, subcluster))
 }
@@ -60,26 +60,27 @@ fn rules<'a>(
             stanza.paths.iter().map(String::as_str).chain(stanza.paths.is_empty().then_some("*"));
         patterns.map(|pattern| (pattern, stanza.required))
     });
-    let most = settings.approval.written().map(|stanza| stanza.required).max().unwrap_or_default();
-    own.chain(KEY_FILES.map(|file| (file, most))).filter(|(_, required)| *required > 0)
+    let strictest =
+        settings.approval.written().map(|stanza| stanza.required).max().unwrap_or_default();
+    own.chain(KEY_FILES.map(|file| (file, strictest))).filter(|(_, required)| *required > 0)
 }
 
 /// A change that awaits approval.
 #[derive(Clone, Debug)]
 pub struct ChangeProposal {
-    /// The name of its branch, without [`PROPOSALS`].
+    /// The branch name, without the [`PROPOSALS`] prefix.
     pub name: String,
-    /// Its newest commit.
+    /// The tip of the branch.
     pub commit: Id,
-    /// The accounts that have pushed to it. Empty if no server has recorded who pushed the newest commit.
+    /// The accounts that pushed to the branch. Empty if there is no record of who pushed the tip.
     pub proposed_by: Vec<String>,
-    /// The other accounts that have approved the newest commit.
+    /// The accounts that approved the tip, excluding the proposers.
     pub approved_by: Vec<String>,
 }
 
 impl ChangeProposal {
-    /// Authorizes an administrator's approval of the commit `reviewed`. `author` is the name in the newest commit,
-    /// and `files` the number of files that the proposal changes.
+    /// Authorizes an administrator to approve the commit `reviewed`. `author` is the author of the tip, and `files` is
+    /// the number of files that the proposal changes.
     ///
     /// # Errors
     /// If the proposal is the account's own, has changed since the review, has no known proposer, or is empty.
@@ -106,7 +107,7 @@ impl ChangeProposal {
         }
     }
 
-    /// The command that deletes it, unless somebody has pushed to it meanwhile.
+    /// The command that deletes the branch, provided that its tip has not moved.
     pub fn deletion(&self) -> RefCommand {
         RefCommand { name: format!("{PROPOSALS}{}", self.name), old: self.commit, new: Id::ZERO }
     }
@@ -121,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_is_protected_however_it_is_written() {
+    fn equivalent_patterns_protect_the_same_path() {
         for pattern in [
             "west",
             "west/",
@@ -142,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn the_rules_and_the_members_need_as_many_approvals_as_any_file() {
+    fn settings_and_membership_files_require_the_most_approvals() {
         let settings = "approval \"west\" { required = 2 }\napproval \"global\" { required = 0 }";
         let files = ["ecconfigd.conf", "msgc_server.conf", "mbus.conf", "a.conf"];
         assert_eq!(files.map(|file| approvals(settings, "global", file)), [2, 2, 2, 0]);

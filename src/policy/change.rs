@@ -1,4 +1,4 @@
-//! Authorizes a change of the live configuration, or a proposal for one: writers, then signatures, then approval.
+//! Authorizes a change to the live configuration, or a proposal: first writers, then signatures, then approval.
 
 use ecconfigd_base::glob;
 use ecconfigd_git::commit_signature::CommitSignature;
@@ -12,15 +12,15 @@ use crate::{PolicyRejection, signatures, writers};
 /// Where the commits of a change come from.
 #[derive(Clone, Copy, Debug)]
 pub enum ChangeSource<'a> {
-    /// The account has pushed them.
+    /// Pushed by the account.
     Push,
-    /// The server has created them for the account. They need no signature, unless they could change the rules.
+    /// Created by the server on the account's behalf. They need no signature unless they could change the rules.
     Server,
-    /// They are those of a proposal that has its approvals.
+    /// Taken from an approved proposal.
     Approved(&'a ChangeProposal),
 }
 
-/// A request to move `boot` or the branch of a proposal.
+/// A request to update `boot` or a proposal branch.
 #[derive(Clone, Copy, Debug)]
 pub struct ConfigChange<'a> {
     /// The name of the subcluster.
@@ -29,15 +29,15 @@ pub struct ConfigChange<'a> {
     pub account: &'a str,
     /// Where the commits come from.
     pub source: ChangeSource<'a>,
-    /// Whether the branch is that of a proposal, so that nothing goes live yet.
+    /// Whether the target is a proposal branch, in which case nothing goes live yet.
     pub is_proposal: bool,
-    /// The new value of the branch.
+    /// The new tip of the branch.
     pub commit: Id,
 }
 
 impl ConfigChange<'_> {
-    /// Whether the files of every new commit count, and not only the net change. A commit whose change a later one
-    /// undoes is still a revision, at which a node could be held.
+    /// Whether to authorize every new commit instead of only the net change. A commit that a later one reverts is
+    /// still a revision, and a node could be held at it.
     pub fn counts_every_commit(&self, active: &ActiveSettings) -> bool {
         matches!(self.source, ChangeSource::Push)
             && !self.is_proposal
@@ -66,8 +66,8 @@ impl ConfigChange<'_> {
         paths: &[String],
         signed: impl IntoIterator<Item = (Id, CommitSignature)>,
     ) -> Result<(), PolicyRejection> {
-        let is_of_settings = |path: &String| path.split('/').next() == Some(SETTINGS_NAME);
-        if self.subcluster != GLOBAL || !paths.iter().all(is_of_settings) {
+        let is_settings_path = |path: &String| path.split('/').next() == Some(SETTINGS_NAME);
+        if self.subcluster != GLOBAL || !paths.iter().all(is_settings_path) {
             check_unlocked(active)?;
         }
         let settings = &active.settings;
@@ -87,7 +87,7 @@ impl ConfigChange<'_> {
     }
 }
 
-/// Authorizes an administrator to delete a subcluster. Its nodes would follow whatever is copied to its name later.
+/// Authorizes deleting a subcluster. This is restricted because its nodes would follow a new one of the same name.
 ///
 /// # Errors
 /// If any rule can protect a file of the subcluster from this account.
@@ -109,25 +109,25 @@ fn check_unlocked(active: &ActiveSettings) -> Result<(), PolicyRejection> {
     problem.map_or(Ok(()), |problem| Err(PolicyRejection::SettingsLocked(problem.clone())))
 }
 
-/// Whether the subcluster can have a file that this account may not change alone.
+/// Whether a `writers` or `approval` rule could restrict this account anywhere in the subcluster.
 fn is_restricted(settings: &Settings, subcluster: &str, account: &str) -> bool {
     writers::restrict(settings, subcluster, account) || approval::protects(settings, subcluster)
 }
 
-/// Whether the pattern of a rule matches a path of the repository. People write paths as a working copy has them, or
-/// with the subcluster in front. Both count, so that no rule is without effect because of that.
+/// Whether a rule's pattern matches a repository path. Patterns may be relative to the working copy or begin with the
+/// subcluster name. Both forms match, so that no rule is silently ineffective.
 pub(crate) fn rule_matches(
     covers: fn(&str, &str) -> bool,
     pattern: &str,
     subcluster: &str,
     path: &str,
 ) -> bool {
-    // A link in the place of a directory determines all files below it.
-    let is_above = |path: &str| {
+    // A symlink that replaces a directory controls every file below it.
+    let is_ancestor = |path: &str| {
         let pattern = glob::normalize(pattern);
         pattern.strip_prefix(path).is_some_and(|rest| rest.starts_with('/'))
     };
-    let matches = |path: &str| covers(pattern, path) || is_above(path);
+    let matches = |path: &str| covers(pattern, path) || is_ancestor(path);
     matches(&format!("{subcluster}/{path}")) || subcluster != GLOBAL && matches(path)
 }
 
@@ -165,8 +165,8 @@ mod tests {
     }
 
     #[test]
-    fn without_valid_settings_only_their_repair_is_authorized() {
-        let text = "approval { }\nmistake {";
+    fn invalid_settings_block_everything_except_their_repair() {
+        let text = "approval { }\ninvalid {";
         let is_locked = |subcluster, paths: &[&str]| {
             let result = authorize(text, ChangeSource::Push, subcluster, paths);
             matches!(result, Err(PolicyRejection::SettingsLocked(_)))
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_repair_of_the_settings_cannot_hide_other_changes_in_earlier_commits() {
+    fn settings_repair_cannot_hide_changes_in_earlier_commits() {
         let change = ConfigChange {
             subcluster: GLOBAL,
             account: "admin",
@@ -187,12 +187,12 @@ mod tests {
             is_proposal: false,
             commit: Id::ZERO,
         };
-        assert!(change.counts_every_commit(&active("mistake {")));
+        assert!(change.counts_every_commit(&active("invalid {")));
         assert!(!change.counts_every_commit(&active("")));
     }
 
     #[test]
-    fn a_proposal_needs_its_approvals_and_proposers_who_are_still_writers() {
+    fn proposal_requires_approvals_and_authorized_proposers() {
         let proposal = ChangeProposal {
             name: "a".into(),
             commit: Id::ZERO,

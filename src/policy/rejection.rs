@@ -1,60 +1,73 @@
-//! Why a request is not authorized.
+//! Authorization errors.
 
 use ecconfigd_api::{ErrorCode, Problem};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_settings::{SETTINGS_FILE, SettingsProblem};
 
-/// Why a request is not authorized. Displays a sentence for the client. Paths are relative to the repository.
+/// Why a request is denied. A reason for rejecting a push is one line, because it is sent in git's `ng` line. Paths are
+/// relative to the repository.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[expect(missing_docs, reason = "the message of each variant documents it")]
 pub enum PolicyRejection {
-    /// `pushed` is the commit, unless the server has created it.
-    #[error("approval is needed for {}; propose the change with {}", .path.escape_debug(), how_to_propose(.pushed))]
+    /// `pushed` is the pushed commit, or `None` if the server created the commit.
+    #[error("changes to {} require approval; to propose them, {}", .path.escape_debug(), how_to_propose(.pushed))]
     NeedsApproval { path: String, pushed: Option<Id> },
-    #[error("{account} may not change {}: {SETTINGS_FILE} leaves {pattern} to {}", .path.escape_debug(), .writers.join(", "))]
+    #[error("{account} is not allowed to change {} ({SETTINGS_FILE} restricts {pattern} to {})", .path.escape_debug(), .writers.join(", "))]
     NotAWriter { account: String, path: String, pattern: String, writers: Vec<String> },
     #[error(
-        "commit {:.7} must be signed with an SSH key: name the file of yours with the option --signing-key, or use git commit -S with gpg.format=ssh",
+        "commit {:.7} must be signed with an SSH key; use eccfg's --signing-key option or `git -c \
+         gpg.format=ssh commit -S`",
         .commit
     )]
     Unsigned { commit: Id },
-    #[error("commit {:.7} has a signature that does not fit it", .commit)]
+    #[error("commit {:.7} has an invalid signature", .commit)]
     BadSignature { commit: Id },
-    #[error("commit {:.7} is signed by the key {fingerprint}, which no signer in {SETTINGS_FILE} has", .commit)]
+    #[error("commit {:.7} is signed with key {fingerprint}, which is not listed in {SETTINGS_FILE}", .commit)]
     UnknownSigner { commit: Id, fingerprint: String },
     #[error("{0}")]
     SettingsLocked(SettingsProblem),
     #[error(
-        "{subcluster} cannot be deleted while approval, writers or signatures in {SETTINGS_FILE} can protect files of it: change these first, such as with approval \"{subcluster}\" {{ required = 0 }}"
+        "cannot delete subcluster {subcluster}: it is protected by approval, writers or signatures in \
+         {SETTINGS_FILE}\n\
+         hint: remove the protection first, for example with `approval \"{subcluster}\" {{ required = 0 }}`"
     )]
     ProtectedSubcluster { subcluster: String },
 
-    #[error("somebody has just pushed to the proposal {proposal}: look at it again")]
+    #[error(
+        "proposal {proposal} has changed since you reviewed it\n\
+         hint: to review it again, run `eccfg proposals {proposal}`"
+    )]
     ProposalMoved { proposal: String },
     #[error(
-        "no server has recorded who pushed the proposal {proposal}: reject it, and have it pushed again"
+        "cannot approve proposal {proposal}: there is no record of who pushed it\n\
+         hint: run `eccfg reject {proposal}`, then ask its author to push it again"
     )]
     UnknownProposer { proposal: String },
     #[error(
-        "{account} is an author of the proposal {proposal}: another administrator has to approve it"
+        "{account} is an author of proposal {proposal}, so another administrator must approve it"
     )]
     OwnProposal { proposal: String, account: String },
-    #[error("the proposal {proposal} changes no file: eccfg reject {proposal} deletes it")]
+    #[error(
+        "proposal {proposal} contains no changes\nhint: to delete it, run `eccfg reject {proposal}`"
+    )]
     EmptyProposal { proposal: String },
 
-    #[error("this account may write the branch running only")]
+    #[error("this account can only push to the running branch")]
     RunningOnly,
-    #[error("the node {node} has a key of its own, and nobody else may write below {node}/")]
+    #[error("only node {node} can write to {node}/, because it has its own key")]
     DirectoryOfOtherNode { node: String },
-    #[error("the node {node} may write below {node}/ only, and not {path}")]
+    #[error("node {node} can only write to {node}/, not to {path}")]
     OutsideOwnDirectory { node: String, path: String },
     #[error(
-        "the key is for another subcluster: that of {node} opens {own} and {GLOBAL}; if the node has moved to {wanted}, an administrator says eccfg register there; people name their account with --username"
+        "the key of node {node} is valid only for subclusters {own} and {GLOBAL}\n\
+         hint: if the node has moved to {wanted}, run `eccfg register` on it as an administrator\n\
+         hint: to use your own account instead, pass --username"
     )]
     OtherSubcluster { node: String, own: String, wanted: String },
     #[error(
-        "here each node needs a key of its own, which eccfg register gives it (shared_node_password = off in {SETTINGS_FILE})"
+        "the shared node password is disabled (shared_node_password = off in {SETTINGS_FILE})\n\
+         hint: to give this node its own key, run `eccfg register`"
     )]
     SharedPasswordOff,
     #[error("the shared node password is rejected while {SETTINGS_FILE} is invalid or unreadable")]
@@ -89,7 +102,9 @@ impl From<PolicyRejection> for Problem {
 
 fn how_to_propose(pushed: &Option<Id>) -> String {
     match pushed.map(|commit| commit.to_string()) {
-        Some(commit) => format!("git push origin {commit:.12}:refs/heads/proposals/{commit:.7}"),
-        None => "eccfg commit, or push it to the branch proposals/NAME".to_owned(),
+        Some(commit) => {
+            format!("run `git push origin {commit:.12}:refs/heads/proposals/{commit:.7}`")
+        }
+        None => "run `eccfg commit` or push to the branch proposals/NAME".to_owned(),
     }
 }

@@ -8,25 +8,25 @@ use ecconfigd_settings::{ActiveSettings, Settings};
 
 use crate::PolicyRejection;
 
-/// Whether accounts of this role may write to a repository at all. [`PushRights`] has the details.
+/// Whether this role has any write access. See [`PushRights`] for the details.
 pub fn may_write(role: Role) -> bool {
     role != Role::Reader
 }
 
-/// Which references an account may write.
+/// Which refs an account may update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PushRights<'a> {
     /// All branches and tags.
     All,
-    /// Only the branch `running`, without the directories of these nodes. Their names are sorted and in lower case.
+    /// Only the `running` branch, except the directories of these nodes. The names are sorted and lowercase.
     RunningExcept(&'a [String]),
-    /// Only the files on the branch `running` that are in the directory of this node.
+    /// Only this node's directory on the `running` branch.
     RunningOf(&'a str),
 }
 
 impl<'a> PushRights<'a> {
-    /// The rights of a caller who [may write](may_write). `node` is the node whose key the caller has presented, and
-    /// `keyed` are all nodes that have keys.
+    /// The rights of a caller with [write access](may_write). `node` is the node whose key the caller presented, and
+    /// `keyed` lists all nodes that have keys.
     pub fn of(role: Role, node: Option<&'a str>, keyed: &'a [String]) -> Self {
         match (role, node) {
             (Role::Administrator, _) => Self::All,
@@ -35,7 +35,7 @@ impl<'a> PushRights<'a> {
         }
     }
 
-    /// Authorizes writing the reference with this full name.
+    /// Authorizes an update of the ref with this full name.
     ///
     /// # Errors
     /// [`PolicyRejection::RunningOnly`].
@@ -46,10 +46,10 @@ impl<'a> PushRights<'a> {
         }
     }
 
-    /// Authorizes changing these files on the branch `running`.
+    /// Authorizes changes to these paths on the `running` branch.
     ///
     /// # Errors
-    /// If a file is in the directory of another node, or in the place of that directory.
+    /// If a path is in another node's directory, or replaces that directory.
     pub fn check_paths(self, paths: &[String]) -> Result<(), PolicyRejection> {
         let owner = |path: &str| path.split('/').next().unwrap_or_default().to_ascii_lowercase();
         let rejection = match self {
@@ -77,7 +77,7 @@ impl<'a> PushRights<'a> {
 /// Authorizes a login with the password that all nodes share.
 ///
 /// # Errors
-/// If the settings switch it off, or are unknown.
+/// If the settings disable it or are invalid.
 pub fn check_shared_password(active: &ActiveSettings) -> Result<(), PolicyRejection> {
     match active.settings.cluster.allows_shared_password {
         true => Ok(()),
@@ -86,7 +86,7 @@ pub fn check_shared_password(active: &ActiveSettings) -> Result<(), PolicyReject
     }
 }
 
-/// Authorizes the key of a node that is registered with the subcluster `own` to access the subcluster `wanted`.
+/// Authorizes a node that is registered with subcluster `own` to access subcluster `wanted` with its key.
 ///
 /// # Errors
 /// [`PolicyRejection::OtherSubcluster`].

@@ -1,4 +1,4 @@
-//! Whose signature counts.
+//! Which commit signatures are trusted.
 
 use ecconfigd_git::commit_signature::{CommitSignature, fingerprint};
 use ecconfigd_git::protocol::Id;
@@ -7,7 +7,7 @@ use ssh_key::public::KeyData;
 
 use crate::PolicyRejection;
 
-/// Rejects a commit that no signer has signed.
+/// Rejects a commit that is not signed by a configured signer.
 pub(crate) fn check(
     settings: &Settings,
     commit: Id,
@@ -23,7 +23,7 @@ pub(crate) fn check(
     }
 }
 
-/// A signature as logs show it, such as `by postmaster, SHA256:…`; `None` if the commit has none.
+/// Formats a signature for logs, such as `by postmaster, SHA256:…`. Returns `None` for an unsigned commit.
 pub fn describe(settings: &Settings, signature: &CommitSignature) -> Option<String> {
     match signature {
         CommitSignature::Missing => None,

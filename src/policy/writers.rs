@@ -6,7 +6,7 @@ use ecconfigd_settings::Settings;
 use crate::PolicyRejection;
 use crate::change::{can_match, rule_matches};
 
-/// Authorizes an account to change the files at these paths of the repository.
+/// Authorizes an account to change these repository paths.
 ///
 /// # Errors
 /// [`PolicyRejection::NotAWriter`] if the last `writers` stanza that matches a file does not list the account.
@@ -16,9 +16,9 @@ pub fn check(
     account: &str,
     paths: &[String],
 ) -> Result<(), PolicyRejection> {
-    // `?` and `[` may be part of a name, as in stanzas from a takeover. So they can restrict a file, but never open it.
-    let readings: [fn(&str, &str) -> bool; 2] = [glob::covers, glob::covers_stars];
-    for (path, covers) in paths.iter().flat_map(|path| readings.map(|covers| (path, covers))) {
+    // `?` and `[` may be literal, as in stanzas written by a takeover, so they can deny access but never grant it.
+    let matchers: [fn(&str, &str) -> bool; 2] = [glob::covers, glob::covers_stars];
+    for (path, covers) in paths.iter().flat_map(|path| matchers.map(|covers| (path, covers))) {
         let last = settings
             .writers
             .iter()
@@ -37,11 +37,11 @@ pub fn check(
     Ok(())
 }
 
-/// Whether the subcluster can have a file that the account may not change.
+/// Whether any path in the subcluster could be off limits to the account.
 pub(crate) fn restrict(settings: &Settings, subcluster: &str, account: &str) -> bool {
-    let mut of_others =
+    let mut excluding =
         settings.writers.iter().filter(|(_, rule)| !rule.accounts.iter().any(|it| it == account));
-    of_others.any(|(pattern, _)| can_match(pattern, subcluster))
+    excluding.any(|(pattern, _)| can_match(pattern, subcluster))
 }
 
 #[cfg(test)]
@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_star_or_the_name_itself_opens_a_file_that_an_earlier_stanza_restricts() {
+    fn only_a_star_or_a_literal_name_overrides_an_earlier_restriction() {
         let text = r#"writers "*" { accounts = ( admin ) }
             writers "lists/*" { accounts = ( postmaster ) }
             writers "mta[1]" { accounts = ( postmaster ) }

@@ -1,4 +1,4 @@
-//! Errors of the repositories.
+//! Repository errors.
 
 use std::io;
 
@@ -7,17 +7,17 @@ use ecconfigd_state::Rejection;
 
 use crate::{AnswerInProgress, SubclusterName};
 
-/// An error with its cause for the log. `server` decides what clients are told.
+/// A repository error, with its cause for the log. `control` decides how much of it clients see.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// There is no subcluster with this name.
-    #[error("there is no subcluster \"{0}\"")]
+    /// The subcluster does not exist.
+    #[error("subcluster \"{0}\" does not exist")]
     NoSubcluster(String),
-    /// There is a subcluster with this name already.
-    #[error("there is a subcluster \"{0}\" already")]
+    /// The name is already in use.
+    #[error("subcluster \"{0}\" already exists")]
     Exists(SubclusterName),
     /// The repository exists but cannot be opened or read.
-    #[error("the repository of subcluster {name} cannot be read")]
+    #[error("cannot read the repository of subcluster {name}")]
     Unreadable {
         /// The name of the subcluster.
         name: String,
@@ -25,73 +25,74 @@ pub enum Error {
         source: Box<Self>,
     },
     /// The directory is a Subversion repository of the original ecconfigd.
-    #[error("it is a Subversion repository of the original")]
+    #[error("the directory contains a Subversion repository from the original ecconfigd")]
     Subversion,
-    /// There is no such branch, revision, file or object.
+    /// The branch, revision, file or object does not exist.
     #[error("{0}")]
     NotFound(String),
-    /// The request contradicts itself or the protocol.
+    /// The request violates the git protocol.
     #[error(transparent)]
     Protocol(#[from] protocol::Error),
     /// The pushed pack is invalid or not allowed.
     #[error("{0}")]
     BadPack(String),
-    /// The client does not wait for the result any more.
-    #[error("the client went away")]
+    /// The client is no longer waiting for the result.
+    #[error("client disconnected")]
     Cancelled,
-    /// A reference cannot be created or changed. The reason is for clients.
+    /// A ref cannot be created or updated. The reason is shown to clients.
     #[error("{0}")]
     BadRef(String),
     /// Another program holds a lock that the change needs.
-    #[error("{0} is locked by another program; try again")]
+    #[error("{0} is locked by another process; try again")]
     Locked(String),
     /// The subcluster is in CONFLICT.
     #[error(
-        "subcluster {0} is in CONFLICT: updates and commits are refused until an administrator runs eccfg subcluster resolve {0}"
+        "subcluster {0} is in CONFLICT and rejects pulls and commits; to resolve it, run `eccfg subcluster \
+         resolve {0}`"
     )]
     InConflict(SubclusterName),
-    /// The repository is damaged. The description is for clients.
+    /// The repository is corrupt. The description is shown to clients.
     #[error("{0}")]
     Corrupt(String),
-    /// A reference does not have the old value that the change expects.
-    #[error("{name} has been changed by somebody else")]
+    /// A ref does not have the old value that the change expects.
+    #[error("{name} changed concurrently")]
     Stale {
-        /// The full name of the reference.
+        /// The full ref name.
         name: String,
     },
-    /// The replicated state rejects the change, for a reason that no other variant stands for.
+    /// The replicated state rejected the change for a reason that has no variant of its own.
     #[error(transparent)]
     RejectedCommand(Rejection),
-    /// The cluster has not accepted the change. The reason is for clients.
+    /// The cluster did not accept the change. The reason is shown to clients.
     #[error("{0}")]
     Unreplicated(String),
-    /// The change may have been committed all the same. The reason is for clients.
+    /// The change may or may not have been committed. The reason is shown to clients.
     #[error("{0}")]
     OutcomeUnknown(String),
-    /// The disk with the repositories is full.
+    /// The file system that holds the repositories is full.
     #[error("the disk is full")]
     DiskFull,
-    /// The file system with the repositories is mounted read-only.
-    #[error("the disk cannot be written: it is mounted read-only")]
+    /// The file system that holds the repositories is mounted read-only.
+    #[error("the file system is mounted read-only")]
     DiskReadOnly,
-    /// Another request is building the same pack: ask again when it has finished.
-    #[error("what is asked for is being made for somebody else")]
+    /// Another request is building the same pack. Retry when it has finished.
+    #[error("another request is building the same pack")]
     InProgress(AnswerInProgress),
-    /// An error of libgit2.
+    /// libgit2 failed.
     #[error("git: {0}")]
     Git(git2::Error),
-    /// An error of the file system.
-    #[error("file system: {0}")]
+    /// A file operation failed.
+    #[error("I/O error: {0}")]
     Io(io::Error),
 }
 
 impl Error {
-    /// Whether the repository is at fault and not the request. This includes [`Error::Locked`]:
-    /// after it, libgit2 has forgotten a packed reference that it could not remove.
+    /// Whether the repository, not the request, caused the error. This includes [`Error::Locked`], because libgit2
+    /// drops a packed ref from its cache even if it failed to remove it.
     pub fn is_broken(&self) -> bool {
         use Error::{DiskFull, DiskReadOnly, Git, Io, Locked, Subversion, Unreadable};
-        let is_files = matches!(self, DiskFull | DiskReadOnly | Git(_) | Io(_) | Locked(_));
-        is_files || matches!(self, Unreadable { .. } | Subversion)
+        let is_storage_error = matches!(self, DiskFull | DiskReadOnly | Git(_) | Io(_) | Locked(_));
+        is_storage_error || matches!(self, Unreadable { .. } | Subversion)
     }
 }
 

@@ -1,21 +1,22 @@
-//! The repositories: one bare git repository for each subcluster, through libgit2. Everything here
-//! blocks, so higher layers call it from blocking threads.
+//! One bare git repository per subcluster, accessed through libgit2. All functions block, so higher layers call them
+//! from blocking threads.
 //!
-//! Invariant: readers see an immutable snapshot and never wait for a writer, and a reference moves only if it still
-//! has the expected value, after the objects that it needs have been published.
+//! Invariant: readers see an immutable snapshot and never wait for a writer, and a ref is updated only if it still has
+//! the expected value, after the objects reachable from it have been published.
 //!
-//! A change takes three steps. A pushed pack is received in a *quarantine* ([`Quarantine`], in
-//! `incoming`). The *push rules* check it there ([`judge`], in `push_rules`). *Apply* ([`Store::apply`], in
-//! `changes`) publishes the pack and moves the references, after comparing their old values under
-//! the lock that writes the new ones. Readers see a [`Snapshot`] (in `refs`), which is replaced as
-//! a whole after each change; or before the change is on the disk ([`Store::publish_early`]), if a
-//! replicated log has it.
+//! A change takes three steps:
 //!
-//! Fetches (`fetch`) are answered from *segments* (`segments`). These lie in `ecconfigd-cache` in
-//! each repository, beside the file of revision numbers, and can be built again from the
-//! repository. In the background (`subclusters::upkeep`), many packs are consolidated into few
-//! (`objects::consolidate`). Damaged repositories are found and repaired in `repair`. What people look at is read in
-//! `browse`, and commits that the server creates itself come from `prepare`.
+//! 1. The pushed pack is received into a [`Quarantine`] (`incoming`).
+//! 2. [`validate_push`] checks it against the push rules (`push_rules`).
+//! 3. [`Store::apply`] locks the refs, compares their old values, publishes the pack and updates the refs (`changes`).
+//!
+//! Readers see a [`Snapshot`] (`refs`), which is replaced atomically after each change. A change that is already in
+//! the replicated log can become visible before it is written to disk ([`Store::publish_early`]).
+//!
+//! Fetches (`fetch`) are served from *segments* (`segments`). Segments and the revision index are stored in each
+//! repository's `ecconfigd-cache` directory and can be rebuilt at any time. Background maintenance
+//! (`subclusters::maintenance`) repacks the repository (`objects::repack`). `repair` detects and repairs corruption,
+//! `browse` reads history and files for display, and `prepare` builds the commits that the server creates itself.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 

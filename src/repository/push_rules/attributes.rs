@@ -1,17 +1,16 @@
-//! The rules for `.gitattributes` (gitattributes(5)). Nodes keep every file as it is committed. So git
-//! must not convert files either: what it committed would look changed on nodes, and what nodes commit
-//! would look changed in every clone.
+//! Rules for `.gitattributes` (gitattributes(5)). Nodes check out files byte for byte, so git must not convert them
+//! either. Otherwise files committed with git would appear modified on nodes, and vice versa.
 
-/// The attributes by which git stores other bytes than those of the file.
+/// The attributes that make git convert content on checkin or checkout.
 const CONVERTING: [&[u8]; 6] =
     [b"text", b"crlf", b"eol", b"ident", b"filter", b"working-tree-encoding"];
 
-/// Checks the content of a `.gitattributes`. Fails with what is wrong.
+/// Validates a `.gitattributes` file. The error is a phrase that follows the path.
 pub(super) fn check(content: &[u8]) -> Result<(), String> {
     for (index, line) in content.split(|&byte| byte == b'\n').enumerate() {
         if let Some(name) = converting_attribute(line) {
             return Err(format!(
-                "has git convert files, which nodes do not: remove \"{}\" from line {}",
+                "enables content conversion, which nodes do not support; remove \"{}\" from line {}",
                 name.escape_ascii(),
                 index + 1
             ));
@@ -20,7 +19,7 @@ pub(super) fn check(content: &[u8]) -> Result<(), String> {
     Ok(())
 }
 
-/// The first attribute of a line that is set, or has a value, and converts files.
+/// The first conversion attribute that the line sets.
 fn converting_attribute(line: &[u8]) -> Option<&[u8]> {
     let line = line.trim_ascii_start();
     let attributes = match line {
@@ -29,14 +28,14 @@ fn converting_attribute(line: &[u8]) -> Option<&[u8]> {
         _ => &line[line.iter().position(u8::is_ascii_whitespace)?..],
     };
     let mut attributes = attributes.split(u8::is_ascii_whitespace);
-    // One that is not set, or unspecified, begins with `-` or `!`, and is none of these.
+    // Unset and unspecified attributes begin with `-` or `!`, so they never match.
     attributes.find(|word| {
         let name = word.split(|&byte| byte == b'=').next().unwrap_or_default();
         CONVERTING.contains(&name)
     })
 }
 
-/// What follows a pattern in quotation marks.
+/// The rest of the line after a quoted pattern.
 fn behind_quotes(quoted: &[u8]) -> &[u8] {
     let mut is_escaped = false;
     let end = quoted.iter().position(|&byte| {
@@ -52,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_converts_files_is_refused_with_its_line() {
+    fn conversion_attributes_are_rejected_with_their_line_number() {
         for attribute in [
             "text",
             "text=auto",
@@ -63,15 +62,15 @@ mod tests {
             "working-tree-encoding=UTF-16",
         ] {
             for pattern in ["*.conf", "\"a \\\" b\"", "[attr]mine"] {
-                let said = check(format!("# text\n\n {pattern}\tdiff {attribute}\r\n").as_bytes());
-                let said = said.unwrap_err();
-                assert!(said.ends_with(&format!("remove \"{attribute}\" from line 3")), "{said}");
+                let error = check(format!("# text\n\n {pattern}\tdiff {attribute}\r\n").as_bytes());
+                let error = error.unwrap_err();
+                assert!(error.ends_with(&format!("remove \"{attribute}\" from line 3")), "{error}");
             }
         }
     }
 
     #[test]
-    fn everything_else_may_be_said() {
+    fn other_attributes_are_accepted() {
         let content =
             "text -text\n*.png binary\n\"text eol\" -eol !ident merge=union\n# * text\n*\n";
         assert_eq!(check(content.as_bytes()), Ok(()));

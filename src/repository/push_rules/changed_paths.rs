@@ -7,8 +7,8 @@ use crate::objects::tree_walk::entries_apart;
 
 /// The paths of all files that differ between two trees, sorted. `None` is an empty tree.
 ///
-/// libgit2's own comparison reads every directory of both trees. This one reads only directories
-/// that differ, so that its cost grows with the change and not with the repository.
+/// libgit2's diff reads every subtree. This skips identical subtrees, so its cost depends on the size of the change
+/// instead of the size of the repository.
 pub(crate) fn changed_paths(
     repository: &Repository,
     old: Option<Oid>,
@@ -20,7 +20,7 @@ pub(crate) fn changed_paths(
     Ok(comparison.paths)
 }
 
-/// The same between two commits. Zero stands for one without files.
+/// Like [`changed_paths`], for two commits. A zero `old` means the empty tree.
 pub(crate) fn changed_between(
     repository: &Repository,
     old: Oid,
@@ -47,8 +47,8 @@ impl Comparison<'_> {
             self.entries(before.as_ref(), Some(&entry), dir)?;
         }
         for entry in old.iter().flat_map(|old| entries_apart(old, new.as_ref())) {
-            let stays = |new: &Tree<'_>| new.get_name_bytes(entry.name_bytes()).is_some();
-            if !new.as_ref().is_some_and(stays) {
+            let still_exists = |new: &Tree<'_>| new.get_name_bytes(entry.name_bytes()).is_some();
+            if !new.as_ref().is_some_and(still_exists) {
                 self.entries(Some(&entry), None, dir)?;
             }
         }
@@ -62,8 +62,8 @@ impl Comparison<'_> {
         new: Option<&TreeEntry<'_>>,
         dir: &str,
     ) -> Result<(), Error> {
-        let what = |entry: &TreeEntry<'_>| (entry.id(), entry.filemode());
-        if old.map(what) == new.map(what) {
+        let id_and_mode = |entry: &TreeEntry<'_>| (entry.id(), entry.filemode());
+        if old.map(id_and_mode) == new.map(id_and_mode) {
             return Ok(());
         }
         let Some(either) = new.or(old) else { return Ok(()) };
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_paths_are_those_that_libgit2_finds() {
+    fn changed_paths_match_the_libgit2_diff() {
         let dir = tempfile::tempdir().unwrap();
         let repository = Repository::init_bare(dir.path()).unwrap();
         let blob = |content: &str| repository.blob(content.as_bytes()).unwrap();

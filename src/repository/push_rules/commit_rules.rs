@@ -1,4 +1,4 @@
-//! Gathers the facts by which [`ecconfigd_policy`] authorizes a change of the live configuration.
+//! Collects the paths and signatures that [`ecconfigd_policy`] needs to authorize a change to the live configuration.
 
 use std::collections::BTreeSet;
 
@@ -10,11 +10,11 @@ use git2::{Oid, Repository};
 use super::changed_between;
 use crate::Error;
 
-/// Maximum number of commits of one push that are judged one by one.
+/// Maximum number of commits in a push whose commits are authorized individually.
 const MAX_COMMITS: usize = 1_000;
 
-/// Why the change is not authorized, if it is not. `live` is the newest revision before it, or zero, and `paths` is
-/// its net change.
+/// Returns the rejection if the change is not authorized. `live` is the current revision, or zero, and `paths` is the
+/// net change.
 pub(super) fn check(
     repository: &Repository,
     active: &ActiveSettings,
@@ -53,7 +53,9 @@ fn new_commits(repository: &Repository, live: Oid, tip: Oid) -> Result<Vec<Oid>,
     }
     let commits: Vec<Oid> = walk.take(MAX_COMMITS + 1).collect::<Result<_, _>>()?;
     match commits.len() > MAX_COMMITS {
-        true => Err(Error::BadPack(format!("push at most {MAX_COMMITS} commits at a time"))),
+        true => {
+            Err(Error::BadPack(format!("too many commits; push at most {MAX_COMMITS} at a time")))
+        }
         false => Ok(commits),
     }
 }

@@ -1,8 +1,7 @@
-//! What the new commits of a push bring: their headers, directories and files.
+//! The fsck and connectivity checks for the commits, trees and blobs of a push.
 //!
-//! A new check for files that no node could check out belongs into
-//! [`NewObjects::check_file`], which is called once for each new file with its path. One for what the mail
-//! server would not understand belongs into [`ecconfigd_validation`].
+//! Checks for files that nodes cannot check out belong in [`NewObjects::check_file`], which is called once per new
+//! file. Checks of the mail server's configuration belong in [`ecconfigd_validation`].
 
 use std::collections::HashSet;
 
@@ -15,33 +14,32 @@ use super::{attributes, headers};
 use crate::objects::tree_walk::{self, TreeVisitor};
 use crate::{Error, Snapshot};
 
-/// Maximum size of a commit or a tag, in bytes: each request for a revision reads its commit.
+/// Maximum size of a commit or tag, in bytes. Every request for a revision reads its commit.
 const MAX_HEADER: usize = 1 << 20;
 
-/// Maximum size of a symbolic link or a `.gitattributes`, in bytes: they are read as a whole.
+/// Maximum size of a symlink or `.gitattributes`, in bytes. Both are read into memory.
 pub(super) const MAX_CHECKED_FILE: usize = 1 << 20;
 
-/// A push whose content is checked. Its repository sees the objects in quarantine too.
+/// The push to check. `repository` includes the quarantined objects.
 pub(super) struct PushedContent<'a> {
     pub(super) repository: &'a Repository,
     pub(super) snapshot: &'a Snapshot,
-    /// The name of the subcluster that is pushed to.
     pub(super) subcluster: &'a str,
-    /// Whether the client still waits for the answer.
+    /// Returns false once the client has disconnected.
     pub(super) should_continue: &'a dyn Fn() -> bool,
 }
 
 impl PushedContent<'_> {
-    /// Checks every commit that `tip` reaches and no reference does yet. The parents, directories
-    /// and files of each must be there, and every node must be able to check them out.
+    /// Checks every commit that is reachable from `tip` but not from an existing ref. Its parents, trees and blobs
+    /// must exist, and nodes must be able to check it out.
     ///
     /// # Errors
-    /// [`Error::BadPack`] with the reason, in words for the client.
+    /// [`Error::BadPack`] with a reason for the client.
     pub(super) fn check(&self, tip: Oid) -> Result<(), Error> {
         self.check_all(&[tip])
     }
 
-    /// The same for several commits, whose common history is checked once.
+    /// Like [`Self::check`] for several tips. Shared history is checked once.
     pub(super) fn check_all(&self, tips: &[Oid]) -> Result<(), Error> {
         let mut seen = tree_walk::Seen::new();
         let mut objects = NewObjects {
@@ -54,7 +52,7 @@ impl PushedContent<'_> {
             let commit = self.repository.find_commit(commit)?;
             let parents = commit.parents().map(|parent| parent.tree_id()).collect::<Vec<_>>();
             if parents.len() != commit.parent_count() {
-                return Err(Error::BadPack("the push is incomplete: a parent is missing".into()));
+                return Err(Error::BadPack("missing parent commit".into()));
             }
             tree_walk::walk_new(
                 self.repository,
@@ -68,8 +66,8 @@ impl PushedContent<'_> {
         Ok(())
     }
 
-    /// Checks what several commands bring in one walk, and returns their commits. If anything is wrong, it returns
-    /// none: each is then checked by itself, which tells whose fault it is.
+    /// Checks all commands in one walk and returns their tips. On failure it returns no tips, so that each command is
+    /// checked separately and only the offending ref is rejected.
     pub(super) fn check_together(&self, commands: &[RefCommand]) -> HashSet<Oid> {
         if commands.len() < 2 {
             return HashSet::new();
@@ -86,9 +84,8 @@ impl PushedContent<'_> {
         self.check_all(&tips).map(|()| tips.into_iter().collect()).unwrap_or_default()
     }
 
-    /// Checks that nodes can check `tip` out beside the files of `global`, although its files may have
-    /// come with another branch before, and that it adds or changes nothing in a `.svn`. One that an
-    /// earlier revision has can stay or be deleted.
+    /// Checks that nodes can check out `tip` next to `global`, even if its objects were first pushed to another branch,
+    /// and that it adds or modifies nothing in `.svn`. Existing `.svn` entries may stay or be deleted.
     ///
     /// # Errors
     /// Like [`PushedContent::check`].
@@ -96,13 +93,13 @@ impl PushedContent<'_> {
         let tree = self.repository.find_commit(tip)?.tree()?;
         let mut metadata = changed.iter().filter(|path| is_subversion_metadata(path.as_bytes()));
         if let Some(path) = metadata.find(|path| tree.get_path(path.as_ref()).is_ok()) {
-            let what = "is Subversion metadata (remove .svn from the commit)";
-            return Err(refuse_path(path.as_bytes(), what));
+            let reason = "is Subversion metadata; remove .svn from the commit";
+            return Err(refuse_path(path.as_bytes(), reason));
         }
         for entry in tree.iter() {
             let name = entry.name_bytes();
-            if let Some(what) = checkout_obstacle(self.subcluster, name, None) {
-                return Err(refuse_path(name, what));
+            if let Some(reason) = checkout_obstacle(self.subcluster, name, None) {
+                return Err(refuse_path(name, reason));
             }
         }
         Ok(())
@@ -120,15 +117,15 @@ impl PushedContent<'_> {
         Ok(())
     }
 
-    /// The commits that no reference reaches yet, parents first.
+    /// The commits that are not yet reachable from any ref, parents first.
     fn new_commits(&self, tips: &[Oid]) -> Result<Vec<Oid>, Error> {
-        let is_kept = |id: Oid| self.snapshot.commits().any(|kept| kept == id);
-        // Most pushes bring one commit, and no history has to be walked.
+        let is_ref_tip = |id: Oid| self.snapshot.commits().any(|existing| existing == id);
+        // Most pushes contain a single commit, which needs no history walk.
         if let [tip] = *tips
             && let commit = self.repository.find_commit(tip)?
-            && !is_kept(tip)
+            && !is_ref_tip(tip)
             && commit.parent_count() > 0
-            && commit.parent_ids().all(is_kept)
+            && commit.parent_ids().all(is_ref_tip)
         {
             return Ok(vec![tip]);
         }
@@ -136,7 +133,7 @@ impl PushedContent<'_> {
         walk.set_sorting(tree_walk::PARENTS_FIRST)?;
         tips.iter().try_for_each(|tip| walk.push(*tip))?;
         for commit in self.snapshot.commits() {
-            // Hiding fails for a tag that leads to something other than a commit.
+            // This fails for a tag that does not peel to a commit.
             let _ = walk.hide(commit);
         }
         Ok(walk.collect::<Result<_, _>>()?)
@@ -154,16 +151,16 @@ impl PushedContent<'_> {
         let (length, kind) = odb.read_header(id)?;
         if length > MAX_HEADER {
             return Err(Error::BadPack(format!(
-                "{kind} {id} is too large: it has {length} bytes, the limit is {MAX_HEADER}"
+                "{kind} {id} is too large ({length} bytes, limit {MAX_HEADER})"
             )));
         }
         let object = odb.read(id)?;
         check(object.data())
-            .map_err(|what| Error::BadPack(format!("{} {id} {what}", object.kind())))
+            .map_err(|reason| Error::BadPack(format!("{} {id} {reason}", object.kind())))
     }
 }
 
-/// Checks each new directory and file once.
+/// Checks each new tree and blob once.
 struct NewObjects<'a> {
     odb: Odb<'a>,
     rules: TreeRules<'a>,
@@ -171,12 +168,11 @@ struct NewObjects<'a> {
 }
 
 impl NewObjects<'_> {
-    /// Checks a file that the push brings, or a symbolic link. Its content is the object
-    /// `file.id()`.
+    /// Checks a new file or symlink.
     fn check_file(&self, file: &TreeEntry<'_>, path: &[u8]) -> Result<(), Error> {
         let length = match self.odb.read_header(file.id()) {
             Ok((length, ObjectType::Blob)) => length,
-            Ok(_) => return Err(refuse_path(path, "is called a file but is none")),
+            Ok(_) => return Err(refuse_path(path, "has a file mode but is not a blob")),
             Err(_) => return Err(refuse_path(path, "is missing from the push")),
         };
         let is_link = file.filemode_raw() == LINK;
@@ -184,15 +180,18 @@ impl NewObjects<'_> {
             return Ok(());
         }
         if length > MAX_CHECKED_FILE {
-            return Err(refuse_path(path, "has more than 1 MiB, which no such file needs"));
+            return Err(refuse_path(
+                path,
+                "is larger than 1 MiB, the limit for symlinks and .gitattributes",
+            ));
         }
         let object = self.odb.read(file.id())?;
         if !is_link {
-            return attributes::check(object.data()).map_err(|what| refuse_path(path, &what));
+            return attributes::check(object.data()).map_err(|reason| refuse_path(path, &reason));
         }
-        // Where it stands matters on the live branch alone: see `check_live`.
+        // The location matters only on the live branch: see `check_live`.
         match checkout_obstacle(GLOBAL, path, Some(object.data())) {
-            Some(what) => Err(refuse_path(path, what)),
+            Some(reason) => Err(refuse_path(path, reason)),
             None => Ok(()),
         }
     }

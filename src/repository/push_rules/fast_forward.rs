@@ -1,5 +1,4 @@
-//! The branches `boot` and `running` are the history of the cluster: they only move forward, so
-//! that every push to them must be a fast-forward.
+//! `boot` and `running` record the cluster's history, so they accept only fast-forward updates.
 
 use ecconfigd_git::protocol::RefCommand;
 use git2::{Oid, Repository};
@@ -7,8 +6,8 @@ use git2::{Oid, Repository};
 use crate::Error;
 use crate::refs::ref_names;
 
-/// Why this command, which moves a reference to the commit `tip`, is no fast-forward where it must
-/// be one; `None` if it may go on. The reason is what git clients know from other servers.
+/// Returns the reason if the command is a non-fast-forward update of a protected branch. Do not reword the reasons:
+/// git and eccfg match them exactly, including the missing hyphen.
 pub(super) fn check(
     repository: &Repository,
     command: &RefCommand,
@@ -18,7 +17,7 @@ pub(super) fn check(
         return Ok(None);
     }
     let old = Oid::from(command.old);
-    // A commit that is not in the repository cannot be the value of the branch.
+    // The branch cannot point to a commit that the repository lacks, so the client is out of date.
     if !old.is_zero() && repository.find_commit(old).is_err() {
         return Ok(Some("fetch first"));
     }
@@ -29,7 +28,7 @@ pub(super) fn check(
 }
 
 fn is_fast_forward(repository: &Repository, old: Oid, tip: Oid) -> Result<bool, Error> {
-    // In most pushes the old commit is a parent of the new one, and no history has to be walked.
+    // The old commit is usually a parent of the new one, which saves a history walk.
     if old.is_zero()
         || old == tip
         || repository.find_commit(tip)?.parent_ids().any(|parent| parent == old)

@@ -1,20 +1,20 @@
-//! The rules for names of files and directories.
+//! Rules for file and directory names.
 
-/// Maximum length of a name, in bytes: NAME_MAX of Linux.
+/// Maximum length of a name, in bytes (Linux's `NAME_MAX`).
 const MAX_NAME: usize = 255;
 /// Maximum length of a path within a repository, in bytes.
 pub(super) const MAX_PATH: usize = 1024;
 
-/// Checks a name and the length of its path. Fails with what is wrong.
+/// Validates a name and the length of its path. The error is a phrase that follows the path.
 pub(super) fn check(name: &[u8], path: &[u8]) -> Result<(), &'static str> {
     let Ok(text) = std::str::from_utf8(name) else {
-        return Err("has a name that is not UTF-8");
+        return Err("is not valid UTF-8");
     };
     if text.is_empty() || text == "." || text == ".." || is_dot_git(text) {
-        return Err("has a name that no file may have");
+        return Err("has an empty or reserved name");
     }
     if text.eq_ignore_ascii_case(".gitmodules") {
-        return Err("tells of submodules, which no node could fetch");
+        return Err("defines submodules, which are not supported");
     }
     if text.contains('/') || text.chars().any(char::is_control) {
         return Err("has a slash or a control character in its name");
@@ -25,8 +25,8 @@ pub(super) fn check(name: &[u8], path: &[u8]) -> Result<(), &'static str> {
     Ok(())
 }
 
-/// Whether some file system takes the name for `.git`. git refuses to check out such a file on any
-/// file system (`is_hfs_dotgit` in its utf8.c, `is_ntfs_dotgit` in its path.c).
+/// Whether any file system treats the name as `.git`. git refuses to check out such a file on every platform
+/// (`is_hfs_dotgit` in utf8.c, `is_ntfs_dotgit` in path.c).
 fn is_dot_git(name: &str) -> bool {
     let visible: String = name.chars().filter(|&c| !is_ignored_by_hfs(c)).collect();
     visible.split('\\').any(|part| {

@@ -1,47 +1,43 @@
-//! The rules for headers of commits and tags. libgit2 accepts headers that `git fsck` reports as
-//! errors (`fsck_commit`, `fsck_tag` and `fsck_ident` in its fsck.c), and that some clients refuse
-//! to fetch.
+//! Rules for commit and tag headers. libgit2 accepts headers that `git fsck` reports as errors (`fsck_commit`,
+//! `fsck_tag` and `fsck_ident` in fsck.c) and that some clients refuse to fetch.
 
 use ecconfigd_git::protocol::Id;
 
-/// Checks the raw content of a commit. Fails with what is wrong.
+/// Validates a raw commit. The error is a phrase that follows the object ID.
 pub(super) fn check_commit(raw: &[u8]) -> Result<(), &'static str> {
     let text = text(raw)?;
     let mut lines = header(&text)?;
     if !lines.next().is_some_and(|line| is_id(line, "tree ")) {
-        return Err("does not begin with its tree");
+        return Err("has a missing or invalid tree line");
     }
     let mut lines = lines.skip_while(|line| is_id(line, "parent "));
     if !lines.next().is_some_and(|line| is_person(line, "author ")) {
-        return Err("has no author with name, address, time and zone");
+        return Err("has a missing or invalid author line");
     }
     if !lines.next().is_some_and(|line| is_person(line, "committer ")) {
-        return Err("has no committer with name, address, time and zone");
+        return Err("has a missing or invalid committer line");
     }
     Ok(())
 }
 
-/// Checks the raw content of an annotated tag. Fails with what is wrong.
+/// Validates a raw annotated tag. The error is a phrase that follows the object ID.
 pub(super) fn check_tag(raw: &[u8]) -> Result<(), &'static str> {
     let text = text(raw)?;
     let mut lines = header(&text)?;
     if !lines.next().is_some_and(|line| is_id(line, "object ")) {
-        return Err("does not begin with what it names");
+        return Err("has a missing or invalid object line");
     }
-    // Tags of very old versions of git have no tagger.
+    // Very old versions of git wrote no tagger.
     match lines.find(|line| line.starts_with("tagger ")) {
-        Some(line) if !is_person(line, "tagger ") => {
-            Err("has no tagger with name, address, time and zone")
-        }
+        Some(line) if !is_person(line, "tagger ") => Err("has an invalid tagger line"),
         _ => Ok(()),
     }
 }
 
-/// Names and messages may have any encoding. Everything that is checked here is ASCII in all of
-/// them.
+/// Names and messages may use any encoding. Lossy decoding is safe because the checked parts are ASCII.
 fn text(raw: &[u8]) -> Result<std::borrow::Cow<'_, str>, &'static str> {
     match raw.contains(&0) {
-        true => Err("holds a NUL character"),
+        true => Err("contains a NUL byte"),
         false => Ok(String::from_utf8_lossy(raw)),
     }
 }
@@ -50,7 +46,7 @@ fn header(text: &str) -> Result<std::str::Lines<'_>, &'static str> {
     match text.split_once("\n\n") {
         Some((header, _)) => Ok(header.lines()),
         None if text.ends_with('\n') => Ok(text.lines()),
-        None => Err("has a header that does not end"),
+        None => Err("has an unterminated header"),
     }
 }
 
@@ -76,7 +72,7 @@ fn is_person(line: &str, key: &str) -> bool {
 }
 
 fn is_time(seconds: &str) -> bool {
-    // A sign or a leading zero would give the same commit another id.
+    // A sign or leading zero would give the same commit a different ID.
     seconds.parse::<i64>().is_ok_and(|number| number >= 0 && number.to_string() == seconds)
 }
 
@@ -92,7 +88,7 @@ mod tests {
     const TREE: &str = "tree 3ff7250869fac28ecaab0b03b0210a3a75d21c15\n";
     const JANE: &str = "Jane <jane@example.com> 1700000000 +0000";
 
-    /// Persons that `git fsck` reports as errors.
+    /// Idents that `git fsck` reports as errors.
     const BAD: [&str; 14] = [
         "Jane 1700000000 +0000",
         "<jane@example.com> 1700000000 +0000",
@@ -111,7 +107,7 @@ mod tests {
     ];
 
     #[test]
-    fn commits_of_git_are_accepted() {
+    fn commits_written_by_git_are_accepted() {
         let person = format!("author {JANE}\ncommitter {JANE}\n");
         let parent = "parent 01158c236149fd004a54fcbfd51a6ba0797b7fc8\n";
         for commit in [
@@ -128,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn commits_need_persons_as_git_writes_them() {
+    fn malformed_author_or_committer_is_rejected() {
         for bad in BAD {
             let author = format!("{TREE}author {bad}\ncommitter {JANE}\n\n");
             assert!(check_commit(author.as_bytes()).unwrap_err().contains("author"), "{bad}");
@@ -140,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn headers_are_whole_and_hold_no_nul() {
+    fn incomplete_headers_and_nul_bytes_are_rejected() {
         let person = format!("author {JANE}\ncommitter {JANE}");
         for commit in [
             format!("{TREE}{person}"),
@@ -154,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn tags_may_lack_a_tagger_but_not_have_a_bad_one() {
+    fn tagger_is_optional_but_must_be_valid() {
         let head = "object 3ff7250869fac28ecaab0b03b0210a3a75d21c15\ntype commit\ntag v1\n";
         for good in [format!("{head}\nOld\n"), format!("{head}tagger {JANE}\n\nNew\n")] {
             assert_eq!(check_tag(good.as_bytes()), Ok(()));

@@ -1,5 +1,5 @@
-//! The rules for pushes, as they hold for a history that comes from Subversion. What they would refuse is known
-//! before a commit is made of it.
+//! The push rules that apply to a history imported from Subversion. The importer can query them before it creates a
+//! commit.
 
 use ecconfigd_momentum::checkout_obstacle;
 use ecconfigd_policy::approval::PROPOSALS;
@@ -11,8 +11,8 @@ use crate::proposals::APPROVALS;
 use crate::refs::ref_names;
 use crate::{Error, ImportedHistory, Snapshot};
 
-/// Why no revision of a subcluster may have a file or directory at this path. The content matters for links
-/// and `.gitattributes` alone.
+/// Returns why this entry cannot be committed, as a phrase that follows the path. `content` is used only for symlinks
+/// and `.gitattributes`.
 pub fn refuse_entry(
     subcluster: &str,
     path: &str,
@@ -21,26 +21,27 @@ pub fn refuse_entry(
 ) -> Option<String> {
     let name = path.rsplit('/').next().unwrap_or_default();
     let link = (mode == FileMode::Link).then_some(content);
-    let why = file_names::check(name.as_bytes(), path.as_bytes()).err();
-    let why = why.or(checkout_obstacle(subcluster, path.as_bytes(), link));
-    match why.or((path.matches('/').count() >= MAX_DEPTH).then_some("lies too deep")) {
-        Some(why) => Some(why.to_owned()),
+    let reason = file_names::check(name.as_bytes(), path.as_bytes()).err();
+    let reason = reason.or(checkout_obstacle(subcluster, path.as_bytes(), link));
+    match reason.or((path.matches('/').count() >= MAX_DEPTH).then_some("is nested too deeply")) {
+        Some(reason) => Some(reason.to_owned()),
         None if name != ".gitattributes" => None,
-        None if content.len() > MAX_CHECKED_FILE => Some("has more than 1 MiB".into()),
+        None if content.len() > MAX_CHECKED_FILE => Some("is larger than 1 MiB".into()),
         None => attributes::check(content).err(),
     }
 }
 
-/// Whether a branch or tag may have this name, and it has no meaning of its own.
+/// Whether this is a valid branch or tag name that has no special meaning.
 pub fn is_ordinary_ref(name: &str) -> bool {
-    let is_kept = [APPROVALS, PROPOSALS].iter().any(|kept| format!("{name}/").starts_with(kept));
+    let is_reserved =
+        [APPROVALS, PROPOSALS].iter().any(|prefix| format!("{name}/").starts_with(prefix));
     ref_names::is_valid(name)
         && !ref_names::is_misleading(name)
         && !ref_names::is_protected(name)
-        && !is_kept
+        && !is_reserved
 }
 
-/// Checks that all objects are there, and that every node can check them out.
+/// Checks connectivity, and that nodes can check out every commit.
 pub(crate) fn check_imported(
     repository: &Repository,
     snapshot: &Snapshot,
