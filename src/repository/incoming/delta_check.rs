@@ -1,9 +1,8 @@
 //! Checks the deltas of a pushed pack before libgit2's indexer resolves them.
 //!
-//! If two deltas produce the same object, the indexer never ends and uses more memory with each
-//! round (`resolve_deltas` and `fix_thin_pack` in its indexer.c). Therefore each delta is resolved
-//! here once, and a pack with such a duplicate is refused. All other faults of a pack are left to
-//! the indexer.
+//! If two deltas produce the same object, the indexer loops forever and its memory use keeps growing (`resolve_deltas`
+//! and `fix_thin_pack` in indexer.c). So every delta is resolved here first, and a pack with such a duplicate is
+//! rejected. All other errors are left to the indexer.
 
 use std::cell::Cell;
 use std::collections::{HashMap, HashSet};
@@ -19,15 +18,13 @@ use sha1::{Digest, Sha1};
 
 use crate::{Error, ReceiveOptions};
 
-/// The number of bytes that are read from the pack at a time.
 const READ_BUFFER: usize = 16 << 10;
 
-/// An object of a pack.
 #[derive(Debug)]
 pub(crate) struct PackEntry {
-    /// The offset in the pack at which the entry begins.
+    /// The pack offset of the entry header.
     pub(crate) start: u64,
-    /// The offset in the pack at which the compressed content begins.
+    /// The pack offset of the compressed data.
     pub(crate) content: u64,
     /// The size of the uncompressed content, in bytes. For a delta, this is the size of the delta.
     pub(crate) length: u64,
@@ -37,11 +34,11 @@ pub(crate) struct PackEntry {
 /// How the pack stores an object.
 #[derive(Debug)]
 pub(crate) enum Encoding {
-    /// As its full content.
+    /// Undeltified.
     Full(ObjectType),
-    /// As a delta to the object with this number in the pack (OFS_DELTA in gitformat-pack(5)).
+    /// As a delta against the entry with this index (OFS_DELTA in gitformat-pack(5)).
     OffsetDelta(usize),
-    /// As a delta to the object with this id (REF_DELTA in gitformat-pack(5)).
+    /// As a delta against the object with this ID (REF_DELTA in gitformat-pack(5)).
     RefDelta(Oid),
 }
 
@@ -81,12 +78,12 @@ impl<'a> Deltas<'a> {
     fn new(pack: &'a File, entries: &'a [PackEntry], intake: &'a ReceiveOptions<'a>) -> Self {
         let (mut offset_deltas, mut ref_deltas) = (HashMap::new(), HashMap::new());
         for (number, entry) in entries.iter().enumerate() {
-            let of: &mut Vec<usize> = match entry.encoding {
+            let dependents: &mut Vec<usize> = match entry.encoding {
                 Encoding::Full(_) => continue,
                 Encoding::OffsetDelta(base) => offset_deltas.entry(base).or_default(),
                 Encoding::RefDelta(base) => ref_deltas.entry(base).or_default(),
             };
-            of.push(number);
+            dependents.push(number);
         }
         Self {
             pack,
@@ -99,8 +96,8 @@ impl<'a> Deltas<'a> {
         }
     }
 
-    /// Hashes an object that is stored as its full content, and resolves the deltas that depend on
-    /// it. The content is held in memory only if there are such deltas.
+    /// Hashes an undeltified object and resolves the deltas that depend on it. The object is loaded into memory only
+    /// if it is a delta base.
     fn full(&mut self, number: usize, kind: ObjectType) -> Result<(), Error> {
         let entry = &self.entries[number];
         let mut hash = Sha1::new_with_prefix(format!("{} {}\0", kind.str(), entry.length));
@@ -124,8 +121,8 @@ impl<'a> Deltas<'a> {
         }
     }
 
-    /// Resolves the deltas whose base is not in the pack. The indexer appends these bases to the
-    /// pack, in an order of its own, so that none of them may be an object of the pack too.
+    /// Resolves the deltas of a thin pack. The indexer appends their bases to the pack in an unspecified order, so no
+    /// base may also be an object in the pack.
     fn resolve_external(&mut self, odb: &Odb<'_>) -> Result<(), Error> {
         let mut outside = HashMap::new();
         for (base, dependents) in mem::take(&mut self.ref_deltas) {
@@ -134,7 +131,7 @@ impl<'a> Deltas<'a> {
                 continue;
             };
             if length as u64 > self.intake.limits.object {
-                return Err(Error::BadPack("a delta's base is too large".into()));
+                return Err(Error::BadPack("delta base is too large".into()));
             }
             self.add_id(base)?;
             outside.insert(base, (kind, dependents));
@@ -170,14 +167,14 @@ impl<'a> Deltas<'a> {
             if dependents.is_empty() {
                 continue;
             }
-            let made = Rc::new(HeldContent::new(content, &self.held));
+            let resolved = Rc::new(HeldContent::new(content, &self.held));
             if self.held.get() > self.intake.limits.held {
                 return Err(Error::BadPack(format!(
-                    "the deltas of the pack need too much memory: the limit is {} bytes",
+                    "resolving the deltas needs too much memory (limit {} bytes)",
                     self.intake.limits.held
                 )));
             }
-            left.extend(dependents.into_iter().map(|number| (made.clone(), number)));
+            left.extend(dependents.into_iter().map(|number| (resolved.clone(), number)));
         }
         Ok(())
     }
@@ -207,7 +204,7 @@ impl<'a> Deltas<'a> {
     }
 }
 
-/// Content in memory that deltas depend on. `total` is the size of all such content.
+/// A delta base in memory. `total` is the combined size of all of them.
 struct HeldContent {
     content: Vec<u8>,
     total: Rc<Cell<u64>>,
@@ -241,7 +238,7 @@ impl Read for FileReader<'_> {
 }
 
 fn duplicate_object() -> Error {
-    Error::BadPack("the pack is damaged: an object is in it twice".into())
+    Error::BadPack("corrupt pack: duplicate object".into())
 }
 
 /// Applies a delta to its base (gitformat-pack(5)). Returns `None` if the delta is invalid.
@@ -251,7 +248,7 @@ pub(super) fn apply_delta(base: &[u8], mut delta: &[u8]) -> Option<Vec<u8>> {
         return None;
     }
     let length = read_varint(delta)?;
-    let mut made = Vec::with_capacity(length);
+    let mut result = Vec::with_capacity(length);
     while let Some((&instruction, rest)) = delta.split_first() {
         *delta = rest;
         let piece = match instruction {
@@ -270,15 +267,15 @@ pub(super) fn apply_delta(base: &[u8], mut delta: &[u8]) -> Option<Vec<u8>> {
                 piece
             }
         };
-        if made.len() + piece.len() > length {
+        if result.len() + piece.len() > length {
             return None;
         }
-        made.extend_from_slice(piece);
+        result.extend_from_slice(piece);
     }
-    (made.len() == length).then_some(made)
+    (result.len() == length).then_some(result)
 }
 
-/// Reads a number with seven bits in each byte, the lowest bits first.
+/// Reads a little-endian number with seven bits per byte.
 fn read_varint(delta: &mut &[u8]) -> Option<usize> {
     let mut number = 0usize;
     for shift in (0..63).step_by(7) {
@@ -292,10 +289,10 @@ fn read_varint(delta: &mut &[u8]) -> Option<usize> {
     None
 }
 
-/// Reads a number, lowest byte first. `bits` tells which bytes are present; the others are zero.
-fn read_sparse_number(delta: &mut &[u8], bits: u8, most: u32) -> Option<usize> {
+/// Reads a little-endian number. `bits` marks the bytes that are present, and the others are zero.
+fn read_sparse_number(delta: &mut &[u8], bits: u8, max_bytes: u32) -> Option<usize> {
     let mut number = 0;
-    for index in 0..most {
+    for index in 0..max_bytes {
         if bits & 1 << index != 0 {
             let (&byte, rest) = delta.split_first()?;
             *delta = rest;

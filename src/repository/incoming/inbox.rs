@@ -1,5 +1,5 @@
-//! The inbox: packs that belong to entries of the replicated log. A pack arrives before the entry
-//! is proposed, and stays as long as the log has the entry, for members that need it later.
+//! The inbox stores the packs that replicated log entries refer to. A pack arrives before its entry is proposed, and
+//! stays until the entry is purged from the log, so that lagging members can fetch it.
 
 use std::collections::HashMap;
 use std::fs::{self, File};
@@ -13,23 +13,21 @@ use parking_lot::Mutex;
 use crate::repair::damage::is_damaged;
 use crate::{Error, PushedPack, Quarantine};
 
-/// The directory of the inbox. It lies beside the repositories, so that packs can be linked into
-/// them instead of copied.
+/// The inbox directory. It is next to the repositories so that packs can be hard-linked instead of copied.
 const DIR: &str = ".inbox";
-/// How long a pack is kept that no entry refers to: the entry may not have arrived yet.
+/// How long to keep an unreferenced pack, whose log entry may not have arrived yet.
 const MAX_UNREFERENCED_AGE: Duration = Duration::from_secs(60 * 60);
 
-/// The packs. Each is a file `NAME-OBJECTS-LENGTH.pack`, whose name tells which part of it was
-/// pushed, with its index. The index is written first.
+/// A directory of `NAME-OBJECTS-LENGTH.pack` files and their indexes. The file name records which part of the pack was
+/// pushed. The index is written first.
 pub struct Inbox {
     dir: PathBuf,
-    /// The packs in the directory that are known, by name. Reading the directory is slow if it has
-    /// thousands of files.
+    /// Caches the directory listing by pack name, because listing thousands of files is slow.
     known: Mutex<HashMap<String, PushedPack>>,
 }
 
 impl Inbox {
-    /// Opens the inbox beside these repositories, or creates it.
+    /// Opens the inbox in the `repositories` directory, creating it if necessary.
     ///
     /// # Errors
     /// If the directory cannot be created or cleaned up.
@@ -42,8 +40,7 @@ impl Inbox {
         Ok(Self { dir, known: Mutex::default() })
     }
 
-    /// Stores the pack of a quarantine. The pack is durable when [`Inbox::sync`] has returned.
-    /// Storing it a second time changes nothing.
+    /// Stores a quarantined pack. Idempotent. The pack is durable once [`Inbox::sync`] returns.
     ///
     /// # Errors
     /// If the pack cannot be synced or linked.
@@ -51,8 +48,8 @@ impl Inbox {
         let Some(pushed) = quarantine.pushed() else { return Ok(()) };
         quarantine.sync()?;
         for ending in ["idx", "pack"] {
-            let kept = self.dir.join(format!("{}.{ending}", stem(pushed)));
-            match fs::hard_link(quarantine.file(ending), &kept) {
+            let target = self.dir.join(format!("{}.{ending}", stem(pushed)));
+            match fs::hard_link(quarantine.file(ending), &target) {
                 Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
                     return Err(error.into());
                 }
@@ -71,17 +68,20 @@ impl Inbox {
         sync_dir(&self.dir)
     }
 
-    /// Receives a pack from another member and stores it durably. Returns the quarantine in which
-    /// it was received: dropping it deletes files, which may block for as long as receiving them.
+    /// Receives a pack from another member and stores it durably. Returns its quarantine, because dropping that deletes
+    /// files and can block for as long as receiving them did.
     ///
     /// # Errors
     /// [`Error::BadPack`] if the content does not match the name; others if the pack cannot be read
     /// or written.
     pub fn receive(&self, pushed: &PushedPack, input: impl BufRead) -> Result<Quarantine, Error> {
-        let above = self.dir.parent().expect("the inbox lies beside the repositories");
-        let quarantine = Quarantine::receive_standalone(above, input)?;
+        let parent = self.dir.parent().expect("the inbox is in the repositories directory");
+        let quarantine = Quarantine::receive_standalone(parent, input)?;
         if quarantine.pack() != Some(&pushed.pack) {
-            return Err(Error::BadPack(format!("this is not the pack {}", pushed.pack)));
+            return Err(Error::BadPack(format!(
+                "received data does not match pack {}",
+                pushed.pack
+            )));
         }
         let quarantine = quarantine.with_pushed_part(pushed.clone());
         self.store(&quarantine)?;
@@ -91,29 +91,28 @@ impl Inbox {
 
     /// The pack with this name, if the inbox has it.
     pub fn find(&self, pack: &str) -> Option<Quarantine> {
-        let there = |pushed: PushedPack| {
+        let if_present = |pushed: PushedPack| {
             let found = Quarantine::stored_in_inbox(self.dir.join(stem(&pushed)), pushed);
             found.file("pack").exists().then_some(found)
         };
         let known = self.known.lock().get(pack).cloned();
-        known.and_then(there).or_else(|| {
+        known.and_then(if_present).or_else(|| {
             let all = self.list().ok()?;
             let found = all.iter().find(|pushed| pushed.pack == pack).cloned();
             *self.known.lock() =
                 all.into_iter().map(|pushed| (pushed.pack.clone(), pushed)).collect();
-            there(found?)
+            if_present(found?)
         })
     }
 
-    /// Opens the pack with this name for sending it to another member, and tells which part of it
-    /// was pushed.
+    /// Opens a pack to send it to another member. Also returns which part of it was pushed.
     pub fn open_pack(&self, pack: &str) -> Option<(PushedPack, File)> {
         let quarantine = self.find(pack)?;
         let file = File::open(quarantine.file("pack")).ok()?;
         Some((quarantine.pushed()?.clone(), file))
     }
 
-    /// Removes the pack with this name if it or its index is damaged. Reads both.
+    /// Verifies the checksums of a pack and its index, and removes both if either is corrupt.
     ///
     /// # Errors
     /// If a file cannot be read or removed.
@@ -124,33 +123,32 @@ impl Inbox {
         found.pushed().filter(|_| is_lost).map_or(Ok(()), |pushed| self.remove_pack(pushed))
     }
 
-    /// Whether there is certainly no pack.
+    /// Whether the inbox is empty. Returns false if it cannot be listed.
     pub fn is_empty(&self) -> bool {
         self.list().is_ok_and(|packs| packs.is_empty())
     }
 
-    /// Removes the packs that no entry of the log refers to any more.
+    /// Removes the packs that the log no longer refers to.
     ///
     /// # Errors
     /// If a file cannot be removed.
-    pub fn remove_unreferenced(&self, is_unnamed: impl Fn(&str) -> bool) -> io::Result<()> {
-        let unnamed = self.list()?.into_iter().filter(|pushed| is_unnamed(&pushed.pack));
-        for pushed in unnamed {
+    pub fn remove_unreferenced(&self, is_unreferenced: impl Fn(&str) -> bool) -> io::Result<()> {
+        let unreferenced = self.list()?.into_iter().filter(|pushed| is_unreferenced(&pushed.pack));
+        for pushed in unreferenced {
             self.remove_pack(&pushed)?;
         }
         Ok(())
     }
 
-    /// Removes packs that have waited too long for their entry. `is_named` tells whether the log
-    /// has an entry for a pack.
+    /// Removes packs whose log entry has not arrived in time.
     ///
     /// # Errors
     /// If a file cannot be read or removed.
-    pub fn remove_expired(&self, is_named: impl Fn(&str) -> bool) -> io::Result<()> {
+    pub fn remove_expired(&self, is_referenced: impl Fn(&str) -> bool) -> io::Result<()> {
         for pushed in self.list()? {
             let path = self.dir.join(format!("{}.pack", stem(&pushed)));
             let age = SystemTime::now().duration_since(fs::metadata(path)?.modified()?);
-            if age.is_ok_and(|age| age > MAX_UNREFERENCED_AGE) && !is_named(&pushed.pack) {
+            if age.is_ok_and(|age| age > MAX_UNREFERENCED_AGE) && !is_referenced(&pushed.pack) {
                 self.remove_pack(&pushed)?;
             }
         }
@@ -210,10 +208,9 @@ mod tests {
         (received.pushed().unwrap().clone(), content.to_vec())
     }
 
-    /// One copy comes from the member that proposes the change, another was fetched when the entry
-    /// was due.
+    /// The proposing member can send a pack while this member is already fetching it.
     #[test]
-    fn a_pack_that_comes_several_times_at_once_is_kept_each_time() {
+    fn pack_received_concurrently_is_stored() {
         let dir = tempfile::tempdir().unwrap();
         let (pushed, content) = pack(dir.path());
         let inbox = Inbox::open(dir.path()).unwrap();
@@ -230,16 +227,16 @@ mod tests {
     }
 
     #[test]
-    fn a_name_tells_how_much_was_pushed() {
+    fn file_name_records_the_pushed_part() {
         let pushed = PushedPack { pack: "ab".repeat(20), objects: 3, length: 700 };
         let again = parse_stem(&stem(&pushed)).unwrap();
         assert_eq!((again.pack, again.objects, again.length), (pushed.pack, 3, 700));
         assert!(parse_stem("pushed").is_none() && parse_stem("a-b-c").is_none());
     }
 
-    /// After a loss of power, files may exist without their content.
+    /// A power loss can leave empty files.
     #[test]
-    fn a_pack_that_is_taken_in_takes_the_place_of_one_that_was_lost() {
+    fn publishing_replaces_an_empty_pack_file() {
         let dir = tempfile::tempdir().unwrap();
         let (pushed, content) = pack(dir.path());
         let inbox = Inbox::open(dir.path()).unwrap();

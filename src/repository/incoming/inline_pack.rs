@@ -10,8 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Error, PackLimits, PushedPack, Quarantine};
 
-/// Maximum size of a pack with its index in a log entry, in bytes. A change of a few files needs
-/// less.
+/// Maximum size of an inline pack and its index, in bytes. This is enough for a change to a few files.
 const MAX_BYTES: u64 = PackLimits::IN_MEMORY.packed;
 
 /// A pack and its index in a log entry.
@@ -26,7 +25,7 @@ pub struct InlinePack {
 }
 
 impl InlinePack {
-    /// A pack whose first `objects`, in `length` bytes, were pushed. `None` if it is too large.
+    /// The first `objects` entries, which end at offset `length`, were pushed. Returns `None` if the pack is too large.
     pub(super) fn new(
         IndexedPack { pack, index }: IndexedPack,
         objects: u32,
@@ -35,7 +34,7 @@ impl InlinePack {
         Some(Self { objects, length, pack, index }).filter(|it| it.bytes() as u64 <= MAX_BYTES)
     }
 
-    /// The pack of a quarantine, if it is small enough.
+    /// Loads a quarantined pack, if it is small enough.
     ///
     /// # Errors
     /// If the pack cannot be read or is damaged.
@@ -52,12 +51,12 @@ impl InlinePack {
         let [pack, index] = ["pack", "idx"].map(|ending| fs::read(quarantine.file(ending)));
         let small =
             Self { objects: *objects, length: *length, pack: pack?.into(), index: index?.into() };
-        // A damaged pack must not get into the log, where every member would read it.
+        // A corrupt pack must not enter the log, where every member would read it.
         small.check(name)?;
         Ok(Some(small))
     }
 
-    /// Whether the pack of a quarantine is small enough for a log entry.
+    /// Whether a quarantined pack is small enough for a log entry.
     pub fn fits(quarantine: &Quarantine) -> bool {
         if quarantine.inline().is_some() {
             return true;
@@ -71,23 +70,23 @@ impl InlinePack {
         self.pack.len() + self.index.len()
     }
 
-    /// A pack of this size, in bytes.
+    /// A dummy pack of this size, for tests.
     #[doc(hidden)]
     pub fn of_bytes(bytes: usize) -> Self {
         Self { objects: 0, length: 0, pack: vec![0; bytes].into(), index: Bytes::new() }
     }
 
-    /// Checks that the pack has this name and that neither it nor its index is damaged.
+    /// Verifies the name of the pack, and the checksums of the pack and its index.
     ///
     /// # Errors
-    /// [`io::ErrorKind::InvalidData`] if it does not, or one of them is.
+    /// [`io::ErrorKind::InvalidData`] on a mismatch.
     pub fn check(&self, name: &str) -> io::Result<()> {
         let indexed = self.indexed();
         match indexed.is_intact() && indexed.name() == name {
             true => Ok(()),
             false => Err(io::Error::new(
                 io::ErrorKind::InvalidData,
-                format!("the pack {name} in the log is damaged"),
+                format!("pack {name} in the raft log is corrupt"),
             )),
         }
     }
@@ -149,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn it_comes_out_of_the_log_as_it_went_in() {
+    fn round_trips_through_json() {
         let dir = tempfile::tempdir().unwrap();
         let quarantine = received(dir.path(), b"content");
         let small = InlinePack::of(&quarantine).unwrap().unwrap();
@@ -160,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_damaged_or_has_another_name_is_not_taken() {
+    fn corrupt_or_misnamed_pack_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let quarantine = received(dir.path(), b"content");
         let (name, small) = (quarantine.pack().unwrap(), InlinePack::of(&quarantine).unwrap());
@@ -180,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_pack_stays_out_of_the_log() {
+    fn large_pack_is_not_inlined() {
         let dir = tempfile::tempdir().unwrap();
         let mut noise = vec![0; MAX_BYTES as usize];
         getrandom::fill(&mut noise).unwrap();

@@ -2,7 +2,7 @@
 
 use ecconfigd_git::libgit2::{MAX_OBJECT, MAX_OBJECTS};
 
-/// The limits for one pack. A small pack can have a thousand times its size as content.
+/// The limits for one pack. A small pack can inflate to a thousand times its size.
 #[derive(Clone, Copy, Debug)]
 pub struct PackLimits {
     /// Maximum size of the pack, in bytes.
@@ -11,15 +11,13 @@ pub struct PackLimits {
     pub objects: usize,
     /// Maximum size of one object, in bytes.
     pub object: u64,
-    /// Maximum size of all objects together, in bytes.
+    /// Maximum total size of the inflated objects, in bytes.
     pub unpacked: u64,
-    /// Maximum number of bytes that must be produced to resolve all deltas, if every delta is
-    /// resolved from its first base again.
+    /// Maximum number of bytes produced while resolving deltas, assuming that no intermediate result is cached.
     pub work: u64,
-    /// Maximum size of the content that is held in memory because deltas depend on it, in bytes.
+    /// Maximum total size of the delta bases held in memory, in bytes.
     pub held: u64,
-    /// Maximum number of deltas that refer to their base by id. To sort them, libgit2 may look at
-    /// each of them as often as there are such deltas.
+    /// Maximum number of REF_DELTA entries. libgit2 can take quadratic time to resolve them.
     pub named_bases: usize,
 }
 
@@ -34,7 +32,7 @@ impl PackLimits {
         held: 512 << 20,
         named_bases: MAX_OBJECTS,
     };
-    /// The limits for the accounts of nodes, which push only their running configuration.
+    /// The limits for node accounts, which push only their running configuration.
     pub const NODE: Self = Self {
         packed: 64 << 20,
         objects: 50_000,
@@ -44,7 +42,7 @@ impl PackLimits {
         held: 16 << 20,
         named_bases: 4_096,
     };
-    /// The limits for a pack that is indexed in memory. They are below those of every account.
+    /// The limits for a pack that is indexed in memory. They are lower than the limits of any account.
     pub const IN_MEMORY: Self = Self {
         packed: 24 << 10,
         objects: 256,
@@ -60,15 +58,15 @@ impl PackLimits {
 pub struct ReceiveOptions<'a> {
     /// The limits for the pack.
     pub limits: PackLimits,
-    /// Whether the client still waits for the result. Called often.
+    /// Returns false once the client has disconnected. Called frequently.
     pub should_continue: &'a dyn Fn() -> bool,
 }
 
 impl ReceiveOptions<'static> {
-    /// For the pack of a change that this server has built.
+    /// For a pack that this server built for one change.
     pub(super) const TRUSTED: Self =
         Self { limits: PackLimits::ADMINISTRATOR, should_continue: &|| true };
-    /// For a pack of this server or another member that may have all versions of all files.
+    /// For a pack from this server or another member that may contain an entire history.
     pub(crate) const HISTORY: Self = Self {
         limits: PackLimits {
             unpacked: PackLimits::ADMINISTRATOR.work,

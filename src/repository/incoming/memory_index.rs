@@ -1,5 +1,4 @@
-//! Indexes a small pack without a file. Whatever is unusual about a pack is left to libgit2's indexer, which also tells
-//! what is wrong with it.
+//! Indexes a small pack in memory. Anything unusual falls back to libgit2's indexer, which also reports the error.
 
 use std::collections::HashSet;
 use std::io::{self, Read};
@@ -12,7 +11,7 @@ use super::delta_check::{Encoding, PackEntry, apply_delta};
 use super::pack_check::CheckedPack;
 use crate::{InlinePack, PackLimits, ReceiveOptions};
 
-/// An object of a pack, unpacked.
+/// An inflated object with its deltas resolved.
 pub(crate) struct UnpackedObject {
     id: Oid,
     pub(super) kind: ObjectType,
@@ -25,8 +24,8 @@ impl UnpackedObject {
     }
 }
 
-/// The pack with its index, and its objects. A thin pack is completed from `odb`. `None` if it is empty, too large for
-/// an entry of the log, or not in order.
+/// Returns the indexed pack and its objects, completing a thin pack from `odb`. Returns `None` if the pack is empty,
+/// invalid or too large for a log entry.
 pub(crate) fn index(pack: &[u8], odb: &Odb<'_>) -> Option<(InlinePack, Vec<UnpackedObject>)> {
     verified(pack)?;
     let options = ReceiveOptions { limits: PackLimits::IN_MEMORY, should_continue: &|| true };
@@ -53,7 +52,7 @@ pub(crate) fn index(pack: &[u8], odb: &Odb<'_>) -> Option<(InlinePack, Vec<Unpac
 struct Unpacked {
     /// One for each entry so far.
     objects: Vec<UnpackedObject>,
-    /// The objects of the repository that deltas refer to.
+    /// Delta bases read from the repository.
     bases: Vec<UnpackedObject>,
 }
 
@@ -61,19 +60,19 @@ impl Unpacked {
     fn add(&mut self, pack: &[u8], entry: &PackEntry, odb: &Odb<'_>) -> Option<()> {
         let mut content = vec![0; entry.length as usize];
         ZlibDecoder::new(&pack[entry.content as usize..]).read_exact(&mut content).ok()?;
-        let upon = |base: &UnpackedObject| {
+        let apply_to = |base: &UnpackedObject| {
             UnpackedObject::new(base.kind, apply_delta(&base.content, &content)?)
         };
         let object = match entry.encoding {
-            Encoding::OffsetDelta(base) => upon(&self.objects[base]),
-            Encoding::RefDelta(base) => upon(self.base(base, odb)?),
+            Encoding::OffsetDelta(base) => apply_to(&self.objects[base]),
+            Encoding::RefDelta(base) => apply_to(self.base(base, odb)?),
             Encoding::Full(kind) => UnpackedObject::new(kind, content),
         };
         self.objects.push(object?);
         Some(())
     }
 
-    /// git and libgit2 write a base before its deltas, so one that has not come yet is in the repository.
+    /// git and libgit2 write a base before its deltas, so a base that has not been seen must be in the repository.
     fn base(&mut self, id: Oid, odb: &Odb<'_>) -> Option<&UnpackedObject> {
         if self.find(id).is_none() {
             let (length, kind) = odb.read_header(id).ok()?;
@@ -123,7 +122,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(32))]
 
         #[test]
-        fn packs_and_their_merge_get_the_index_that_libgit2_writes(
+        fn indexes_of_single_and_merged_packs_match_libgit2(
             files in prop::collection::vec(prop::collection::vec(0..9u8, 1..7), 1..4),
         ) {
             let mut packs = Vec::new();
@@ -141,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_pack_is_neither_indexed_nor_merged() {
+    fn corrupt_pack_is_neither_indexed_nor_merged() {
         let pack = pack_of(&[1, 2]);
         let mut indexed = by_libgit2(&pack).indexed();
         for at in 0..pack.len() {

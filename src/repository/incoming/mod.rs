@@ -1,9 +1,8 @@
-//! Packs that come from clients and other members.
+//! Receives packs from clients and other members.
 //!
-//! A pack is checked while libgit2 indexes it (`pack_check`, `delta_check`) and then waits in a
-//! [`Quarantine`] until its change is applied. A small one needs no files for that (`memory_index`).
-//! In a cluster, packs that belong to entries of the
-//! log are kept in the [`Inbox`], or stand in the entry itself if they are small ([`InlinePack`]).
+//! A pack is checked while libgit2 indexes it (`pack_check`, `delta_check`), and then stays in a [`Quarantine`] until
+//! its change is applied. Small packs never touch the disk (`memory_index`). In a cluster, the pack of a log entry is
+//! stored in the [`Inbox`], or embedded in the entry if it is small ([`InlinePack`]).
 
 mod delta_check;
 mod inbox;

@@ -1,7 +1,7 @@
 //! Checks a pushed pack while it is copied to libgit2's indexer (gitformat-pack(5)).
 //!
-//! The indexer accepts objects of invalid types and with wrong lengths, which nobody can read
-//! afterwards, and holds the results of deltas in memory regardless of their size.
+//! The indexer accepts objects with invalid types or wrong sizes, which cannot be read afterwards, and it holds delta
+//! results of any size in memory.
 
 use std::io::{BufRead, ErrorKind, Write};
 
@@ -12,19 +12,17 @@ use git2::{ObjectType, Oid};
 use super::delta_check::{Encoding, PackEntry};
 use crate::{Error, ReceiveOptions};
 
-/// Maximum size of a commit, directory or tag, in bytes. Each of them is held in memory to be
-/// checked.
+/// Maximum size of a commit, tree or tag, in bytes. Each is loaded into memory to be checked.
 const MAX_NON_BLOB: u64 = 32 << 20;
-/// The size up to which libgit2 keeps an object in memory while deltas depend on it, in bytes.
-/// Larger ones are resolved again for each delta (`GIT_PACK_CACHE_SIZE_LIMIT` and
-/// `..._MEMORY_LIMIT` in its pack.h).
+/// The largest delta base that libgit2 is assumed to cache, in bytes. Larger ones are resolved again for each delta
+/// (`GIT_PACK_CACHE_SIZE_LIMIT` and `..._MEMORY_LIMIT` in pack.h).
 const MAX_CACHED_OBJECT: u64 = 64 << 10;
-/// Maximum number of bytes that zlib adds to incompressible content. Real packs stay far below.
+/// A generous upper bound on the bytes that zlib adds to incompressible data.
 const ZLIB_OVERHEAD: u64 = 4 << 10;
-/// Maximum size of the two lengths at the beginning of a delta, in bytes: libgit2 reads no more for the size of an
-/// object (`DELTA_HEADER_BUFFER_LEN` in its delta.c).
+/// Maximum size of a delta header, in bytes. libgit2 reads no more than this to find an object's size
+/// (`DELTA_HEADER_BUFFER_LEN` in delta.c).
 const MAX_DELTA_HEADER: usize = 16;
-/// git refuses a delta of fewer bytes (`DELTA_SIZE_MIN` in its delta.h), and clones get deltas as they were pushed.
+/// git rejects shorter deltas (`DELTA_SIZE_MIN` in delta.h), and clones receive deltas exactly as they were pushed.
 const MIN_DELTA: usize = 4;
 const HASH_LEN: usize = 20;
 
@@ -37,15 +35,14 @@ const TAG: u8 = 4;
 pub(crate) struct CheckedPack<'a, R> {
     input: R,
     intake: &'a ReceiveOptions<'a>,
-    /// The number of bytes of the pack that have been read.
+    /// The number of bytes read so far.
     offset: u64,
     objects: Vec<PackEntry>,
     /// The number of bytes that must be produced to resolve each entry.
     work_per_entry: Vec<u64>,
     unpacked: u64,
     work: u64,
-    /// The number of bytes that must be produced for deltas with a large base that they refer to by
-    /// id, if all of them form one chain.
+    /// The worst-case work for REF_DELTA entries with a large base, which is when they all form one chain.
     named_chain: u64,
     named_bases: usize,
     entries: u32,
@@ -57,12 +54,12 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
     pub(crate) fn new(mut input: R, intake: &'a ReceiveOptions<'a>) -> Result<Self, Error> {
         let mut header = [0; 12];
         input.read_exact(&mut header).map_err(|e| match e.kind() {
-            ErrorKind::UnexpectedEof => Error::BadPack("the pack is missing".into()),
+            ErrorKind::UnexpectedEof => Error::BadPack("missing pack".into()),
             _ => read_error(e),
         })?;
         let [magic @ .., a, b, c, d] = header;
         if !matches!(&magic, b"PACK\0\0\0\x02" | b"PACK\0\0\0\x03") {
-            return Err(damaged("it does not begin like one of version 2 or 3"));
+            return Err(damaged("bad signature or unsupported version"));
         }
         let entries = u32::from_be_bytes([a, b, c, d]);
         let most = intake.limits.objects;
@@ -84,14 +81,12 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
         })
     }
 
-    /// Whether the pack has no objects. git sends such a pack if a new branch points to a commit
-    /// that the server has.
+    /// git sends an empty pack when a new branch points to a commit that the server already has.
     pub(crate) fn is_empty(&self) -> bool {
         self.entries == 0
     }
 
-    /// Copies the pack. Returns its objects and the offset at which the last one ends. The hash
-    /// after that offset is left to the indexer to check.
+    /// Copies the pack, and returns its entries and the offset of the trailer. The indexer verifies the trailer.
     pub(crate) fn copy_to(
         mut self,
         output: &mut impl Write,
@@ -104,7 +99,7 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
         self.copy_bytes::<HASH_LEN>(output)?;
         match self.input.fill_buf().map_err(read_error)?.is_empty() {
             true => Ok((self.objects, end)),
-            false => Err(damaged("it goes on after its end")),
+            false => Err(damaged("junk at the end")),
         }
     }
 
@@ -115,7 +110,7 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
         match kind {
             COMMIT | TREE | TAG => check_limit(length, MAX_NON_BLOB.min(most))?,
             BLOB | REF_DELTA | OFS_DELTA => check_limit(length, most)?,
-            _ => return Err(damaged("an object is of a kind that does not exist")),
+            _ => return Err(damaged("unknown object type")),
         }
         let mut name = Oid::ZERO_SHA1;
         let base = match kind {
@@ -147,29 +142,28 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
         self.named_bases += usize::from(kind == REF_DELTA);
         let most = self.intake.limits.named_bases;
         if self.named_bases > most {
-            return Err(too_much("has too many deltas whose base is named", most as u64, ""));
+            return Err(too_much("has too many ref deltas", most as u64, ""));
         }
         self.add_work(base.saturating_add(length).saturating_add(result))
     }
 
-    /// Records the object whose content comes next.
+    /// Records the entry whose data comes next.
     fn add_entry(&mut self, start: u64, length: u64, encoding: Encoding) {
         self.objects.push(PackEntry { start, content: self.offset, length, encoding });
     }
 
-    /// Adds the work for resolving the next object.
+    /// Accounts for the cost of resolving the next entry.
     fn add_work(&mut self, bytes: u64) -> Result<(), Error> {
         self.work_per_entry.push(bytes);
         self.work = self.work.saturating_add(bytes);
         let most = self.intake.limits.work;
         match self.work > most {
-            true => Err(too_much("costs too much work to unpack", most, " bytes on the way")),
+            true => Err(too_much("is too expensive to unpack", most, " bytes processed")),
             false => Ok(()),
         }
     }
 
-    /// Reads the type and the length of an entry: four bits of the length in the first byte, seven
-    /// in each that follows.
+    /// Reads an entry's type and size. The first byte has four bits of the size, and each further byte has seven.
     fn read_entry_header(&mut self, output: &mut impl Write) -> Result<(u8, u64), Error> {
         let [mut byte] = self.copy_bytes(output)?;
         let kind = byte >> 4 & 7;
@@ -178,7 +172,7 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
         while byte & 0x80 != 0 {
             [byte] = self.copy_bytes(output)?;
             if shift > 53 {
-                return Err(damaged("an object has an absurd length"));
+                return Err(damaged("object size is out of range"));
             }
             length |= u64::from(byte & 0x7f) << shift;
             shift += 7;
@@ -186,8 +180,8 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
         Ok((kind, length))
     }
 
-    /// Reads the distance to the base of a delta, and returns the number of the base. The distance
-    /// has seven bits in each byte, and one is added for each byte that follows.
+    /// Reads the negative offset of an OFS_DELTA and returns the index of its base. The offset has seven bits per byte,
+    /// plus one for each continuation byte.
     fn read_offset_base(&mut self, start: u64, output: &mut impl Write) -> Result<usize, Error> {
         let [mut byte] = self.copy_bytes(output)?;
         let mut distance = u64::from(byte & 0x7f);
@@ -198,11 +192,10 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
         let base = start.checked_sub(distance);
         let found =
             base.and_then(|base| self.objects.binary_search_by_key(&base, |it| it.start).ok());
-        found.ok_or_else(|| damaged("a delta's base is not in it"))
+        found.ok_or_else(|| damaged("invalid delta base offset"))
     }
 
-    /// Copies compressed content, which must have `length` bytes when it is uncompressed, and
-    /// returns its first bytes.
+    /// Copies compressed data, which must inflate to `length` bytes, and returns the first few inflated bytes.
     fn copy_content(&mut self, length: u64, output: &mut impl Write) -> Result<Vec<u8>, Error> {
         self.add_unpacked(length)?;
         let mut head = Vec::with_capacity(MAX_DELTA_HEADER);
@@ -216,38 +209,37 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
             let (before_in, before_out) = (zlib.total_in(), zlib.total_out());
             let ended = packed.is_empty();
             let status = zlib.decompress(packed, &mut unpacked, FlushDecompress::None);
-            let status = status.map_err(|_| damaged("an object cannot be unpacked"))?;
-            let (taken, made) = (zlib.total_in() - before_in, zlib.total_out() - before_out);
-            output.write_all(&packed[..taken as usize]).map_err(write_error)?;
-            self.input.consume(taken as usize);
-            self.offset += taken;
+            let status = status.map_err(|_| damaged("cannot inflate object"))?;
+            let (consumed, produced) = (zlib.total_in() - before_in, zlib.total_out() - before_out);
+            output.write_all(&packed[..consumed as usize]).map_err(write_error)?;
+            self.input.consume(consumed as usize);
+            self.offset += consumed;
             self.check_packed(zlib.total_in(), length)?;
             let missing = MAX_DELTA_HEADER - head.len();
-            head.extend(&unpacked[..missing.min(made as usize)]);
+            head.extend(&unpacked[..missing.min(produced as usize)]);
             match status {
                 Status::StreamEnd if zlib.total_out() == length => return Ok(head),
                 Status::Ok | Status::BufError if zlib.total_out() <= length && !ended => {}
-                _ if ended => return Err(damaged("it ends too early")),
-                _ => return Err(damaged("an object is not as long as it says")),
+                _ if ended => return Err(damaged("unexpected end of data")),
+                _ => return Err(damaged("object size does not match its header")),
             }
         }
     }
 
-    /// Adds to the size of the uncompressed content of the pack.
     fn add_unpacked(&mut self, bytes: u64) -> Result<(), Error> {
         self.unpacked = self.unpacked.saturating_add(bytes);
         let most = self.intake.limits.unpacked;
         match self.unpacked > most {
-            true => Err(too_much("unpacks to too much", most, " bytes")),
+            true => Err(too_much("is too large when unpacked", most, " bytes")),
             false => Ok(()),
         }
     }
 
-    /// Checks the size of compressed content: a compressed stream can go on for ever without
-    /// producing anything, and can itself be sent with gzip encoding in a few bytes.
+    /// Limits the compressed size. A deflate stream can continue indefinitely without producing output, and with gzip
+    /// content encoding it takes only a few bytes to send.
     fn check_packed(&self, packed: u64, length: u64) -> Result<(), Error> {
         if packed > length.saturating_add(length / 8).saturating_add(ZLIB_OVERHEAD) {
-            return Err(damaged("an object is longer packed than unpacked"));
+            return Err(damaged("compressed object is larger than its content"));
         }
         let most = self.intake.limits.packed;
         match self.offset > most {
@@ -265,10 +257,10 @@ impl<'a, R: BufRead> CheckedPack<'a, R> {
     }
 }
 
-/// The two lengths at the beginning of a delta: of its base and of its result.
+/// Parses a delta header into the sizes of the base and the result.
 fn delta_lengths(head: &[u8]) -> Result<(u64, u64), Error> {
     if head.len() < MIN_DELTA {
-        return Err(damaged("a delta is too short"));
+        return Err(damaged("truncated delta"));
     }
     let mut bytes = head.iter();
     Ok((delta_length(&mut bytes)?, delta_length(&mut bytes)?))
@@ -278,13 +270,13 @@ fn delta_lengths(head: &[u8]) -> Result<(u64, u64), Error> {
 fn delta_length<'a>(bytes: &mut impl Iterator<Item = &'a u8>) -> Result<u64, Error> {
     let mut length = 0u64;
     for shift in (0..63).step_by(7) {
-        let byte = bytes.next().ok_or_else(|| damaged("a delta is too short"))?;
+        let byte = bytes.next().ok_or_else(|| damaged("truncated delta"))?;
         length |= u64::from(byte & 0x7f) << shift;
         if byte & 0x80 == 0 {
             return Ok(length);
         }
     }
-    Err(damaged("an object has an absurd length"))
+    Err(damaged("object size is out of range"))
 }
 
 fn object_type(kind: u8) -> ObjectType {
@@ -296,34 +288,31 @@ fn object_type(kind: u8) -> ObjectType {
     }
 }
 
-fn too_much(what: &str, limit: u64, of: &str) -> Error {
-    Error::BadPack(format!("the pack {what}: the limit is {limit}{of}"))
+fn too_much(problem: &str, limit: u64, unit: &str) -> Error {
+    Error::BadPack(format!("pack {problem} (limit {limit}{unit})"))
 }
 
 fn check_limit(length: u64, limit: u64) -> Result<(), Error> {
     match length > limit {
-        true => Err(Error::BadPack(format!(
-            "an object in the pack is too large: it has {length} bytes, the limit is {limit}"
-        ))),
+        true => Err(Error::BadPack(format!("object is too large ({length} bytes, limit {limit})"))),
         false => Ok(()),
     }
 }
 
-fn damaged(how: &str) -> Error {
-    Error::BadPack(format!("the pack is damaged: {how}"))
+fn damaged(reason: &str) -> Error {
+    Error::BadPack(format!("corrupt pack: {reason}"))
 }
 
-/// Converts an error of the input. An error without a number of the system comes from the encoding
-/// of the input.
+/// Converts an input error. An error without an errno comes from the gzip decoder.
 pub(super) fn read_error(error: std::io::Error) -> Error {
     match error.kind() {
-        ErrorKind::UnexpectedEof => damaged("it ends too early"),
-        _ if error.raw_os_error().is_none() => damaged("its gzip encoding is broken"),
+        ErrorKind::UnexpectedEof => damaged("unexpected end of data"),
+        _ if error.raw_os_error().is_none() => damaged("invalid gzip encoding"),
         _ => error.into(),
     }
 }
 
-/// Converts an error of the output, which may be one of the indexer.
+/// Converts an output error, which may wrap an indexer error.
 pub(super) fn write_error(error: std::io::Error) -> Error {
     match error.downcast::<git2::Error>() {
         Ok(error) => error.into(),
@@ -369,14 +358,14 @@ mod tests {
     }
 
     #[track_caller]
-    fn refused(bytes: &[u8], limits: PackLimits, why: &str) {
+    fn refused(bytes: &[u8], limits: PackLimits, expected: &str) {
         let error = copy(bytes, limits).unwrap_err();
-        assert!(error.to_string().contains(why), "{error}");
+        assert!(error.to_string().contains(expected), "{error}");
     }
 
     #[test]
-    fn a_pack_goes_through_as_it_is() {
-        // The base of the delta lies 1138 bytes before it: this distance takes two bytes.
+    fn valid_pack_is_copied_unchanged() {
+        // The delta base is 1138 bytes back, an offset that takes two bytes.
         let distance = [0x80 | ((1138 >> 7) - 1) as u8, (1138 & 127) as u8];
         let delta = [&[OFS_DELTA << 4 | 4][..], &distance, &zlib(b"\x64\x01\x01x")].concat();
         let base = blob(&[7; 1124]);
@@ -386,13 +375,13 @@ mod tests {
     }
 
     #[test]
-    fn what_a_pack_unpacks_to_is_limited_as_a_whole() {
+    fn size_and_count_limits_are_enforced() {
         let bytes = pack(&[&blob(&[1; 100]), &blob(&[2; 100])]);
         assert!(copy(&bytes, PackLimits { unpacked: 200, ..ALL }).is_ok());
-        refused(&bytes, PackLimits { unpacked: 199, ..ALL }, "the limit is 199 bytes");
-        refused(&bytes, PackLimits { object: 99, ..ALL }, "an object in the pack is too large");
-        refused(&bytes, PackLimits { objects: 1, ..ALL }, "too many objects: the limit is 1");
-        refused(&bytes, PackLimits { packed: 60, ..ALL }, "is too large: the limit is 60 bytes");
+        refused(&bytes, PackLimits { unpacked: 199, ..ALL }, "when unpacked (limit 199 bytes)");
+        refused(&bytes, PackLimits { object: 99, ..ALL }, "object is too large");
+        refused(&bytes, PackLimits { objects: 1, ..ALL }, "too many objects (limit 1)");
+        refused(&bytes, PackLimits { packed: 60, ..ALL }, "is too large (limit 60 bytes)");
     }
 
     /// A delta with a base and a result of this length, at this distance from its base.
@@ -403,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chain_of_deltas_costs_all_of_it_for_each_of_them() {
+    fn each_delta_is_charged_for_its_entire_chain() {
         let length = 2 * MAX_CACHED_OBJECT;
         let mut encoder = ZlibEncoder::new(Vec::new(), Compression::best());
         encoder.write_all(&vec![7; length as usize]).unwrap();
@@ -420,12 +409,11 @@ mod tests {
         // The chain costs one, two, three and four times the length, and a few bytes for the
         // deltas.
         assert!(copy(&bytes, PackLimits { work: 10 * length + 100, ..ALL }).is_ok());
-        let why = "costs too much work to unpack";
-        refused(&bytes, PackLimits { work: 10 * length, ..ALL }, why);
+        refused(&bytes, PackLimits { work: 10 * length, ..ALL }, "too expensive to unpack");
     }
 
     #[test]
-    fn what_packs_nothing_is_not_read_for_ever() {
+    fn endless_empty_deflate_blocks_are_rejected() {
         // Empty stored blocks of deflate.
         let empty = [0, 0, 0, 0xff, 0xff].repeat(2000);
         let bytes = pack(&[&[BLOB << 4 | 1][..], &[0x78, 1], &empty, &[1, 1, 0, 0xfe, 0xff, b'x']]);
@@ -434,11 +422,11 @@ mod tests {
         let input = BufReader::with_capacity(1000, &bytes[..]);
         let copied = CheckedPack::new(input, &intake).unwrap().copy_to(&mut Vec::new());
         let error = copied.unwrap_err();
-        assert!(error.to_string().contains("longer packed than unpacked"), "{error}");
+        assert!(error.to_string().contains("larger than its content"), "{error}");
     }
 
     #[test]
-    fn what_nobody_waits_for_is_not_read_to_its_end() {
+    fn copying_stops_when_the_client_disconnects() {
         let bytes = pack(&[&blob(&[1; 100])]);
         let intake = ReceiveOptions { limits: ALL, should_continue: &|| false };
         let copied = CheckedPack::new(&bytes[..], &intake).unwrap().copy_to(&mut Vec::new());
@@ -447,7 +435,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn nothing_makes_it_panic(
+        fn arbitrary_input_does_not_panic(
             start in 0usize..60,
             noise in prop::collection::vec(any::<u8>(), 0..60),
         ) {

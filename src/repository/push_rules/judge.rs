@@ -1,4 +1,4 @@
-//! Judges a push: each reference is allowed or refused by itself.
+//! Authorizes and validates a push. Each ref is accepted or rejected separately.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use super::changed_paths::changed_between;
 use super::commit_rules;
 use super::content::PushedContent;
 use super::fast_forward;
-use super::others_revisions::OthersRevisions;
+use super::other_authors::OthersRevisions;
 use crate::checks::LiveChange;
 use crate::proposals::{APPROVALS, base_of, is_proposal_name};
 use crate::refs::ref_names;
@@ -28,50 +28,49 @@ const MAX_PATHS: usize = 20;
 /// The account that pushes.
 #[derive(Clone, Copy, Debug)]
 pub struct Pusher<'a> {
-    /// Its name.
+    /// The account name.
     pub account: &'a str,
     /// What it may write.
     pub rights: PushRights<'a>,
-    /// Why it wants the new files to go live, whatever the checks find in them.
+    /// The reason given for deploying the change despite validation errors.
     pub force_invalid: Option<&'a str>,
     /// Where its commits come from.
     pub source: ChangeSource<'a>,
 }
 
-/// The judgement on a push.
+/// The result of [`validate_push`].
 #[derive(Debug, Default)]
 pub struct Judgement {
-    /// On each reference.
+    /// One for each command, in order.
     pub verdicts: Vec<Verdict>,
-    /// What the checks have found in the new files, if the live configuration changes.
+    /// Diagnostics for the new files, if the live configuration changes.
     pub findings: Findings,
-    /// Why the new files go live although they have errors.
+    /// The reason given, if validation errors were overridden.
     pub forced: Option<String>,
 }
 
-/// The judgement on one reference.
+/// The decision for one ref.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// The reference may change.
+    /// The update is accepted.
     Allowed {
-        /// The first paths of files that the change affects, if it is one of `boot` or `running`.
+        /// The first few changed paths, for `boot`, `running` and proposals.
         paths: Vec<String>,
-        /// How many more files the change affects.
+        /// The number of changed paths that are not listed.
         more: usize,
-        /// New revisions of the live configuration that name another author than the account.
+        /// New revisions whose author is not the pushing account.
         of_others: OthersRevisions,
     },
-    /// The reference may not change. The reason is for the client.
-    Refused(Problem),
+    /// The update is rejected. The reason is shown to the client.
+    Rejected(Problem),
 }
 
-/// Judges each command of a push by itself. Objects are looked up in the quarantine too.
-/// `should_continue` tells whether the client still waits for the answer.
+/// Authorizes and validates each command of a push, using the quarantined objects. `should_continue` returns false once
+/// the client has disconnected.
 ///
 /// # Errors
-/// [`Error::Cancelled`] if the client does not wait any more, others if the repository cannot be
-/// read.
-pub fn judge(
+/// [`Error::Cancelled`] if the client disconnects, or another error if the repository cannot be read.
+pub fn validate_push(
     store: &Store,
     subcluster: &Subcluster,
     quarantine: Option<&Quarantine>,
@@ -82,7 +81,7 @@ pub fn judge(
     let snapshot = subcluster.snapshot();
     let active =
         &if commands.iter().any(is_for_live) { active_settings(store)? } else { Arc::default() };
-    let judge_all = |repository: &Repository| {
+    let validate_commands = |repository: &Repository| {
         let name = subcluster.name().as_str();
         let content =
             PushedContent { repository, snapshot: &snapshot, subcluster: name, should_continue };
@@ -90,24 +89,24 @@ pub fn judge(
             PushRights::All => content.check_together(commands),
             _ => HashSet::new(),
         };
-        let judge = Judge { repository, subcluster, content, checked, pusher, active };
+        let validator = Judge { repository, subcluster, content, checked, pusher, active };
         let mut names = HashSet::new();
         let verdicts = commands.iter().map(|command| match names.insert(&command.name) {
-            true => judge.judge(command),
-            false => refused("it is named twice in one push"),
+            true => validator.validate_command(command),
+            false => refused("duplicate ref in push"),
         });
         let mut judgement =
             Judgement { verdicts: verdicts.collect::<Result<_, _>>()?, ..Default::default() };
-        judge.check_files(store, commands, &mut judgement)?;
+        validator.check_files(store, commands, &mut judgement)?;
         Ok(judgement)
     };
     match quarantine {
-        Some(quarantine) => judge_all(&quarantine.repository(subcluster)?),
-        None => subcluster.read(judge_all),
+        Some(quarantine) => validate_commands(&quarantine.repository(subcluster)?),
+        None => subcluster.read(validate_commands),
     }
 }
 
-/// Whether a command changes the live configuration, or proposes that.
+/// Whether a command changes the live configuration or proposes a change to it.
 fn is_for_live(command: &RefCommand) -> bool {
     !command.new.is_zero() && (command.name == BOOT || command.name.starts_with(PROPOSALS))
 }
@@ -122,35 +121,37 @@ struct Judge<'a> {
     repository: &'a Repository,
     subcluster: &'a Subcluster,
     content: PushedContent<'a>,
-    /// The commits whose content has been found in order.
+    /// Tips that have already passed the content checks.
     checked: HashSet<Oid>,
-    /// The defaults, if no command is for the live configuration.
+    /// The default settings, unless a command targets the live configuration.
     active: &'a ActiveSettings,
     pusher: Pusher<'a>,
 }
 
 fn refused(reason: impl Into<String>) -> Result<Verdict, Error> {
-    Ok(Verdict::Refused(Problem::new(ErrorCode::Rejected, reason)))
+    Ok(Verdict::Rejected(Problem::new(ErrorCode::Rejected, reason)))
 }
 
 impl Judge<'_> {
-    fn judge(&self, command: &RefCommand) -> Result<Verdict, Error> {
+    fn validate_command(&self, command: &RefCommand) -> Result<Verdict, Error> {
         let name = command.name.as_str();
         if !ref_names::is_allowed(name) {
-            return refused("only branches and tags are kept here");
+            return refused("only branches and tags can be pushed");
         }
         if !ref_names::is_valid(name) {
-            return refused("no branch or tag can have this name");
+            return refused("invalid ref name");
         }
         if let Err(rejection) = self.pusher.rights.check_reference(name) {
             return refused(rejection.to_string());
         }
         if name.starts_with(APPROVALS) {
-            return refused("only the server writes below approvals/: use eccfg approve");
+            return refused(
+                "approvals/ is reserved for the server; to approve a proposal, run `eccfg approve NAME`",
+            );
         }
         if command.new.is_zero() {
             return match ref_names::is_protected(name) {
-                true => refused("this branch cannot be deleted"),
+                true => refused("protected branch cannot be deleted"),
                 false => Ok(Verdict::Allowed {
                     paths: Vec::new(),
                     more: 0,
@@ -158,32 +159,32 @@ impl Judge<'_> {
                 }),
             };
         }
-        // After the check of deletions: an older reference with such a name can still be deleted.
+        // Checked after deletions, so that an existing ref with such a name can still be deleted.
         if ref_names::is_misleading(name) {
-            return refused("git would take this name for another thing, or another thing for it");
+            return refused("reserved or ambiguous ref name");
         }
         if name.strip_prefix(PROPOSALS).is_some_and(|name| !is_proposal_name(name)) {
-            return refused("the name of a proposal is one word of letters, digits, dots, - and _");
+            return refused("invalid proposal name; use only letters, digits, '.', '-' and '_'");
         }
-        if [APPROVALS, PROPOSALS].iter().any(|kept| kept.strip_suffix('/') == Some(name)) {
-            return refused("a branch of this name would be in the way of proposals");
+        if [APPROVALS, PROPOSALS].iter().any(|prefix| prefix.strip_suffix('/') == Some(name)) {
+            return refused("branch name is reserved for proposals");
         }
-        match self.judge_objects(command) {
+        match self.validate_objects(command) {
             Err(Error::Git(e)) if e.code() == git2::ErrorCode::NotFound => {
-                refused("the push is incomplete: objects are missing")
+                refused("missing necessary objects")
             }
             // Compares text: libgit2 rejects such a tree while parsing it, and has no code for that.
             Err(Error::Git(e)) if e.message().contains("duplicate entries") => {
-                refused("an entry of a directory is out of order or there twice")
+                refused("tree has duplicate or unsorted entries")
             }
-            // The objects of the repository can be read, so the damaged one came with the push.
-            Err(Error::Git(e)) if is_unreadable(&e) => refused("the push holds a damaged object"),
+            // Existing objects are readable, so the corrupt object must be in the push.
+            Err(Error::Git(e)) if is_unreadable(&e) => refused("push contains a corrupt object"),
             Err(Error::BadPack(reason)) => refused(reason),
             other => other,
         }
     }
 
-    fn judge_objects(&self, command: &RefCommand) -> Result<Verdict, Error> {
+    fn validate_objects(&self, command: &RefCommand) -> Result<Verdict, Error> {
         let target = self.repository.find_object(command.new.into(), None)?;
         self.content.check_tags(target.as_tag().cloned())?;
         if command.name.starts_with("refs/heads/") && target.kind() != Some(ObjectType::Commit) {
@@ -191,10 +192,10 @@ impl Judge<'_> {
         }
         let tip = match target.peel_to_commit() {
             Ok(commit) => commit.id(),
-            Err(_) => return refused("a tag must lead to a commit"),
+            Err(_) => return refused("a tag must point to a commit"),
         };
         if let Some(reason) = fast_forward::check(self.repository, command, tip)? {
-            return Ok(Verdict::Refused(Problem::new(ErrorCode::Stale, reason)));
+            return Ok(Verdict::Rejected(Problem::new(ErrorCode::Stale, reason)));
         }
         if !self.checked.contains(&tip) {
             self.content.check(tip)?;
@@ -206,7 +207,7 @@ impl Judge<'_> {
         if is_for_live(command) {
             self.content.check_live(tip, &paths)?;
             if let Some(rejection) = self.check_rules(command, &paths)? {
-                return Ok(Verdict::Refused(rejection.into()));
+                return Ok(Verdict::Rejected(rejection.into()));
             }
         }
         if let Err(rejection) = self.pusher.rights.check_paths(&paths) {
@@ -226,18 +227,18 @@ impl Judge<'_> {
         Ok(Verdict::Allowed { paths, more, of_others })
     }
 
-    /// Refuses new files for the live configuration that the mail server would not understand.
+    /// Validates the new configuration files, and rejects the ref if they have errors.
     fn check_files(
         &self,
         store: &Store,
         commands: &[RefCommand],
         judgement: &mut Judgement,
     ) -> Result<(), Error> {
-        let judged = commands.iter().zip(&mut judgement.verdicts);
-        let live = judged.filter(|(command, verdict)| {
+        let decisions = commands.iter().zip(&mut judgement.verdicts);
+        let live = decisions.filter(|(command, verdict)| {
             is_for_live(command) && matches!(verdict, Verdict::Allowed { .. })
         });
-        // One is enough: each proposal is checked when it is approved.
+        // Validating one ref is enough, because each proposal is validated when it is approved.
         let Some((command, verdict)) = live.max_by_key(|(command, _)| command.name == BOOT) else {
             return Ok(());
         };
@@ -245,10 +246,10 @@ impl Judge<'_> {
         let (settings, old) = (&self.active.settings, self.before(command)?.into());
         let change = LiveChange { store, settings, subcluster, repository, old, new: command.new };
         let mut findings = change.check_settings()?.unwrap_or_else(|| {
-            // A fault of the other checks must not keep a change from going live that may be urgent.
+            // An internal error during validation must not block a change that may be urgent.
             change.check().unwrap_or_else(|error| Findings::unchecked(subcluster, &error))
         });
-        // A change of `global` may be the repair.
+        // No warning for `global`, because this change may be the fix.
         if let Some(problem) =
             self.active.problem.as_ref().filter(|_| subcluster.name().as_str() != GLOBAL)
         {
@@ -257,7 +258,7 @@ impl Judge<'_> {
         match self.pusher.force_invalid.filter(|_| !findings.is_fatal) {
             Some(reason) if findings.has_errors => judgement.forced = Some(reason.to_owned()),
             None if findings.has_errors => {
-                *verdict = Verdict::Refused(Problem::new(
+                *verdict = Verdict::Rejected(Problem::new(
                     ErrorCode::InvalidConfiguration,
                     &findings.summary,
                 ));
@@ -268,7 +269,7 @@ impl Judge<'_> {
         Ok(())
     }
 
-    /// The commit whose files are compared with those of a command for `boot`, `running` or a proposal.
+    /// The commit to diff against, for an update of `boot`, `running` or a proposal.
     fn before(&self, command: &RefCommand) -> Result<Oid, Error> {
         match command.name.starts_with(PROPOSALS) {
             true => {
@@ -278,7 +279,7 @@ impl Judge<'_> {
         }
     }
 
-    /// Why the settings refuse a command for `boot` or a proposal, if they do.
+    /// Authorizes an update of `boot` or a proposal against the settings.
     fn check_rules(
         &self,
         command: &RefCommand,

@@ -1,21 +1,21 @@
-//! What may be pushed. [`judge`] applies the rules to each reference of a push, after the pack
-//! has been received in quarantine and before anything of it becomes part of the repository.
+//! The push rules. [`validate_push`] applies them to each ref while the pack is in quarantine, before any object enters
+//! the repository.
 //!
 //! | file | rule |
 //! |---|---|
-//! | `judge` | which references an account may write or delete, and which names they may have |
-//! | `fast_forward` | `boot` and `running` only move forward |
-//! | `commit_rules` | no rule: gathers the files and signatures by which [`ecconfigd_policy`] authorizes a change |
-//! | `content` | what new commits bring; a new check of the content of pushed files belongs there |
+//! | `validate` | which refs an account may update or delete, and which names are allowed |
+//! | `fast_forward` | `boot` and `running` accept only fast-forwards |
+//! | `commit_rules` | no rule: collects the paths and signatures that [`ecconfigd_policy`] authorizes |
+//! | `content` | fsck and connectivity of new commits; add new content checks here |
 //! | `attributes` | git must not convert files: `.gitattributes` |
-//! | `headers` | the headers of commits and tags |
-//! | `tree_rules` | modes and order of directory entries, and how large a tree may be |
-//! | `file_names` | names of files and directories |
-//! | `imported` | which of these rules hold for a history from Subversion |
-//! | `others_revisions` | no rule: which revisions name another author than the account that pushes |
+//! | `headers` | commit and tag headers |
+//! | `tree_rules` | modes and order of tree entries, and tree size limits |
+//! | `file_names` | file and directory names |
+//! | `imported` | the rules that apply to a history imported from Subversion |
+//! | `other_authors` | no rule: finds revisions whose author is not the pushing account |
 //!
-//! Whether the mail server understands the new files, `checks` tells.
-//! What no node can check out for another reason, `momentum::checkout_obstacle` tells both sides.
+//! `checks` validates the mail server's configuration. `momentum::checkout_obstacle` has the remaining checkout
+//! restrictions, which the server and the nodes share.
 
 mod attributes;
 mod changed_paths;
@@ -25,13 +25,13 @@ mod fast_forward;
 mod file_names;
 mod headers;
 mod imported;
-mod judge;
-mod others_revisions;
+mod other_authors;
 mod tree_rules;
+mod validate;
 
 pub(super) use changed_paths::{changed_between, changed_paths};
 pub(super) use imported::check_imported;
 pub use imported::{is_ordinary_ref, refuse_entry};
-pub use judge::{Judgement, Pusher, Verdict, judge};
-pub use others_revisions::OthersRevisions;
+pub use other_authors::OthersRevisions;
 pub(super) use tree_rules::MAX_DEPTH;
+pub use validate::{Judgement, Pusher, Verdict, validate_push};

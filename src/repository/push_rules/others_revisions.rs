@@ -1,5 +1,4 @@
-//! Revisions that name somebody else than the account that pushes them as their author: the author line
-//! of a commit says whatever its client wants.
+//! Finds revisions whose author is not the pushing account. Clients can put any name in a commit's author line.
 
 use std::collections::BTreeSet;
 
@@ -9,20 +8,20 @@ use git2::{Oid, Repository};
 use crate::browse::authors::{author_name, is_of_account};
 use crate::{Error, Subcluster};
 
-/// Maximum number of revisions that are looked at in one push: the newest ones.
+/// Only this many of the newest revisions in a push are inspected.
 const MAX_REVISIONS: usize = 1_000;
 
-/// The revisions of a push whose authors are not the account.
+/// The revisions in a push whose author is not the pushing account.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct OthersRevisions {
-    /// Their commits, the newest first.
+    /// Their commits, newest first.
     pub commits: Vec<Id>,
     /// The names of their authors.
     pub authors: BTreeSet<String>,
 }
 
 impl OthersRevisions {
-    /// Finds them among the revisions that the live configuration gets when it moves from `old` to `tip`.
+    /// Searches the revisions that an update of `boot` from `old` to `tip` adds.
     pub(super) fn find(
         repository: &Repository,
         subcluster: &Subcluster,

@@ -1,5 +1,5 @@
-//! Which entries a directory may have, so that every node can check it out. libgit2's indexer
-//! checks none of this; git's own rules are in `fsck_tree` in its fsck.c.
+//! Rules for tree entries, which ensure that nodes can check them out. libgit2's indexer checks none of this. For git's
+//! own rules, see `fsck_tree` in fsck.c.
 
 use std::collections::{HashMap, HashSet};
 
@@ -9,10 +9,10 @@ use git2::{ObjectType, Odb, Oid, Repository, Tree, TreeEntry};
 use super::file_names::{self, MAX_PATH};
 use crate::Error;
 
-/// Maximum depth of directories within directories.
+/// Maximum nesting depth of directories.
 pub(crate) const MAX_DEPTH: usize = 64;
-/// Maximum number of files in a revision. Without it, a push of a few kilobytes could have billions
-/// of files: the same directory may stand in several places, each of which counts.
+/// Maximum number of files in a revision. A tree can be referenced many times, so without a limit a push of a few
+/// kilobytes could expand to billions of files.
 const MAX_FILES: u64 = 500_000;
 
 const DIRECTORY: i32 = 0o040000;
@@ -20,12 +20,11 @@ const FILE: i32 = 0o100644;
 const EXECUTABLE: i32 = 0o100755;
 pub(super) const LINK: i32 = 0o120000;
 
-/// Checks new directories one by one, and then the tree of a revision as a whole.
+/// Checks each new tree, and then the total size of the revision.
 pub(super) struct TreeRules<'a> {
     odb: Odb<'a>,
     extents: Extents<'a>,
-    /// Whether a directory stands in several places: then a revision has more files than were
-    /// checked.
+    /// Whether a tree occurs at several paths, in which case the revision has more files than were checked.
     is_shared: bool,
 }
 
@@ -35,33 +34,31 @@ impl<'a> TreeRules<'a> {
         Ok(Self { odb: repository.odb()?, extents, is_shared: false })
     }
 
-    /// Notes that a directory stands in several places.
     pub(super) fn note_shared_tree(&mut self) {
         self.is_shared = true;
     }
 
-    /// Checks the depth, paths and number of files of a revision, after its new directories.
+    /// Checks the depth, path lengths and file count of a revision. Call this after checking its new trees.
     pub(super) fn check_extent(&mut self, tree: Oid) -> Result<(), Error> {
         if !self.is_shared {
             return Ok(());
         }
         match self.extents.of(tree)? {
             None => Err(Error::BadPack(format!(
-                "the push has more than {MAX_DEPTH} directories within each other"
+                "directories are nested more than {MAX_DEPTH} levels deep"
             ))),
             Some(extent) if extent.longest_path > MAX_PATH => {
-                Err(Error::BadPack(format!("the push has paths of more than {MAX_PATH} bytes")))
+                Err(Error::BadPack(format!("commit has a path longer than {MAX_PATH} bytes")))
             }
             Some(extent) if extent.files > MAX_FILES => {
-                Err(Error::BadPack(format!("the push has more than {MAX_FILES} files")))
+                Err(Error::BadPack(format!("commit has more than {MAX_FILES} files")))
             }
             Some(_) => Ok(()),
         }
     }
 
-    /// Checks that no mode has leading zeros, which git refuses (`zeroPaddedFilemode`): the same
-    /// directory would be another object. libgit2 drops the zeros, so that only the size of the
-    /// tree shows them.
+    /// Rejects zero-padded modes (`zeroPaddedFilemode` in git fsck), which give the same directory a different ID.
+    /// libgit2 strips the zeros, so only the size of the tree reveals them.
     fn check_size(&self, tree: &Tree<'_>, path: &[u8]) -> Result<(), Error> {
         let sizes = tree.iter().map(|entry| {
             let mode = format!("{:o} ", entry.filemode_raw());
@@ -69,25 +66,25 @@ impl<'a> TreeRules<'a> {
         });
         match self.odb.read_header(tree.id())?.0 == sizes.sum::<usize>() {
             true => Ok(()),
-            false => Err(refuse_path(path, "has a mode with a leading zero")),
+            false => Err(refuse_path(path, "contains zero-padded file modes")),
         }
     }
 
     /// Checks the directory `path`, which is empty for the root.
     pub(super) fn check(&self, tree: &Tree<'_>, path: &[u8]) -> Result<(), Error> {
         if path.iter().filter(|&&byte| byte == b'/').count() >= MAX_DEPTH {
-            return Err(refuse_path(path, "lies too deep"));
+            return Err(refuse_path(path, "is nested too deeply"));
         }
         let mut last = Vec::new();
-        // A file and a directory of one name need not stand side by side.
+        // A file and a directory with the same name need not be adjacent.
         let mut names = HashSet::new();
         for entry in tree.iter() {
             let (name, path) = (entry.name_bytes(), join(path, entry.name_bytes()));
-            file_names::check(name, &path).map_err(|what| refuse_path(&path, what))?;
+            file_names::check(name, &path).map_err(|reason| refuse_path(&path, reason))?;
             check_mode(&entry, &path)?;
             let key = sort_key(&entry);
             if last >= key || !names.insert(name.to_owned()) {
-                return Err(refuse_path(&path, "is out of order or there twice"));
+                return Err(refuse_path(&path, "is a duplicate or unsorted tree entry"));
             }
             last = key;
         }
@@ -114,29 +111,28 @@ fn sort_key(entry: &TreeEntry<'_>) -> Vec<u8> {
 fn check_mode(entry: &TreeEntry<'_>, path: &[u8]) -> Result<(), Error> {
     match entry.filemode_raw() {
         DIRECTORY | FILE | EXECUTABLE | LINK => Ok(()),
-        0o160000 => Err(refuse_path(path, "is a submodule, which no node could fetch")),
-        mode => Err(refuse_path(path, &format!("has the mode {mode:o}, which git does not use"))),
+        0o160000 => Err(refuse_path(path, "is a submodule, which is not supported")),
+        mode => Err(refuse_path(path, &format!("has invalid file mode {mode:o}"))),
     }
 }
 
-/// The refusal of a push for what is wrong with the file or directory `path`.
-pub(super) fn refuse_path(path: &[u8], what: &str) -> Error {
-    const SHOWN: usize = 120;
-    let cut = &path[..path.len().min(SHOWN)];
-    Error::BadPack(format!("\"{}\" {what}", cut.escape_ascii()))
+/// `reason` is a phrase that follows the quoted path.
+pub(super) fn refuse_path(path: &[u8], reason: &str) -> Error {
+    const MAX_SHOWN: usize = 120;
+    let shown = &path[..path.len().min(MAX_SHOWN)];
+    Error::BadPack(format!("\"{}\" {reason}", shown.escape_ascii()))
 }
 
-/// The size of a directory with everything below it.
+/// The size of a tree, including its subtrees.
 #[derive(Clone, Copy, Default)]
 struct TreeExtent {
-    /// The depth of directories within directories.
     depth: usize,
     /// The length of the longest path, in bytes.
     longest_path: usize,
     files: u64,
 }
 
-/// Computes extents. Directories that stand in several places are read once.
+/// Computes extents, reading each distinct tree once.
 struct Extents<'a> {
     repository: &'a Repository,
     known: HashMap<Oid, TreeExtent>,
@@ -147,8 +143,7 @@ impl<'a> Extents<'a> {
         Self { repository, known: HashMap::new() }
     }
 
-    /// The extent of a directory. `None` if it is deeper than the limit, which also bounds the
-    /// recursion.
+    /// Returns `None` if the tree exceeds the depth limit, which also bounds the recursion.
     fn of(&mut self, tree: Oid) -> Result<Option<TreeExtent>, Error> {
         self.within(tree, MAX_DEPTH)
     }
