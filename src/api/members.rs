@@ -5,33 +5,40 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
-/// The response to `GET /members`. Both lists are empty on a standalone server.
+const TABLE_WIDTH: usize = 80;
+const COLUMNS: [&str; 6] = ["NAME", "ADDRESS", "ROLE", "STATUS", "LOG", "BEHIND"];
+const ADDRESS_COLUMN: usize = 1;
+
+type TableRow = [String; COLUMNS.len()];
+
+/// The response to `GET /members`, which displays as the table of `ecconfigd members`. Both lists are empty on a
+/// standalone server.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct MemberList {
     /// Sorted by name.
     pub members: Vec<MemberStatus>,
-    /// The servers that may join and have not.
+    /// Servers that have been admitted but have not joined.
     pub admitted: Vec<Admitted>,
 }
 
-/// One member, as another one sees it. It displays as a line of `ecconfigd members`.
+/// The status of one member, as seen from another.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct MemberStatus {
     /// Its host name.
     pub name: String,
-    /// `HOST:PORT`, where the others reach it.
+    /// The `HOST:PORT` that other members connect to.
     pub address: String,
     /// `sha256//BASE64`.
     pub key: String,
-    /// Its part in elections.
+    /// Its raft role.
     pub role: MemberRole,
-    /// Its address in `msgc_server.conf`, if that is another one and it has not responded there.
+    /// Its address in `msgc_server.conf`, if that differs from `address` and is not confirmed yet.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub listed: Option<String>,
     /// `None` if it does not respond.
     #[serde(rename = "standing")]
     pub own: Option<OwnStatus>,
-    /// How many log entries it lacks, if it responds.
+    /// How many log entries it is behind, if it responds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub behind: Option<u64>,
 }
@@ -47,7 +54,7 @@ pub enum MemberRole {
     Follower,
     /// It has no vote: a read replica, or a member that is still catching up.
     Learner,
-    /// A role of a later version.
+    /// A role added by a later version.
     #[serde(other)]
     Unknown,
 }
@@ -57,17 +64,17 @@ pub enum MemberRole {
 pub struct OwnStatus {
     /// Such as `4.1.0+7db2718`.
     pub version: String,
-    /// The index of the last entry of its log.
+    /// The index of its last log entry.
     pub log: u64,
     /// The index of the last entry that it has applied.
     pub applied: u64,
-    /// Whether it votes and serves no clients.
+    /// Whether it votes but serves no clients.
     #[serde(alias = "only_votes")]
     pub witness: bool,
-    /// Whether it serves clients and never votes.
+    /// Whether it serves clients but never votes.
     #[serde(alias = "only_follows")]
     pub read_replica: bool,
-    /// What keeps it from serving its clients as it should.
+    /// Why it cannot serve clients normally.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub impairment: Option<Impairment>,
 }
@@ -78,39 +85,84 @@ impl MemberStatus {
         self.own.as_ref()?.impairment
     }
 
-    /// What is wrong with it; `None` if it responds and is healthy.
+    /// A description of its problem; `None` if it responds and is healthy.
     pub fn trouble(&self) -> Option<String> {
         match &self.own {
             Some(own) => own.impairment.map(|impairment| impairment.to_string()),
-            None => Some("does not answer".to_owned()),
+            None => Some("unreachable".to_owned()),
         }
+    }
+
+    fn row(&self) -> TableRow {
+        let role: &str = match (self.role, &self.own) {
+            (MemberRole::Follower, Some(own)) if own.witness => "witness",
+            (MemberRole::Learner, Some(own)) if own.read_replica => "read-replica",
+            (role, _) => role.into(),
+        };
+        let own = self.own.as_ref();
+        let status = own.map_or("unreachable", |own| own.impairment.map_or("ok", Impairment::word));
+        let number = |number: Option<u64>| number.map(|it| it.to_string()).unwrap_or_default();
+        let (log, behind) = (number(own.map(|own| own.log)), number(self.behind));
+        [self.name.clone(), self.address.clone(), role.into(), status.into(), log, behind]
+    }
+
+    fn details(&self) -> impl Iterator<Item = String> {
+        let problem = match &self.own {
+            Some(own) => own.impairment.map(|impairment| impairment.description().to_owned()),
+            None => Some("no response; run `systemctl status ecconfigd` on that host".to_owned()),
+        };
+        let listed = self.listed.as_ref();
+        let listed = listed.map(|listed| format!("no response at its listed address {listed}"));
+        [problem, listed].into_iter().flatten().map(|detail| format!("{}: {detail}", self.name))
     }
 }
 
-impl fmt::Display for MemberStatus {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { name, address, role, listed, own, .. } = self;
-        let behind = self.behind.unwrap_or_default();
-        write!(f, "{name:<24} {address:<24} {:<9} ", <&str>::from(role))?;
-        match own {
-            Some(OwnStatus { version, log, witness, read_replica, impairment, .. }) => {
-                let witness = if *witness { ", serves nobody" } else { "" };
-                let replica = if *read_replica { ", follows only" } else { "" };
-                write!(f, "log at {log}, {behind} behind, ecconfigd {version}{witness}{replica}")?;
-                if let Some(impairment) = impairment {
-                    write!(f, "; {impairment}")?;
-                }
+impl MemberList {
+    /// One line if all members that respond run the same version, otherwise one line per member.
+    fn versions(&self) -> Vec<String> {
+        let versions =
+            self.members.iter().filter_map(|it| Some((&it.name, &it.own.as_ref()?.version)));
+        let versions: Vec<_> = versions.collect();
+        match versions.first() {
+            Some((_, first)) if versions.iter().all(|(_, version)| version == first) => {
+                vec![format!("All reachable members run ecconfigd {first}.")]
             }
-            None => f.write_str("DOES NOT ANSWER")?,
-        }
-        match listed {
-            Some(listed) => write!(f, "; LISTED AT {listed}, where it has not answered"),
-            None => Ok(()),
+            _ => versions.iter().map(|(name, it)| format!("{name}: ecconfigd {it}")).collect(),
         }
     }
 }
 
-/// A server that has been admitted and is not a member yet. It displays as a line of `ecconfigd members`.
+/// Scripts split the rows at spaces, so every cell is one word and no column is ever left out.
+impl fmt::Display for MemberList {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut rows = vec![COLUMNS.map(str::to_owned)];
+        rows.extend(self.members.iter().map(MemberStatus::row));
+        rows.extend(self.admitted.iter().map(Admitted::row));
+        let mut details: Vec<String> =
+            self.members.iter().flat_map(MemberStatus::details).collect();
+        details.extend(self.admitted.iter().flat_map(Admitted::details));
+        if column_widths(&rows).iter().map(|width| width + 2).sum::<usize>() > TABLE_WIDTH + 2 {
+            for row in rows[1..].iter_mut().filter(|row| !row[ADDRESS_COLUMN].is_empty()) {
+                let address = std::mem::replace(&mut row[ADDRESS_COLUMN], "(below)".into());
+                details.push(format!("{}: address {address}", row[0]));
+            }
+        }
+        details.extend(self.versions());
+        let widths = column_widths(&rows);
+        for row in &rows {
+            let cells = row.iter().map(|cell| if cell.is_empty() { "-" } else { cell.as_str() });
+            let cells = cells.zip(widths).map(|(cell, width)| format!("{cell:<width$}"));
+            writeln!(f, "{}", cells.collect::<Vec<_>>().join("  ").trim_end())?;
+        }
+        write!(f, "\n{}", details.join("\n"))
+    }
+}
+
+fn column_widths(rows: &[TableRow]) -> [usize; COLUMNS.len()] {
+    std::array::from_fn(|column| rows.iter().map(|row| row[column].len()).max().unwrap_or_default())
+}
+
+/// A server that has been admitted but is not a member yet.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Admitted {
     /// Its host name.
@@ -120,63 +172,86 @@ pub struct Admitted {
     /// Whether it has contacted the cluster.
     #[serde(alias = "came")]
     pub announced: bool,
-    /// Its address in `msgc_server.conf`, if it is there.
+    /// Its address in `msgc_server.conf`, if it is listed.
     pub listed: Option<String>,
 }
 
-impl fmt::Display for Admitted {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl Admitted {
+    fn row(&self) -> TableRow {
+        let address = self.listed.as_deref().unwrap_or_default();
+        [self.name.as_str(), address, "", "pending", "", ""].map(str::to_owned)
+    }
+
+    fn details(&self) -> [String; 2] {
         let Self { name, announced, listed, .. } = self;
-        let why = match (announced, listed) {
-            (_, None) => "not listed".to_owned(),
-            (false, _) => "has not come".to_owned(),
-            (true, Some(listed)) => format!("has not answered at {listed}, where it is listed"),
+        let reason = match (announced, listed) {
+            (_, None) => "not listed in global/msgc_server.conf".to_owned(),
+            (false, _) => "has not contacted the cluster yet".to_owned(),
+            (true, Some(listed)) => format!("no response at its listed address {listed}"),
         };
-        write!(f, "{name:<24} ADMITTED, NO MEMBER: {why} (to end that: --put-out {name})")
+        [
+            format!("{name}: admitted, but {reason}"),
+            format!("{name}: to revoke its admission, run `ecconfigd members remove {name}`"),
+        ]
     }
 }
 
-/// What is wrong with a server. The word of each, before the colon, stays the same: monitoring looks for it.
+/// A problem of a server. It displays as `word: description`; the word is stable, because monitoring matches it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Impairment {
-    /// It has been admitted and has no repositories yet.
+    /// It has been admitted but has no repositories yet.
     Joining,
-    /// The other members say that it is none any more.
+    /// The other members report that it has been removed.
     Removed,
-    /// Its key is another one than the members know.
+    /// Its key differs from the key that the members know.
     UnknownKey,
     /// A committed entry cannot be applied on its host.
     Stuck,
-    /// Its disk has no room for a change.
+    /// It has no disk space for another change.
     DiskFull,
-    /// It knows no leader, or leads and no majority answers.
+    /// It knows no leader, or is the leader and has no quorum.
     NoLeader,
-    /// It lacks changes that were committed some time ago.
+    /// It has not applied changes that were committed several seconds ago.
     Behind,
-    /// One that a later version has added.
+    /// An impairment added by a later version.
     #[serde(other)]
     Other,
 }
 
+impl Impairment {
+    fn word(self) -> &'static str {
+        match self {
+            Self::Joining => "joining",
+            Self::Removed => "removed",
+            Self::UnknownKey => "unknown-key",
+            Self::Stuck => "stuck",
+            Self::DiskFull => "disk-full",
+            Self::NoLeader => "no-leader",
+            Self::Behind => "behind",
+            Self::Other => "impaired",
+        }
+    }
+
+    fn description(self) -> &'static str {
+        match self {
+            Self::Joining => "waiting to become a member of the cluster",
+            Self::Removed => "no longer a member of the cluster, data is out of date",
+            Self::UnknownKey => {
+                "the server's key has changed; to rejoin, run `eccfg join HOST` on it"
+            }
+            Self::Stuck => "cannot apply a committed change; see the server's log",
+            Self::DiskFull => "not enough disk space to accept changes",
+            Self::NoLeader => "cannot reach a majority of the cluster's servers",
+            Self::Behind => "has not applied the cluster's latest changes",
+            Self::Other => "reports a problem that this version of ecconfigd does not recognize",
+        }
+    }
+}
+
 impl fmt::Display for Impairment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Joining => "joining: this server waits to become a member of the cluster",
-            Self::Removed => {
-                "removed: this server is no member of the cluster any more, and what it has is old"
-            }
-            Self::UnknownKey => {
-                "unknown-key: the members do not know this server's key; let it in again (eccfg join HOST)"
-            }
-            Self::Stuck => {
-                "stuck: a committed change cannot be applied on this server, its log says why"
-            }
-            Self::DiskFull => "disk-full: this server's disk has no room for a change",
-            Self::NoLeader => "no-leader: fewer than half of the cluster's servers can be reached",
-            Self::Behind => "behind: this server lacks changes that the cluster has",
-            Self::Other => "impaired: a later version of ecconfigd says why",
-        })
+        write!(f, "{}: {}", self.word(), self.description())
     }
 }
 
@@ -184,7 +259,7 @@ impl fmt::Display for Impairment {
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object with \"name\" and \"key\"")]
 pub struct AdmitRequest {
-    /// The host name by which the cluster's files list the server.
+    /// The host name under which `msgc_server.conf` lists the server.
     pub name: String,
     /// The key of the server's certificate, `sha256//BASE64`.
     pub key: String,
@@ -196,4 +271,66 @@ pub struct AdmitRequest {
 pub struct PasswordRequest {
     /// The new password, in clear text.
     pub password: String,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn member(name: &str, role: MemberRole, version: Option<&str>) -> MemberStatus {
+        let own = version.map(|version| OwnStatus {
+            version: version.into(),
+            log: 41,
+            applied: 41,
+            witness: false,
+            read_replica: role == MemberRole::Learner,
+            impairment: (role == MemberRole::Learner).then_some(Impairment::DiskFull),
+        });
+        let (address, behind) = (format!("{name}:2027"), version.map(|_| 0));
+        MemberStatus {
+            name: name.into(),
+            address,
+            key: String::new(),
+            role,
+            listed: None,
+            own,
+            behind,
+        }
+    }
+
+    #[test]
+    fn table_has_one_status_word_per_row_and_details_below() {
+        let members = vec![
+            member("m0", MemberRole::Leader, Some("5.1.0")),
+            member("m1", MemberRole::Follower, None),
+            member("m2", MemberRole::Learner, Some("5.0.0")),
+        ];
+        let admitted =
+            vec![Admitted { name: "m3".into(), key: String::new(), announced: true, listed: None }];
+        let expected = [
+            "NAME  ADDRESS  ROLE          STATUS       LOG  BEHIND",
+            "m0    m0:2027  leader        ok           41   0",
+            "m1    m1:2027  follower      unreachable  -    -",
+            "m2    m2:2027  read-replica  disk-full    41   0",
+            "m3    -        -             pending      -    -",
+            "",
+            "m1: no response; run `systemctl status ecconfigd` on that host",
+            "m2: not enough disk space to accept changes",
+            "m3: admitted, but not listed in global/msgc_server.conf",
+            "m3: to revoke its admission, run `ecconfigd members remove m3`",
+            "m0: ecconfigd 5.1.0",
+            "m2: ecconfigd 5.0.0",
+        ];
+        assert_eq!(MemberList { members, admitted }.to_string(), expected.join("\n"));
+    }
+
+    #[test]
+    fn long_addresses_move_below_the_table() {
+        let name = "config1.frankfurt.example.com";
+        let members = vec![member(name, MemberRole::Leader, Some("5.1.0"))];
+        let table = MemberList { members, admitted: Vec::new() }.to_string();
+        assert!(table.lines().all(|line| line.len() <= TABLE_WIDTH), "{table}");
+        assert!(table.contains(&format!("{name}  (below)  leader")), "{table}");
+        assert!(table.contains(&format!("{name}: address {name}:2027\n")), "{table}");
+    }
 }

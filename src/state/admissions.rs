@@ -1,4 +1,4 @@
-//! The servers that administrators have admitted to the cluster: a part of the replicated state.
+//! The servers that administrators have admitted to the cluster.
 
 use ecconfigd_momentum::is_same_node;
 use serde::{Deserialize, Serialize};
@@ -9,22 +9,21 @@ use crate::StateTable;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Admissions(pub(crate) StateTable<Admission>);
 
-/// One of them.
+/// The admission of one server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Admission {
-    /// The server's key, by which the members know it. Empty when the admission has been revoked: no
-    /// server has such a key.
+    /// The key that identifies the server to the members. Empty if the admission has been revoked.
     pub key: String,
-    /// The number of its log, once it has announced itself.
+    /// Its log ID, once it has announced itself.
     pub id: Option<u64>,
 }
 
 impl Admissions {
-    /// Admits a server, or revokes its admission when the key is empty. Nothing changes for one that has
-    /// been admitted with this key.
+    /// Admits a server, or revokes its admission if the key is empty. Does nothing if it is already admitted with
+    /// this key.
     ///
-    /// A short host name and one in full may mean one machine. Its newest admission replaces the others,
-    /// or a machine that comes back with a longer name and another key would be a member twice.
+    /// A short and a fully qualified host name may refer to the same machine. The newest admission replaces the
+    /// others; otherwise a machine that rejoins with a longer name and a new key would be a member twice.
     pub fn admit(&mut self, name: String, key: String) {
         if self.0.get(&name).is_some_and(|admission| admission.key == key) {
             return;
@@ -35,7 +34,7 @@ impl Admissions {
             let same: Vec<(String, Admission)> =
                 same.map(|(n, old)| (n.clone(), old.clone())).collect();
             for (other, old) in same {
-                // The same server with another form of its name goes on with its log.
+                // A server that only changed the form of its name keeps its log.
                 id = id.or(old.id.filter(|_| old.key == key));
                 self.0.remove(&other);
             }
@@ -48,24 +47,23 @@ impl Admissions {
         self.0.iter().filter(|(_, admission)| !admission.key.is_empty())
     }
 
-    /// Whether the server of this name and key is none any more: its admission has been revoked, or its
-    /// name has been admitted with another key.
+    /// Whether this key has been revoked, or replaced by another key for the same name.
     pub fn has_other_key(&self, name: &str, key: &str) -> bool {
         let mut same = self.0.iter().filter(|(other, _)| is_same_node(other, name));
         self.by_key(key).is_none() && same.next().is_some()
     }
 
-    /// Whether nobody has ever been admitted.
+    /// Whether no server has ever been admitted.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Whether a server has a log of this number.
+    /// Whether any server has announced this log ID.
     pub fn has_id(&self, id: u64) -> bool {
         self.0.iter().any(|(_, admission)| admission.id == Some(id))
     }
 
-    /// Notes that the server with this key has a log of this number, if it has been admitted.
+    /// Records the log ID of the server with this key. Does nothing if it has not been admitted.
     pub fn announced(&mut self, key: &str, id: u64) {
         let known = self.by_key(key).map(|(name, admission)| (name.clone(), admission.key.clone()));
         if let Some((name, key)) = known {
@@ -73,7 +71,7 @@ impl Admissions {
         }
     }
 
-    /// The server with this key.
+    /// The name and admission of the server with this key.
     pub fn by_key(&self, key: &str) -> Option<(&String, &Admission)> {
         self.0.iter().find(|(_, admission)| admission.key == key)
     }
@@ -97,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_that_comes_back_with_its_long_name_and_another_key_replaces_the_short_one() {
+    fn new_key_under_another_form_of_the_name_replaces_the_admission() {
         for [before, after] in [["m1", "m1.example.com"], ["m1.example.com", "m1"]] {
             let mut admissions = admissions(&[(before, "old"), ("m2", "other")]);
             admissions.admit(after.into(), "new".into());
@@ -110,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_with_another_form_of_its_name_goes_on_with_its_log() {
+    fn same_key_under_another_form_of_the_name_keeps_the_log_id() {
         let mut admissions = admissions(&[("m1", "key")]);
         admissions.admit("m1.example.com".into(), "key".into());
         assert_eq!(names(&admissions), ["m1.example.com"]);
@@ -118,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn servers_of_two_domains_are_two_and_revoking_one_leaves_the_other() {
+    fn same_host_name_in_two_domains_is_two_servers() {
         let mut admissions = admissions(&[("m1.a.example", "a"), ("m1.b.example", "b")]);
         assert_eq!(names(&admissions), ["m1.a.example", "m1.b.example"]);
         admissions.admit("m1.a.example".into(), String::new());

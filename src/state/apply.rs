@@ -10,10 +10,10 @@ use crate::{
     SubclusterChange, check_ref_names,
 };
 
-/// What a member has to do, beside replacing its state, for a command that was applied.
+/// A side effect that a member must perform after applying a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Make this change in the repository of its subcluster.
+    /// Apply this change to the subcluster's repository.
     ChangeRepository(SubclusterChange),
     /// Take the repository of the subcluster with this name out of service.
     RemoveRepository(String),
@@ -21,7 +21,7 @@ pub enum Effect {
     ReportDropped(Notification),
 }
 
-/// Applies the command at this index of the log. Unless the outcome is [`Outcome::Applied`], the state is
+/// Applies the command at this log index. Unless the outcome is [`Outcome::Applied`], the state is
 /// unchanged and there are no effects.
 pub fn apply(state: &State, index: u64, command: &Command) -> (State, Outcome, Vec<Effect>) {
     let mut next = state.clone();
@@ -48,7 +48,7 @@ fn change(state: &mut State, index: u64, command: &Command) -> Result<Vec<Effect
             return Ok(changes.iter().cloned().map(Effect::ChangeRepository).collect());
         }
         Command::DeleteSubcluster { subcluster } => {
-            // Who has pushed its revisions stays known, because it may be undeleted.
+            // The pushers of its revisions are retained, because it may be undeleted.
             state.set_subcluster(subcluster, &Refs::new(), Overrides::default());
             state.subclusters.remove(subcluster);
             return Ok(vec![Effect::RemoveRepository(subcluster.clone())]);
@@ -152,7 +152,7 @@ fn has_new_values(state: &State, name: &str, transaction: &RefTransaction) -> bo
     transaction.updates.iter().all(|update| state.value_of(name, &update.name) == update.new)
 }
 
-/// Whether a command is rejected only because the state has all that it asks for.
+/// Whether a command is rejected only because the state already reflects it.
 fn is_already_applied(state: &State, command: &Command, rejection: &Rejection) -> bool {
     let has = |change: &SubclusterChange| {
         let (name, overrides) = (&change.subcluster, state.overrides_of(&change.subcluster));
@@ -237,7 +237,7 @@ mod tests {
         let (none, pin) = (Operation::EndConflict, Operation::Pin { node: "m1".into() });
         for (before, second, rejection) in [
             (none.clone(), ("west", moves(9, 3)), stale.clone()),
-            // Half of it has been applied, so it is no retry.
+            // Only half of it has been applied, so it is not a retry.
             (moves(1, 3), ("west", moves(1, 3)), stale),
             (Operation::BeginConflict, ("west", moves(1, 3)), Rejection::InConflict("west".into())),
             (pin, ("west", moves(1, 3)), pinned),
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_left_of_a_deleted_subcluster() {
+    fn deleting_a_subcluster_removes_its_refs_and_overrides() {
         let state = apply(&two_subclusters(), 2, &command([("west", Operation::BeginConflict)])).0;
         let state = apply(&state, 3, &Command::DeleteSubcluster { subcluster: "west".into() }).0;
         assert_eq!((state.subclusters.len(), state.refs.len()), (1, 1));
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn an_identical_change_is_recorded_again_and_a_retry_is_not() {
+    fn identical_change_is_audited_again_but_a_retry_is_not() {
         let log = [audit(1, "a"), audit(2, "a"), audit(3, "b"), audit(1, "a")];
         let state = (1..).zip(&log).fold(State::default(), |it, (n, next)| apply(&it, n, next).0);
         assert_eq!(audited(&state), ["a", "a", "b"]);

@@ -1,4 +1,4 @@
-//! Who changed what: a part of the replicated state.
+//! The audit log. The text of a record is replicated state, so every version must generate the same text.
 
 use std::collections::BTreeMap;
 
@@ -8,20 +8,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Author, Operation, StateTable, SubclusterChange};
 
-/// Maximum number of records. The oldest go first.
+/// The oldest records are dropped beyond this limit.
 const MAX_RECORDS: usize = 10_000;
 
-/// The newest audit records, by `INDEX/SOURCE`: the index of their command in the log, and a subcluster or an id.
+/// The newest audit records, keyed by `INDEX/SOURCE`: the log index of their command, and a subcluster or an ID.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditLog(pub(crate) StateTable<AuditRecord>);
 
 impl AuditLog {
-    /// All records, the oldest first.
+    /// All records, oldest first.
     pub fn records(&self) -> Vec<AuditRecord> {
         self.0.iter().map(|(_, record)| record.clone()).collect()
     }
 
-    /// The reasons given for those of these commits that went live although they were invalid.
+    /// Of these commits, those that were forced despite validation errors, with the reason given for each.
     pub fn forced(&self, subcluster: &str, commits: &[Id]) -> BTreeMap<Id, String> {
         let forced = self.0.iter().filter_map(|(_, record)| record.forced.as_ref());
         let forced = forced.filter(|forced| forced.subcluster == subcluster);
@@ -31,7 +31,7 @@ impl AuditLog {
         forced.filter(|(commit, _)| commits.contains(commit)).collect()
     }
 
-    /// Adds a record unless one with this id is here.
+    /// Adds a record unless it already exists under this ID.
     pub(crate) fn record_once(&mut self, index: u64, id: u64, record: &AuditRecord) {
         let source = format!("/{id:016x}");
         if !self.0.iter().any(|(key, known)| key.ends_with(&source) && known == record) {
@@ -39,7 +39,7 @@ impl AuditLog {
         }
     }
 
-    /// Adds the record of a change that has taken effect. The history of the repository records ordinary commits.
+    /// Records a change that has taken effect. Ordinary commits are left to the repository's history.
     pub(crate) fn record_change(&mut self, index: u64, change: &SubclusterChange) {
         let name = &change.subcluster;
         let mut forced = None;

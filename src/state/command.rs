@@ -1,4 +1,4 @@
-//! What the log carries, and what can come of it.
+//! The commands in the log, and their outcomes.
 
 use ecconfigd_accounts::AccountChange;
 use ecconfigd_base::audit::AuditRecord;
@@ -6,15 +6,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::{NodeKeyChange, NodeKeyRejection, OutboxChange, Overrides, Refs, SubclusterChange};
 
-/// A change that every member applies. A member submits a command again if the response is lost, so each can
-/// be in the log more than once.
+/// A change that every member applies. A member resubmits a command if the response is lost, so a command can
+/// appear in the log more than once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// Changes one or several subclusters: all of them, or none.
+    /// Changes one or more subclusters atomically.
     ChangeSubclusters {
         /// At most one for each subcluster.
         changes: Vec<SubclusterChange>,
-        /// The host name of the member that submits the command. A pinned subcluster accepts commits from one only.
+        /// The host name of the submitting member. A pinned subcluster accepts commits from only one member.
         member: String,
     },
     /// Deletes a subcluster. Members keep its repository for a while.
@@ -22,13 +22,13 @@ pub enum Command {
         /// Its name.
         subcluster: String,
     },
-    /// Accepts a repository that an administrator has changed or added by hand on a standalone server.
+    /// Adopts a repository that an administrator has changed or added manually on a standalone server.
     AdoptRepository {
         /// The name of its subcluster.
         subcluster: String,
-        /// All references that it has.
+        /// All of its references.
         refs: Refs,
-        /// The overrides that it has.
+        /// Its overrides.
         overrides: Overrides,
     },
     /// Creates, changes or removes an account if it still has its old value, so that a retry cannot undo a later change.
@@ -37,7 +37,7 @@ pub enum Command {
     ChangeNodeKeys(NodeKeyChange),
     /// Adds an audit record for a change that has no command of its own, or whose command names no author.
     RecordAudit {
-        /// A random number that tells a retry from a second, identical change.
+        /// A random number that distinguishes a retry from a second, identical change.
         id: u64,
         /// Who changed what.
         record: AuditRecord,
@@ -48,7 +48,7 @@ pub enum Command {
     AdmitMember {
         /// Its host name, in lower case.
         name: String,
-        /// The id of its key.
+        /// Its key ID.
         key: String,
     },
     /// Revokes the admission of a server.
@@ -58,9 +58,9 @@ pub enum Command {
     },
     /// Records that an admitted server has started, for the first time or with an empty disk.
     AnnounceMember {
-        /// The id of its key.
+        /// Its key ID.
         key: String,
-        /// The number of its new log.
+        /// The ID of its new log.
         id: u64,
     },
 }
@@ -75,12 +75,12 @@ impl Command {
     }
 }
 
-/// What came of a command. It is the same on every member.
+/// The outcome of a command, which is the same on every member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// The state has what the command asks for.
+    /// The command took effect.
     Applied,
-    /// The state had it before, which is why this precondition failed. Usually the command is a retry.
+    /// This precondition failed only because the state already reflects the command, usually after a retry.
     AlreadyApplied(Rejection),
     /// Nothing has changed.
     Rejected(Rejection),
@@ -90,50 +90,51 @@ pub enum Outcome {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Rejection {
     /// The subcluster does not exist.
-    #[error("there is no subcluster \"{0}\"")]
+    #[error("subcluster \"{0}\" does not exist")]
     NoSubcluster(String),
     /// The subcluster to be created exists.
-    #[error("there is a subcluster \"{0}\" already")]
+    #[error("subcluster \"{0}\" already exists")]
     SubclusterExists(String),
     /// The command has two changes for one subcluster.
     #[error("subcluster {0} is changed twice in one command")]
     RepeatedSubcluster(String),
     /// A reference does not have the expected old value.
-    #[error("{reference} has been changed by somebody else")]
+    #[error("{reference} was changed concurrently")]
     StaleRef {
-        /// The subcluster that has the reference.
+        /// The subcluster of the reference.
         subcluster: String,
         /// Its full name.
         reference: String,
     },
     /// The new state of the rollouts was computed from an outdated one.
-    #[error("the rollouts of {0} have been changed by somebody else")]
+    #[error("the rollout state of subcluster {0} was changed concurrently")]
     StaleRollouts(String),
     /// The account does not have the expected old value.
-    #[error("the account {0} has been changed by somebody else")]
+    #[error("account \"{0}\" was changed concurrently")]
     StaleAccount(String),
     /// git stores a reference as a file, which cannot be the directory of another one.
     #[error("{reference} and {other} cannot both exist")]
     RefNameConflict {
         /// The full name of the reference that the command sets.
         reference: String,
-        /// The full name of the one that is in its way.
+        /// The full name of the conflicting reference.
         other: String,
     },
     /// The subcluster is in CONFLICT.
     #[error("subcluster {0} is in CONFLICT")]
     InConflict(String),
-    /// The subcluster accepts commits through another member only.
+    /// The subcluster accepts commits only through another member.
     #[error(
-        "commits to {subcluster} are accepted through {master} only (eccfg subcluster override), and {master} cannot be reached; commit when it is back, or end the override: eccfg subcluster resume {subcluster} NODE"
+        "subcluster {subcluster} is pinned to {master}, which is unreachable; wait for it, or unpin the \
+         subcluster with `eccfg subcluster resume {subcluster} NODE`"
     )]
     Pinned {
         /// The pinned subcluster.
         subcluster: String,
-        /// The host name of that member.
+        /// The host name of the member that it is pinned to.
         master: String,
     },
-    /// A node key or a join token is not acceptable.
+    /// A node key or join token is invalid.
     #[error(transparent)]
     NodeKey(NodeKeyRejection),
 }

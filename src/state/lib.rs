@@ -1,18 +1,18 @@
-//! The replicated state, the commands that change it, and the function that applies one to the other.
+//! The replicated state, the commands that change it, and the function that applies them.
 //!
 //! Every member of a cluster calls [`apply`] with the same commands in the same order. It returns the next
-//! [`State`], an [`Outcome`] for the client, and the [`Effect`]s that `replication` carries out in the repositories.
+//! [`State`], an [`Outcome`] for the client, and the [`Effect`]s that `replication` performs in the repositories.
 //!
 //! | file | content |
 //! |---|---|
-//! | `command` | what the log carries, and why a command is rejected |
+//! | `command` | the commands in the log, and the reasons for rejecting one |
 //! | `subcluster_change` | the operations on one subcluster, and its overrides |
 //! | `apply` | what each command does |
 //! | `state`, `table` | the state, and the rows in which it is stored |
-//! | `admissions`, `audit`, `node_keys`, `outbox`, `pushers` | its parts that have rules of their own; `node_keys` checks join tokens |
+//! | `admissions`, `audit`, `node_keys`, `outbox`, `pushers` | parts of the state with their own rules |
 //!
-//! Invariant: pure. It does no I/O and reads no clock; times come with the commands. A rejected command changes
-//! nothing, and neither does a command that is applied twice. The serialized forms are on disk and on the wire:
+//! Invariant: pure. It does no I/O and reads no clock; commands carry their timestamps. A rejected command changes
+//! nothing, and every command is idempotent. The serialized forms are on disk and on the wire, and
 //! `replication/tests/formats` pins them.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]

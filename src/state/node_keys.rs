@@ -1,91 +1,89 @@
-//! The keys by which nodes are known, and the tokens with which they may be registered: a part of the
-//! replicated state. Times are those of the member that submitted a change, so that all members come to the
-//! same result.
+//! Node keys, and the join tokens that allow registering them. Timestamps come from the member that submitted a
+//! change, so that all members reach the same result.
 
 use serde::{Deserialize, Serialize};
 
 use crate::StateTable;
 
-/// How long a revoked key is remembered, in seconds: 90 days. It cannot be registered again meanwhile.
+/// How long a revoked key is retained to block its registration, in seconds.
 const REVOKED_KEPT: i64 = 90 * 24 * 60 * 60;
-/// How long a token is remembered after its end, in seconds: a node that missed the answer asks again.
+/// How long an expired token is retained, in seconds: a node that missed the response retries.
 const TOKEN_KEPT: i64 = 24 * 60 * 60;
-/// Stands for whatever key a node has when another one is to take its place.
+/// Matches a node's current key, whatever it is, when replacing it.
 pub const ANY_KEY: &str = "any";
-/// Maximum number of tokens.
 const MAX_TOKENS: usize = 10_000;
 
-/// The key of a node.
+/// The registration of a node's key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeKey {
     /// The name of the node, in lower case.
     pub node: String,
-    /// The subcluster that the node had when it was registered, if it said so.
+    /// The node's subcluster at registration, if it reported one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subcluster: Option<String>,
-    /// Who has registered it.
+    /// The account that registered it.
     pub by: String,
-    /// When, in seconds since 1970.
+    /// The time of registration, in Unix time.
     pub when: i64,
-    /// When it was revoked, in seconds since 1970.
+    /// The time of revocation, in Unix time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revoked: Option<i64>,
 }
 
 impl NodeKey {
-    /// The subcluster with which the node was registered. One without a cluster.boot has `default`.
+    /// The node's subcluster at registration. A node without a cluster.boot is in `default`.
     pub fn own_subcluster(&self) -> &str {
         self.subcluster.as_deref().unwrap_or("default")
     }
 }
 
-/// Lets somebody without a password register a node, once.
+/// Allows registering one node once, without a password.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct JoinToken {
     node: String,
-    /// Who has made it.
+    /// The account that created it.
     by: String,
-    /// Its end, in seconds since 1970.
+    /// Its expiry, in Unix time.
     until: i64,
     /// The key that was registered with it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     used_by: Option<String>,
 }
 
-/// A change of the nodes' keys.
+/// A change to the node keys or join tokens.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NodeKeyChange {
-    /// A node is known by this key from now on, and by no earlier one.
+    /// Registers a key and revokes the node's previous key.
     Register {
-        /// The id of the key.
+        /// The key ID.
         key: String,
-        /// Whose key it is, who registers it, and when.
+        /// The registration.
         of: NodeKey,
-        /// The id of the key whose place it takes, or [`ANY_KEY`]. The node may have had another name.
+        /// The ID of the key that it replaces, or [`ANY_KEY`]. The node may have had another name.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         replaces: Option<String>,
-        /// The SHA-256 of the token that allows this, in hexadecimal digits; none for an administrator.
+        /// The hex SHA-256 of the join token; `None` if an administrator registers the node.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         token: Option<String>,
     },
-    /// The key of this node opens nothing any more.
+    /// Revokes the key of a node.
     Revoke {
         /// The name of the node, in lower case.
         node: String,
-        /// Seconds since 1970.
+        /// The time of revocation, in Unix time.
         when: i64,
     },
-    /// Whoever has the token may register this node.
+    /// Creates a join token for a node.
     AddToken {
-        /// The SHA-256 of the token, in hexadecimal digits.
+        /// The hex SHA-256 of the token.
         hash: String,
         /// The name of the node, in lower case.
         node: String,
-        /// Who has made the token.
+        /// The account that created the token.
         by: String,
-        /// Seconds since 1970.
+        /// The time of creation, in Unix time.
         when: i64,
-        /// The end of the token, in seconds since 1970.
+        /// The token's expiry, in Unix time.
         until: i64,
     },
 }
@@ -94,33 +92,33 @@ pub enum NodeKeyChange {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum NodeKeyRejection {
     /// The limit of join tokens has been reached.
-    #[error("there are too many tokens that nobody has used")]
+    #[error("too many join tokens exist; wait for some to expire")]
     TooManyTokens,
     /// The join token is unknown, used or expired.
-    #[error("this token was used already, or its time is over")]
+    #[error("the join token has expired or was already used")]
     InvalidToken,
     /// The join token was created for another node.
-    #[error("this token is for the node {owner}, not for {node}")]
+    #[error("the join token is for node {owner}, not {node}")]
     TokenOfOtherNode {
         /// The node that the token names.
         owner: String,
-        /// The node that has presented it.
+        /// The node that presented it.
         node: String,
     },
     /// A revoked key cannot be registered again.
-    #[error("this key of {node} was revoked: the node must make another one")]
+    #[error("this key of node {node} was revoked; the node needs a new key")]
     Revoked {
         /// The node that had the key.
         node: String,
     },
     /// The key is registered under another name.
-    #[error("this is the key of another node, {owner}")]
+    #[error("this key is already registered to node {owner}")]
     KeyOfOtherNode {
         /// That name.
         owner: String,
     },
     /// The node has another key, which the change does not replace.
-    #[error("there is a node {node} already, which {by} has registered")]
+    #[error("node {node} is already registered (by {by})")]
     NodeExists {
         /// The name of the node.
         node: String,
@@ -129,7 +127,7 @@ pub enum NodeKeyRejection {
     },
 }
 
-/// All keys by their ids, and all tokens by their hashes.
+/// All keys by ID, and all tokens by hash.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeKeys {
     pub(crate) keys: StateTable<NodeKey>,
@@ -138,27 +136,27 @@ pub struct NodeKeys {
 }
 
 impl NodeKeys {
-    /// Whether the node of this name has a key that is not revoked.
+    /// Whether this node has an unrevoked key.
     pub fn is_registered(&self, node: &str) -> bool {
         self.valid().any(|(_, key)| key.node == node)
     }
 
-    /// The keys alone.
+    /// Discards the join tokens.
     pub fn without_tokens(self) -> Self {
         Self { tokens: StateTable::default(), ..self }
     }
 
-    /// Whose key this is, even if it was revoked.
+    /// The registration of a key, even if it was revoked.
     pub fn get(&self, key: &str) -> Option<&NodeKey> {
         self.keys.get(key)
     }
 
-    /// The keys that are not revoked, with their ids.
+    /// The unrevoked keys, with their IDs.
     pub fn valid(&self) -> impl Iterator<Item = (&String, &NodeKey)> {
         self.keys.iter().filter(|(_, key)| key.revoked.is_none())
     }
 
-    /// Whether a token with this hash can be used at this time, or has been used for this key.
+    /// Whether the token with this hash is valid at this time, or was already used for this key.
     pub fn allows(&self, hash: &str, key: &str, when: i64) -> bool {
         self.tokens.get(hash).is_some_and(|token| match &token.used_by {
             Some(used_by) => used_by == key,
@@ -166,7 +164,7 @@ impl NodeKeys {
         })
     }
 
-    /// Makes a change. One that is made again changes nothing.
+    /// Idempotent.
     pub(crate) fn apply(&mut self, change: &NodeKeyChange) -> Result<(), NodeKeyRejection> {
         match change {
             NodeKeyChange::Register { key, of, replaces, token } => {
@@ -208,7 +206,7 @@ impl NodeKeys {
             let (owner, node) = (token.node, of.node.clone());
             return Err(NodeKeyRejection::TokenOfOtherNode { owner, node });
         }
-        // Whoever made the token has named the node, so an earlier key has had its time.
+        // The token's creator named this node, which authorizes replacing its previous key.
         self.register(key, &NodeKey { by: token.by.clone(), ..of.clone() }, Some(ANY_KEY))?;
         token.used_by = Some(key.to_owned());
         self.tokens.insert(hash.to_owned(), token);
@@ -244,7 +242,7 @@ impl NodeKeys {
         Ok(())
     }
 
-    /// Ends the tokens for a node that nobody has used: with one of them its next key could be pushed out.
+    /// Removes a node's unused tokens, which could otherwise be used to replace its next key.
     fn end_tokens(&mut self, node: &str) {
         let unused = |token: &JoinToken| token.node == node && token.used_by.is_none();
         let ended = self.tokens.iter().filter(|(_, token)| unused(token));
@@ -306,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_has_one_key_and_an_earlier_one_is_revoked() {
+    fn registering_a_new_key_revokes_the_previous_key() {
         let mut keys = NodeKeys::default();
         keys.apply(&register("a", "mta1", NOW, None)).unwrap();
         keys.apply(&register("b", "mta2", NOW, None)).unwrap();
@@ -325,18 +323,18 @@ mod tests {
     }
 
     #[test]
-    fn a_revoked_key_does_not_come_back_with_a_repeated_entry() {
+    fn repeated_registration_does_not_restore_a_revoked_key() {
         let mut keys = NodeKeys::default();
         keys.apply(&register("a", "mta1", NOW, None)).unwrap();
         keys.apply(&revoke("mta1", NOW)).unwrap();
         keys.apply(&register("a", "mta1", NOW, None)).unwrap_err();
         assert_eq!(valid(&keys), []);
         keys.apply(&revoke("mta2", NOW + REVOKED_KEPT + 1)).unwrap();
-        assert!(keys.keys.is_empty(), "it is forgotten in the end");
+        assert!(keys.keys.is_empty(), "the revoked key is eventually removed");
     }
 
     #[test]
-    fn a_token_registers_its_node_once_and_in_time() {
+    fn token_registers_its_node_once_before_it_expires() {
         let mut keys = NodeKeys::default();
         keys.apply(&register("a", "mta1", NOW, Some("t"))).unwrap_err();
         keys.apply(&add_token("t", "mta1")).unwrap();
@@ -351,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn other_tokens_for_a_node_end_when_it_is_registered_or_revoked() {
+    fn registering_or_revoking_a_node_removes_its_unused_tokens() {
         let mut keys = NodeKeys::default();
         for hash in ["s", "t", "u"] {
             keys.apply(&add_token(hash, "mta1")).unwrap();

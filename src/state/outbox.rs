@@ -1,19 +1,19 @@
-//! The notifications that are to be sent, and the last that were: a part of the replicated state.
+//! Pending and recently delivered notifications.
 
 use ecconfigd_api::Event;
 use serde::{Deserialize, Serialize};
 
 use crate::StateTable;
 
-/// Maximum number of notifications that are kept. The oldest go first, and those that wait go last.
+/// Beyond this limit the oldest notifications are dropped, finished ones before pending ones.
 const MAX_NOTIFICATIONS: usize = 2_000;
 
-/// What has been noticed, and who is to be told.
+/// The last observed states, and the notifications that their changes caused.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outbox {
-    /// By what is observed, how it was last. A new leader goes on from there.
+    /// The last observed value for each key. A new leader resumes from these.
     pub(crate) noticed: StateTable<String>,
-    /// In the order in which they came.
+    /// In order of creation.
     pub(crate) notifications: StateTable<Notification>,
 }
 
@@ -24,31 +24,31 @@ pub struct Notification {
     pub receiver: String,
     /// The event.
     pub event: Event,
-    /// Why the last attempt has failed, if it has.
+    /// The error of the last attempt, if it failed.
     pub failure: Option<String>,
-    /// Whether it was sent or given up.
+    /// Whether it was delivered or abandoned.
     pub is_over: bool,
 }
 
-/// Something that is not as it was noticed last.
+/// A change in an observed value.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Observation {
-    /// What is observed.
+    /// Identifies the observed object.
     pub key: String,
-    /// How it was.
+    /// The previous value.
     pub from: Option<String>,
-    /// How it is.
+    /// The current value.
     pub to: Option<String>,
 }
 
-/// An entry of the log about the outbox.
+/// A change to the outbox.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OutboxChange {
-    /// These observations lead to these events for these receivers, unless another entry has made them already.
+    /// Queues the events for the receivers, unless an earlier entry already recorded these observations.
     Notice(Vec<Observation>, Vec<Event>, Vec<String>),
-    /// A notification was tried.
+    /// Records a delivery attempt.
     Attempt {
-        /// Its key.
+        /// The key of the notification.
         key: String,
         /// See [`Notification::failure`].
         failure: Option<String>,
@@ -58,7 +58,7 @@ pub enum OutboxChange {
 }
 
 impl Outbox {
-    /// How the things were last whose keys begin so, by the rest of their keys.
+    /// The last observed values whose keys have this prefix, with the prefix removed.
     pub fn noticed<'a>(
         &'a self,
         beginning: &'a str,
@@ -66,12 +66,12 @@ impl Outbox {
         self.noticed.below(beginning)
     }
 
-    /// All notifications with their keys, the oldest first.
+    /// All notifications with their keys, oldest first.
     pub fn notifications(&self) -> impl Iterator<Item = (&String, &Notification)> {
         self.notifications.iter()
     }
 
-    /// Applies the command with this index. Returns the undelivered notifications that it has pushed out.
+    /// Applies the command at this log index. Returns the undelivered notifications that it evicted.
     pub(crate) fn apply(&mut self, index: u64, change: OutboxChange) -> Vec<Notification> {
         let mut dropped = Vec::new();
         match change {
@@ -99,7 +99,7 @@ impl Outbox {
         dropped
     }
 
-    /// Returns whether one of them is new. What was before is not compared.
+    /// Returns whether any observation is new. `from` is ignored.
     fn take_up(&mut self, observations: &[Observation]) -> bool {
         let are_new = observations.iter().any(|it| self.noticed.get(&it.key) != it.to.as_ref());
         for Observation { key, to, .. } in observations {
@@ -135,14 +135,14 @@ mod tests {
     }
 
     #[test]
-    fn what_two_leaders_have_noticed_is_sent_once() {
+    fn observation_by_two_leaders_is_queued_once() {
         let mut outbox = Outbox::default();
         (1..3).for_each(|index| _ = outbox.apply(index, notice(0)));
         assert_eq!(outbox.notifications().count(), 1);
     }
 
     #[test]
-    fn a_member_that_has_missed_entries_takes_up_the_next() {
+    fn observation_is_accepted_after_missed_entries() {
         let (mut outbox, mut change) = (Outbox::default(), notice(0));
         let OutboxChange::Notice(observations, ..) = &mut change else { unreachable!() };
         observations[0].from = Some("missed".into());
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn those_that_were_sent_make_room_first() {
+    fn delivered_notifications_are_evicted_first() {
         let mut outbox = Outbox::default();
         (0..MAX_NOTIFICATIONS).for_each(|index| _ = outbox.apply(index as u64, notice(index)));
         let key = outbox.notifications().nth(7).unwrap().0.clone();

@@ -1,27 +1,26 @@
-//! Which accounts have pushed revisions that name others as their authors: a part of the replicated state.
+//! The accounts that pushed revisions authored by someone else.
 
 use ecconfigd_git::protocol::Id;
 use serde::{Deserialize, Serialize};
 
 use crate::{Author, Origin, StateTable};
 
-/// Maximum number of revisions whose account is kept. The oldest go first.
+/// Maximum number of revisions whose pusher is recorded. The oldest are evicted first.
 pub const MAX_PUSHERS: usize = 5_000;
-/// Bytes that one of them takes in memory: two short texts and the nodes of the table.
+/// Memory per record, in bytes: two short strings and the tree nodes.
 pub const PUSHER_BYTES: usize = 400;
-/// How many go at once when there are too many: all have to be looked at for that.
+/// Eviction scans the whole table, so it is done in batches.
 const FORGOTTEN_AT_ONCE: usize = MAX_PUSHERS / 10;
 
 /// The accounts, by `SUBCLUSTER/COMMIT`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pushers(pub(crate) StateTable<Pushed>);
 
-/// Who has pushed a revision.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Pushed {
     /// The name of the account.
     who: String,
-    /// The index of the entry that brought the revision.
+    /// The index of the log entry that added the revision.
     entry: u64,
 }
 
@@ -31,7 +30,7 @@ impl Pushers {
         self.0.get(&format!("{subcluster}/{commit}")).map(|pushed| pushed.who.clone())
     }
 
-    /// Keeps who pushed the revisions that the entry with this index has brought.
+    /// Records the pusher of the revisions that the log entry with this index added.
     pub(crate) fn record(&mut self, entry: u64, subcluster: &str, author: &Author, from: &Origin) {
         match from {
             Origin::Pushed(commits) => {
@@ -67,7 +66,7 @@ impl Pushers {
     }
 }
 
-/// From what repositories say themselves, when a log begins: subcluster, commit and account.
+/// Seeds a new log from the repositories. Each item is a subcluster, a commit and an account.
 impl FromIterator<(String, Id, String)> for Pushers {
     fn from_iter<I: IntoIterator<Item = (String, Id, String)>>(found: I) -> Self {
         let row = |(subcluster, commit, who)| {
@@ -95,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_has_those_of_its_source_and_of_no_other() {
+    fn copy_inherits_only_the_pushers_of_its_source() {
         let mut pushers = Pushers::default();
         record(&mut pushers, 1, "default", &Origin::Pushed(vec![id(1), id(2)]));
         record(&mut pushers, 2, "default-2", &Origin::Pushed(vec![id(1)]));
@@ -106,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_are_forgotten_whatever_their_ids() {
+    fn oldest_records_are_evicted_regardless_of_commit_id() {
         let mut pushers = Pushers::default();
         for entry in 1..=MAX_PUSHERS + 1 {
             // The newest have the smallest ids.

@@ -1,4 +1,4 @@
-//! What the log has led to, apart from the objects in the repositories.
+//! The result of applying the log, except for the git objects in the repositories.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -13,7 +13,7 @@ use crate::{Admissions, AuditLog, NodeKeys, Outbox, Overrides, Pushers, StateRow
 /// The references of one subcluster, by their full names.
 pub type Refs = BTreeMap<String, Id>;
 
-/// The state after some command. A copy costs the same whatever is in it. Serialized, it is a snapshot.
+/// The state after some command. Cloning takes constant time. Its serialized form is a snapshot.
 ///
 /// A new table needs a field here and a line in `tables`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,39 +21,39 @@ pub struct State {
     pub(crate) subclusters: StateTable<()>,
     /// By `SUBCLUSTER/REFERENCE`.
     pub(crate) refs: StateTable<Id>,
-    /// Only of subclusters that have any.
+    /// Only subclusters with overrides have a row.
     overrides: StateTable<Overrides>,
-    /// The accounts by name. Each member's file of accounts is a copy.
+    /// The accounts by name. Each member's accounts file is a copy.
     pub accounts: StateTable<StoredAccount>,
     /// The servers that may be members.
     pub admissions: Admissions,
     /// Who changed what.
     pub audit: AuditLog,
-    /// Who has pushed revisions of other authors.
+    /// The pushers of revisions authored by someone else.
     pub pushers: Pushers,
-    /// The keys of nodes, and join tokens.
+    /// Node keys and join tokens.
     pub node_keys: NodeKeys,
     /// The notifications.
     pub outbox: Outbox,
 }
 
-/// Everything that the state has of one subcluster.
+/// The replicated state of one subcluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SubclusterState {
     /// The name of the subcluster.
     pub name: String,
     /// Full names and values, sorted by name.
     pub refs: Vec<(String, Id)>,
-    /// What administrators have set beside its content.
+    /// Its CONFLICT flag, pinned leader and rollouts.
     pub overrides: Overrides,
 }
 
 impl State {
-    /// The name of the table with the accounts.
+    /// The on-disk name of the accounts table.
     pub const ACCOUNTS: &str = "accounts";
-    /// The name of the table with the admissions.
+    /// The on-disk name of the admissions table.
     pub const ADMISSIONS: &str = "admissions";
-    /// The name of the table with the keys of nodes.
+    /// The on-disk name of the node keys table.
     pub const NODE_KEYS: &str = "node_keys";
 
     /// All tables, with their names on disk.
@@ -76,7 +76,7 @@ impl State {
     /// Reads a state from its rows. `rows_of` returns the keys and JSON values of the table with this name.
     ///
     /// # Errors
-    /// If a row has a form that this version does not know.
+    /// If this version cannot deserialize a row.
     pub fn from_rows(rows_of: impl Fn(&str) -> Vec<(String, Vec<u8>)>) -> io::Result<Self> {
         let mut state = Self::default();
         for (name, table) in state.tables() {
@@ -97,15 +97,15 @@ impl State {
         Ok(rows)
     }
 
-    /// Marks all rows as changed that this state or an unrelated one has, which it is to replace on disk.
+    /// Marks every row of this state and of `before` as changed, so that this state replaces it on disk.
     pub fn supersede(&mut self, mut before: Self) {
         for ((_, table), (_, before)) in self.tables().into_iter().zip(before.tables()) {
             table.replace(before);
         }
     }
 
-    /// What a new log inherits from this one: the audit records and the notifications. Everything else has a
-    /// copy in files, from which a new log reads it.
+    /// The state that a new log inherits: audit records and notifications. A new log reads everything else from
+    /// files.
     pub fn for_new_log(&self) -> Self {
         let (mut audit, mut outbox) = (self.audit.clone(), self.outbox.clone());
         audit.0 = audit.0.renumbered();
@@ -113,7 +113,7 @@ impl State {
         Self { audit, outbox, ..Self::default() }
     }
 
-    /// Whether there is a subcluster with this name.
+    /// Whether this subcluster exists.
     pub fn has_subcluster(&self, name: &str) -> bool {
         self.subclusters.contains_key(name)
     }
@@ -133,19 +133,19 @@ impl State {
         self.subcluster_names().map(of).collect()
     }
 
-    /// The references of a subcluster; `None` if there is no such subcluster.
+    /// The references of a subcluster; `None` if it does not exist.
     pub fn refs_of(&self, subcluster: &str) -> Option<Refs> {
         let prefix = format!("{subcluster}/");
         let refs = self.refs.below(&prefix).map(|(name, id)| (name.to_owned(), *id));
         self.has_subcluster(subcluster).then(|| refs.collect())
     }
 
-    /// The overrides of a subcluster; the default if there is no such subcluster.
+    /// The overrides of a subcluster; the default if it does not exist.
     pub fn overrides_of(&self, subcluster: &str) -> Overrides {
         self.overrides.get(subcluster).cloned().unwrap_or_default()
     }
 
-    /// Gives a subcluster, which need not exist, exactly these references and overrides.
+    /// Replaces the references and overrides of a subcluster, creating it if necessary.
     pub(crate) fn set_subcluster(&mut self, name: &str, refs: &Refs, overrides: Overrides) {
         for old in self.refs_of(name).unwrap_or_default().keys() {
             if !refs.contains_key(old) {

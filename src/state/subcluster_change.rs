@@ -11,7 +11,7 @@ use crate::Rejection;
 /// The live configuration. The branch only moves forward and cannot be deleted.
 pub const BOOT: &str = "refs/heads/boot";
 
-/// A change of one subcluster. Applying it a second time changes nothing.
+/// An idempotent change to one subcluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SubclusterChange {
     /// The name of the subcluster.
@@ -33,46 +33,46 @@ pub enum Operation {
     BeginConflict,
     /// Ends the CONFLICT.
     EndConflict,
-    /// Makes a member the MASTER until [`Operation::Resume`].
+    /// Pins the subcluster's leader to a member until [`Operation::Resume`].
     Pin {
         /// The host name of the member.
         node: String,
     },
-    /// Returns to the election of the MASTER.
+    /// Unpins the subcluster's leader.
     Resume {
-        /// The host name of the member that is MASTER before this operation.
+        /// The host name of the member that should lead until the next election.
         node: String,
     },
-    /// Replaces the state of the rollouts and holds, if this one has a higher serial number: two servers may have
-    /// decided at once.
+    /// Replaces the state of the rollouts and holds if its serial number is higher. Two servers may have computed an
+    /// update concurrently.
     UpdateRollouts(Rollouts),
 }
 
-/// Updates of references that are applied together: all of them or none.
+/// Reference updates that are applied atomically.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RefTransaction {
     /// The updates, at most one for each reference.
     pub updates: Vec<RefUpdate>,
-    /// The name of the pack with the new objects. `None` if the repository has all objects already.
+    /// The name of the pack with the new objects; `None` if the repository already has them all.
     pub pack: Option<String>,
-    /// Who has pushed the new revisions, where their authors do not tell.
+    /// Who pushed the new revisions, if not their authors.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<Origin>,
-    /// Why an administrator has had files with errors go live.
+    /// The administrator's reason for forcing a commit that failed validation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forced: Option<String>,
 }
 
-/// Who has pushed revisions that name others as their authors.
+/// Who pushed revisions authored by someone else.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Origin {
-    /// The account that requests the change has pushed these.
+    /// The account that requests the change pushed these commits.
     Pushed(Vec<Id>),
-    /// The revisions are those of this subcluster, and were pushed by the same accounts.
+    /// The revisions were copied from this subcluster and keep their pushers.
     CopiedFrom(String),
 }
 
-/// One reference with its old and its new value. The zero id stands for "no reference".
+/// A compare-and-swap of one reference. The zero ID means that the reference does not exist.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RefUpdate {
     /// The full name, such as `refs/heads/boot`.
@@ -90,20 +90,19 @@ pub struct Author {
     pub who: String,
     /// The address of the client.
     pub from: String,
-    /// The time of the request, in seconds since 1970.
+    /// The time of the request, in Unix time.
     pub when: i64,
 }
 
-/// What administrators have set for a subcluster beside its content. Its repository has a copy in a file.
+/// The state of a subcluster other than its content. Its repository has a copy in a file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Overrides {
-    /// Who put the subcluster into CONFLICT. Updates and commits are refused until an administrator
-    /// ends it.
+    /// Who put the subcluster into CONFLICT. Pulls and commits are rejected until an administrator resolves it.
     pub conflict: Option<Author>,
-    /// The host name of the member that is MASTER without an election.
+    /// The host name of the pinned leader.
     pub master: Option<String>,
-    /// Which revisions nodes are to run, if not all of them the newest one.
+    /// Which revisions nodes should run, unless all should run the newest.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rollouts: Option<Rollouts>,
 }
@@ -138,12 +137,12 @@ impl RefUpdate {
 }
 
 impl Author {
-    /// The name under which a server makes changes of its own.
+    /// The author name of changes that a server makes itself.
     pub const SERVER: &str = "ecconfigd";
 }
 
 impl Overrides {
-    /// Makes the part of a change that concerns the overrides.
+    /// Applies the part of a change that affects the overrides.
     pub fn apply(&mut self, change: &SubclusterChange) {
         match &change.change {
             Operation::BeginConflict => _ = self.conflict.get_or_insert(change.author.clone()),
@@ -189,7 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_server_that_has_missed_orders_takes_the_next_and_nobody_an_old_one() {
+    fn rollout_update_is_applied_only_if_its_serial_is_higher() {
         let mut overrides = Overrides::default();
         let of = |serial| Rollouts { serial, ..Rollouts::default() };
         for (serial, kept) in [(1, 1), (4, 4), (4, 4), (2, 4), (5, 5)] {
