@@ -44,10 +44,7 @@ pub(crate) fn members(args: &Args, format: OutputFormat) -> Result<ExitCode, Fai
     let all_are_well = members.iter().all(|member| member.trouble().is_none());
     match format {
         OutputFormat::Json => print_json(&MemberList { members, admitted }),
-        OutputFormat::Text => {
-            members.iter().for_each(print::line);
-            admitted.iter().for_each(print::line);
-        }
+        OutputFormat::Text => print::line(MemberList { members, admitted }),
     }
     Ok(match all_are_well {
         true => ExitCode::SUCCESS,
