@@ -1,4 +1,4 @@
-//! Requests of commands to the server on the same machine: they use its key, as it does itself.
+//! Requests from `ecconfigd` subcommands to the server on the same host. They authenticate with the server's own key.
 
 use std::io;
 use std::net::SocketAddr;
@@ -18,49 +18,48 @@ use super::transport::{
     ADMITTED, AUDIT, IMPORT, MEMBERS, NODE_KEY, PeerError, PeerLink, REVOKE, TRY_ADDRESS,
 };
 
-/// Time limit for an answer: the server asks the other members meanwhile.
+/// Includes the time that the server needs to query the other members.
 const ASK_TIME: Duration = Duration::from_secs(10);
-/// Time limit for a change of the whole cluster.
 const CHANGE_TIME: Duration = Duration::from_secs(60);
-/// Time limit for an import: a whole history is indexed, and sent to the other members.
+/// An import indexes an entire history and sends it to the other members.
 const IMPORT_TIME: Duration = Duration::from_secs(3600);
 
-/// The members, as the server at this address of this machine knows them.
+/// Fetches the status of all members from the local server at `address`.
 ///
 /// # Errors
-/// If the server does not answer.
+/// If the server does not respond.
 pub fn ask_members(layout: &Layout, address: SocketAddr) -> io::Result<Vec<MemberStatus>> {
     ask(layout, address, MEMBERS, Vec::new(), ASK_TIME)
 }
 
-/// The servers that have been admitted and are no members.
+/// Fetches the servers that have been admitted but are not members.
 ///
 /// # Errors
-/// If the server does not answer.
+/// If the server does not respond.
 pub fn ask_admitted(layout: &Layout, address: SocketAddr) -> io::Result<Vec<Admitted>> {
     ask(layout, address, ADMITTED, Vec::new(), ASK_TIME)
 }
 
-/// Who changed what, the oldest first.
+/// Fetches the audit records, oldest first.
 ///
 /// # Errors
-/// If the server does not answer.
+/// If the server does not respond.
 pub fn ask_audit(layout: &Layout, address: SocketAddr) -> io::Result<Vec<AuditRecord>> {
     ask(layout, address, AUDIT, Vec::new(), ASK_TIME)
 }
 
-/// Revokes the admission of a server and removes it from the cluster. The inner error is the answer.
+/// Revokes a server's admission and removes it from the cluster. The inner error is the server's rejection.
 ///
 /// # Errors
-/// If the server does not answer.
+/// If the server does not respond.
 pub fn put_out(layout: &Layout, address: SocketAddr, name: &str) -> io::Result<Result<(), String>> {
     ask(layout, address, REVOKE, serde_json::to_vec(name)?, CHANGE_TIME)
 }
 
-/// Changes the nodes' keys. The inner error is the answer.
+/// Changes the node keys. The inner error is the server's rejection.
 ///
 /// # Errors
-/// If the server does not answer.
+/// If the server does not respond.
 pub fn change_node_key(
     layout: &Layout,
     address: SocketAddr,
@@ -69,10 +68,10 @@ pub fn change_node_key(
     ask(layout, address, NODE_KEY, serde_json::to_vec(&change)?, CHANGE_TIME)
 }
 
-/// Has the server look for a member at another address. The inner error is the answer.
+/// Makes the server try to reach a member at another address. The inner error is the server's rejection.
 ///
 /// # Errors
-/// If the server does not answer.
+/// If the server does not respond.
 pub fn try_address(
     layout: &Layout,
     address: SocketAddr,
@@ -82,10 +81,10 @@ pub fn try_address(
     ask(layout, address, TRY_ADDRESS, serde_json::to_vec(&(name, at))?, CHANGE_TIME)
 }
 
-/// Has the server import a history. The inner error is the answer.
+/// Makes the server import a history. The inner error is the server's rejection.
 ///
 /// # Errors
-/// If the server does not answer.
+/// If the server does not respond.
 pub fn import(
     layout: &Layout,
     address: SocketAddr,

@@ -1,4 +1,4 @@
-//! The one way to change anything.
+//! [`Log`], the entry point for every change.
 
 use std::io;
 use std::net::IpAddr;
@@ -29,21 +29,21 @@ use crate::repair::compare_on_all_members;
 use crate::state_machine::AppliedState;
 use crate::transport::server;
 
-/// Whoever has the repositories read again waits for so long.
+/// How long a reload waits for the repositories to be checked.
 const REPAIR_TIME: Duration = Duration::from_secs(10);
 
-/// A member that has lost its directory of the cluster takes no changes for so long: a disk that was mounted
-/// too late may bring the directory back, and the log in its place would vanish below it.
+/// How long a member that has lost its `cluster` directory rejects changes. A disk that is mounted late may bring
+/// the directory back and hide the new log.
 const LOST_LOG_TIME: Duration = Duration::from_secs(10);
 
-/// The log of this server. One that stands alone is its only member.
+/// This server's replicated log. A standalone server is the only member of its log.
 pub struct Log {
     pub(super) setting: Setting,
     pub(super) member: Arc<Member>,
     started: Instant,
-    /// Held while the log is opened to other servers.
+    /// Held while a standalone server becomes a cluster.
     opening: Mutex<()>,
-    /// Told when that has been done.
+    /// Notified afterwards.
     opened: Notify,
 }
 
@@ -58,12 +58,11 @@ impl Deref for SharedState {
 }
 
 impl Log {
-    /// Opens the log, or begins one with the repositories and accounts that are here. `name` is this
-    /// server's host name for others. Returns when the repositories have what had been acknowledged, or
-    /// when that takes too long. Blocks.
+    /// Opens the log, or creates one from the existing repositories and accounts. `name` is this server's host name
+    /// in the cluster. Blocks until the repositories contain all acknowledged changes, or until a timeout.
     ///
     /// # Errors
-    /// If the log cannot be used.
+    /// If the log cannot be opened, is damaged, or has an unsupported format ([`crate::LogFormatError`]).
     pub fn start(setting: Setting, name: String) -> io::Result<Self> {
         let member = setting.start(&name)?;
         let runtime = setting.runtime.clone();
@@ -86,7 +85,7 @@ impl Log {
             runtime.block_on(member.repairer.repair_before_serving());
             member.spawn_loops();
         }
-        // A log that has just begun has read the copy.
+        // A new log has already read the copy, so it is safe to overwrite.
         runtime.spawn(supervisor::task("node key copy", node_keys::copy_loop(member.clone())));
         Ok(Self {
             setting,
@@ -97,7 +96,7 @@ impl Log {
         })
     }
 
-    /// This member, if its cluster is open to others.
+    /// This member, unless the server is standalone.
     pub(super) fn cluster(&self) -> Option<Arc<Member>> {
         (!self.member.is_standalone()).then(|| self.member.clone())
     }
@@ -112,16 +111,16 @@ impl Log {
         ClusterMembers(self)
     }
 
-    /// Whether this server is one of several.
+    /// Whether this server belongs to a cluster rather than being standalone.
     pub fn is_member(&self) -> bool {
         !self.member.is_standalone()
     }
 
-    /// Proposes a change and returns when it is durable and visible, or refused. There is no other
-    /// way to change a repository that is being served. Blocks.
+    /// Proposes a change and blocks until it is durable and visible, or rejected. This is the only way to change a
+    /// repository that is being served.
     ///
     /// # Errors
-    /// Why it was refused, or that nobody knows what came of it.
+    /// The reason for the rejection, or [`Error::OutcomeUnknown`].
     pub fn propose(
         &self,
         change: &SubclusterChange,
@@ -130,60 +129,61 @@ impl Log {
         Ok(self.propose_all(&[(change, quarantine)])?.pop().unwrap_or_default())
     }
 
-    /// Like [`Log::propose`] for changes of several subclusters, at most one of each: all are made, or none, also
-    /// if a server is killed. Readers see one after the other, and all when this returns. Blocks.
+    /// Like [`Log::propose`] for several subclusters, with at most one change each. The changes are atomic, even if a
+    /// server is killed. Readers see them one after another, and see all of them when this returns. Blocks.
     ///
     /// # Errors
-    /// Why one of them was refused, or that nobody knows what came of them.
+    /// The reason why one of them was rejected, or [`Error::OutcomeUnknown`].
     pub fn propose_all(
         &self,
         changes: &[(&SubclusterChange, Option<&Quarantine>)],
     ) -> Result<Vec<Applied>, Error> {
         if self.setting.has_lost_log && self.started.elapsed() < LOST_LOG_TIME {
             return Err(Error::Unreplicated(
-                "this server has just lost its copy of the cluster's log and takes no changes yet: nothing was changed; try again in a few seconds, or through another server".into(),
+                "this server has just lost its replication log and is not accepting changes yet, so nothing \
+                 was changed; retry in a few seconds or use another server".into(),
             ));
         }
         if self.setting.only_follows && self.impairment() == Some(Impairment::NoLeader) {
-            return Err(Error::Unreplicated("this server only follows, and does not hear the cluster's leader: nothing was changed; try again when its line is back, or through another server".into()));
+            return Err(Error::Unreplicated("this read replica cannot reach the leader, so nothing was changed; retry when it has \
+                 reconnected or use another server".into()));
         }
         submit::propose(&self.member, changes)
     }
 
-    /// Imports a history from Subversion, all of it or nothing. Blocks.
+    /// Imports a history from Subversion atomically. Blocks.
     ///
     /// # Errors
-    /// Why it was refused, or that nobody knows what came of it.
+    /// The reason for the rejection, or [`Error::OutcomeUnknown`].
     pub fn import(&self, history: ImportedHistory) -> Result<(), Error> {
         submit::import(&self.member, history)
     }
 
-    /// Changes the nodes' keys, at all members. Blocks.
+    /// Changes the node keys on all members. Blocks.
     ///
     /// # Errors
-    /// [`Error::RejectedCommand`] with the reason if that is refused, and [`Error::Unreplicated`] if the others do not
-    /// answer.
+    /// [`Error::RejectedCommand`] if the change is invalid, [`Error::Unreplicated`] without a quorum.
     pub fn change_node_keys(&self, change: NodeKeyChange) -> Result<(), Error> {
         self.submit_blocking(Command::ChangeNodeKeys(change))
     }
 
-    /// Notified when keys of nodes have changed.
+    /// Notified when node keys change.
     pub fn watch_node_keys(&self) -> watch::Receiver<()> {
         self.member.machine.state.watch_node_keys()
     }
 
-    /// Changes the outbox, and returns when this member has applied that.
+    /// Changes the outbox, and returns when this member has applied the change.
     ///
     /// # Errors
-    /// If no majority answers.
+    /// Without a quorum.
     pub async fn change_outbox(&self, change: OutboxChange) -> Result<(), Error> {
         self.member.until_stopped(submit(&self.member, Command::ChangeNotifications(change))).await
     }
 
-    /// Has every member take a subcluster out of service and keep its repository for a while. Blocks.
+    /// Takes a subcluster out of service on every member. They retain its repository for a while. Blocks.
     ///
     /// # Errors
-    /// [`Error::Unreplicated`] if the others do not answer, and if this server alone cannot do it.
+    /// [`Error::Unreplicated`] without a quorum, or the local error on a standalone server.
     pub fn remove_subcluster(&self, name: &str) -> Result<(), Error> {
         self.submit_blocking(Command::DeleteSubcluster { subcluster: name.to_owned() })
     }
@@ -193,11 +193,10 @@ impl Log {
         self.setting.runtime.block_on(self.member.until_stopped(submit(&self.member, command)))
     }
 
-    /// Lets the server of this name and key become a member. The first time, this log is opened to
-    /// others. Blocks.
+    /// Admits the server with this name and key. The first admission turns a standalone server into a cluster. Blocks.
     ///
     /// # Errors
-    /// If another server has that name, or the others do not answer.
+    /// If another server has that name, or without a quorum.
     pub fn admit(&self, name: &str, key: KeyId) -> Result<Introduction, Error> {
         {
             let _one_at_a_time = self.opening.lock();
@@ -212,8 +211,8 @@ impl Log {
         self.setting.runtime.block_on(self.member.until_stopped(admitted))
     }
 
-    /// Takes up what somebody may have changed in the repositories by hand: a server that stands alone
-    /// serves it, one of a cluster sets it back. What takes longer goes on in the background. Blocks.
+    /// Checks the repositories for manual changes. A standalone server adopts them, and a cluster member reverts
+    /// them. Blocks until a timeout, after which the work continues in the background.
     pub fn reread_repositories(&self) {
         let member = self.member.clone();
         member.machine.state.retry_now.notify_one();
@@ -228,22 +227,22 @@ impl Log {
             let _ = timeout(REPAIR_TIME, read).await;
             Ok(())
         };
-        // When the server starts again, it compares them again.
+        // If the server stops first, the next start repeats the check.
         let _ = self.setting.runtime.block_on(member.until_stopped(done));
     }
 
-    /// Whether this server decides what the log gets; always if it stands alone.
+    /// Whether this server is the leader. A standalone server always is.
     pub fn is_leader(&self) -> bool {
         self.member.is_leader()
     }
 
-    /// The accounts that the cluster has, and what has been changed here since; none while this server
-    /// stands alone, or has nothing of the cluster yet. Blocks.
+    /// The cluster's accounts with the pending local changes applied; `None` while this server is standalone or has
+    /// not received the cluster's state. Blocks.
     pub fn accounts(&self) -> Option<ClusterAccounts> {
         accounts::of_cluster(&*self.cluster()?)
     }
 
-    /// Tells when the cluster has other accounts, once there is a cluster.
+    /// Waits until this server is in a cluster, then returns a receiver that is notified when its accounts change.
     pub async fn watch_accounts(&self) -> watch::Receiver<()> {
         loop {
             let opened = self.opened.notified();
@@ -254,17 +253,17 @@ impl Log {
         }
     }
 
-    /// The accounts on disk may have been changed here.
+    /// Reports that the local accounts file may have changed.
     pub fn accounts_changed(&self) {
         self.member.accounts_changed.send_replace(());
     }
 
-    /// The names of nodes that administrators have had forgotten at another member.
+    /// Receives the names of nodes that were removed through another member.
     pub fn forgotten_nodes(&self) -> broadcast::Receiver<String> {
         self.member.forgotten_nodes.subscribe()
     }
 
-    /// Logs what somebody has changed on this server, and adds it to the replicated record.
+    /// Logs a change made on this server, and adds it to the replicated audit log.
     pub fn audit(&self, record: AuditRecord) {
         tracing::info!(account = record.who, client = record.from, "{record}");
         let member = self.member.clone();
@@ -272,12 +271,12 @@ impl Log {
         self.setting.runtime.spawn(async move { audit::record(&member, record).await });
     }
 
-    /// TLS for members, and for commands on this host.
+    /// The TLS configuration for connections from members and from local subcommands.
     pub fn tls(&self) -> Arc<ServerConfig> {
         self.member.membership.tls.clone()
     }
 
-    /// Answers the member with this key, which has come from there, to the end of its connection.
+    /// Serves the peer with this key until its connection closes.
     pub async fn serve(
         &self,
         stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -287,54 +286,53 @@ impl Log {
         server::serve(self.member.clone(), stream, key, from).await;
     }
 
-    /// The status of this server among the others, in a few words.
+    /// This server's role and health, for the systemd status line.
     pub fn status(&self) -> String {
         let mut status = match &self.cluster() {
             Some(cluster) => cluster.status(),
-            None => format!("stands alone{}", warning(self.impairment())),
+            None => format!("standalone{}", warning(self.impairment())),
         };
         status.extend(self.behind_since().map(|since| format!(", {since}")));
         if self.only_votes() {
-            status.push_str(", serves nobody");
+            status.push_str(", witness");
         }
         status
     }
 
-    /// How far the log of this server is.
+    /// The commit and apply positions of this server's log.
     pub async fn log_status(&self) -> LogStatus {
         self.member.log_status().await
     }
 
-    /// What keeps this server from answering reads that are of now, and from taking changes.
+    /// The problem, if any, that keeps this server from serving current data or accepting changes.
     pub fn impairment(&self) -> Option<Impairment> {
         self.member.impairment()
     }
 
-    /// Whether this server keeps everything and votes, and serves nobody.
+    /// Whether this server stores all data and votes, but serves no clients.
     pub fn only_votes(&self) -> bool {
         self.setting.only_votes
     }
 
-    /// Whether this server has been admitted to a cluster and has nothing of it yet.
+    /// Whether this server has been admitted to a cluster but has not received any of its state.
     pub fn is_joining(&self) -> bool {
         self.cluster().is_some_and(|cluster| cluster.machine.state.now().applied.is_none())
     }
 
-    /// Whether the other members say that this server is none any more: what it has is old.
+    /// Whether the other members report that this server was removed, so that its data is out of date.
     pub fn is_removed(&self) -> bool {
         self.member.membership.is_removed()
     }
 
-    /// The number of repositories that a check has found damaged, and that could not be repaired.
+    /// The number of damaged repositories that could not be repaired.
     pub fn count_damaged(&self) -> usize {
         self.member.repairer.count_failures()
     }
 
-    /// Has every member compare its repository of a subcluster with the log, and fix what differs.
-    /// Blocks.
+    /// Makes every member compare a subcluster's repository with the log and repair any differences. Blocks.
     ///
     /// # Errors
-    /// What could not be fixed, and where.
+    /// Lists the members where the repair failed, with the reasons.
     pub fn compare(&self, subcluster: &str) -> Result<(), Error> {
         match self.cluster() {
             Some(cluster) => {
@@ -345,27 +343,26 @@ impl Log {
         }
     }
 
-    /// Lets members go first whose last commit to the live branch of a subcluster came too late. Blocks.
+    /// Yields to members whose last commit to the subcluster's live branch lost a race. Blocks.
     pub fn wait_for_turn(&self, subcluster: &str) {
         self.member.machine.turns.wait(subcluster, &self.member.name);
     }
 
-    /// Waits until readers here see all that has been acknowledged anywhere.
+    /// Waits until local readers see every change that any member has acknowledged.
     ///
     /// # Errors
-    /// If there is no majority to ask.
+    /// Without a quorum.
     pub async fn catch_up(&self) -> Result<(), Error> {
         let Some(cluster) = self.cluster() else { return Ok(()) };
         cluster.until_stopped(cluster.catch_up()).await
     }
 
-    /// The server is about to stop: another member leads, if this one does, and whoever waits for the
-    /// others does not wait much longer.
+    /// Prepares for shutdown: transfers leadership, and sets a deadline for requests that wait for other members.
     pub async fn prepare_stop(&self) {
         self.member.prepare_stop().await;
     }
 
-    /// Returns why the log cannot go on by itself, when it cannot: a start looks through all of it.
+    /// Waits for a failure of the log that only a restart can repair, and returns its cause.
     pub async fn failed(&self) -> String {
         self.member.failed().await
     }

@@ -11,8 +11,7 @@ use super::transport::wire::{
     Propose, Proposed, READ, ReadIndex, SNAPSHOT, STATUS, SnapshotSent, TRY_ADDRESS, VOTE,
 };
 
-/// What members send each other: the address of a question in the first line, and below it the JSON of
-/// the question or of its answer.
+/// Parses a message between members: the request path on the first line, then the JSON of a request or response.
 pub fn member_message(data: &[u8]) {
     let Some(end) = data.iter().position(|&byte| byte == b'\n') else { return };
     let (address, json) = (&data[..end], &data[end + 1..]);
@@ -44,10 +43,10 @@ pub fn member_message(data: &[u8]) {
     }
 }
 
-/// What has been read is the same when it is written and read again: members pass it on.
+/// Members forward what they parse, so it must survive a round trip.
 fn read<T: Serialize + DeserializeOwned>(json: &[u8]) {
     let Ok(value) = serde_json::from_slice::<T>(json) else { return };
-    let written = serde_json::to_vec(&value).expect("what was JSON can be JSON again");
-    let again: T = serde_json::from_slice(&written).expect("what was written can be read");
+    let written = serde_json::to_vec(&value).expect("a parsed value serializes");
+    let again: T = serde_json::from_slice(&written).expect("a serialized value parses");
     assert_eq!(serde_json::to_vec(&again).ok(), Some(written));
 }

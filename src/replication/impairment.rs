@@ -1,6 +1,5 @@
-//! What keeps a server from doing for its clients what it should: to answer reads that are of now, and to
-//! take changes. Every statement about a server rests on this: its status line, `/readyz`, and the lists of
-//! members.
+//! Problems that keep a server from serving current data or accepting changes. The status line, `/readyz` and the
+//! member list are all derived from them.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,29 +12,26 @@ use tokio::time::sleep;
 
 use super::member::Member;
 
-/// A follower that has not applied what its leader had committed so long ago is behind.
+/// A follower counts as behind if it has not applied an entry that was committed this long ago.
 const BEHIND_AFTER: Duration = Duration::from_secs(5);
-/// Time between two checks whether the disk has room.
 const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What a member observes of itself, beside its log.
+/// Health data that openraft's metrics do not provide.
 #[derive(Default)]
 pub(super) struct SelfObservation {
     is_disk_full: AtomicBool,
-    /// A committed index of which the leader has told, and when. The next one is noted when this one has
-    /// been applied.
+    /// A commit index reported by the leader, and when. It is replaced only once it has been applied.
     committed: Mutex<Option<(u64, Instant)>>,
-    /// When the leader has last been heard.
+    /// When the leader last made contact.
     heard: Mutex<Option<Instant>>,
 }
 
 impl SelfObservation {
-    /// Notes whether the disk has room for a change.
     pub(super) fn set_disk_full(&self, is_full: bool) {
         self.is_disk_full.store(is_full, Ordering::Relaxed);
     }
 
-    /// Notes what the leader says that is committed.
+    /// Records the commit index from a leader's append request.
     pub(super) fn heard_of_commit(&self, committed: u64, applied: u64) {
         *self.heard.lock() = Some(Instant::now());
         let mut noted = self.committed.lock();
@@ -48,7 +44,7 @@ impl SelfObservation {
         self.heard.lock().is_none_or(|at| at.elapsed() > BEHIND_AFTER)
     }
 
-    /// When this member was last known to lack nothing; `None` if it has heard no leader since its start.
+    /// When this member was last known to be up to date; `None` if no leader has contacted it since it started.
     pub(super) fn last_current(&self) -> Option<SystemTime> {
         let (_, at) = (*self.committed.lock())?;
         SystemTime::now().checked_sub(at.elapsed())
@@ -61,7 +57,7 @@ impl SelfObservation {
 }
 
 impl Member {
-    /// What is wrong with this server, the most serious first.
+    /// This server's most serious problem.
     pub(super) fn impairment(&self) -> Option<Impairment> {
         let applied = self.machine.state.now().applied;
         let is_impaired = |impairment: &Impairment| match impairment {
@@ -87,8 +83,7 @@ impl Member {
         .find(is_impaired)
     }
 
-    /// Looks once a second whether the disk has room, for as long as this server runs: nobody may commit for
-    /// days, and monitoring should know before somebody has to.
+    /// Polls for free disk space. Days may pass between commits, and monitoring should notice before a commit fails.
     pub(super) async fn observe_disk_loop(self: Arc<Self>) {
         loop {
             let state = self.machine.state.clone();
@@ -99,7 +94,7 @@ impl Member {
         }
     }
 
-    /// Whether the members know this server by another key: it has got a new certificate.
+    /// Whether the members know this server by another key, because its certificate was replaced.
     fn has_unknown_key(&self) -> bool {
         let known = self.members().remove(&self.id);
         !self.is_standalone() && known.is_some_and(|(member, _)| member.key != self.key)
@@ -111,12 +106,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_follower_is_behind_when_it_lacks_for_long_what_had_been_committed() {
+    fn follower_is_behind_once_a_committed_entry_stays_unapplied() {
         let observation = SelfObservation::default();
         assert!(!observation.is_behind(0));
         observation.heard_of_commit(7, 3);
         observation.heard_of_commit(9, 4);
-        assert!(!observation.is_behind(4), "it has just been told");
+        assert!(!observation.is_behind(4), "the commit was only just reported");
         let long_ago = Instant::now().checked_sub(2 * BEHIND_AFTER).unwrap();
         *observation.committed.lock() = Some((7, long_ago));
         assert!(observation.is_behind(6));
@@ -126,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn each_impairment_begins_with_the_word_by_which_it_is_sent() {
+    fn impairment_text_begins_with_its_serialized_name() {
         use Impairment::*;
         for impairment in [Joining, Removed, UnknownKey, Stuck, DiskFull, NoLeader, Behind] {
             let word = serde_json::to_value(impairment).unwrap();

@@ -1,32 +1,32 @@
-//! The log through which every change goes, on one server or on all of a cluster.
+//! The replicated log, through which every change goes.
 //!
-//! Every server has one: a standalone server is its only member, and admitting a second server is a change of the
-//! membership. openraft replicates the log, and `ecconfigd_state` decides what each command does.
+//! Every server has a log. A standalone server is its only member, and admitting a second server is a membership
+//! change. openraft replicates the log, and `ecconfigd_state` decides what each command does.
 //!
 //! | module | content |
 //! |---|---|
 //! | `facade` | [`Log`], the API for the rest of the program |
-//! | `member`, `start`, `shutdown` | a running member, made from what is on disk; `start` checks the format of the log |
-//! | `log` | the entries, the vote and the rows of the state on this disk, with their write-ahead log |
-//! | `proposal` | an entry, its way to the leader, and who waits for its result; `v1` reads those of version 4.2 |
-//! | `state_machine` | carries out the effects of commands in the repositories; checkpoints and snapshots |
-//! | `sync` | files beside the log: accounts, audit notes, node keys, and repositories changed by hand |
-//! | `membership`, `leadership` | who is a member and where, what a key may request, and who leads |
-//! | `transport`, `control` | requests between members, and from commands on this host: HTTP/2 over mutual TLS |
-//! | `repair`, `stale_log`, `recover` | repositories that differ from the log; a log that may be old; one survivor goes on alone |
-//! | `status`, `impairment`, `node_reports` | how the members are, and what nodes have reported to them |
+//! | `member`, `start`, `shutdown` | starting and stopping a member; `start` checks the log format |
+//! | `log` | local storage of the entries, the vote and the state, with a write-ahead log |
+//! | `proposal` | entries, their submission to the leader, and pending requests; `v1` reads entries of version 4.2 |
+//! | `state_machine` | performs the effects of commands in the repositories; checkpoints and snapshots |
+//! | `sync` | files outside the log: accounts, audit notes, node keys, and manually changed repositories |
+//! | `membership`, `leadership` | members, their addresses and rights, elections and leadership transfer |
+//! | `transport`, `control` | requests from members and from local subcommands: HTTP/2 over mutual TLS |
+//! | `repair`, `stale_log`, `recover` | damaged repositories, outdated logs, and permanent loss of quorum |
+//! | `status`, `impairment`, `node_reports` | member health, and the exchange of node reports |
 //!
 //! The life of a change:
 //!
-//! 1. [`Log::propose`] puts a small pack into the entry, and first has a majority sync a large one to its disks.
-//! 2. The entry goes to the leader, which appends it and sends it to the others at the same time.
-//! 3. A majority has it on disk: it is committed.
-//! 4. Every member applies it in the order of the log, without waiting for its disk again, and readers
-//!    there see it. A checkpoint syncs the repositories from time to time.
-//! 5. Whoever waits at the member that proposed it gets the result.
+//! 1. [`Log::propose`] embeds a small pack in the entry. A large pack is first synced to disk on a quorum.
+//! 2. The entry goes to the leader, which appends and replicates it in parallel.
+//! 3. Once a quorum has it on disk, it is committed.
+//! 4. Every member applies it in log order, without another fsync, and local readers see it. Periodic checkpoints
+//!    sync the repositories.
+//! 5. The request waiting on the proposing member receives the result.
 //!
-//! Invariant: an acknowledged command is on the disks of a majority, and every member carries out all of its effects,
-//! after a restart if need be. A member's own disk never decides what comes of a command, unless it is the only one.
+//! Invariant: an acknowledged command is on disk on a quorum, and every member performs all of its effects, after a
+//! restart if necessary. A member's own disk never decides the outcome of a command, unless it is the only member.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 

@@ -1,4 +1,4 @@
-//! This server as a member of a cluster: the wings of `replication` put together.
+//! A running member, which ties together the modules of this crate.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -27,16 +27,15 @@ use crate::proposal::submit::{ask_leader, wait_applied_to};
 use crate::stale_log;
 use crate::sync::accounts;
 
-/// Time limit for the leader to answer how far a reader must wait.
+/// Timeout for a read index request to the leader.
 const ASK_TIME: Duration = Duration::from_secs(5);
 
-/// A running member.
 pub(super) struct Member {
-    /// The number of this server's log, by which openraft knows the member.
+    /// The ID of this server's log, which is openraft's node ID.
     pub(super) id: u64,
     /// This server's host name in the cluster.
     pub(super) name: String,
-    /// The text of this server's key.
+    /// This server's key ID.
     pub(super) key: String,
     pub(super) raft: Raft,
     pub(super) runtime: Handle,
@@ -47,18 +46,16 @@ pub(super) struct Member {
     pub(super) stale_log: StaleLog,
     pub(super) observation: SelfObservation,
     pub(super) shutdown: ShutdownDeadline,
-    /// Tells that the file of accounts may have been changed here. Every receiver must hear it: on the server
-    /// that founds a cluster, the loop from the time when it stood alone is still waiting, too.
+    /// Signals that the local accounts file may have changed. It must reach every receiver: on a cluster's first
+    /// server, the standalone loop is still waiting too.
     pub(super) accounts_changed: watch::Sender<()>,
-    /// Tells the names of nodes that are to be forgotten.
+    /// Broadcasts the names of removed nodes.
     pub(super) forgotten_nodes: broadcast::Sender<String>,
-    /// Tells other members what nodes have reported here, once this server serves.
+    /// Provides the local node reports to other members, once this server is serving.
     pub(super) node_reports: Arc<OnceLock<NodeReportSource>>,
-    /// Where the copy of the nodes' keys is.
     pub(super) node_keys_file: PathBuf,
 }
 
-/// What a member is made of.
 pub(super) struct MemberParts {
     pub(super) id: u64,
     pub(super) name: String,
@@ -85,7 +82,7 @@ impl Member {
         let leadership =
             Leadership::new(id, raft.clone(), peers, is_suspect, only_votes, only_follows);
         if !is_suspect && is_only_voter(&raft, id).await? {
-            // There is no leader whose lease must end first.
+            // No other leader's lease has to expire first.
             leadership.candidacy.stand_now().await.map_err(io::Error::other)?;
         }
         Ok(Self {
@@ -108,7 +105,7 @@ impl Member {
         })
     }
 
-    /// Starts what a member does by itself, for as long as it runs.
+    /// Starts the background tasks of a cluster member.
     pub(super) fn spawn_loops(self: &Arc<Self>) {
         self.machine.store.suspected_damage().enable_repair();
         self.runtime.spawn(supervisor::task("membership", reconcile::reconcile_loop(self.clone())));
@@ -158,21 +155,20 @@ impl Member {
         !self.membership.is_open() && self.machine.state.now().admissions.is_empty()
     }
 
-    /// The leader and its number, as far as this member knows.
+    /// The leader's ID and address, as far as this member knows.
     pub(super) fn leader(&self) -> Option<(u64, MemberInfo)> {
         self.leadership.leader()
     }
 
-    /// Whether this member leads.
     pub(super) fn is_leader(&self) -> bool {
         self.leadership.is_leader()
     }
 
-    /// The members by their numbers, and whether each votes.
+    /// The members by ID, and whether each is a voter.
     pub(super) fn members(&self) -> BTreeMap<u64, (MemberInfo, bool)> {
         let metrics = self.raft.metrics().borrow().clone();
         let state = self.machine.state.now();
-        // openraft's metrics name nobody before it has read the log.
+        // openraft's metrics are empty until it has read the log.
         let membership = match metrics.membership_config.nodes().next() {
             Some(_) => metrics.membership_config.membership(),
             None => state.membership.membership(),
@@ -182,8 +178,7 @@ impl Member {
         all.collect()
     }
 
-    /// The index up to which a reader here must wait to see all that has been acknowledged anywhere
-    /// before. None if no leader with a majority answers.
+    /// The index that must be applied here for a linearizable read; `None` if no leader with a quorum responds.
     pub(super) async fn read_index(&self) -> Option<u64> {
         let leader = self.leader()?;
         if leader.0 == self.id {

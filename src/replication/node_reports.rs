@@ -1,5 +1,5 @@
-//! What nodes have reported to the members. It is no part of the log: each member keeps what it has been told
-//! itself, and the others ask for it. Questions and answers are those of the floor that keeps the reports.
+//! The exchange of node reports between members. Reports are not in the log: each member stores the reports that it
+//! receives, and the others query it. The layer that stores the reports defines the request and response formats.
 
 use std::time::{Duration, SystemTime};
 
@@ -12,30 +12,26 @@ use super::facade::Log;
 use super::member::Member;
 use super::transport::{ErrorResponse, FORGET_NODE, LinkPurpose, NODE_REPORTS, unavailable};
 
-/// Time limit for the answers of all members.
 const ASK_TIME: Duration = Duration::from_secs(1);
-/// The same to and from a member without a vote, which may be far away.
+/// For requests to or from a non-voter, which may be at a remote site.
 const FAR_ASK_TIME: Duration = Duration::from_secs(5);
-/// Time limit for a member to forget a node.
 const FORGET_TIME: Duration = Duration::from_secs(2);
 
-/// Answers a member's question for what nodes have reported here. Returns none if it is of another version.
-/// May block.
+/// Handles another member's query for the local node reports. Returns `None` for an unsupported query. May block.
 pub type NodeReportSource = Box<dyn Fn(Value) -> Option<Vec<u8>> + Send + Sync>;
 
-/// What the other members have answered.
+/// The other members' responses to a query for node reports.
 #[derive(Default)]
 pub struct NodeReportAnswers {
-    /// One for each member that has answered, and when it came: the times in it are by that member's clock.
+    /// Each response with its time of arrival, because its timestamps use the sender's clock.
     pub answers: Vec<(SystemTime, Bytes)>,
-    /// The names of the others: they are away, or have more to tell than an answer can
-    /// hold.
+    /// The members that were unreachable, or whose response exceeded the size limit.
     pub silent: Vec<String>,
 }
 
 impl Log {
-    /// Asks all other members at once what nodes have reported to them. `question` is for the source that
-    /// each of them has given to [`Log::share_node_reports`].
+    /// Queries all other members in parallel for their node reports. Each passes `question` to the source that it
+    /// registered with [`Log::share_node_reports`].
     pub async fn node_reports(&self, question: &Value) -> NodeReportAnswers {
         let local = &self.member;
         let others = local.members().into_iter().filter(|(id, _)| *id != local.id);
@@ -63,7 +59,7 @@ impl Log {
         all
     }
 
-    /// Has all other members forget what a node has reported. Returns the names of those that could not be told.
+    /// Removes a node's reports from all other members. Returns the names of the unreachable members.
     pub async fn forget_node(&self, node: &str) -> Vec<String> {
         let local = &self.member;
         let mut missed = Vec::new();
@@ -78,23 +74,23 @@ impl Log {
         missed
     }
 
-    /// Answers other members from now on that ask what nodes have reported here. Only the first source counts.
+    /// Starts serving the local node reports to other members. Only the first call has an effect.
     pub fn share_node_reports(&self, source: NodeReportSource) {
         let _ = self.member.node_reports.set(source);
     }
 }
 
-/// The answer to another member.
+/// Handles another member's query.
 pub(super) async fn own_node_reports(
     local: &Member,
     question: Value,
 ) -> Result<Vec<u8>, ErrorResponse> {
-    // The source is set before this server serves, and never taken away.
+    // The source is set before this server starts serving, and is never unset.
     let this = local.node_reports.clone();
     let answer = task::spawn_blocking(move || this.get().map(|source| source(question)));
     match answer.await.map_err(unavailable)? {
         Some(Some(answer)) => Ok(answer),
-        Some(None) => Err((StatusCode::BAD_REQUEST, "the question is of another version".into())),
-        None => Err(unavailable("this server does not serve yet")),
+        Some(None) => Err((StatusCode::BAD_REQUEST, "unsupported request format".into())),
+        None => Err(unavailable("this server is still starting")),
     }
 }

@@ -1,4 +1,4 @@
-//! The types and the configuration with which this cluster uses openraft.
+//! The type parameters and configuration of openraft.
 
 use std::time::Duration;
 
@@ -26,32 +26,29 @@ pub(super) type LogId = openraft::LogId<u64>;
 pub(super) type Membership = openraft::StoredMembership<u64, MemberInfo>;
 pub(super) type StorageError = openraft::StorageError<u64>;
 
-/// A server of the cluster, as the others reach it.
+/// The identity and address of a member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct MemberInfo {
     /// Its host name.
     pub(super) name: String,
     /// `HOST:PORT`.
     pub(super) address: String,
-    /// The text of its [`ecconfigd_tls::KeyId`].
+    /// Its [`ecconfigd_tls::KeyId`] as a string.
     pub(super) key: String,
 }
 
-/// How long a member votes for nobody else after a heartbeat of the leader, and a leader after its
-/// election. A follower stands for election between 0.6 and 1 lease after the lease has expired, so commits
-/// stop for up to two leases when a leader is lost. The leader sends five heartbeats per lease.
+/// How long a member refuses to vote for another candidate after a heartbeat, or a leader after its election. A
+/// follower starts an election 0.6 to 1 lease after the lease expires, so losing the leader blocks commits for up to
+/// two leases. The leader sends five heartbeats per lease.
 pub(super) static LEASE: Tunable = Tunable::new("LEADER_LEASE", Duration::from_secs(1));
-/// Number of entries between two snapshots.
 const ENTRIES_PER_SNAPSHOT: u64 = 1000;
-/// Number of entries that stay in the log behind a snapshot, for members that were away for a moment.
+/// Entries retained after a snapshot, so that members can catch up after a brief outage.
 const ENTRIES_BEHIND_SNAPSHOT: u64 = 1000;
-/// Maximum number of entries in a request.
 const MAX_ENTRIES_PER_REQUEST: u64 = 64;
-/// Time limit for a member to fetch the objects that a snapshot names, in milliseconds: a new member
-/// fetches all repositories.
+/// Timeout for fetching the objects of a snapshot, in milliseconds. A new member fetches all repositories.
 pub(super) const SNAPSHOT_TIME: u64 = 30 * 60 * 1000;
 
-/// The configuration of openraft. `elect` tells whether this member stands for election from the start.
+/// `elect` is whether this member may start elections right away.
 pub(super) fn config(elect: bool) -> openraft::Config {
     let lease = LEASE.get().as_millis() as u64;
     openraft::Config {

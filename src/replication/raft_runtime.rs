@@ -1,18 +1,18 @@
-//! tokio as openraft uses it, with one difference: members have more time to answer.
+//! openraft's tokio runtime, with a longer timeout for requests to other members.
 //!
-//! openraft gives each append, vote and read check one heartbeat interval, so a cluster whose round trip
-//! takes longer would never commit. A longer interval would cost more time whenever a leader is lost. These
-//! requests are the only ones for which openraft calls [`AsyncRuntime::timeout`] with a time of its own.
+//! openraft allows one heartbeat interval for each append, vote and read check, so a cluster with a longer round
+//! trip would never commit. A longer interval would slow down failover. These requests are the only ones for which
+//! openraft calls [`AsyncRuntime::timeout`] with a duration that it chooses itself.
 
 use std::time::Duration;
 
 use openraft::{AsyncRuntime, OptionalSend, TokioRuntime};
 
-/// Shortest time limit for another member's answer to openraft. It must end before the time after which a
-/// silent connection is replaced, because an answer that is late is no sign of a broken connection.
+/// The minimum timeout of openraft's requests. It must be shorter than the time after which a silent connection is
+/// replaced, because a late response does not mean that the connection is broken.
 pub(super) const RPC_TIME: Duration = Duration::from_millis(800);
 
-/// [`TokioRuntime`] with longer time limits.
+/// [`TokioRuntime`] with longer timeouts.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct RaftRuntime;
 

@@ -1,4 +1,4 @@
-//! When the majority is lost for good: one survivor goes on alone.
+//! Recovery from a permanent loss of quorum: a surviving member becomes a standalone server.
 
 use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
@@ -23,23 +23,22 @@ use super::sync::accounts::with_local_changes;
 use super::sync::node_keys;
 use super::transport::Peers;
 
-/// An entry that cannot be applied within this time is given up, with those after it.
+/// An entry that cannot be applied within this time is abandoned, along with all later entries.
 const ENTRY_TIME: Duration = Duration::from_secs(10);
 
-/// What became of it.
+/// The result of [`recover`].
 pub struct Recovered {
-    /// Entries at the end of the log that could not be applied to the repositories of this server.
-    /// None if the log is damaged: nobody knows how many there were.
+    /// The number of trailing log entries that could not be applied; `None` if the log is too damaged to tell.
     pub not_applied: Option<usize>,
-    /// Where the cluster's log is now, if there was one.
+    /// Where the old log was moved, if there was one.
     pub kept: Option<PathBuf>,
 }
 
-/// Makes this server one that stands alone, with all that its repositories and its log have. It must
-/// not be running. None if it is no member.
+/// Makes this server standalone, with everything in its repositories and its log. The server must be stopped.
+/// Returns `None` if it is not a member.
 ///
 /// # Errors
-/// If the log, a repository or the accounts cannot be read or written. Nothing is lost then.
+/// If the log, a repository or the accounts cannot be read or written. No data is lost in that case.
 pub fn recover(layout: &Layout) -> io::Result<Option<Recovered>> {
     let known = [layout.introduction(), layout.cluster_members()];
     let log = layout.cluster_log();
@@ -63,7 +62,7 @@ pub fn recover(layout: &Layout) -> io::Result<Option<Recovered>> {
         Some(Err(error)) if error.kind() == io::ErrorKind::InvalidData => None,
         Some(Err(error)) => return Err(error),
     };
-    // With it the next start would take this server for a member that has lost its log.
+    // With this file, the next start would treat the server as a member that has lost its log.
     remove_durably(&layout.cluster_members())?;
     let kept = rename_aside(&layout.cluster(), "before-recovery")?;
     if let Some(new_log) = new_log {
@@ -73,7 +72,7 @@ pub fn recover(layout: &Layout) -> io::Result<Option<Recovered>> {
     Ok(Some(Recovered { not_applied, kept }))
 }
 
-/// Creates a directory with a log that has no entries and this state, from which the next start goes on.
+/// Creates a directory with an empty log and this state, for the next start.
 fn prepare_new_log(layout: &Layout, state: State) -> io::Result<PathBuf> {
     let directory = layout.cluster().with_added_extension("new");
     if directory.exists() {
@@ -86,8 +85,8 @@ fn prepare_new_log(layout: &Layout, state: State) -> io::Result<PathBuf> {
     Ok(directory)
 }
 
-/// Applies the entries that the log has and the repositories lack: any of them may have been
-/// acknowledged. Returns how many could not be applied.
+/// Applies the log entries that are missing from the repositories, because any of them may have been acknowledged.
+/// Returns how many could not be applied.
 fn apply_rest(
     layout: &Layout,
     database: Arc<Database>,
@@ -125,7 +124,7 @@ fn machine(
     Ok(StateMachine::new(layout, &log, Arc::new(store), state, peers))
 }
 
-/// The file of accounts is a copy of what the cluster had, and may be damaged.
+/// Rewrites the accounts file, which is only a copy of the cluster's accounts and may be damaged.
 fn leave_accounts(layout: &Layout, state: &AppliedState) -> Result<(), accounts::Error> {
     let file = accounts::AccountsFile::of(layout);
     let locked = file.lock()?;

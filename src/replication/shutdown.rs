@@ -1,4 +1,4 @@
-//! The stop of a member: it hands over, and whoever waits for the other members gives up.
+//! Shutting down a member: it transfers leadership, and requests that wait for other members time out.
 
 use std::time::Duration;
 
@@ -8,23 +8,21 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::member::Member;
 
-/// Time limit for a commit once another member leads.
+/// Timeout for a commit after leadership has been transferred.
 const LAST_COMMITS_TIME: Duration = Duration::from_secs(3);
-/// Time limit for closing the log.
 const CLOSE_TIME: Duration = Duration::from_secs(2);
-/// How much of that time the entry that is being applied may take. One that is stuck must not prevent the
-/// last checkpoint.
+/// How long closing waits for the entry being applied. A stuck entry must not prevent the final checkpoint.
 const LAST_ENTRY_TIME: Duration = Duration::from_millis(500);
 
-/// Until when to wait for the other members; there is no limit while the server runs.
+/// The deadline for requests that wait for other members. It is set only during shutdown.
 pub(super) struct ShutdownDeadline(watch::Sender<Stage>);
 
 #[derive(Clone, Copy)]
 enum Stage {
     Running,
-    /// Each commit has so much time, from this moment or from its own beginning on.
+    /// Each commit gets this long, from this instant or from its own start, whichever is later.
     Stopping(Instant, Duration),
-    /// Nobody waits any longer.
+    /// All waiting requests fail immediately.
     Closing,
 }
 
@@ -41,7 +39,7 @@ impl ShutdownDeadline {
         self.0.send_replace(Stage::Closing);
     }
 
-    /// Returns when the time for what begins now is over.
+    /// Returns when the deadline for work that starts now has passed.
     async fn ended(&self) {
         let begun = Instant::now();
         let mut stage = self.0.subscribe();
@@ -63,8 +61,8 @@ impl ShutdownDeadline {
 }
 
 impl Member {
-    /// Prepares the stop: another member takes over, and what is not committed soon is given up. A server
-    /// that stands alone waits for nobody, and finishes what it has begun.
+    /// Transfers leadership and sets a deadline for pending commits. A standalone server depends on no other member,
+    /// so it finishes its commits without a deadline.
     pub(super) async fn prepare_stop(&self) {
         if self.members().len() < 2 {
             return;
@@ -75,7 +73,6 @@ impl Member {
         self.shutdown.begin(LAST_COMMITS_TIME);
     }
 
-    /// Closes the log.
     pub(super) async fn stop(&self) {
         self.shutdown.close();
         let machine = self.machine.clone();
@@ -89,7 +86,7 @@ impl Member {
         let _ = timeout(CLOSE_TIME, closed).await;
     }
 
-    /// Returns the cause when openraft has stopped by itself.
+    /// Waits until openraft stops on its own, and returns the cause.
     pub(super) async fn failed(&self) -> String {
         let mut metrics = self.raft.metrics();
         let ended = tokio::select! {
@@ -98,10 +95,10 @@ impl Member {
         };
         let cause =
             ended.ok().and_then(|now| now.running_state.as_ref().err().map(ToString::to_string));
-        cause.unwrap_or_else(|| "it has been closed".into())
+        cause.unwrap_or_else(|| "the log was closed".into())
     }
 
-    /// The result of `work`, or an error if the server stops before.
+    /// The result of `work`, or an error if the shutdown deadline passes first.
     pub(super) async fn until_stopped<T>(
         &self,
         work: impl Future<Output = Result<T, Error>>,
@@ -109,8 +106,8 @@ impl Member {
         tokio::select! {
             biased;
             () = self.shutdown.ended() => Err(Error::OutcomeUnknown(String::from(
-                "this server stops, and the others have not said in time what came of it: \
-                 it may or may not have been made, look before you try again"
+                "this server is shutting down, and the change may or may not have been committed; check \
+                 before you retry"
             ))),
             done = work => done,
         }
@@ -122,7 +119,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn nobody_waits_longer_than_the_last_deadline() {
+    async fn closing_ends_all_waits() {
         let deadline = ShutdownDeadline::new();
         let ended = deadline.ended();
         tokio::pin!(ended);
@@ -134,7 +131,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_commit_that_begins_during_the_stop_has_its_time_too() {
+    async fn commit_started_during_shutdown_gets_the_full_timeout() {
         const TIME: Duration = Duration::from_millis(200);
         let deadline = ShutdownDeadline::new();
         deadline.begin(TIME);

@@ -20,7 +20,7 @@ pub struct StateRow {
 }
 
 impl StateRow {
-    /// A row with a value, or without one to have it removed.
+    /// Serializes a row. A value of `None` deletes it.
     ///
     /// # Errors
     /// If the value cannot be serialized.
@@ -30,8 +30,8 @@ impl StateRow {
     }
 }
 
-/// Rows by key. Copies share their rows, so that a copy and a change cost the same however many rows there
-/// are. The table knows which of its rows have changed since they were written to the disk.
+/// A persistent map: clones share their rows, so cloning and updating are cheap at any size. It tracks which rows
+/// have changed since they were last written to disk.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(
     from = "BTreeMap<String, V>",
@@ -68,7 +68,7 @@ impl<V> StateTable<V> {
         self.rows.iter()
     }
 
-    /// The rows whose keys begin so: what follows in the keys, and the values.
+    /// The rows whose keys have this prefix, with the prefix removed.
     pub(crate) fn below<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a V)> {
         let rows = self.rows.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
         rows.map_while(move |(key, value)| Some((key.strip_prefix(prefix)?, value)))
@@ -97,7 +97,7 @@ impl<V: PartialEq> StateTable<V> {
 }
 
 impl<V: Clone + PartialEq> StateTable<V> {
-    /// For a table whose keys begin with an index of the log: the rows in the same order, all at index 0.
+    /// For a table whose keys begin with a log index: the rows in the same order, all at index 0.
     pub(crate) fn renumbered(&self) -> Self {
         let rows = self.iter().enumerate();
         rows.map(|(number, (_, value))| (format!("{:020}/{number:05}", 0), value.clone())).collect()
@@ -138,17 +138,17 @@ impl<V: Clone> From<StateTable<V>> for BTreeMap<String, V> {
     }
 }
 
-/// A [`StateTable`] of any type, between memory and disk.
+/// Loads and saves a [`StateTable`] of any value type.
 pub(crate) trait StoredTable {
     /// Replaces the rows with these keys and JSON values.
     fn load(&mut self, rows: Vec<(String, Vec<u8>)>) -> io::Result<()>;
 
-    /// Has all rows count as changed, and those of another table too, whose place this one takes.
+    /// Marks as changed all rows of this table and of the table that it replaces.
     fn replace(&mut self, before: &dyn StoredTable);
 
     fn keys(&self) -> BTreeSet<String>;
 
-    /// The rows that have changed since this was called last, as they are to be written.
+    /// The serialized rows that have changed since the last call.
     fn take_changed(&mut self, name: &str) -> io::Result<Vec<StateRow>>;
 }
 

@@ -1,4 +1,4 @@
-//! Properties of [`apply`] for random logs. Names and values are few, so that commands often meet.
+//! Properties of [`apply`] for random logs. Few names and values are used, so that commands often collide.
 
 use std::collections::BTreeMap;
 
@@ -120,7 +120,7 @@ fn command() -> impl Strategy<Value = Command> {
     ]
 }
 
-/// Commands with their indexes, which leave room for a retry after each.
+/// Commands at odd indexes, which leaves an index for a retry after each.
 fn log() -> impl Strategy<Value = Vec<(u64, Command)>> {
     vec(command(), 1..40).prop_map(|commands| (1..).step_by(2).zip(commands).collect())
 }
@@ -135,7 +135,7 @@ fn through_json<T: serde::Serialize + serde::de::DeserializeOwned>(value: &T) ->
 
 proptest! {
     #[test]
-    fn a_command_applied_twice_changes_nothing(log in log()) {
+    fn commands_are_idempotent(log in log()) {
         let mut state = State::default();
         for (index, command) in &log {
             state = apply(&state, *index, command).0;
@@ -144,14 +144,14 @@ proptest! {
     }
 
     #[test]
-    fn a_snapshot_plus_the_rest_equals_a_replay(log in log(), at: Index) {
+    fn snapshot_plus_remaining_entries_equals_full_replay(log in log(), at: Index) {
         let (first, rest) = log.split_at(at.index(log.len()));
         let snapshot = through_json(&replay(State::default(), first));
         prop_assert_eq!(replay(snapshot, rest), replay(State::default(), &log));
     }
 
-    /// One member keeps its state in memory. The other gets each command over the wire, stores the changed rows,
-    /// and is restarted from them now and then.
+    /// One member keeps its state in memory. The other receives each command serialized, stores the changed rows,
+    /// and occasionally restarts from them.
     #[test]
     fn members_agree(log in log(), restarts in vec(any::<bool>(), 40)) {
         let (mut leader, mut follower) = (State::default(), State::default());
@@ -175,9 +175,9 @@ proptest! {
         }
     }
 
-    /// Repositories that get nothing but the effects have the references of the state, and git can store them.
+    /// Repositories that receive only the effects end up with the state's references, and git can store them.
     #[test]
-    fn the_effects_lead_to_the_state(log in log()) {
+    fn effects_reproduce_the_state(log in log()) {
         let (mut state, mut repositories) = (State::default(), BTreeMap::<String, Refs>::new());
         for (index, command) in log.iter().filter(|it| !matches!(it.1, Command::AdoptRepository { .. })) {
             let effects;
