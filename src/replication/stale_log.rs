@@ -1,12 +1,11 @@
-//! A log that may lack entries which this server has acknowledged.
+//! Handles a log that may be missing entries that this server has acknowledged.
 //!
-//! A log that lies elsewhere than where it was written is a copy, and may be an old one: a backup that
-//! was put back. It may lack acknowledged entries and votes, and with its help others could decide
-//! something else instead. So until such a server knows that its log is complete, it does not vote, is
-//! not elected, and follows a leader only when enough of the others know no later one.
+//! A log file that is not the original file is a copy, perhaps a restored backup. It may be missing acknowledged
+//! entries and votes, and could help other members commit conflicting entries. Until the server knows that its log
+//! is complete, it neither votes nor starts elections, and it follows a leader only if enough other voters know of
+//! no later one.
 //!
-//! The same is true of a log that was damaged (`log::open`), except that this server still knows its
-//! vote and the last entry that it had.
+//! The same applies to a damaged log (`log::open`), except that the server still knows its vote and its last entry.
 
 use std::io;
 use std::sync::Arc;
@@ -24,29 +23,27 @@ use super::member::Member;
 use super::raft::{LogId, MemberInfo};
 use super::transport::{LOG_POSITION, LinkPurpose, LogPosition};
 
-/// The name under which the database has its own file's identity.
+/// The metadata key under which the database stores the identity of its own file.
 const FILE_IDENTITY: &str = "place";
-/// Time between two checks whether the log is complete.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Time limit for another member's answer.
 const ASK_TIME: Duration = Duration::from_secs(1);
-/// Time limit for applying what the leader has, before the leader is asked again.
+/// How long to wait for the leader's read index to be applied before requesting it again.
 const CATCH_UP_TIME: Duration = Duration::from_secs(30);
 
-/// Whether this server's log may lack entries.
+/// Tracks whether this server's log may be missing entries.
 pub(super) struct StaleLog {
     database: Arc<Database>,
     is_suspect: AtomicBool,
-    /// Whether the log lies elsewhere than where it was written.
+    /// Whether the log file is a copy of the original.
     pub(super) is_copy: bool,
     /// The last entry that the log has lost.
     lost: Option<LogId>,
-    /// The vote of the leader that may be followed meanwhile.
+    /// The vote of the leader that may be followed while the log is suspect.
     followed: Mutex<Option<Vote<u64>>>,
 }
 
 impl StaleLog {
-    /// Compares the log's file with the one that was written. Blocks.
+    /// Compares the log file's identity with the recorded one. Blocks.
     ///
     /// # Errors
     /// If the file or the database cannot be read.
@@ -64,17 +61,17 @@ impl StaleLog {
         Ok(Self { database, is_suspect, is_copy, lost, followed: Mutex::default() })
     }
 
-    /// Whether the log may lack entries.
+    /// Whether the log may be missing entries.
     pub(super) fn is_suspect(&self) -> bool {
         self.is_suspect.load(Ordering::Relaxed)
     }
 
-    /// Whether a log that ends with `last` has all that this one has lost.
+    /// Whether a log that ends with `last` contains every entry that this log has lost.
     fn is_covered_by(&self, last: Option<LogId>) -> bool {
         !self.is_copy && self.lost.is_some() && self.lost <= last
     }
 
-    /// Notes that the log is complete. Blocks.
+    /// Records that the log is complete. Blocks.
     fn clear(&self) -> io::Result<()> {
         let here = FileIdentity::of(self.database.path())?;
         self.database.put(&[fact(FILE_IDENTITY, &here)?, fact(LOST, &None::<LogId>)?]);
@@ -83,15 +80,15 @@ impl StaleLog {
     }
 }
 
-/// Returns when this server's log is complete: a leader that others have elected has filled it, or no
-/// voter has more entries.
+/// Returns when the log is complete: it has caught up with a leader elected by others, or no voter has more entries.
 pub(super) async fn verify_log_loop(local: Arc<Member>) {
     if !local.stale_log.is_suspect() {
         return;
     }
     if local.stale_log.is_copy {
         tracing::warn!(
-            "the cluster's log in {} is a copy of the one that was written, and may be an old one: this server does not vote before it has heard from the others that it lacks nothing",
+            "replication log {} is a copy and may be out of date; this server will not vote until the other \
+             members confirm that it is complete",
             local.stale_log.database.path().display(),
         );
     }
@@ -100,14 +97,16 @@ pub(super) async fn verify_log_loop(local: Arc<Member>) {
     }
     let this = local.clone();
     match task::spawn_blocking(move || this.stale_log.clear()).await {
-        Ok(Ok(())) => tracing::info!("the cluster's log lacks nothing: this server votes"),
-        Ok(Err(error)) => tracing::error!("the cluster's log cannot be looked at: {error}"),
+        Ok(Ok(())) => tracing::info!("replication log is complete; this server can vote again"),
+        Ok(Err(error)) => {
+            tracing::error!("cannot record that the replication log is complete: {error}")
+        }
         Err(_) => {}
     }
     local.leadership.log_is_complete();
 }
 
-/// Whether this server may vote for a candidate: not if that may lack entries which are missing here.
+/// Whether this server may vote for a candidate, which must have every entry that may be missing here.
 pub(super) async fn may_vote(local: &Member, request: &VoteRequest<u64>) -> bool {
     if !local.stale_log.is_suspect() || local.stale_log.is_covered_by(request.last_log_id) {
         return true;
@@ -116,8 +115,8 @@ pub(super) async fn may_vote(local: &Member, request: &VoteRequest<u64>) -> bool
     newest.is_some_and(|newest| newest <= request.last_log_id)
 }
 
-/// Whether this server may follow a leader: not if it may have elected a later one with a vote that is
-/// missing here. Any majority with this server in it has one of the voters that are asked.
+/// Whether this server may follow a leader. A lost vote may have elected a later leader, so it queries enough voters
+/// to overlap with any quorum that included this server.
 pub(super) async fn may_follow(local: &Member, vote: &Vote<u64>) -> bool {
     let followed = || local.stale_log.followed.lock();
     // A server whose log was damaged still knows its vote.
@@ -162,14 +161,14 @@ async fn has_newest_of_voters(local: &Member) -> bool {
     newest.zip(own.ok()).is_some_and(|(newest, own)| newest <= own)
 }
 
-/// The last entry of the longest log of all voters, if all of them answer.
+/// The last entry of the most recent log among all voters, if all of them respond.
 async fn newest_voter_log(local: &Member) -> Option<Option<LogId>> {
     let own = own_position(local).await.ok()?.last;
     let others: Option<Vec<LogPosition>> = voter_positions(local).await.into_iter().collect();
     others?.into_iter().map(|position| position.last).chain([own]).max()
 }
 
-/// The positions of the other voters; none for each that does not answer.
+/// The log positions of the other voters; `None` for each that does not respond.
 async fn voter_positions(local: &Member) -> Vec<Option<LogPosition>> {
     let mut positions = Vec::new();
     for member in possible_voters(local) {
@@ -180,8 +179,7 @@ async fn voter_positions(local: &Member) -> Vec<Option<LogPosition>> {
     positions
 }
 
-/// The other voters, as far as this server knows: if its log is lost, all members that it was
-/// introduced to.
+/// The other voters or, if the log is lost, all members that this server was introduced to.
 fn possible_voters(local: &Member) -> Vec<MemberInfo> {
     let members = local.members();
     if members.is_empty() {
@@ -192,7 +190,6 @@ fn possible_voters(local: &Member) -> Vec<MemberInfo> {
     voters.map(|(_, (member, _))| member).collect()
 }
 
-/// The position of this server's own log.
 pub(super) async fn own_position(local: &Member) -> io::Result<LogPosition> {
     let database = local.stale_log.database.clone();
     let last = task::spawn_blocking(move || last_log_id(&database)).await??;

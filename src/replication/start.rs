@@ -1,4 +1,4 @@
-//! From what lies on the disk to a running member.
+//! Starts a member from its files on disk.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -22,11 +22,10 @@ use crate::membership::{Introduction, KeyRights, LocalMembership};
 use crate::state_machine::{StateMachine, StateStore};
 use crate::transport::Peers;
 
-/// What a member is, beside its log.
+/// The identity of a member, stored with its log.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct Identity {
-    /// The number of the log: another one for each log that begins empty, so that a member whose
-    /// disk was lost cannot vote twice.
+    /// The log ID. Every new log gets a new ID, so that a member that has lost its disk cannot vote twice.
     id: u64,
     name: String,
     /// See [`LOG_FORMAT`]; versions up to 4.2 wrote none. The package scripts look for this field in the write-ahead
@@ -37,20 +36,28 @@ struct Identity {
 /// The format of the entries, rows and member requests that this version writes.
 const LOG_FORMAT: u32 = 2;
 
-/// The log is in a format with which this version does not run. Starting it again does not help.
+/// This version does not support the log's format. A restart does not help.
 #[derive(Debug, thiserror::Error)]
 pub enum LogFormatError {
     /// The members of a cluster cannot be upgraded one by one.
     #[error(
-        "this server is a member of a cluster of ecconfigd 4.2 or older, whose log this version cannot continue; nothing has been changed. Stop all members and upgrade them. On the one with the newest data run `ecconfigd recover --force-new-cluster`, which keeps repositories, accounts, node keys, audit records and holds, and start it. On each of the others run `eccfg join HOST` and start it."
+        "this server belongs to a cluster of ecconfigd 4.2 or older, which cannot be upgraded one member at \
+         a time\n\
+         note: nothing was changed\n\
+         note: recovery keeps repositories, accounts, node keys, audit records and holds\n\
+         hint: stop and upgrade all members, then run `ecconfigd recover --force-new-cluster` on the member \
+         with the newest data and start it\n\
+         hint: on each other member, run `eccfg join HOST` and start it"
     )]
     OldCluster,
     /// The program has been downgraded.
-    #[error("it was written by a newer ecconfigd (log format {0}); install that version again")]
+    #[error(
+        "the log was written by a newer ecconfigd (log format {0})\nhint: reinstall the newer version"
+    )]
     Newer(u32),
 }
 
-/// Where a member lives.
+/// The configuration and resources of a [`crate::Log`].
 #[derive(Clone)]
 pub struct Setting {
     /// All paths.
@@ -59,20 +66,20 @@ pub struct Setting {
     pub store: Arc<Store>,
     /// The certificate.
     pub tls: Arc<ServerTls>,
-    /// Where what waits is done.
+    /// Runs the background tasks.
     pub runtime: Handle,
-    /// Whether this server keeps everything and votes, and serves nobody.
+    /// Whether this server stores all data and votes, but serves no clients.
     pub only_votes: bool,
-    /// Whether this server is to have no vote.
+    /// Whether this server serves clients but never votes.
     pub only_follows: bool,
-    /// Whether this server is a member that has lost its directory of the cluster.
+    /// Whether this server is a member that has lost its `cluster` directory.
     pub has_lost_log: bool,
-    /// The port on which this server listens, once it does; 0 before.
+    /// The port that this server listens on; 0 until it is listening.
     pub port: Arc<AtomicU16>,
 }
 
 impl Setting {
-    /// Starts the member. A server that was admitted begins with an empty log.
+    /// Starts the member. A newly admitted server begins with an empty log.
     pub(super) fn start(&self, name: &str) -> io::Result<Arc<Member>> {
         fs::create_dir_all(self.layout.cluster())?;
         let key = self.tls.key().map_err(io::Error::other)?.to_string();
@@ -80,7 +87,7 @@ impl Setting {
         let is_open = self.layout.introduction().exists();
         let mut database = Arc::new(self.database(&introduction, &key)?);
         if !is_open && StaleLog::check(database.clone())?.is_copy {
-            // The copy of a server that stood alone: its repositories may be of another moment.
+            // In a copy of a standalone server, the log and the repositories may be from different moments.
             drop(database);
             discard(&self.layout.cluster_log())?;
             database = Arc::new(Database::open(&self.layout.cluster_log())?);
@@ -107,7 +114,7 @@ impl Setting {
         }
         let stale_log = StaleLog::check(database.clone())?;
         let inbox = Arc::new(Inbox::open(self.store.dir())?);
-        // What a lost log has named may be asked for again.
+        // Packs that lost entries referred to may still be needed.
         if !stale_log.is_suspect() {
             tidy(&inbox, &database)?;
         }
@@ -137,12 +144,12 @@ impl Setting {
         self.runtime.block_on(Member::start(parts, self)).map(Arc::new)
     }
 
-    /// Notes who is in the original's password file when this server begins to share its accounts.
+    /// Records the names in the original's password file at the time this server starts sharing its accounts.
     pub(super) fn store_old_names(&self, state: &StateStore) -> io::Result<()> {
         state.store_old_names(accounts::htdigest_names(&self.layout.htdigest()))
     }
 
-    /// The log; where it is damaged and there are others, a new one that they fill.
+    /// Opens the log. If it is damaged and other members exist, creates a new log for them to fill.
     fn database(&self, introduction: &Introduction, key: &str) -> io::Result<Database> {
         let path = self.layout.cluster_log();
         let if_damaged = match introduction.members.iter().any(|member| member.key != key) {
@@ -155,7 +162,8 @@ impl Setting {
             && !self.layout.introduction().exists()
         {
             tracing::error!(
-                "this server's log in {} {error}: it is moved away, and a new one begins with the repositories and accounts as they are",
+                "replication log {} {error}; moving it aside and creating a new log from the current \
+                 repositories and accounts",
                 path.display(),
             );
             discard(&path)?;
@@ -163,7 +171,10 @@ impl Setting {
         }
         opened.map_err(|error| match error.kind() {
             io::ErrorKind::InvalidData => io::Error::other(format!(
-                "{} {error}, and no other server is known that has it: put a backup of {} back, or have this server go on with the repositories that it has (ecconfigd recover --force-new-cluster)",
+                "{} {error}, and no other member has a copy\n\
+                 hint: restore {} from a backup\n\
+                 hint: to continue with the current repositories instead, run `ecconfigd recover \
+                 --force-new-cluster`",
                 path.display(),
                 self.layout.state().display(),
             )),
@@ -175,7 +186,7 @@ impl Setting {
         match fs::read(self.layout.introduction()) {
             Ok(content) => Ok(serde_json::from_slice(&content).unwrap_or_else(|error| {
                 tracing::warn!(
-                    "who the members of the cluster are cannot be read in {}: {error}; it is written again when they are known from the log",
+                    "cannot parse the member list {}: {error}; it will be rewritten from the replication log",
                     self.layout.introduction().display(),
                 );
                 Introduction::default()
@@ -186,8 +197,7 @@ impl Setting {
     }
 }
 
-/// What this member is, and what its log says that it was. Others know it by its name once they have been admitted
-/// (`is_open`).
+/// The current and the stored identity. In a cluster (`is_open`), the stored name is kept: other members use it.
 fn identity(
     database: &Database,
     name: &str,
@@ -201,18 +211,17 @@ fn identity(
     Ok((Identity { id, name: name.to_owned(), log_format: Some(LOG_FORMAT) }, known))
 }
 
-/// Removes packs that no entry names.
+/// Removes packs that no entry refers to.
 fn tidy(inbox: &Inbox, database: &Database) -> io::Result<()> {
     let entries: Vec<Entry<Types>> = database.entries(..)?;
     let named = packs(&entries);
     inbox.remove_expired(|pack| named.contains(pack))
 }
 
-/// The host name of a server in its cluster, and those of all members, as it has written them down;
-/// none if it stands alone.
+/// This server's host name in the cluster and the names of all members, as saved on disk; `None` if standalone.
 ///
 /// # Errors
-/// If that file cannot be read.
+/// If the member list cannot be read or parsed.
 pub fn known_members(layout: &Layout) -> io::Result<Option<(String, Vec<String>)>> {
     match fs::read(layout.introduction()) {
         Ok(content) => {
@@ -225,22 +234,21 @@ pub fn known_members(layout: &Layout) -> io::Result<Option<(String, Vec<String>)
     }
 }
 
-/// Moves away what a server that has just been admitted had before: it gets everything from the
-/// others. Returns where it is, if there was anything. Must be called before the repositories are
-/// opened.
+/// Moves aside the repositories of a newly admitted server, which receives the cluster's instead. Returns their new
+/// location, if there were any. Must be called before the repositories are opened.
 ///
 /// # Errors
-/// If something cannot be read or moved.
+/// If the write-ahead log cannot be read or the repositories cannot be moved.
 pub fn put_aside(layout: &Layout) -> io::Result<Option<PathBuf>> {
     let log = layout.cluster_log();
-    // One that has lost its log goes on with what it has.
+    // A member that has only lost its log keeps its repositories.
     let was_member = log.exists() || journal::JournalContent::read(&log)?.is_valid();
     let is_new = layout.introduction().exists() && !was_member;
     if is_new { files::rename_aside(&layout.repositories(), "before-joining") } else { Ok(None) }
 }
 
-/// A member whose directory `cluster` is gone still knows the others: it comes to them as one that has
-/// lost its log, and does not take itself for a server that stands alone. Returns whether that is so.
+/// Restores the member list from its second copy if the `cluster` directory is missing, so that the server rejoins
+/// instead of starting standalone. Returns whether it did.
 ///
 /// # Errors
 /// If a file cannot be read or written.

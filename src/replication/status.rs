@@ -1,4 +1,4 @@
-//! The status of this member and of the others, for people and for those who wait for a change.
+//! The status of this member and of the others.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,9 +13,9 @@ use super::member::Member;
 use super::raft::MemberInfo;
 use super::transport::{LinkPurpose, STATUS};
 
-/// How far the log of this server is.
+/// The position of this server's log.
 pub struct LogStatus {
-    /// Whether it knows a leader that a majority follows.
+    /// Whether it knows a leader that has a quorum.
     pub has_leader: bool,
     /// The index of the last entry that it knows to be committed.
     pub committed: u64,
@@ -23,20 +23,18 @@ pub struct LogStatus {
     pub applied: u64,
 }
 
-/// Time limit for the answer of a member.
 const ASK_TIME: Duration = Duration::from_secs(2);
-/// Time limit for a reader who wants to see everything that has been acknowledged.
+/// Timeout for a linearizable read.
 const CATCH_UP_TIME: Duration = Duration::from_secs(5);
-/// Time until the leader is asked again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Member {
-    /// The status of all members. One that does not answer within two seconds counts as away.
+    /// The status of all members. A member that does not respond within two seconds counts as unreachable.
     pub(super) async fn members_now(&self) -> Vec<MemberStatus> {
         let leader = self.leader().map(|(id, _)| id);
         let mut requests = Vec::new();
         let mut known = self.members();
-        // A server that was removed is in no list.
+        // A removed server is not in the membership.
         known.entry(self.id).or_insert_with(|| (self.unlisted_info(), false));
         for (id, (member, votes)) in known {
             let role = match votes {
@@ -63,7 +61,7 @@ impl Member {
             let listed = listed.filter(|listed| *listed != address);
             members.push(MemberStatus { name, address, key, role, listed, own, behind: None });
         }
-        // By the longest log: a member that is cut off, or filled, does not know what it lacks.
+        // Compare with the longest log: a partitioned or joining member does not know how far behind it is.
         let newest = members.iter().filter_map(|member| Some(member.own.as_ref()?.log)).max();
         for member in &mut members {
             let applied = member.own.as_ref().map(|own| own.applied);
@@ -86,7 +84,6 @@ impl Member {
         }
     }
 
-    /// How far the log of this server is.
     pub(super) async fn log_status(&self) -> LogStatus {
         let applied = self.own_status().applied;
         let committed = timeout(ASK_TIME, self.raft.with_raft_state(|state| state.committed)).await;
@@ -95,54 +92,54 @@ impl Member {
         LogStatus { has_leader: !self.has_no_leader(), committed, applied }
     }
 
-    /// This server, if the members do not know it.
+    /// Describes this server when it is not in the membership.
     fn unlisted_info(&self) -> MemberInfo {
         MemberInfo { name: self.name.clone(), address: String::new(), key: self.key.clone() }
     }
 
-    /// The status of this member in a few words.
+    /// This member's role and health, for the systemd status line.
     pub(super) fn status(&self) -> String {
         let count = self.members().len();
         match (self.impairment(), self.leader()) {
             (Some(Impairment::Removed), _) => {
-                "NO MEMBER of the cluster any more: what it has is old".into()
+                "REMOVED from the cluster: data is out of date".into()
             }
             (Some(Impairment::UnknownKey), _) => {
-                "NO MEMBER of the cluster, which does not know its new key".into()
+                "NOT A MEMBER: the cluster does not recognize this server's new key".into()
             }
-            (Some(Impairment::Joining), _) => "waits to become a member of the cluster".into(),
+            (Some(Impairment::Joining), _) => "waiting to join the cluster".into(),
             (Some(Impairment::NoLeader), _) | (_, None) => {
-                format!("one of {count} members, NO LEADER: nothing can be changed")
+                format!("one of {count} members, NO LEADER: cannot accept changes")
             }
-            (impairment, Some((id, master))) => {
+            (impairment, Some((id, leader))) => {
                 let role = match id == self.id {
-                    true => format!("MASTER of {count} members"),
-                    false => format!("SLAVE of {}, {count} members", master.name),
+                    true => format!("leader of {count} members"),
+                    false => format!("follower of {}, {count} members", leader.name),
                 };
                 role + warning(impairment)
             }
         }
     }
 
-    /// Whether this server knows no leader, does not hear the one that it remembers, or leads and has not been
-    /// answered by a majority for a while: openraft names a leader until it hears of another one.
+    /// Whether this server knows no leader, has lost contact with it, or is the leader and has lost its quorum.
+    /// openraft keeps reporting a leader until it learns of another.
     pub(super) fn has_no_leader(&self) -> bool {
         let is_cut_off = || {
             let since = self.raft.metrics().borrow().millis_since_quorum_ack;
             since.is_some_and(|millis| Duration::from_millis(millis) > ASK_TIME)
         };
-        // A member that begins no election would remember its leader for ever.
+        // A member that starts no elections would remember its leader forever.
         let is_unheard =
             || self.observation.hears_no_leader() && !self.leadership.begins_elections();
         self.leader().is_none_or(|(id, _)| if id == self.id { is_cut_off() } else { is_unheard() })
     }
 
-    /// Logs who leads and how many members there are, at the start and whenever that changes.
+    /// Logs this server's role and the number of members, at startup and whenever they change.
     pub(super) async fn log_role_loop(self: Arc<Self>) {
         let mut told = None;
         loop {
             let role = (
-                self.leader().map(|(id, master)| (id == self.id, master.name)),
+                self.leader().map(|(id, leader)| (id == self.id, leader.name)),
                 self.members().len(),
             );
             if told.as_ref() != Some(&role) {
@@ -151,14 +148,14 @@ impl Member {
                 }
                 match &role {
                     (Some((true, _)), count) => {
-                        tracing::info!("this server is the MASTER of {count} members now");
+                        tracing::info!("this server is now the leader ({count} members)");
                     }
-                    (Some((false, master)), count) => {
+                    (Some((false, leader)), count) => {
                         tracing::info!(
-                            "this server is a SLAVE of {master} now, of {count} members"
+                            "this server is now a follower of {leader} ({count} members)"
                         );
                     }
-                    (None, count) => tracing::info!("none of {count} members leads at the moment"),
+                    (None, count) => tracing::info!("the cluster has no leader ({count} members)"),
                 }
                 told = Some(role);
             }
@@ -166,25 +163,25 @@ impl Member {
         }
     }
 
-    /// Returns when [`Self::status`] may be something else.
+    /// Returns when [`Self::status`] may have changed.
     pub(super) async fn status_changed(&self) {
         let mut metrics = self.raft.metrics();
         let of = |metrics: &RaftMetrics<u64, MemberInfo>| {
             (metrics.current_leader, *metrics.membership_config.log_id())
         };
         let before = of(&metrics.borrow_and_update());
-        // Once the log has been closed, the status changes no more.
+        // The status cannot change once the log is closed.
         let closed = async { metrics.wait_for(|now| of(now) != before).await.is_err() };
-        // openraft does not notify a leader that is cut off: its callers look again after a while.
+        // openraft does not notify a leader that loses its quorum, so callers must also poll.
         if timeout(ASK_TIME, closed).await == Ok(true) {
             std::future::pending::<()>().await;
         }
     }
 
-    /// Waits until readers here see all that has been acknowledged anywhere.
+    /// Waits until local readers see every change that any member has acknowledged.
     ///
     /// # Errors
-    /// [`Error::Unreplicated`] without a majority.
+    /// [`Error::Unreplicated`] without a quorum.
     pub(super) async fn catch_up(&self) -> Result<(), Error> {
         let caught_up = async {
             loop {
@@ -199,18 +196,18 @@ impl Member {
         match timeout(CATCH_UP_TIME, caught_up).await {
             Ok(true) => Ok(()),
             _ => Err(Error::Unreplicated(
-                "fewer than half of the cluster's servers can be reached, so nobody can say that this is the newest; without `consistent` you are told what this server has".into(),
+                "no quorum: cannot confirm that this server's data is current; to read it anyway, omit `consistent`".into(),
             )),
         }
     }
 }
 
-/// What the status line adds for a member that does not do all that it should.
+/// The suffix that the status line shows for an impairment.
 pub(super) fn warning(impairment: Option<Impairment>) -> &'static str {
     match impairment {
-        Some(Impairment::Stuck) => ", CANNOT APPLY a change (the log says why)",
+        Some(Impairment::Stuck) => ", STUCK: cannot apply a change (see the log)",
         Some(Impairment::DiskFull) => ", DISK FULL",
-        Some(Impairment::Behind) => ", BEHIND the others",
+        Some(Impairment::Behind) => ", BEHIND the leader",
         _ => "",
     }
 }

@@ -1,18 +1,16 @@
-//! Which keys may request something here, and what.
+//! The rights of each key.
 //!
-//! Members are those of the newest membership in this server's log, and nobody else. It counts as soon
-//! as it is written here, as it does for openraft, and before it is committed: a leader that was elected
-//! with it must be heard for it to be committed. Whoever is left out of it has no vote in any membership
-//! that may still be committed, so he can be refused at once.
+//! The members are exactly those in the newest membership in this server's log. As in openraft, a membership takes
+//! effect when it is written, before it is committed: it can only be committed if a leader elected under it is
+//! accepted. A server that it omits has no vote in any membership that may still be committed, so that server can be
+//! rejected immediately.
 //!
-//! A server whose admission was revoked, or that was admitted again with another key, is refused as soon
-//! as that entry is applied here. The leader removes it from the membership a moment later, if a
-//! majority answers.
+//! A key that was revoked or replaced is rejected as soon as that entry is applied here. The leader removes the
+//! server from the membership shortly afterwards, if it has a quorum.
 //!
-//! The leader may be in no membership that is written here: this server was away, and the members have
-//! changed meanwhile. Then this server asks the members that it knows, who are known by their keys, and
-//! believes them until its own log goes on ([`KeyRights::unknown_peer_seen`]). An admission is not
-//! enough: an administrator decides by the list who is a member.
+//! If the membership changed while this server was down, the leader may not appear in the local log at all. This
+//! server then queries the members that it knows, and trusts their member lists until its own log advances
+//! ([`KeyRights::unknown_peer_seen`]). An admission is not enough, because `msgc_server.conf` decides who is a member.
 
 use std::sync::{Arc, OnceLock};
 
@@ -23,26 +21,25 @@ use tokio::sync::{Notify, watch};
 use crate::raft::{MemberInfo, Membership};
 use crate::state_machine::StateStore;
 
-/// What a key may request, from the least.
+/// The requests that a key may make, from least to most privileged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum KeyRight {
     Nothing,
-    /// To announce its server: an administrator has admitted it.
+    /// Only announcements. An administrator has admitted the server.
     Announce,
-    /// What commands on this host request: the key is this server's own.
+    /// The requests of local subcommands. The key is this server's own.
     Command,
-    /// All that members request of each other.
+    /// All requests between members.
     Member,
 }
 
 type Metrics = watch::Receiver<RaftMetrics<u64, MemberInfo>>;
 
-/// The rights of all keys.
 #[derive(Debug)]
 pub struct KeyRights {
     own_key: String,
     state: Arc<StateStore>,
-    /// openraft's view of the log, once that has been opened.
+    /// Set once openraft has opened the log.
     metrics: OnceLock<Metrics>,
     unknown_peer: Notify,
 }
@@ -52,13 +49,11 @@ impl KeyRights {
         Self { own_key, state, metrics: OnceLock::new(), unknown_peer: Notify::new() }
     }
 
-    /// Takes up openraft's view of the log, which has been opened.
     pub fn opened(&self, metrics: Metrics) {
-        // It is opened once.
+        // The log is opened only once.
         let _ = self.metrics.set(metrics);
     }
 
-    /// What the server with this key may request.
     pub fn right(&self, key: &KeyId) -> KeyRight {
         let key = key.to_string();
         if self.is_member(&key) {
@@ -72,7 +67,6 @@ impl KeyRights {
         }
     }
 
-    /// Whether this is the server's own key.
     pub fn is_own(&self, key: &KeyId) -> bool {
         key.to_string() == self.own_key
     }
@@ -91,8 +85,8 @@ impl KeyRights {
         self.with_newest(|newest| newest.nodes().any(|(_, member)| member.key == key))
     }
 
-    /// Looks at the newest membership that is written here. The applied state is ahead of openraft's
-    /// metrics for a moment, and before openraft has read the log.
+    /// Inspects the newest local membership. The applied state can be briefly ahead of openraft's metrics, and is the
+    /// only source until openraft has read the log.
     pub fn with_newest<T>(&self, look: impl FnOnce(&Membership) -> T) -> T {
         let state = self.state.now();
         let metrics = self.metrics.get().map(watch::Receiver::borrow);
@@ -102,26 +96,26 @@ impl KeyRights {
         }
     }
 
-    /// Returns when the server with this key has less than this right.
+    /// Returns when the key loses this right.
     pub async fn wait_until_less_than(&self, key: &KeyId, right: KeyRight) {
         let mut changed = self.state.members_changed();
         while self.right(key) >= right {
-            // The sender is kept with the state.
+            // The sender lives as long as the state.
             let _ = changed.changed().await;
         }
     }
 
-    /// Notes that a request was refused for want of a right.
+    /// Records that a request was rejected as unauthorized.
     pub fn refused(&self) {
         self.unknown_peer.notify_one();
     }
 
-    /// Returns when a request has been refused since the last call.
+    /// Returns when a request has been rejected since the last call.
     pub async fn unknown_peer_seen(&self) {
         self.unknown_peer.notified().await;
     }
 
-    /// Notifies whoever waits of each membership that is written, for as long as this server runs.
+    /// Notifies watchers whenever a membership is written to the log.
     pub async fn notify_loop(self: Arc<Self>) {
         let Some(mut metrics) = self.metrics.get().cloned() else { return };
         loop {
@@ -176,7 +170,7 @@ mod tests {
         LogId::new(CommittedLeaderId::new(1, 1), index)
     }
 
-    /// Of these members, in an entry of this index.
+    /// A state whose membership was written at this index.
     fn state_at(index: u64, members: &[u8]) -> AppliedState {
         let nodes: BTreeMap<u64, MemberInfo> =
             members.iter().map(|number| (u64::from(*number), member(*number))).collect();
@@ -188,7 +182,7 @@ mod tests {
         }
     }
 
-    /// What is known at m1, to which somebody has introduced these.
+    /// The rights on m1, which was introduced to these members.
     fn at_m1(introduced: &[u8]) -> (TempDir, Arc<StateStore>, KeyRights) {
         let dir = tempfile::tempdir().unwrap();
         let database = Arc::new(Database::open(&dir.path().join("log")).unwrap());
@@ -199,12 +193,12 @@ mod tests {
     }
 
     #[test]
-    fn those_who_introduced_a_server_are_known_until_it_is_a_member() {
+    fn introduced_members_are_trusted_until_this_server_has_joined() {
         let (_dir, state, known) = at_m1(&[2, 3]);
         assert_eq!(known.right(&key(1)), KeyRight::Command);
         assert_eq!(known.right(&key(2)), KeyRight::Member);
         state.put(state_at(5, &[4])).unwrap();
-        assert_eq!(known.right(&key(2)), KeyRight::Member, "its own log goes on");
+        assert_eq!(known.right(&key(2)), KeyRight::Member, "m1 has not joined yet");
         assert_eq!(known.right(&key(4)), KeyRight::Member);
         state.put(state_at(6, &[1, 3, 4])).unwrap();
         assert_eq!(known.right(&key(1)), KeyRight::Member);
@@ -213,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_member_is_told_of_others_counts_until_its_log_goes_on_or_for_a_while() {
+    fn learned_members_are_trusted_until_a_membership_change_or_expiry() {
         let (_dir, state, known) = at_m1(&[]);
         state.put(state_at(5, &[1, 2])).unwrap();
         let soon = Instant::now() + Duration::from_secs(600);
@@ -226,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_was_let_in_may_announce_itself_until_it_is_put_out() {
+    fn admitted_server_may_announce_itself_until_it_is_removed() {
         let (_dir, state, known) = at_m1(&[]);
         let mut now = state_at(5, &[1]);
         now.state.admissions.admit("m2".into(), key(2).to_string());
@@ -239,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_was_put_out_or_has_a_new_key_is_none_before_the_members_change() {
+    fn revoked_or_replaced_key_is_rejected_before_the_membership_changes() {
         let (_dir, state, known) = at_m1(&[]);
         let mut now = state_at(5, &[1, 2, 3]);
         now.state.admissions.admit("m2".into(), String::new());

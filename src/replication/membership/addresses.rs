@@ -1,9 +1,9 @@
 //! The addresses at which members may be reached.
 //!
-//! The log has one address of each member. Beside it this server knows where the list has the member,
-//! where it has answered before, from where it has connected, and what an administrator has said.
-//! Whoever answers with the member's key is the member: a wrong address costs one attempt, and a member
-//! that has moved is found even while no leader can write its new address into the log.
+//! The log has one address per member. This server also knows the listed address, addresses that worked before, the
+//! source of the member's last connection, and any address that an administrator supplied. Members are identified by
+//! key, so a wrong address costs only one attempt, and a member that has moved is found even without a leader to
+//! record its new address.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -14,24 +14,23 @@ use parking_lot::Mutex;
 
 use crate::raft::MemberInfo;
 
-/// The addresses that are not in the log, by the members' keys.
+/// The addresses that are not in the log, by member key.
 #[derive(Default)]
 pub struct Addresses {
     known: Mutex<BTreeMap<String, KnownAddresses>>,
-    /// The port on which this server listens; 0 if it does not yet.
+    /// The port that this server listens on; 0 until it is listening.
     port: Arc<AtomicU16>,
 }
 
-/// The addresses of one member.
 #[derive(Default)]
 struct KnownAddresses {
-    /// From the newest list.
+    /// From `msgc_server.conf`.
     listed: Option<String>,
-    /// From an administrator, on this server alone.
+    /// From `ecconfigd members --at`. Not replicated.
     by_administrator: Option<String>,
-    /// Where it has connected from, with the port on which it says that it listens.
+    /// The source address of its last connection, with the port that it advertised.
     announced: Option<String>,
-    /// Where it has answered last, and before that.
+    /// The last two addresses at which it responded.
     worked: [Option<String>; 2],
 }
 
@@ -40,12 +39,11 @@ impl Addresses {
         Self { port, ..Self::default() }
     }
 
-    /// The port on which this server listens.
     pub fn own_port(&self) -> u16 {
         self.port.load(Ordering::Relaxed)
     }
 
-    /// All addresses of a member, first the one in the log.
+    /// All addresses of a member, starting with the one in the log.
     pub fn of(&self, member: &MemberInfo) -> Vec<String> {
         let mut all = vec![member.address.clone()];
         if let Some(KnownAddresses { listed, by_administrator, announced, worked }) =
@@ -61,7 +59,7 @@ impl Addresses {
         all
     }
 
-    /// Replaces the addresses of the list.
+    /// Replaces all addresses from `msgc_server.conf`.
     pub fn set_listed(&self, listed: BTreeMap<String, String>) {
         let mut all = self.known.lock();
         all.values_mut().for_each(|known| known.listed = None);
@@ -70,23 +68,21 @@ impl Addresses {
         }
     }
 
-    /// The address of the server with this key in the list.
     pub fn listed(&self, key: &str) -> Option<String> {
         self.known.lock().get(key)?.listed.clone()
     }
 
-    /// Notes what an administrator has said.
     pub fn set_by_administrator(&self, key: &str, address: String) {
         self.known.lock().entry(key.to_owned()).or_default().by_administrator = Some(address);
     }
 
-    /// Notes from where a server has connected, and its port.
+    /// Records a server's source address and advertised port.
     pub fn announced(&self, key: &str, from: IpAddr, port: u16) {
         let address = SocketAddr::new(from, port).to_string();
         self.known.lock().entry(key.to_owned()).or_default().announced = Some(address);
     }
 
-    /// Notes that a server has answered at this address.
+    /// Records that a server responded at this address.
     pub fn worked(&self, key: &str, address: &str) {
         let mut all = self.known.lock();
         let worked = &mut all.entry(key.to_owned()).or_default().worked;
@@ -106,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_may_be_where_it_was_before_where_it_is_listed_and_where_somebody_says() {
+    fn addresses_from_all_sources_are_tried() {
         let addresses = Addresses::default();
         assert_eq!(addresses.of(&member("log")), ["log"]);
         addresses.worked("key", "first");
@@ -115,10 +111,10 @@ mod tests {
         addresses.set_listed([("key".into(), "listed".into())].into());
         addresses.set_by_administrator("key", "told".into());
         addresses.announced("key", "2001:db8::1".parse().unwrap(), 2027);
-        let came = "[2001:db8::1]:2027";
-        assert_eq!(addresses.of(&member("log")), ["log", "listed", "told", came, "first"]);
+        let announced = "[2001:db8::1]:2027";
+        assert_eq!(addresses.of(&member("log")), ["log", "listed", "told", announced, "first"]);
         addresses.set_listed(BTreeMap::new());
         assert_eq!(addresses.listed("key"), None);
-        assert_eq!(addresses.of(&member("log")), ["log", "told", came, "first"]);
+        assert_eq!(addresses.of(&member("log")), ["log", "told", announced, "first"]);
     }
 }

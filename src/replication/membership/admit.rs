@@ -1,4 +1,4 @@
-//! What administrators decide about servers: they admit them, revoke that, and say where one is.
+//! Administrative operations: admitting a server, removing it, and supplying its address.
 
 use std::time::Duration;
 
@@ -13,19 +13,17 @@ use crate::member::Member;
 use crate::proposal::submit::submit;
 use crate::raft::MemberInfo;
 
-/// Time limit for the leader to take away a vote and then the member.
+/// Timeout for the leader to demote a voter and then remove it.
 const REMOVAL_TIME: Duration = Duration::from_secs(15);
 
-/// How long a member that answers with its old key is asked again: a server takes up a new key within a
-/// second.
+/// How long to keep probing a member that still presents its old key. A server loads a new key within a second.
 const NEW_KEY_TIME: Duration = Duration::from_secs(3);
-/// Time between two such questions.
 const ASK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Admits a server, and returns what it needs to join.
 ///
 /// # Errors
-/// [`Error::BadRef`] if another machine has its name, [`Error::Unreplicated`] without a majority.
+/// [`Error::BadRef`] if another machine has its name, [`Error::Unreplicated`] without a quorum.
 pub async fn add(local: &Member, name: String, key: String) -> Result<Introduction, Error> {
     refuse_duplicate_name(local, &name, &key).await?;
     submit(local, Command::AdmitMember { name: name.clone(), key }).await?;
@@ -33,14 +31,17 @@ pub async fn add(local: &Member, name: String, key: String) -> Result<Introducti
     Ok(Introduction { name, members })
 }
 
-/// Fails if a member of this name answers with another key: a second machine has the name, for
-/// example because its disk was copied.
+/// Fails if a member with this name responds with another key. Two machines then share the name, for example
+/// because a disk was cloned.
 async fn refuse_duplicate_name(local: &Member, name: &str, key: &str) -> Result<(), Error> {
     let members = local.members().into_values().map(|(member, _)| member);
     for other in members.filter(|other| is_same_node(&other.name, name) && other.key != key) {
         if other.key == local.key || keeps_responding(local, &other).await {
             return Err(Error::BadRef(format!(
-                "{name} is a member of this cluster and answers at {} with another key: give this machine another name (node_name in cluster.boot, then restart its ecconfigd); if it is the same machine with a new key, stop its ecconfigd and start it again before; if the member is to go, put it out first (ecconfigd members --put-out {name}, on another one)",
+                "member {name} is already running at {} with a different key. If this is another machine, \
+                 change node_name in its cluster.boot and restart its ecconfigd. If it is the same machine \
+                 with a new key, restart its ecconfigd first. To replace the member, run `ecconfigd members \
+                 remove {name}` on another member",
                 other.address,
             )));
         }
@@ -48,7 +49,7 @@ async fn refuse_duplicate_name(local: &Member, name: &str, key: &str) -> Result<
     Ok(())
 }
 
-/// Whether a member goes on answering with the key by which it is known.
+/// Whether a member continues to respond with its known key.
 async fn keeps_responding(local: &Member, other: &MemberInfo) -> bool {
     let deadline = Instant::now() + NEW_KEY_TIME;
     while local.machine.peers.responds(other).await {
@@ -57,33 +58,35 @@ async fn keeps_responding(local: &Member, other: &MemberInfo) -> bool {
         }
         sleep(ASK_INTERVAL).await;
     }
-    // One answer that was lost proves nothing.
+    // A single lost response proves nothing.
     local.machine.peers.responds(other).await
 }
 
-/// Has this server look for a member at another address.
+/// Adds an address for a member on this server, if the member responds there.
 ///
 /// # Errors
-/// The text says what is wrong with the name or the address.
+/// If the member is unknown, or the address is invalid or does not lead to the member.
 pub async fn try_address(local: &Member, name: &str, address: &str) -> Result<(), String> {
     let address: Address = address.parse().map_err(|error: AddressError| error.to_string())?;
     let address = address.with_default_port().to_string();
     let members = local.members().into_values().map(|(member, _)| member);
     let mut members = members.chain(local.machine.state.members());
     let Some(member) = members.find(|member| is_same_node(&member.name, name)) else {
-        return Err(format!("this server knows of no member {name}"));
+        return Err(format!(
+            "{name} is not a member of this cluster\nhint: to list the members, run `ecconfigd members`"
+        ));
     };
     let there = MemberInfo { address: address.clone(), ..member };
     if !local.machine.peers.responds(&there).await {
         return Err(format!(
-            "{name} does not answer at {address}, or another server does, which has not its key"
+            "cannot reach {name} at {address}\nthe address does not respond, or the server there has a different key"
         ));
     }
     local.machine.peers.addresses.set_by_administrator(&there.key, address);
     Ok(())
 }
 
-/// The servers that have been admitted and are no members.
+/// The servers that have been admitted but are not members.
 pub fn waiting(local: &Member) -> Vec<Admitted> {
     let state = local.machine.state.now();
     let access = &local.membership.access;
@@ -98,21 +101,23 @@ pub fn waiting(local: &Member) -> Vec<Admitted> {
     admitted.collect()
 }
 
-/// Revokes the admission of a server, and returns when it is no member either.
+/// Revokes a server's admission, and waits until it has left the membership.
 ///
 /// # Errors
 /// [`Error::NotFound`] if it has not been admitted, [`Error::BadRef`] if it is this server, and
-/// [`Error::Unreplicated`] if it may be a member still.
+/// [`Error::Unreplicated`] if it may still be a member.
 pub async fn revoke(local: &Member, name: &str) -> Result<(), Error> {
     local.catch_up().await?;
     let state = local.machine.state.now();
     let found = state.admissions.admitted().find(|(other, _)| is_same_node(other, name));
     let Some((name, admission)) = found else {
-        return Err(Error::NotFound(format!("no server {name} has been admitted to this cluster")));
+        return Err(Error::NotFound(format!(
+            "server {name} has not been admitted to this cluster"
+        )));
     };
     if admission.key == local.key {
         return Err(Error::BadRef(format!(
-            "{name} is this very server: have another member put it out"
+            "a server cannot remove itself; run `ecconfigd members remove {name}` on another member"
         )));
     }
     let mut changed = local.machine.state.members_changed();
@@ -120,13 +125,14 @@ pub async fn revoke(local: &Member, name: &str) -> Result<(), Error> {
     submit(local, Command::RemoveMember { name: name.clone() }).await?;
     let removed = async {
         while local.membership.access.is_in_membership(&admission.key) {
-            // The sender is kept with the state.
+            // The sender lives as long as the state.
             let _ = changed.changed().await;
         }
     };
     timeout(REMOVAL_TIME, removed).await.map_err(|_| {
         Error::Unreplicated(format!(
-            "{name} is known no more where this has been heard, and goes from the list of members when more than half of those that stay answer: ecconfigd members, on a server, tells which do not"
+            "the admission of {name} is revoked, but it stays in the member list until a majority of the \
+             remaining members is reachable; to see which are down, run `ecconfigd members`"
         ))
     })
 }

@@ -1,4 +1,4 @@
-//! A server announces itself to the members until it is one, and asks them who the members are.
+//! Announcements, by which a server joins the cluster and learns who its members are.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,33 +16,29 @@ use crate::proposal::submit::submit;
 use crate::raft::MemberInfo;
 use crate::transport::{ANNOUNCE, LinkPurpose, PeerError};
 
-/// Time between two announcements of a server that is no member yet.
 const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);
-/// A listed server usually is a member by then; one that still waits logs why.
+/// A listed server usually joins within this time. After it, the server logs why it is still waiting.
 const USUAL_JOIN_TIME: Duration = Duration::from_secs(10);
-/// Time between two checks whether this server is a member still, while it hears a leader.
+/// How often to check whether this server was removed, while it has a leader.
 const REMOVAL_CHECK_INTERVAL: Duration = Duration::from_secs(10);
-/// The same while it hears none: the leader sends nothing to a server that was removed.
+/// Shorter, because a removed server hears nothing from the leader.
 const LEADERLESS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Time limit for a member's answer.
 const ASK_TIME: Duration = Duration::from_secs(10);
-/// How long a member believes what others say of the members, if its own log does not go on.
+/// How long a member trusts another member's member list, unless its own log advances first.
 const LEARNED_MEMBERS_TIME: Duration = Duration::from_secs(60);
 
-/// Keeps the file with the members' names up to date, for as long as this server runs.
+/// Keeps the saved member list up to date.
 pub async fn write_introduction_loop(local: Arc<Member>) {
     loop {
         let members = local.members();
-        // A server that is still joining must find those who can fill it after a restart, too.
+        // A server that is still joining needs its original introduction after a restart.
         if members.contains_key(&local.id) {
             let members = members.into_values().map(|(member, _)| member).collect();
             let (this, name) = (local.clone(), local.name.clone());
             let update =
                 move || this.membership.introduction.update(Introduction { name, members });
             if let Ok(Err(error)) = spawn_blocking(update).await {
-                tracing::warn!(
-                    "who the members of the cluster are cannot be written down in {error}",
-                );
+                tracing::warn!("cannot save the member list to {error}",);
             }
         }
         local.status_changed().await;
@@ -54,13 +50,13 @@ pub async fn announce_loop(local: Arc<Member>) {
     let state = &local.machine.state;
     let began = Instant::now();
     let mut is_logged = false;
-    // One that has applied its own removal, and was restarted.
+    // A restarted server may have already applied its own removal.
     local.membership.set_removed(state.now().applied.is_some() && !state.is_member());
-    // A membership in the log counts when it has been applied: until then this server knows the
-    // members of which it was told, and only they may fill it.
+    // A membership counts only once it is applied. Until then, only the members that this server has learned of may
+    // replicate to it.
     while !state.is_member() {
         let mut answers = announce_to_all(&local).await;
-        // Those that do not know this server's key name nobody.
+        // Members that do not recognize this server's key return an empty list.
         answers.retain(|members| !members.is_empty());
         let is_heard = !answers.is_empty();
         let members = majority_view(answers);
@@ -70,33 +66,33 @@ pub async fn announce_loop(local: Arc<Member>) {
         if began.elapsed() >= USUAL_JOIN_TIME && !std::mem::replace(&mut is_logged, true) {
             match is_heard {
                 true => tracing::warn!(
-                    "this server waits to become a member of the cluster: it does as soon as {} stands in global/msgc_server.conf with an address at which it answers",
+                    "waiting to join the cluster; check that global/msgc_server.conf lists {} with a \
+                     reachable address",
                     local.name,
                 ),
                 false => tracing::warn!(
-                    "no member of the cluster can be reached, or none knows this server any more; it goes on asking",
+                    "cannot join the cluster: no member is reachable, or none recognizes this server's key; retrying",
                 ),
             }
         }
         sleep(ANNOUNCE_INTERVAL).await;
     }
     local.membership.set_removed(false);
-    // From now on the log says who the members are, also when this server is none any more.
+    // From now on only the log determines the members, even if this server is removed.
     state.learn_members(Vec::new());
     if is_logged {
-        tracing::info!("this server is a member of the cluster");
+        tracing::info!("this server has joined the cluster");
     }
 }
 
-/// Notices that this server was removed from the membership, for as long as it runs: the leader
-/// sends it nothing any more.
+/// Polls the other members to detect this server's removal, because the leader stops contacting it.
 pub async fn detect_removal_loop(local: Arc<Member>) {
     let mut checked = Instant::now();
     loop {
         sleep(LEADERLESS_CHECK_INTERVAL).await;
         let state = &local.machine.state;
         let is_due = local.has_no_leader() || checked.elapsed() >= REMOVAL_CHECK_INTERVAL;
-        // A server that has never been a member waits to become one (`announce_loop`).
+        // A server that has never been a member is still joining (`announce_loop`).
         if state.now().applied.is_none() || local.is_leader() || !is_due {
             continue;
         }
@@ -104,15 +100,16 @@ pub async fn detect_removal_loop(local: Arc<Member>) {
         let Some(is_removed) = ask_whether_removed(&local).await else { continue };
         if !local.membership.set_removed(is_removed) && is_removed {
             tracing::warn!(
-                "this server is no member of the cluster any more, as the others say: what it has is not kept up to date, and it answers no requests; stop it (systemctl disable --now ecconfigd.socket ecconfigd.service), or list it in global/msgc_server.conf again",
+                "this server was removed from the cluster and no longer serves requests or receives \
+                 changes; list it in global/msgc_server.conf again, or stop it with `systemctl disable --now \
+                 ecconfigd.socket ecconfigd.service`",
             );
         }
     }
 }
 
-/// Whether at least half of the other members answer, and none of them counts this server among the
-/// members: one whose log lags behind may not know this server yet, so one that does is enough. None if
-/// too few answer.
+/// Whether at least half of the other members respond and none of them lists this server. A lagging member may not
+/// know this server yet, so a single listing is enough. Returns `None` if too few respond.
 async fn ask_whether_removed(local: &Arc<Member>) -> Option<bool> {
     let others = local.machine.peers.others(&local.machine.state.members()).count();
     let answers = announce_to_all(local).await;
@@ -123,9 +120,8 @@ async fn ask_whether_removed(local: &Arc<Member>) -> Option<bool> {
     (!answers.is_empty() && 2 * answers.len() >= others).then_some(true)
 }
 
-/// Asks the known members for the newest ones whenever an unknown key was refused here, for as long
-/// as this server runs. While it was away, the others may have elected a leader of which it has not
-/// heard, and it must accept that leader to hear more.
+/// Queries the known members for the current membership whenever an unknown key is rejected. While this server was
+/// down, the others may have elected a leader that it does not know, and it must accept that leader to catch up.
 pub async fn resolve_unknown_peers_loop(local: Arc<Member>) {
     let (access, state) = (&local.membership.access, &local.machine.state);
     loop {
@@ -148,10 +144,10 @@ pub async fn resolve_unknown_peers_loop(local: Arc<Member>) {
     }
 }
 
-/// Takes up the announcement of the server with this key, whose log has this number.
+/// Records the log ID that the server with this key announces.
 ///
 /// # Errors
-/// If another server has just announced itself, or the cluster has no majority.
+/// If announcements arrive too quickly, or without a quorum.
 pub async fn accept_announcement(local: &Member, key: String, id: u64) -> Result<(), Error> {
     let state = local.machine.state.now();
     match state.admissions.by_key(&key) {
@@ -164,7 +160,7 @@ pub async fn accept_announcement(local: &Member, key: String, id: u64) -> Result
     }
 }
 
-/// Announces this server to all known members at once. Returns the members that each one named.
+/// Announces this server to all known members in parallel. Returns the member list from each response.
 async fn announce_to_all(local: &Arc<Member>) -> Vec<Vec<MemberInfo>> {
     let known = local.machine.state.members();
     let announce = |member: MemberInfo| {
@@ -180,8 +176,7 @@ async fn announce_to_all(local: &Arc<Member>) -> Vec<Vec<MemberInfo>> {
     answers
 }
 
-/// Announces this server to a member. Returns who the members are, if it answers; one that does not know
-/// this server's key names nobody.
+/// Returns the member's member list, which is empty if it does not recognize this server's key.
 async fn announce_to(local: &Member, member: &MemberInfo) -> Option<Vec<MemberInfo>> {
     let link = local.machine.peers.link(member, LinkPurpose::Control);
     let answer = link.ask(ANNOUNCE, local.id.to_string().into_bytes(), ASK_TIME).await;
@@ -195,8 +190,8 @@ async fn announce_to(local: &Member, member: &MemberInfo) -> Option<Vec<MemberIn
     }
 }
 
-/// The members that more than half of the answers name: a server that was removed, and still answers,
-/// adds nobody and does not keep itself in.
+/// The members that appear in more than half of the responses, so that a removed server that still responds can
+/// neither add members nor keep itself listed.
 fn majority_view(answers: Vec<Vec<MemberInfo>>) -> Vec<MemberInfo> {
     let count = answers.len();
     let mut named: BTreeMap<String, (usize, MemberInfo)> = BTreeMap::new();
@@ -221,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_was_put_out_names_nobody_whom_the_others_do_not() {
+    fn removed_server_cannot_add_members() {
         let others = || members(&["m0", "m1"]);
         let out = members(&["m0", "m1", "m2", "evil"]);
         assert_eq!(majority_view(vec![out, others(), others()]), others());

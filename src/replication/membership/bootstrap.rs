@@ -1,4 +1,4 @@
-//! How a log begins, and how it is opened to other servers.
+//! Creating a log, and turning a standalone server into a cluster.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -18,17 +18,17 @@ use crate::proposal::submit::submit;
 use crate::raft::MemberInfo;
 use crate::sync::{node_keys, standalone};
 
-/// Time limit for the first member to elect itself.
+/// Timeout for the first member to elect itself.
 const ELECTION_TIME: Duration = Duration::from_secs(30);
 
-/// Begins the log with everything that is here.
+/// Initializes the log from the local repositories, accounts and node keys.
 pub async fn initialize(local: &Member) -> io::Result<()> {
     // `recover` leaves the audit records and notifications of the previous log here.
     let mut state = local.machine.state.now().for_new_log();
     for command in standalone::differences(&local.machine.store, &state) {
         state = ecconfigd_state::apply(&state, 0, &command).0;
     }
-    // An unreadable file of accounts is copied when it has been fixed.
+    // An unreadable accounts file is copied later, once it has been fixed.
     state.accounts = local.machine.accounts.read().unwrap_or_default().into();
     state.pushers = logged_pushers(&local.machine.store);
     state.node_keys = node_keys::read_copy(&local.node_keys_file);
@@ -44,9 +44,9 @@ async fn own_info(local: &Member) -> MemberInfo {
     MemberInfo { name: local.name.clone(), address, key: local.key.clone() }
 }
 
-/// Opens the log to other servers.
+/// Turns a standalone server into the first member of a cluster.
 pub async fn open_to_others(local: &Member) -> Result<(), Error> {
-    // From now on `ecconfigd passwd` notes what it changes for the others.
+    // From now on, `ecconfigd passwd` queues its changes for replication.
     let introduction =
         Introduction { name: local.name.clone(), members: vec![own_info(local).await] };
     task::block_in_place(|| local.membership.introduction.write(&introduction))?;
@@ -66,11 +66,10 @@ pub async fn open_to_others(local: &Member) -> Result<(), Error> {
     Ok(())
 }
 
-/// Replaces the first entries by a snapshot: no entry holds what this server had before the log
-/// began, and a member that joins must get it.
+/// Replaces the first entries with a snapshot. No entry contains the initial state, which new members need.
 async fn purge_bootstrap_entries(local: &Member) -> io::Result<()> {
     let applied = local.raft.metrics().borrow().last_applied.map_or(0, |id| id.index);
-    // What is purged cannot be applied again.
+    // Purged entries cannot be replayed.
     local.machine.checkpoint().await?;
     local.raft.trigger().snapshot().await.map_err(io::Error::other)?;
     let mut metrics = local.raft.metrics();
@@ -89,8 +88,7 @@ async fn own_address(local: &Member) -> String {
     found.unwrap_or_else(|| format!("{}:{DEFAULT_PORT}", local.name))
 }
 
-/// Who has pushed revisions of other authors, as far as the repositories tell: they may come from a backup,
-/// or from a cluster that is lost.
+/// The pushers recorded in the repositories, which may come from a backup or from a lost cluster.
 fn logged_pushers(store: &Store) -> Pushers {
     let names = store.names().into_iter().map(|name| name.to_string());
     let found = names.flat_map(|name| {

@@ -8,7 +8,7 @@ use ecconfigd_repository::Error;
 use super::admit;
 use crate::Log;
 
-/// The servers of a cluster, or a standalone server by itself.
+/// The servers of a cluster, or a single standalone server.
 #[derive(Clone, Copy)]
 pub struct ClusterMembers<'a>(pub(crate) &'a Log);
 
@@ -26,28 +26,27 @@ impl<'a> ClusterMembers<'a> {
         }
     }
 
-    /// The member that a host name means, in its short form or in full.
+    /// The member with this short or fully qualified host name.
     pub fn find(self, name: &str) -> Option<String> {
         let name = name.trim_end_matches('.').to_ascii_lowercase();
         self.names().into_iter().find(|member| is_same_node(member, &name))
     }
 
-    /// The member that has been elected MASTER; this one, while there is none.
-    pub fn master(self) -> String {
+    /// The host name of the elected leader, or of this server if no leader is known.
+    pub fn leader(self) -> String {
         let cluster = self.0.cluster();
         let leader = cluster.as_ref().and_then(|cluster| cluster.leader());
         leader.map_or_else(this_host, |(_, member)| member.name)
     }
 
-    /// The members other than `master` that can be reached, and how many entries of the log each
-    /// lacks.
-    pub async fn slaves(self, master: &str) -> Vec<(String, u64)> {
+    /// The reachable members other than `leader`, and how many log entries each is behind.
+    pub async fn followers(self, leader: &str) -> Vec<(String, u64)> {
         let members = self.statuses().await;
-        let slaves = members.iter().filter(|member| !is_same_node(&member.name, master));
-        slaves.filter_map(|member| Some((member.name.clone(), member.behind?))).collect()
+        let followers = members.iter().filter(|member| !is_same_node(&member.name, leader));
+        followers.filter_map(|member| Some((member.name.clone(), member.behind?))).collect()
     }
 
-    /// The members with their roles. One that does not answer at once counts as away.
+    /// The status of each member. A member that does not respond promptly counts as unreachable.
     pub async fn statuses(self) -> Vec<MemberStatus> {
         match self.0.cluster() {
             Some(cluster) => cluster.members_now().await,
@@ -67,34 +66,36 @@ impl<'a> ClusterMembers<'a> {
         Some(member_list(members.iter().map(|(it, _)| (it.key.as_str(), it.address.as_str()))))
     }
 
-    /// Has this member lead, if it can.
+    /// Transfers leadership to this member, if possible.
     pub async fn transfer_lead(self, name: &str) {
         if let Some(cluster) = self.0.cluster() {
             cluster.leadership.transfer_to(name).await;
         }
     }
 
-    /// Those who have been admitted and are no members.
+    /// The servers that have been admitted but are not members.
     pub fn admitted(self) -> Vec<Admitted> {
         self.0.cluster().map(|cluster| admit::waiting(&cluster)).unwrap_or_default()
     }
 
-    /// Lets the server of this name in no more, and returns when it is no member either. Blocks.
+    /// Revokes a server's admission, and blocks until it has left the membership.
     ///
     /// # Errors
-    /// [`Error::NotFound`] if nobody has let it in, [`Error::Unreplicated`] if the others do not answer.
+    /// [`Error::NotFound`] if it has not been admitted, [`Error::Unreplicated`] without a quorum.
     pub fn revoke_admission(self, name: &str) -> Result<(), Error> {
         match self.0.cluster() {
             Some(cluster) => {
                 let revoked = admit::revoke(&cluster, name);
                 self.0.setting.runtime.block_on(cluster.until_stopped(revoked))
             }
-            None => Err(Error::NotFound("this server stands alone".into())),
+            None => Err(Error::NotFound(
+                "this server is standalone and has no members to remove".into(),
+            )),
         }
     }
 }
 
-/// This server's host name, as the system has it now.
+/// The system's current host name.
 fn this_host() -> String {
     let name = nix::unistd::gethostname().unwrap_or_default();
     match name.to_string_lossy().trim_end_matches('.') {

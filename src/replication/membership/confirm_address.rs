@@ -1,6 +1,6 @@
-//! Checks of listed addresses that the log does not have yet: each takes effect when the server with
-//! the right key has answered there. Until then a member is reached at its old address. So no list,
-//! however wrong, makes members unreachable, and another commit corrects it.
+//! Confirms listed addresses before they enter the log. A new address takes effect only once the server with the
+//! expected key has responded there. A wrong list therefore cannot make members unreachable, and another commit can
+//! correct it.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -12,16 +12,15 @@ use tokio::time::Instant;
 use crate::raft::MemberInfo;
 use crate::transport::Peers;
 
-/// Time until an address is checked again at which nobody answered.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The checks that have failed, by keys and addresses.
+/// The times of failed checks, by key and address.
 #[derive(Default)]
 pub struct AddressChecks(HashMap<(String, String), Instant>);
 
 impl AddressChecks {
-    /// Returns the `wanted` members with the addresses that are confirmed, and without new members that
-    /// do not answer. `members` are those of the log.
+    /// Returns the `wanted` members with confirmed addresses only, omitting new members that do not respond.
+    /// `members` is the current membership.
     pub async fn confirm(
         &mut self,
         peers: &Arc<Peers>,
@@ -70,11 +69,13 @@ fn check_key(member: &MemberInfo) -> (String, String) {
 fn log_unconfirmed(MemberInfo { name, address, .. }: &MemberInfo, known: Option<&MemberInfo>) {
     match known {
         Some(known) => tracing::warn!(
-            "{name} does not answer at {address}, where global/msgc_server.conf (or mbus.conf) has it: it is reached at {} as before until it does; if the address is wrong, commit the right one",
+            "cannot reach {name} at {address}, its address in global/msgc_server.conf (or mbus.conf); still \
+             using {}; if the listed address is wrong, commit the correct one",
             known.address,
         ),
         None => tracing::warn!(
-            "{name} does not answer at {address}, where global/msgc_server.conf (or mbus.conf) has it: it becomes a member when it does; if the address is wrong, commit the right one",
+            "cannot reach {name} at {address}, its address in global/msgc_server.conf (or mbus.conf), so it \
+             cannot join yet; if the listed address is wrong, commit the correct one",
         ),
     }
 }

@@ -1,5 +1,5 @@
-//! Members that serve a site of their own and never vote (`--follow-only`). Each says so itself when the leader asks,
-//! so nothing about it is in the log.
+//! Read replicas (`--read-replica`) serve a remote site and never vote. The leader polls each member for this setting,
+//! so it is not in the log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant, UNIX_EPOCH};
@@ -13,12 +13,11 @@ use crate::Log;
 use crate::member::Member;
 use crate::transport::{LinkPurpose, STATUS};
 
-/// Time after which a member is asked again: it may have been started with other arguments.
+/// A member may have been restarted with different options.
 const ASK_INTERVAL: Duration = Duration::from_secs(10);
-/// Time limit for its answer.
 const ASK_TIME: Duration = Duration::from_secs(2);
 
-/// What the members have answered.
+/// The leader's cache of which members are read replicas.
 #[derive(Default)]
 pub(super) struct FollowOnlyAnswers {
     only_follows: BTreeMap<u64, bool>,
@@ -27,7 +26,7 @@ pub(super) struct FollowOnlyAnswers {
 }
 
 impl FollowOnlyAnswers {
-    /// Notes in the view who is to have no vote. A member that has never answered gets none and loses none.
+    /// Adds the read replicas to the view. A member that has never responded neither gains nor loses its vote.
     pub(super) async fn add_to(&mut self, view: &mut MembershipView, leader: &Member) {
         self.only_follows.retain(|id, _| view.members.contains_key(id));
         let is_new = |id: &u64| !view.voters.contains(id) && !self.only_follows.contains_key(id);
@@ -61,8 +60,8 @@ impl FollowOnlyAnswers {
 }
 
 impl Log {
-    /// How old the data is, in a few words, if this server only follows and may lack changes. It goes on serving
-    /// then, because its site has no other.
+    /// The age of the data, as `behind since TIME`, if this server is a read replica that may be out of date. It keeps
+    /// serving, because its site has no other server.
     pub fn behind_since(&self) -> Option<String> {
         if !self.setting.only_follows
             || !matches!(self.impairment()?, Impairment::NoLeader | Impairment::Behind)
@@ -74,8 +73,7 @@ impl Log {
             .observation
             .last_current()
             .and_then(|it| it.duration_since(UNIX_EPOCH).ok());
-        let since =
-            since.map_or("before its start".into(), |it| time::utc(it.as_secs().cast_signed()));
+        let since = since.map_or("startup".into(), |it| time::utc(it.as_secs().cast_signed()));
         Some(format!("behind since {since}"))
     }
 }

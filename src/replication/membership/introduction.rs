@@ -1,5 +1,5 @@
-//! The names of the members in a file of their own: a server that was admitted finds the cluster with
-//! it, and one whose log is lost does not take itself for one that stands alone.
+//! The saved member list. A newly admitted server uses it to find the cluster, and it keeps a member that has lost
+//! its log from starting standalone.
 
 use std::io;
 use std::path::PathBuf;
@@ -17,24 +17,22 @@ pub struct Introduction {
     pub(crate) members: Vec<MemberInfo>,
 }
 
-/// The file that holds the newest introduction, and a copy of it that outlasts the loss of the
-/// directory with the log.
+/// The file with the newest introduction, and a second copy that survives the loss of the log's directory.
 pub struct IntroductionFile {
     paths: [PathBuf; 2],
     written: Mutex<Option<Introduction>>,
 }
 
 impl IntroductionFile {
-    /// The files at these paths, which need not exist.
+    /// The files need not exist.
     pub fn new(paths: [PathBuf; 2]) -> Self {
         Self { paths, written: Mutex::default() }
     }
 
-    /// Writes the files if they should hold something else. A server that stands alone needs none.
-    /// Blocks.
+    /// Writes the files if the introduction has changed. A standalone server needs none. Blocks.
     ///
     /// # Errors
-    /// If the file cannot be written; the text names it.
+    /// If a file cannot be written. The message begins with its path.
     pub fn update(&self, introduction: Introduction) -> io::Result<()> {
         let mut written = self.written.lock();
         let is_needed = introduction.members.len() > 1 || self.paths[0].exists();
@@ -49,7 +47,7 @@ impl IntroductionFile {
     /// Writes the files. Blocks.
     ///
     /// # Errors
-    /// If a file cannot be written; the text names it.
+    /// If a file cannot be written. The message begins with its path.
     pub fn write(&self, introduction: &Introduction) -> io::Result<()> {
         let text = serde_json::to_string(introduction)?;
         self.paths.iter().try_for_each(|path| {
@@ -69,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn the_file_is_written_when_there_are_others_and_when_the_members_change() {
+    fn file_is_written_only_in_a_cluster_and_only_on_change() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("introduction");
         let file = IntroductionFile::new([path.clone(), dir.path().join("copy")]);
