@@ -30,7 +30,7 @@ async fn leader_of(app: &Arc<App>, caller: &Caller, name: String) -> Result<Lead
     let pinned = subcluster.snapshot().overrides.master.clone();
     let pinned = pinned.and_then(|node| app.log.members().find(&node));
     let is_pinned = pinned.is_some();
-    let leader = pinned.unwrap_or_else(|| app.log.members().master());
+    let leader = pinned.unwrap_or_else(|| app.log.members().leader());
     Ok(Leader { leader, r#override: is_pinned })
 }
 
@@ -45,7 +45,7 @@ pub(super) async fn followers(
 ) -> Result<Response<Body>, Error> {
     let Leader { leader, .. } = leader_of(app, caller, name).await?;
     let behind: BTreeMap<String, u64> =
-        app.log.members().slaves(&leader).await.into_iter().collect();
+        app.log.members().followers(&leader).await.into_iter().collect();
     let followers = behind.keys().cloned().collect();
     Ok(json::respond(StatusCode::OK, &Followers { followers, behind }))
 }
