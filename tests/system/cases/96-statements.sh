@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Three hosts through a removal, a restored disk, a cut, a loss and new addresses: after each, what every one of
 # them says of itself and of the cluster is compared with what is the case. Then two are lost for good. What is
-# to be done is typed as docs/replication.md has it.
+# to be done is typed as docs/troubleshooting.md has it.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 . lib/package.sh
 . lib/members.sh
@@ -130,8 +130,8 @@ check_truth "after the loss" cm1 cm2 cm3
 
 # All of them get new addresses at once, which nobody has listed.
 blocks=$WORK/replication-$$
-read_blocks replication.md "What to do when something fails"
-check_equal 3 "$(find "$blocks" -type f | wc -l)" "docs/replication.md has the blocks that are typed here"
+read_blocks troubleshooting.md "Cluster problems"
+check_equal 3 "$(find "$blocks" -type f | wc -l)" "docs/troubleshooting.md has the blocks that are typed here"
 for number in 1 2 3; do
     ip -n "cm$number" address delete "192.0.2.$number/24" dev eth0
     ip -n "cm$number" address add "192.0.2.1$number/24" dev eth0

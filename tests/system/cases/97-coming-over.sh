@@ -60,11 +60,11 @@ write mta1 default/mine.txt unversioned
 for host in manager config2; do at "$host" hand_over "$(package)"; done
 programs >"$WORK/programs"
 
-section Before
-section Rehearsal
+section "Install the package"
+section "Do a dry run"
 check "the original still takes commits" old_commit second
 began=$SECONDS
-section "The day"
+section "Switch over"
 figure "a manager and its three working copies are taken over in $((SECONDS - began)) s"
 check_within 30 "nodes get what Subversion took last" has mta2 second
 check_output '^r4 \| admin ' "with its number and author" eccfg_at mta2 log
@@ -79,7 +79,7 @@ check_code 7 "a node opens no port, after a boot either" at mta1 answers
 check_output 'Committed revision 5' "the old password commits the next revision" new_commit manager third
 check_within 30 "which comes to the nodes" has mta1 third
 check_code 64 "that is not given up unasked" at manager in_host /usr/lib/ecconfigd/ecconfigd takeover --undo
-section "The way back"
+section "Undo the migration"
 check_same "$WORK/programs" "the original's programs are back" programs
 check_output 'revision 5' "it has that revision" at mta1 old_svn update "$conf"
 check "and so has the node" has mta1 third
@@ -87,29 +87,29 @@ check_equal "" "$(at mta1 old_svn status --quiet --ignore-externals "$conf")" "a
 at manager host_reboot
 check_within 20 "a boot starts the original" at manager old_svn update "$conf"
 
-section "A new host, and nodes that move later" '0[12]'
+section "Migrate nodes gradually" '0[12]'
 check "the new host is a node of its own server" at config2 sh_in_host \
     "echo '$old_secret' | /usr/lib/ecconfigd/ecconfigd passwd --force admin"
 check "with a working copy" eccfg_at config2 bootstrap --singlenode
 check "it takes a commit" new_commit config2 fourth
-section "A new host, and nodes that move later" 03
+section "Migrate nodes gradually" 03
 check_output 'revision 6' "an old node gets it with svn update" at mta2 old_svn update "$conf"
 check "and has the file" has mta2 fourth
 check_output 'has moved' "the old server takes no commits" at mta2 old_svn mkdir --message No "$url/default/boot/no"
 
-section "The day"
+section "Switch over"
 check_within 30 "after the second takeover nodes follow again" has mta1 fourth
-section After
+section "Finish the migration"
 check_code 64 "then there is no way back" at manager in_host /usr/lib/ecconfigd/ecconfigd takeover --undo
 check "the package can be upgraded" at manager dpkg_install "$(package_of_version 99.0)"
 at manager host_reboot
 check_within 20 "a boot opens the port of the new server" eccfg_at mta1 pull
 
-section "Moving a server to another host"
+section "Move a server to another host"
 check "the other host takes a commit" new_commit mta1 fifth
 check_within 60 "which comes to the nodes" has mta2 fifth
 for host in mta1 mta2 config2; do at "$host" in_host sed -i 's/config2/config2 config3/' /etc/hosts; done
-section "Renaming a server"
+section "Rename a server"
 check "it takes one under its new name" new_commit mta1 sixth
 check_within 60 "which comes to the nodes" has mta2 sixth
 check_equal "$(grep -c '^```sh$' "$page")" "$(printf '%s\n' "${typed_blocks[@]}" | sort -u | wc -l)" "every block was typed"
