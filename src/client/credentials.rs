@@ -1,58 +1,58 @@
-//! Who eccfg is for the server: an account with its password, or a node.
+//! Credentials for a user or a node.
 
 use std::fmt;
 use std::path::PathBuf;
 
-/// An account and its password, which is never printed.
+/// A user name and password. `Debug` omits the password.
 #[derive(Clone)]
 pub struct Credentials {
-    /// The account.
+    /// The user or node name.
     pub name: String,
     password: String,
-    /// Where the password is from.
+    /// Where the password came from.
     pub source: PasswordSource,
 }
 
-/// Where a password is from, which decides what to do when it is refused.
+/// Where a password came from, which determines what to do if it is rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PasswordSource {
-    /// The command line, the environment, or a file that was named there.
+    /// The command line, the environment, or `--password-file`.
     Given,
-    /// The terminal.
+    /// A prompt on the terminal.
     Typed,
-    /// An earlier login of the same person.
+    /// The cache of an earlier login.
     Remembered,
-    /// There is none: the connection shows the key of the node, whose name this is.
+    /// No password: the node authenticates with its TLS key.
     NodeKey,
-    /// It is a one-time token, with which the node of this name is registered.
+    /// A one-time token that registers the node.
     Token,
-    /// This file, in which the node keeps the password of the service account.
+    /// The file in which the node stores the service account's password.
     Stored(PathBuf),
 }
 
 impl Credentials {
-    /// An account and its password.
+    /// Credentials with the source [`PasswordSource::Given`].
     pub fn new(name: impl Into<String>, password: impl Into<String>) -> Self {
         Self { name: name.into(), password: password.into(), source: PasswordSource::Given }
     }
 
-    /// A node that is known by its key.
+    /// Credentials for a node that authenticates with its key.
     pub fn of_node(name: &str) -> Self {
-        Self::new(name, "").from(PasswordSource::NodeKey)
+        Self::new(name, "").with_source(PasswordSource::NodeKey)
     }
 
-    /// Whoever has a token for the node of this name.
+    /// Credentials for registering the named node with a one-time token.
     pub fn of_token(name: &str, token: String) -> Self {
-        Self::new(name, token).from(PasswordSource::Token)
+        Self::new(name, token).with_source(PasswordSource::Token)
     }
 
-    /// The same with another source of the password.
+    /// Overrides where the password came from.
     #[must_use]
-    pub fn from(self, source: PasswordSource) -> Self {
+    pub fn with_source(self, source: PasswordSource) -> Self {
         Self { source, ..self }
     }
 
-    /// The password itself.
+    /// The password or token in clear text.
     pub fn password(&self) -> &str {
         &self.password
     }
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_password_is_not_printed() {
+    fn debug_output_omits_the_password() {
         let credentials = Credentials::new("admin", "s3cret");
         assert_eq!(format!("{credentials:?}"), "Credentials { name: \"admin\", .. }");
     }

@@ -1,167 +1,172 @@
-//! What can go wrong between a node and its server. The variant of [`Error`] decides the exit code and whether another
-//! server is tried; its content has the details.
+//! Client errors. The variant of [`Error`] determines the exit code and whether another server is tried.
 
 use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use ecconfigd_base::message::{Message, quote};
 use ecconfigd_base::system_error::with_advice;
 use ecconfigd_momentum::Address;
 
 use crate::limits::{CONNECT_TIMEOUT, HANDSHAKE_TIMEOUT, IDLE_TIMEOUT, RESOLVE_TIMEOUT};
 use crate::{ServerRefusal, TrustError};
 
-/// A failed request. Its `Display` is the message without the hint.
+/// A failed request. `Display` may span several lines, and omits [`Error::hints`].
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The name or the password is wrong, or the account may not do this.
+    /// The credentials are wrong, or the user lacks permission.
     #[error(transparent)]
     Authentication(Box<ServerRefusal>),
-    /// The server does not know the key of this node, or not for this subcluster. Another one may.
+    /// The server does not accept this node's key, at least not for this subcluster. Another server might.
     #[error(transparent)]
     UnknownNode(Box<ServerRefusal>),
-    /// The server refuses the request.
+    /// The server rejected the request.
     #[error(transparent)]
-    Refused(Box<ServerRefusal>),
-    /// The commit changes files for which other administrators have to approve it.
+    Rejected(Box<ServerRefusal>),
+    /// The commit changes files that require another administrator's approval.
     #[error(transparent)]
     NeedsApproval(Box<ServerRefusal>),
-    /// The subcluster, or what was requested of it, does not exist.
+    /// The subcluster or the requested resource does not exist.
     #[error(transparent)]
     NotFound(Box<ServerRefusal>),
-    /// The subcluster is in CONFLICT, or the request contradicts the state of the server.
+    /// The subcluster is in CONFLICT, or the request conflicts with the server's state.
     #[error(transparent)]
     Conflict(Box<ServerRefusal>),
-    /// Somebody else has changed the branch meanwhile, and this push was refused.
-    #[error("{subcluster} has newer changes on the server")]
+    /// The push was rejected because the branch has moved.
+    #[error("subcluster \"{subcluster}\" has newer changes on the server")]
     Stale {
         /// The subcluster that the branch belongs to.
         subcluster: String,
     },
-    /// The server cannot be reached, ends the connection too early, or fails.
+    /// The server is unreachable, closed the connection early, or reported an internal error.
     #[error(transparent)]
     Connection(Box<ConnectionError>),
     /// The server's certificate is not trusted.
     #[error(transparent)]
     Certificate(Box<TrustError>),
-    /// This machine failed: its disk, or the repository of the working copy.
+    /// A local failure, in the file system or the working copy's repository.
     #[error(transparent)]
     Local(#[from] LocalError),
 }
 
-/// Why a server gives no usable response.
+/// Why no usable response was received.
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the message describes each variant and its fields")]
 pub enum ConnectionError {
-    #[error("no server is named")]
+    #[error("no configuration server is set: check repo= in cluster.boot")]
     NoServer,
-    #[error("no configuration server can be reached: {}", joined(.0))]
+    #[error("cannot connect to any configuration server{}", as_details(.0))]
     NoneReachable(Vec<Error>),
-    #[error("no configuration server can do this: {}", joined(.0))]
+    #[error("the request failed on every configuration server{}", as_details(.0))]
     NoneAble(Vec<Error>),
-    #[error("the host name {0} has no address")]
+    #[error("cannot resolve host {0}: no addresses found")]
     NoAddress(String),
-    #[error("the host name {0} cannot be resolved ({1})")]
+    #[error("cannot resolve host {0}: {1}")]
     Unresolved(String, #[source] io::Error),
-    #[error("the host name {0} cannot be resolved: the name server has not answered within {seconds} seconds", seconds = RESOLVE_TIMEOUT.as_secs())]
+    #[error("cannot resolve host {0}: timed out after {seconds} seconds", seconds = RESOLVE_TIMEOUT.as_secs())]
     ResolveTimeout(String),
-    #[error("{0} does not answer: no connection within {seconds} seconds", seconds = CONNECT_TIMEOUT.as_secs())]
+    #[error("cannot connect to {0}: timed out after {seconds} seconds", seconds = CONNECT_TIMEOUT.as_secs())]
     ConnectTimeout(Address),
-    #[error("{0} refuses the connection")]
+    #[error("cannot connect to {0}: connection refused")]
     NotListening(Address),
-    #[error("{0} resets the connection")]
+    #[error("cannot connect to {0}: connection reset")]
     Reset(Address),
-    #[error("{0} cannot be reached ({1})")]
+    #[error("cannot connect to {0}: {1}")]
     Network(Address, #[source] io::Error),
-    #[error("{0} took the connection and has said nothing for {seconds} seconds: it is overloaded, or no ecconfigd", seconds = HANDSHAKE_TIMEOUT.as_secs())]
+    #[error(
+        "TLS handshake with {0} timed out after {seconds} seconds\n\
+         note: the server is overloaded, or another service is using this port",
+        seconds = HANDSHAKE_TIMEOUT.as_secs()
+    )]
     HandshakeTimeout(Address),
     #[error(
-        "{0} closes connections before TLS is agreed on: it is being restarted, or no ecconfigd"
+        "{0} closed the connection during the TLS handshake\n\
+         note: the server is restarting, or another service is using this port"
     )]
     ClosedInHandshake(Address),
-    #[error("what listens on {0} does not speak TLS: is this the port of an ecconfigd?")]
+    #[error(
+        "{0} is not an ecconfigd server: it does not speak TLS\nnote: check the host name and port"
+    )]
     NotTls(Address),
-    #[error("{0} and this machine do not agree on TLS: {1}")]
+    #[error("TLS handshake with {0} failed: {1}")]
     Tls(Address, #[source] rustls::Error),
-    #[error("{0} has no certificate")]
+    #[error("{0} did not present a certificate")]
     NoCertificate(Address),
-    #[error("{0} has ended the connection at once")]
+    #[error("{0} closed the connection right after the TLS handshake")]
     ClosedAtOnce(Address),
-    #[error("what answers on {0} is no ecconfigd: it does not speak HTTP")]
+    #[error(
+        "{0} is not an ecconfigd server: it does not speak HTTP\nnote: check the host name and port"
+    )]
     NotHttp(Address),
-    #[error("what answers on {0} is no ecconfigd, or none of this version")]
+    #[error(
+        "{0} is not an ecconfigd server, or runs an incompatible version\nnote: check the host name and port"
+    )]
     NotEcconfigd(Address),
-    #[error("{server} has not answered within {} seconds: it is overloaded or hangs", .timeout.as_secs())]
+    #[error("{server} did not respond within {} seconds", .timeout.as_secs())]
     ResponseTimeout { server: Address, timeout: Duration },
-    #[error(
-        "{0} has ended the connection without an answer: it was stopped, or the network failed"
-    )]
+    #[error("lost the connection to {0} before it responded")]
     Closed(Address),
-    #[error("{0} has stopped in the middle of its answer and said nothing for {seconds} seconds", seconds = IDLE_TIMEOUT.as_secs())]
+    #[error("the response from {0} stalled for {seconds} seconds", seconds = IDLE_TIMEOUT.as_secs())]
     Stalled(Address),
-    #[error("the answer of {0} was cut off in the middle: it was stopped, or the network failed")]
+    #[error("lost the connection to {0} while reading the response")]
     CutOff(Address),
-    #[error("what {server} sent for {subcluster} is damaged ({why})")]
+    #[error("received corrupt data for subcluster \"{subcluster}\" from {server}: {why}")]
     DamagedPack { server: Address, subcluster: String, why: String },
-    #[error(
-        "{0} has ended the connection before it told what became of the commit, and cannot be asked now"
-    )]
+    #[error("{0} did not confirm the commit\nnote: the commit may or may not have been applied")]
     OutcomeUnknown(Address),
-    /// The server reports a failure of its own.
+    /// The server reported an internal failure.
     #[error(transparent)]
     Reported(Box<ServerRefusal>),
 }
 
-/// A failure of this machine. `doing` names the activity.
+/// A failure on this machine. `action` completes the phrase "cannot ...".
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the message describes each variant and its fields")]
 pub enum LocalError {
-    #[error("{doing} failed: {}", with_advice(&.source.to_string()))]
-    Io { doing: &'static str, source: io::Error },
-    #[error("{doing} failed: {}", with_advice(.source.message()))]
-    Git { doing: &'static str, source: git2::Error },
-    #[error("{path} cannot be read ({source})")]
+    #[error("cannot {action}: {}", with_advice(&.source.to_string()))]
+    Io { action: &'static str, source: io::Error },
+    #[error("cannot {action}: {}", with_advice(.source.message()))]
+    Git { action: &'static str, source: git2::Error },
+    #[error("cannot read {path}: {}", with_advice(&.source.to_string()))]
     Unreadable { path: PathBuf, source: io::Error },
-    #[error("{path} cannot be written ({source})")]
+    #[error("cannot write {path}: {}", with_advice(&.source.to_string()))]
     Unwritable { path: PathBuf, source: io::Error },
-    #[error("{path}, line {line}, is not of the form KEY HOST:PORT")]
+    #[error("{path}:{line}: invalid trusted key entry (expected KEY HOST:PORT)")]
     InvalidPin { path: PathBuf, line: usize },
 }
 
 impl Error {
-    /// What an administrator can do about it, if the message does not say so.
-    pub fn hint(&self) -> Option<String> {
-        let hint = match self {
-            Self::Authentication(refusal)
-            | Self::UnknownNode(refusal)
-            | Self::Refused(refusal)
-            | Self::NeedsApproval(refusal)
-            | Self::NotFound(refusal)
-            | Self::Conflict(refusal) => return refusal.hint(),
-            Self::Connection(error) => return error.hint(),
-            Self::Certificate(error) => return error.hint(),
-            Self::Stale { .. } => "run `eccfg pull` first",
-            Self::Local(LocalError::Io { .. } | LocalError::Git { .. }) => return None,
-            Self::Local(LocalError::Unreadable { .. }) => "check its owner and mode",
-            Self::Local(LocalError::Unwritable { .. }) => {
-                "check the owner, mode and free space of its directory"
+    /// At most two next steps, which may come from the server.
+    pub fn hints(&self) -> Vec<String> {
+        match self {
+            Self::Authentication(rejection)
+            | Self::UnknownNode(rejection)
+            | Self::Rejected(rejection)
+            | Self::NeedsApproval(rejection)
+            | Self::NotFound(rejection)
+            | Self::Conflict(rejection) => rejection.hints(),
+            Self::Connection(error) => error.hints(),
+            Self::Certificate(error) => error.hints(),
+            Self::Stale { .. } => {
+                vec!["to merge them, run `eccfg pull`, then try again".to_owned()]
             }
-            Self::Local(LocalError::InvalidPin { .. }) => {
-                "delete the line, and accept the server anew with `eccfg trust HOST:PORT`"
-            }
-        };
-        Some(hint.to_owned())
+            Self::Local(LocalError::InvalidPin { path, line }) => vec![
+                format!("to delete the line, run `sed -i {line}d '{}'`", path.display()),
+                "to trust the server again afterwards, run `eccfg trust`".to_owned(),
+            ],
+            Self::Local(_) => Vec::new(),
+        }
     }
 
-    /// The message, and the hint on a line of its own.
-    pub fn with_hint(&self) -> String {
-        self.hint().map_or_else(|| self.to_string(), |hint| format!("{self}\nhint: {hint}"))
+    /// The message followed by a `hint:` line for each hint.
+    pub fn with_hints(&self) -> String {
+        self.hints().iter().fold(self.to_string(), |text, hint| format!("{text}\nhint: {hint}"))
     }
 
-    /// The exit code, as eccfg(8) lists them.
+    /// The exit code, as listed in eccfg(8).
     pub fn exit_code(&self) -> u8 {
         match self {
-            Self::Refused(_) | Self::NotFound(_) | Self::Conflict(_) | Self::Stale { .. } => 1,
+            Self::Rejected(_) | Self::NotFound(_) | Self::Conflict(_) | Self::Stale { .. } => 1,
             Self::NeedsApproval(_) => 1,
             Self::Authentication(_) | Self::UnknownNode(_) => 3,
             Self::Connection(_) => 4,
@@ -170,43 +175,62 @@ impl Error {
         }
     }
 
-    /// Whether a server that is being restarted fails in this way for a moment.
+    /// Whether a restarting server briefly fails this way.
     pub(crate) fn suggests_restart(&self) -> bool {
         use ConnectionError::{ClosedInHandshake, NotListening, Reset};
         matches!(self, Self::Connection(why) if matches!(**why, NotListening(_) | Reset(_) | ClosedInHandshake(_)))
     }
 
-    pub(crate) fn git(doing: &'static str, source: git2::Error) -> Self {
-        LocalError::Git { doing, source }.into()
+    pub(crate) fn git(action: &'static str, source: git2::Error) -> Self {
+        LocalError::Git { action, source }.into()
     }
 
-    pub(crate) fn io(doing: &'static str, source: io::Error) -> Self {
-        LocalError::Io { doing, source }.into()
+    pub(crate) fn io(action: &'static str, source: io::Error) -> Self {
+        LocalError::Io { action, source }.into()
     }
 }
 
 impl ConnectionError {
-    fn hint(&self) -> Option<String> {
+    fn hints(&self) -> Vec<String> {
         let hint = match self {
             Self::NoneReachable(errors) | Self::NoneAble(errors) => {
-                return errors.iter().find_map(Error::hint);
+                return errors.iter().map(Error::hints).find(|it| !it.is_empty()).unwrap_or_default();
             }
-            Self::Reported(refusal) => return refusal.hint(),
-            Self::NoServer => "see repo= in cluster.boot",
-            Self::Unresolved(..) => "check how it is written, and DNS or /etc/hosts",
-            Self::ConnectTimeout(_) => "check the network and the firewalls on the way",
-            Self::NotListening(_) => "is ecconfigd running there, and is this its port?",
-            Self::Network(..) => "check the network",
-            Self::NotEcconfigd(_) => "check host and port",
-            Self::ClosedAtOnce(_) | Self::Closed(_) | Self::CutOff(_) => "try again",
-            Self::ResponseTimeout { .. } => "try again later, and look at its log",
-            Self::Stalled(_) | Self::DamagedPack { .. } => "try again, and look at its log",
+            Self::Reported(rejection) => return rejection.hints(),
+            Self::NoAddress(host) | Self::Unresolved(host, _) | Self::ResolveTimeout(host) => {
+                format!("check the spelling, DNS and /etc/hosts, then test with `getent hosts {host}`")
+            }
+            Self::ConnectTimeout(server) | Self::Network(server, _) => format!(
+                "run `ecconfigd ping` on {}; if it succeeds, check the network and firewalls",
+                server.host
+            ),
+            Self::NotListening(server)
+            | Self::Reset(server)
+            | Self::HandshakeTimeout(server)
+            | Self::ClosedInHandshake(server) => format!(
+                "to check that the server is running, run `systemctl status ecconfigd` on {}",
+                server.host
+            ),
+            Self::ClosedAtOnce(server)
+            | Self::Closed(server)
+            | Self::CutOff(server)
+            | Self::Stalled(server)
+            | Self::ResponseTimeout { server, .. }
+            | Self::DamagedPack { server, .. } => {
+                format!("try again; if it still fails, run `journalctl -u ecconfigd` on {}", server.host)
+            }
             Self::OutcomeUnknown(_) => {
-                "when it is back, run `eccfg pull`; what has arrived is then no local change any more"
+                "when the server is back, run `eccfg pull`, then `eccfg status` to see what is still uncommitted"
+                    .to_owned()
             }
-            _ => return None,
+            Self::NoServer
+            | Self::NotTls(_)
+            | Self::Tls(..)
+            | Self::NoCertificate(_)
+            | Self::NotHttp(_)
+            | Self::NotEcconfigd(_) => return Vec::new(),
         };
-        Some(hint.to_owned())
+        vec![hint]
     }
 }
 
@@ -222,6 +246,7 @@ impl From<TrustError> for Error {
     }
 }
 
-fn joined(errors: &[Error]) -> String {
-    errors.iter().map(Error::to_string).collect::<Vec<_>>().join("; ")
+/// One detail line for each server.
+fn as_details(errors: &[Error]) -> String {
+    errors.iter().map(|error| quote(&Message::new(error).one_line())).collect()
 }

@@ -1,4 +1,4 @@
-//! Reads and saves single files at the server, without a repository on this machine.
+//! Reads and saves individual files on the server, without a local repository.
 
 use std::io::Read;
 
@@ -13,20 +13,19 @@ use crate::limits::{MAX_JSON_BYTES, SLOW_RESPONSE_TIMEOUT};
 use crate::remote::read_json;
 use crate::{Error, Remote};
 
-/// What has become of a file.
+/// The result of [`Remote::save_file`].
 pub enum SaveResult {
-    /// The server had it already.
+    /// The server already had this content.
     Unchanged,
-    /// It is in this commit.
+    /// The file was saved in this commit.
     Committed(Oid),
 }
 
 impl Remote {
-    /// Saves a file on the branch `running`. If the server has this content already, one short question is all that
-    /// is sent.
+    /// Saves a file on the `running` branch. If the server already has this content, only a HEAD request is sent.
     ///
     /// # Errors
-    /// The error that the server reports.
+    /// If the request fails or the server rejects it.
     pub fn save_file(
         &mut self,
         subcluster: &str,
@@ -37,13 +36,13 @@ impl Remote {
         let path = parts.collect::<Vec<_>>().join("/");
         let path = format!("/config/{}/{path}", percent_encode(subcluster));
         let id = Oid::hash_object(git2::ObjectType::Blob, content)
-            .map_err(|error| Error::git("hashing the file", error))?;
-        let question = HttpRequest {
+            .map_err(|error| Error::git("hash the file", error))?;
+        let probe = HttpRequest {
             method: Method::HEAD,
             if_none_match: Some(format!("\"{id}\"")),
             ..HttpRequest::get(path)
         };
-        if self.client.execute(&question, &mut |_| {})?.status() == StatusCode::NOT_MODIFIED {
+        if self.client.execute(&probe, &mut |_| {})?.status() == StatusCode::NOT_MODIFIED {
             return Ok(SaveResult::Unchanged);
         }
         let request = HttpRequest {
@@ -51,17 +50,17 @@ impl Remote {
             if_none_match: None,
             content: RequestContent::Memory(content.to_vec().into()),
             response_timeout: SLOW_RESPONSE_TIMEOUT,
-            ..question
+            ..probe
         };
         let response = self.client.execute(&request, &mut |_| {})?;
         let SavedCommit { commit } = read_json(response)?;
         Ok(commit.map_or(SaveResult::Unchanged, |id| SaveResult::Committed(Oid::from(id))))
     }
 
-    /// What is at `SUBCLUSTER/BRANCH/PATH`, in this commit or in the newest one. None if nothing is.
+    /// Reads `SUBCLUSTER/BRANCH/PATH` at the given commit, or the latest. Returns `None` if it does not exist.
     ///
     /// # Errors
-    /// The error that the server reports.
+    /// If the request fails or the server rejects it.
     pub fn read_path(
         &mut self,
         path: &str,

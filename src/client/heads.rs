@@ -1,4 +1,4 @@
-//! The newest revisions of subclusters at the server, and the long poll for newer ones.
+//! Queries and long-polls the latest revisions of subclusters.
 
 use std::time::Duration;
 
@@ -18,12 +18,12 @@ fn name_parameters(names: &[&str]) -> String {
     names.collect::<Vec<_>>().join("&")
 }
 
-/// The number of commits that one request can name: the server takes addresses of 8 KiB.
+/// Maximum number of commits per request, which keeps the URL within the server's 8 KiB limit.
 const MAX_COMMITS: usize = 150;
 
 impl Remote {
-    /// The newest revision of a subcluster, and who pushed these commits, where that is known and is not the
-    /// author. Sends one request, or more if there are more than 150 commits.
+    /// The latest revision of a subcluster, and who pushed each of `commits` if that is known and differs from the
+    /// author. Sends one request per 150 commits.
     ///
     /// # Errors
     /// As [`Remote::subclusters`].
@@ -40,16 +40,16 @@ impl Remote {
         Ok(head)
     }
 
-    /// The newest revisions of these subclusters, or of all if none is named. Sends one request.
+    /// The latest revisions of the named subclusters, or of all if `names` is empty. Sends one request.
     ///
     /// # Errors
-    /// [`Error::NotFound`] if there is no such subcluster, or the error that the server reports.
+    /// [`Error::NotFound`] if a subcluster does not exist, or any other request error.
     pub fn subclusters(&mut self, names: &[&str]) -> Result<Vec<SubclusterHead>, Error> {
         let query = if names.is_empty() { "" } else { "?" };
         self.get(&format!("/subclusters{query}{}", name_parameters(names)))
     }
 
-    /// The revisions of these subclusters that a node is to run, which has none yet.
+    /// The revisions of these subclusters that a new node should start with.
     ///
     /// # Errors
     /// As [`Remote::subclusters`].
@@ -62,8 +62,8 @@ impl Remote {
         self.get(&format!("/subclusters?{names}&rollouts={node}"))
     }
 
-    /// The newest revisions of these subclusters that the whole cluster has. A server that does not
-    /// reach a majority of the others cannot tell them. With a `node`, those that are meant for it.
+    /// The latest revisions of these subclusters, confirmed by the cluster. Fails on a server that cannot reach a
+    /// majority. With `node`, returns the revisions that have been rolled out to that node.
     ///
     /// # Errors
     /// As [`Remote::subclusters`].
@@ -76,11 +76,11 @@ impl Remote {
         self.get(&format!("/subclusters?{}{node}&consistent", name_parameters(names)))
     }
 
-    /// Sends the query. One that waits is not sent again on another connection, because another
-    /// server may answer there: the caller has to start anew.
+    /// Sends the query. A long poll is not retried on a new connection, because a different server might respond. The
+    /// caller must start over.
     ///
     /// # Errors
-    /// [`Error::NotFound`] if there is no such subcluster, or the error that the server reports.
+    /// [`Error::NotFound`] if a subcluster does not exist, or any other request error.
     pub fn poll_heads(&mut self, query: &HeadsQuery<'_>) -> Result<HeadsAnswer, Error> {
         if !query.node_status.is_empty() && !self.is_get_only {
             let response = self.client.execute(&query.request(Method::POST), &mut |_| {})?;
@@ -93,32 +93,31 @@ impl Remote {
     }
 }
 
-/// A request for the newest revisions.
+/// A request for the latest revisions.
 pub struct HeadsQuery<'a> {
-    /// The subclusters.
+    /// The subclusters to query.
     pub names: &'a [&'a str],
-    /// The ETag of the answer that is known already, if there is one.
+    /// The ETag of the previous response, if any.
     pub etag: Option<&'a str>,
-    /// How long the server may wait for a new revision before it answers. With zero it answers at
-    /// once.
+    /// How long the server may wait for a new revision. Zero requests an immediate response.
     pub wait: Duration,
-    /// What the node reports about itself, as further query parameters. May be empty.
+    /// The node's status report, as additional query parameters. May be empty.
     pub node_status: &'a str,
 }
 
-/// The answer to a [`HeadsQuery`].
+/// The response to a [`HeadsQuery`].
 #[derive(Debug)]
 pub enum HeadsAnswer {
-    /// There is nothing newer than the answer that is known.
+    /// Nothing has changed since the previous response.
     Unchanged {
-        /// Whether the server closes the connection, because it stops.
+        /// Whether the server is closing the connection because it is shutting down.
         is_closing: bool,
     },
-    /// The newest revisions.
+    /// The latest revisions.
     Heads {
         /// One for each subcluster.
         heads: Vec<SubclusterHead>,
-        /// The ETag of this answer, if the server sends one.
+        /// The ETag of this response, if the server sent one.
         etag: Option<String>,
     },
 }

@@ -1,9 +1,8 @@
-//! The configuration server as a node sees it: one HTTP connection over TLS that is kept open, and which servers
-//! this machine trusts.
+//! The client for the configuration server: a persistent HTTP connection over TLS, and this machine's trust store.
 //!
 //! | module | what it does |
 //! |---|---|
-//! | `remote`, `heads`, `files` | [`Remote`] and its requests to the API |
+//! | `remote`, `heads`, `files` | [`Remote`] and its API requests |
 //! | `git` | fetches and pushes packs |
 //! | `http` | connects, sends, retries, and decodes error responses (`problem`) |
 //! | [`trust`] | pinned keys, certificate authorities, and the members learned from a trusted server |

@@ -1,4 +1,4 @@
-//! Why the working copy cannot be read or changed.
+//! Errors from reading or changing a working copy.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -8,110 +8,157 @@ use ecconfigd_base::system_error::with_advice;
 use git2::{ErrorClass, ErrorCode};
 use nix::errno::Errno;
 
-use crate::{TakeoverError, TreeRejection};
+use crate::{TakeoverError, TreeRejection, disk};
 
-/// A failed operation on a working copy. Paths given as bytes are relative to the root of the tree.
+/// A failed operation on a working copy. Paths given as bytes are relative to `tree`, its root.
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the message describes each variant and its fields")]
 pub enum Error {
     #[error("{path}: {}", with_advice(&.source.to_string()))]
     File { path: PathBuf, source: io::Error },
-    #[error("the working copy's repository {}: {}", if lacks_object(.0) { "is damaged" } else { "failed" }, with_advice(.0.message()))]
+    #[error("{}: {}", if lacks_object(.0) { "the working copy's repository is damaged" } else { "cannot access the working copy's repository" }, with_advice(.0.message()))]
     Git(#[from] git2::Error),
     #[error(transparent)]
     Rejected(#[from] TreeRejection),
     #[error(transparent)]
     Takeover(#[from] TakeoverError),
 
-    #[error("{0} cannot be a working copy")]
+    #[error("cannot use {0} as a working copy: it has no parent directory")]
     NoParent(PathBuf),
-    #[error("{0} is a symbolic link that leads to no directory")]
+    #[error("{0} is a broken symbolic link")]
     DanglingLink(PathBuf),
-    #[error("{0} is a git working copy that eccfg did not make")]
+    #[error("{0} is a git checkout that was not created by eccfg")]
     Foreign(PathBuf),
-    #[error("the working copy is damaged: {file} {how}")]
-    Damaged { file: PathBuf, how: &'static str },
-    #[error("the working copy came from {0}, which is no server's address")]
+    #[error("the working copy is damaged: {file} {problem}")]
+    Damaged { file: PathBuf, problem: &'static str },
+    #[error("the working copy has an invalid server URL: {0}")]
     InvalidOrigin(String),
 
     #[error(
-        "nothing was changed, for {path} is a mount point, which an update would take out of the working copy"
+        "cannot update the working copy: {path} is a mount point\n\
+         note: an update replaces the entire directory, which would detach the mount"
     )]
     MountInTree { path: PathBuf, tree: PathBuf },
-    #[error("{0} is a mount point, which cannot be exchanged")]
-    TreeIsMounted(PathBuf),
-    /// An overlay file system does not rename directories of its lower layers (overlayfs, `redirect_dir`).
     #[error(
-        "{0} is part of an image (a lower layer of an overlay file system), which cannot be exchanged"
+        "cannot update the working copy: {0} is a mount point\n\
+         note: an update replaces this directory, so mount its parent directory instead"
+    )]
+    TreeIsMounted(PathBuf),
+    /// An overlay file system cannot rename directories in its lower layers (overlayfs, `redirect_dir`).
+    #[error(
+        "cannot update the working copy: {0} is part of a container image\n\
+         note: an overlay file system cannot replace directories in its lower layers"
     )]
     LowerLayer(PathBuf),
-    #[error("the file system of {tree} cannot exchange two directories ({})", .errno.desc())]
+    #[error(
+        "cannot update {tree}: its file system cannot swap directories atomically ({})\n\
+         note: the working copy must be on a file system that supports RENAME_EXCHANGE, such as ext4 or XFS",
+        .errno.desc()
+    )]
     NoExchange { tree: PathBuf, errno: Errno },
 
-    #[error("files are in conflict: {}", printable_truncated_list(.0, usize::MAX))]
+    #[error("unresolved conflicts in {}", printable_truncated_list(.0, usize::MAX))]
     Conflicts(Vec<Vec<u8>>),
-    #[error("{root} is no directory, but the files of the subcluster {subcluster} belong there")]
-    RootIsNoDirectory { root: PathBuf, subcluster: String },
-    #[error("{} cannot be put back, for {} is {} directory now", printable(.path), printable(.by), if .path == .by { "a" } else { "no" })]
-    Blocked { path: Vec<u8>, by: Vec<u8> },
-    #[error("{} is neither a file nor a link, and upstream has a file there", printable(.0))]
-    SpecialFile(Vec<u8>),
-    #[error("{} is a directory on one side and a file on the other", printable(.0))]
-    FileOrDirectory(Vec<u8>),
-    #[error("nothing was changed, because the unknown file {} is in the way", printable(.0))]
-    UntrackedFile(Vec<u8>),
-    #[error("there are {count} other edits beside {} already", printable(.path))]
-    TooManyEdits { path: Vec<u8>, count: u32 },
-    #[error("the newest revision of {subcluster} cannot be checked out, for {} {why}", printable(.path))]
-    UnsafePath { subcluster: String, path: Vec<u8>, why: &'static str },
+    #[error("cannot check out subcluster \"{subcluster}\": {root} is not a directory")]
+    RootIsNotDirectory { root: PathBuf, subcluster: String },
+    #[error("cannot restore {}: {} is {} directory", printable(.path), printable(.by), if .path == .by { "now a" } else { "no longer a" })]
+    Blocked { tree: PathBuf, path: Vec<u8>, by: Vec<u8> },
+    #[error("cannot update {}: it is not a regular file or symbolic link", printable(.path))]
+    SpecialFile { tree: PathBuf, path: Vec<u8> },
+    #[error("cannot merge {}: it is a directory on one side and a file on the other", printable(.path))]
+    FileOrDirectory { tree: PathBuf, path: Vec<u8> },
+    #[error("untracked file {} would be overwritten\nnote: nothing was changed", printable(.path))]
+    UntrackedFile { tree: PathBuf, path: Vec<u8> },
+    #[error("cannot back up local edits to {}: it already has {count} backups", printable(.path))]
+    TooManyEdits { tree: PathBuf, path: Vec<u8>, count: u32 },
+    #[error("cannot check out the latest revision of {subcluster}: {} {reason}", printable(.path))]
+    UnsafePath { subcluster: String, path: Vec<u8>, reason: &'static str },
 }
 
 impl Error {
-    /// Adds the path to the system's error, for `map_err`.
+    /// Attaches a path to an I/O error, for use with `map_err`.
     pub(crate) fn file(path: &Path) -> impl FnOnce(io::Error) -> Self + use<> {
         let path = path.to_owned();
         move |source| Self::File { path, source }
     }
 
-    pub(crate) fn damaged(file: &Path, how: &'static str) -> Self {
-        Self::Damaged { file: file.to_owned(), how }
+    pub(crate) fn damaged(file: &Path, problem: &'static str) -> Self {
+        Self::Damaged { file: file.to_owned(), problem }
     }
 
-    /// What an administrator can do about it, if the message does not say so.
-    pub fn hint(&self) -> Option<String> {
-        const START_ANEW: &str =
-            "move the working copy away and run eccfg bootstrap again, then copy your changes back";
+    /// At most two next steps. Commands use absolute paths, so they work from any directory.
+    pub fn hints(&self) -> Vec<String> {
+        const START_OVER: &str = "to start over, move the working copy aside, run `eccfg bootstrap SERVER`, \
+                                  and copy your local changes back";
         let hint = match self {
-            Self::Git(error) if lacks_object(error) => START_ANEW,
-            Self::File { .. } | Self::Git(_) | Self::Rejected(_) | Self::InvalidOrigin(_) => {
-                return None;
+            Self::Git(error) if lacks_object(error) => START_OVER.to_owned(),
+            Self::Damaged { .. } | Self::InvalidOrigin(_) => START_OVER.to_owned(),
+            Self::File { .. }
+            | Self::Git(_)
+            | Self::Rejected(_)
+            | Self::NoParent(_)
+            | Self::TreeIsMounted(_)
+            | Self::NoExchange { .. } => return Vec::new(),
+            Self::Takeover(error) => return error.hint().into_iter().collect(),
+            Self::DanglingLink(link) => {
+                let link = shell_quote(link);
+                return vec![
+                    format!("to create its target, run `mkdir -p \"$(realpath -m {link})\"`"),
+                    format!("to remove the link instead, run `rm {link}`"),
+                ];
             }
-            Self::Takeover(error) => return error.hint(),
-            Self::NoParent(_) => "name a directory within another",
-            Self::DanglingLink(_) => "make that directory, or remove the link",
-            Self::Foreign(_) => "move it away, or name another directory with --wc",
-            Self::Damaged { .. } => START_ANEW,
-            Self::MountInTree { tree, .. } => &format!(
-                "mount it outside of {}, and put a symbolic link to it in its place",
+            Self::Foreign(tree) => {
+                let check_out =
+                    "to check out a working copy in its place, run `eccfg bootstrap SERVER`";
+                return vec![move_aside(tree), check_out.to_owned()];
+            }
+            Self::MountInTree { path, tree } => format!(
+                "run `umount {}`, mount it outside {}, and replace the mount point with a symbolic link",
+                shell_quote(path),
                 tree.display()
             ),
-            Self::TreeIsMounted(_) => "mount the directory above it instead",
-            Self::LowerLayer(tree) => &format!(
-                "put it on a volume, or make a copy of it once: cp -a {0} {0}.copy && rm -r {0} && mv {0}.copy {0}",
-                tree.display()
+            Self::LowerLayer(tree) => format!(
+                "to move it to the writable layer, run `cp -a {0} {0}.copy && rm -r {0} && mv {0}.copy {0}`",
+                shell_quote(tree)
             ),
-            Self::NoExchange { .. } => "put the working copy on another one, such as ext4 or xfs",
             Self::Conflicts(_) => {
-                "edit them and run eccfg resolve FILE, or take one side with eccfg resolve --mine FILE or --theirs FILE"
+                return vec![
+                    "after editing the files to fix the conflicts, run `eccfg resolve`".to_owned(),
+                    "to take one side everywhere, run `eccfg resolve --mine` or `eccfg resolve --theirs`".to_owned(),
+                ];
             }
-            Self::RootIsNoDirectory { .. } | Self::SpecialFile(_) => "move it away",
-            Self::Blocked { .. } | Self::UntrackedFile(_) => "move it away first",
-            Self::FileOrDirectory(_) => "move it away, pull, and put back what you need",
-            Self::TooManyEdits { .. } => "delete those that nobody needs",
-            Self::UnsafePath { .. } => "delete it there with git",
+            Self::RootIsNotDirectory { root, .. } => {
+                let restore =
+                    format!("to restore the directory, run `eccfg revert {}`", shell_quote(root));
+                return vec![move_aside(root), restore];
+            }
+            Self::Blocked { tree, by: path, .. }
+            | Self::SpecialFile { tree, path }
+            | Self::FileOrDirectory { tree, path }
+            | Self::UntrackedFile { tree, path } => move_aside(&disk::join(tree, path)),
+            Self::TooManyEdits { tree, path, .. } => format!(
+                "to list the backups, run `ls -l {}.mine*`, then delete the ones you no longer need",
+                shell_quote(&disk::join(tree, path))
+            ),
+            Self::UnsafePath { subcluster, path, .. } => format!(
+                "to remove it, run `git rm {}` in a git clone of {subcluster}, then commit and push",
+                shell_quote(&disk::join("".as_ref(), path))
+            ),
         };
-        Some(hint.to_owned())
+        vec![hint]
     }
+}
+
+fn move_aside(path: &Path) -> String {
+    format!("to move it aside, run `mv -i {0} {0}.orig`", shell_quote(path))
+}
+
+/// A path as one word of a shell command.
+pub(crate) fn shell_quote(path: &Path) -> String {
+    // Trailing slashes are dropped, so that a suffix can be appended.
+    let path: PathBuf = path.components().collect();
+    let text = printable(path.as_os_str().as_encoded_bytes()).to_string();
+    shlex::try_quote(&text).map_or_else(|_| text.clone(), String::from)
 }
 
 fn lacks_object(error: &git2::Error) -> bool {

@@ -5,14 +5,14 @@
 //! |---|---|
 //! | `scan` | finds local changes |
 //! | `merge` | merges them with a new revision |
-//! | `swap` | builds the new tree or file beside the old one, has it checked, and exchanges the two in one system call |
+//! | `swap` | builds the new tree or file next to the old one, validates it, and swaps the two in one system call |
 //! | `recover` | finishes or undoes an interrupted swap from its intent record, and carries concurrent edits over |
-//! | `generation` | git's record of a tree, which is exchanged together with the tree |
-//! | `edit`, `reversal` | change single files and the index for commands |
+//! | `generation` | git's worktree metadata, which is swapped together with the tree |
+//! | `edit`, `reversal` | change individual files and the index on behalf of commands |
 //! | `takeover` | converts a Subversion working copy |
 //!
-//! Invariant: readers see all files of the old revision or all of the new one, also after a crash at any step, and no
-//! local edit is lost. Every change needs the [`WorkingCopyLock`]. Nothing here prints or uses the network.
+//! Invariant: readers see either the old revision or the new one in full, even after a crash at any step, and no local
+//! edit is lost. Every change requires the [`WorkingCopyLock`]. Nothing here prints or uses the network.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 

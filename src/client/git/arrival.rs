@@ -1,4 +1,4 @@
-//! A pack on its way into the working copy's repository: seen by nobody before it is whole.
+//! Receives a pack into the working copy's repository. It stays invisible until it is complete.
 
 use std::fs;
 use std::io::{self, Write};
@@ -15,13 +15,13 @@ use tempfile::TempDir;
 
 use crate::Error;
 
-/// What a killed process has left is deleted after this time.
+/// Leftovers of a killed process are deleted after this long.
 const LEFT_OVER: Duration = Duration::from_secs(24 * 60 * 60);
-/// A pack without objects: the head and the hash behind it.
+/// The size of a pack without objects: header and trailing hash.
 const EMPTY: usize = 12 + 20;
-const DOING: &str = "storing what the server sent";
+const DOING: &str = "store the fetched objects";
 
-/// Dropping it deletes what has come.
+/// Dropping this deletes the partial pack.
 pub(crate) struct Arrival<'a> {
     dir: TempDir,
     objects: PathBuf,
@@ -30,8 +30,7 @@ pub(crate) struct Arrival<'a> {
 }
 
 impl<'a> Arrival<'a> {
-    /// `known` holds the objects that need not come; none if all must. Objects that the pack's lead
-    /// to must be in one of the two.
+    /// Every object that the pack references must be in the pack or in `known`.
     pub(crate) fn begin(
         repository: &Repository,
         known: Option<&Odb<'a>>,
@@ -40,7 +39,7 @@ impl<'a> Arrival<'a> {
         let objects = repository.commondir().join("objects");
         if let Err(error) = remove_abandoned(&objects, INCOMING_PREFIX, &objects, LEFT_OVER) {
             // The next fetch tries again.
-            tracing::debug!("cannot remove what an interrupted fetch left: {error}");
+            tracing::debug!("cannot clean up after an interrupted fetch: {error}");
         }
         let dir = create_incoming_dir(&objects).map_err(|e| Error::io(DOING, e))?;
         let indexer = Indexer::new(known, dir.path(), 0o444, true);
@@ -60,7 +59,7 @@ impl<'a> Arrival<'a> {
         })
     }
 
-    /// Makes the objects part of the repository, durably.
+    /// Adds the objects to the repository durably.
     pub(crate) fn take_in(self) -> Result<(), Misfit> {
         if self.bytes == EMPTY {
             return Ok(());
@@ -71,11 +70,11 @@ impl<'a> Arrival<'a> {
     }
 }
 
-/// Why a pack cannot be taken.
+/// Why a pack cannot be stored.
 pub(crate) enum Misfit {
-    /// It is damaged, or leads to objects that are not here.
+    /// The pack is corrupt, or references missing objects.
     Damaged(String),
-    /// This machine's side failed.
+    /// A local failure.
     Failed(Error),
 }
 
@@ -92,7 +91,7 @@ fn misfit(error: git2::Error) -> Misfit {
     }
 }
 
-/// Publishes a pack durably. Root gives it to the owner of the repository.
+/// Publishes a pack durably. When run as root, chowns it to the repository's owner.
 pub(crate) fn publish(from: &Path, objects: &Path, name: &str) -> io::Result<()> {
     let files = PackFiles::new(from.join(format!("pack-{name}")), name);
     if geteuid().is_root() {

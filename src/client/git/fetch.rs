@@ -15,15 +15,13 @@ use crate::limits::{MAX_REPORT_BYTES, QUICK_RESPONSE_TIMEOUT, SLOW_RESPONSE_TIME
 use crate::sanitize::sanitize;
 use crate::{ConnectionError, Error, Remote, ServerRefusalKind, TransferProgress};
 
-/// The function that is told about progress. The pack's indexer and the reader of the answer both
-/// call it.
+/// Shared by the pack indexer and the response reader.
 type ProgressCallback<'a> = RefCell<&'a mut dyn FnMut(TransferProgress<'_>)>;
 
 impl Remote {
-    /// Fetches the commit `want` with everything that it needs and that `have` does not have, with
-    /// one request. Commits of `have` that are not in `repository` are ignored. Afterwards the
-    /// objects are durable, and no reference leads to them. An interrupted fetch leaves nothing
-    /// that is visible.
+    /// Fetches the commit `want` and all objects it needs that are not reachable from `have`, in one request. Commits
+    /// in `have` that are missing from `repository` are ignored. The objects are stored durably, but no reference is
+    /// updated. An interrupted fetch leaves nothing visible.
     ///
     /// # Errors
     /// [`Error::NotFound`] if the server does not have `want`; [`Error::Local`] if the objects
@@ -37,15 +35,17 @@ impl Remote {
         progress: &mut dyn FnMut(TransferProgress<'_>),
     ) -> Result<(), Error> {
         let start = Instant::now();
-        let odb = repository.odb().map_err(|e| Error::git("reading the working copy", e))?;
+        let odb =
+            repository.odb().map_err(|e| Error::git("read the working copy's repository", e))?;
         let have: Vec<Id> =
             have.iter().filter(|oid| odb.exists(**oid)).map(|&oid| Id::from(oid)).collect();
         let progress = RefCell::new(progress);
         let mut taken = self.fetch_pack(subcluster, repository, &odb, want, &have, &progress)?;
         if let (Err(why), false) = (&taken, have.is_empty()) {
-            // The pack builds on objects that the repository should have. Fetching the whole
-            // history repairs it.
-            tracing::warn!("the working copy's repository is damaged ({why}): fetching all of it");
+            // The pack depends on objects that the repository has lost. A full fetch repairs that.
+            tracing::warn!(
+                "the working copy's repository is damaged ({why}); fetching the full history to repair it"
+            );
             taken = self.fetch_pack(subcluster, repository, &odb, want, &[], &progress)?;
         }
         let damaged = |why| {
@@ -53,15 +53,15 @@ impl Remote {
             Error::from(ConnectionError::DamagedPack { server, subcluster, why })
         };
         taken.map_err(damaged)?;
-        odb.refresh().map_err(|e| Error::git("reading the working copy", e))?;
+        odb.refresh().map_err(|e| Error::git("read the working copy's repository", e))?;
         tracing::debug!(subcluster, %want, time = ?start.elapsed(), "fetched");
         match odb.exists(want) {
             true => Ok(()),
-            false => Err(damaged(format!("it lacks {want}"))),
+            false => Err(damaged(format!("commit {want} is missing"))),
         }
     }
 
-    /// Fetches one pack into the repository. The inner error tells what is wrong with the pack.
+    /// Fetches one pack into the repository. The inner error describes a damaged pack.
     fn fetch_pack(
         &mut self,
         subcluster: &str,
@@ -79,7 +79,7 @@ impl Remote {
         let reader = response.body_of_type(UPLOAD_PACK_RESULT)?;
         let mut bands =
             SidebandReader::of_pack(reader).map_err(|error| protocol_error(&address, error))?;
-        // Without common history the pack must hold every object, and none is looked up here.
+        // Without common history the pack must be self-contained, so skip local lookups.
         let known = (!have.is_empty()).then_some(odb);
         let mut arrival = Arrival::begin(repository, known, |received| {
             (progress.borrow_mut())(TransferProgress::Receiving {
@@ -102,15 +102,15 @@ impl Remote {
         }
     }
 
-    /// The newest commit of a branch such as `running`; `None` if there is no such branch.
+    /// The latest commit on a branch such as `running`, or `None` if the branch does not exist.
     ///
     /// # Errors
-    /// [`Error::NotFound`] if there is no such subcluster, or the error that the server reports.
+    /// [`Error::NotFound`] if the subcluster does not exist, or any other request error.
     pub fn branch(&mut self, subcluster: &str, branch: &str) -> Result<Option<Oid>, Error> {
         self.branch_and_revision(subcluster, branch).map(|(commit, _)| commit)
     }
 
-    /// The newest commit of a branch, and the number of the newest revision of `boot`.
+    /// The latest commit on a branch, and the latest revision number of `boot`.
     pub(crate) fn branch_and_revision(
         &mut self,
         subcluster: &str,
@@ -130,14 +130,14 @@ impl Remote {
     }
 }
 
-/// Why the answer to a fetch cannot be read to its end.
+/// Why a fetch response could not be read completely.
 enum StreamError {
     Protocol(protocol::Error),
-    /// The server reports that it has failed.
+    /// The server reported a fatal error.
     Fatal(String),
 }
 
-/// Writes the pack in the server's answer to `arrival`. The inner error is that of the pack.
+/// Copies the pack from the response to `arrival`. The inner error concerns the pack rather than the stream.
 fn write_pack(
     bands: &mut SidebandReader<impl Read>,
     arrival: &mut Arrival<'_>,
@@ -159,7 +159,6 @@ fn write_pack(
     Ok(Ok(()))
 }
 
-/// The content type of the answers.
 pub(crate) const UPLOAD_PACK_RESULT: &str = "application/x-git-upload-pack-result";
 
 const HEADERS: StaticHeaders =

@@ -5,32 +5,32 @@ mod fetch;
 pub mod push;
 pub mod small_packs;
 
-/// How far a transfer has come.
+/// A progress update from a fetch or push.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransferProgress<'a> {
-    /// Objects are received from the server.
+    /// Receiving objects from the server.
     Receiving {
         /// Objects received so far.
         objects: usize,
-        /// Objects in all.
+        /// Total number of objects.
         total: usize,
         /// Bytes received so far.
         bytes: usize,
     },
-    /// Objects are packed for a push.
+    /// Packing objects for a push.
     Packing {
         /// Objects packed so far.
         objects: usize,
-        /// Objects in all.
+        /// Total number of objects.
         total: usize,
     },
-    /// A push is sent.
+    /// Sending a push.
     Sending {
         /// Bytes sent so far.
         bytes: u64,
-        /// Bytes in all.
+        /// Total number of bytes.
         total: u64,
     },
-    /// A message of the server, safe to print on a terminal.
+    /// A message from the server, safe to print on a terminal.
     Server(&'a str),
 }

@@ -28,13 +28,12 @@ const HEADERS: StaticHeaders = &[("content-type", "application/x-git-receive-pac
 const HEADERS_TO_REBASE: StaticHeaders = &[HEADERS[0], (REBASE_HEADER, "yes")];
 
 impl Remote {
-    /// Moves `branch` from the commit `old` to `new` with one request, completely or not at all.
-    /// Without `old` the branch must not exist yet. If the answer is lost, the server is asked
-    /// where the branch is.
+    /// Atomically moves `branch` from `old` to `new` in one request. If `old` is `None`, the branch must not exist yet.
+    /// If the response is lost, queries the branch to find out whether the push succeeded.
     ///
     /// # Errors
-    /// [`Error::Stale`] if the branch is not at `old` any more; [`Error::Refused`] if the server
-    /// does not take the commit; [`Error::Connection`] tells if the outcome is not known.
+    /// [`Error::Stale`] if the branch is no longer at `old`, [`Error::Rejected`] if the server rejects the commit,
+    /// [`Error::Connection`] if the outcome is unknown.
     pub fn push(
         &mut self,
         subcluster: &str,
@@ -47,7 +46,7 @@ impl Remote {
         let name = format!("refs/heads/{branch}");
         let command = RefCommand { old: old.map_or(Id::ZERO, Id::from), new: Id::from(new), name };
         let known = match branch.starts_with("proposals/") {
-            // A proposal is one commit upon a revision.
+            // A proposal is a single commit on top of a revision.
             true => repository.find_commit(new).and_then(|commit| commit.parent_id(0)).ok(),
             false => old,
         };
@@ -68,7 +67,7 @@ impl Remote {
             Err(RequestError::ConnectionLost(error)) => (error, true),
             Err(RequestError::TimedOut(error)) => (error, false),
         };
-        tracing::debug!("asking what became of the commit: {failure}");
+        tracing::debug!("checking whether the commit was applied: {failure}");
         match self.branch_and_revision(subcluster, branch) {
             Err(_) => Err(self.outcome_unknown()),
             Ok((head, revision)) if head == Some(new) => Ok(update.result(revision)),
@@ -78,8 +77,7 @@ impl Remote {
         }
     }
 
-    /// Sends an update again whose answer was lost. The server may still finish the first one, even
-    /// though it had not done so when it was asked.
+    /// Retries an update whose response was lost. The first attempt may still complete in the meantime.
     fn repeat_update(
         &mut self,
         update: &BranchUpdate<'_>,
@@ -100,8 +98,7 @@ impl Remote {
         }
     }
 
-    /// Asks whether the account may push at all, with an empty request. As git does, this is done
-    /// before much is sent.
+    /// Checks push permission with an empty request before sending a large pack, as git does.
     fn check_push_access(&mut self, subcluster: &str) -> Result<(), Error> {
         let empty = RequestContent::Memory("0000".into());
         let request = receive_pack_request(subcluster, empty);
@@ -149,9 +146,9 @@ fn receive_pack_request(subcluster: &str, content: RequestContent) -> HttpReques
     }
 }
 
-const DOING: &str = "packing the changes";
+const DOING: &str = "pack the changes";
 
-/// `head`, and behind it a pack of what `new` leads to and `old` does not.
+/// Returns `head` followed by a pack of the objects reachable from `new` but not from `old`.
 fn pack(
     repository: &Repository,
     head: &[u8],
@@ -185,7 +182,7 @@ fn write(
     old: Option<Oid>,
     new: Oid,
     progress: &mut dyn FnMut(TransferProgress<'_>),
-    take: &mut dyn FnMut(&[u8]) -> bool,
+    sink: &mut dyn FnMut(&[u8]) -> bool,
 ) -> Result<(), git2::Error> {
     let mut walk = repository.revwalk()?;
     walk.set_sorting(Sort::TOPOLOGICAL)?;
@@ -196,7 +193,7 @@ fn write(
     let mut builder = repository.packbuilder()?;
     builder.insert_walk(&mut walk)?;
     let total = builder.object_count();
-    builder.foreach(|chunk| take(chunk))?;
+    builder.foreach(|chunk| sink(chunk))?;
     progress(TransferProgress::Packing { objects: builder.written(), total });
     Ok(())
 }
@@ -207,31 +204,29 @@ const BOOT: &str = "boot";
 /// The result of a successful push.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PushResult {
-    /// The number of the new revision; `None` on other branches than `boot`.
+    /// The new revision number, or `None` on branches other than `boot`.
     pub revision: Option<u64>,
-    /// The commit that the server has made in place of the pushed one, if others came first.
+    /// The commit that replaced the pushed one, if the server rebased it.
     pub rebased: Option<Oid>,
 }
 
-/// The update of a branch that is pushed.
 struct BranchUpdate<'a> {
     subcluster: &'a str,
     branch: &'a str,
-    /// The new commit of the branch.
     new: Oid,
-    /// The body of the request.
+    /// The request body.
     content: RequestContent,
 }
 
-/// What the server answers to a push.
+/// The server's response to a push.
 struct ServerReport {
     report: PushReport,
-    /// The number of the new revision, if the server names it.
+    /// The new revision number, if the server reported it.
     revision: Option<u64>,
     rebased: Option<Oid>,
 }
 
-/// Reads the answer to a push. `progress` gets the server's messages.
+/// Reads the response to a push, passing the server's messages to `progress`.
 fn read_report(
     mut bands: SidebandReader<impl Read>,
     address: &Address,
@@ -267,7 +262,7 @@ fn read_report(
 }
 
 impl BranchUpdate<'_> {
-    /// Fails if the report says that the server has not taken the update.
+    /// Fails if the server rejected the update.
     fn check(&self, report: &ServerReport, address: &Address) -> Result<(), Error> {
         let report = &report.report;
         if let Err(why) = &report.unpack {
@@ -283,16 +278,14 @@ impl BranchUpdate<'_> {
             ErrorCode::ApprovalRequired => Error::NeedsApproval(kind.by(address, detail)),
             ErrorCode::SubclusterInConflict => Error::Conflict(kind.by(address, detail)),
             ErrorCode::OutcomeUnknown => kind.failure_of(address, detail),
-            _ => Error::Refused(kind.by(address, detail)),
+            _ => Error::Rejected(kind.by(address, detail)),
         })
     }
 
-    /// The error for a branch that has moved meanwhile.
     fn stale(&self) -> Error {
         Error::Stale { subcluster: self.subcluster.to_owned() }
     }
 
-    /// The result if the server has taken the update.
     fn result(&self, revision: Option<u64>) -> PushResult {
         PushResult { revision: revision.filter(|_| self.branch == BOOT), rebased: None }
     }

@@ -1,5 +1,5 @@
-//! Combines the small packs that fetches leave, one each. For every object that is fetched, libgit2 lists all packs
-//! again and compares each name with all others, so that pulls would get slower with every revision.
+//! Combines the small packs that accumulate, one per fetch. libgit2 rescans the pack list in quadratic time for every
+//! fetched object, so pulls would otherwise get slower with each revision.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -11,25 +11,24 @@ use git2::{Oid, Repository};
 
 use super::arrival::publish;
 
-/// A pack of so many bytes is left as it is: all that is combined has to be compressed anew.
+/// Packs of this size or larger are skipped, because combining recompresses everything.
 const LARGE: u64 = 256 << 10;
 /// Minimum number of small packs that are worth combining.
 const MIN_PACKS: usize = 16;
-/// No more are combined at once.
+/// Maximum number of packs to combine in one run.
 const MAX_PACKS: usize = 128;
-/// A pack with such a file beside it is git's to look after.
+/// A pack with one of these companion files is managed by git.
 const OF_GIT: [&str; 5] = ["keep", "rev", "bitmap", "mtimes", "promisor"];
 
-/// Replaces the small packs of a repository by one with all their objects, if there are many. That one is durable
-/// before any other goes. The caller must hold the working copy's lock, or two processes could each remove the pack that
-/// the other has made.
+/// Combines a repository's small packs into one, if there are enough of them. The new pack is durable before any old
+/// one is removed. The caller must hold the working copy lock, or two processes could each remove the other's new pack.
 ///
 /// # Errors
-/// If a pack cannot be read, written or removed. No object is lost then.
+/// If a pack cannot be read, written or removed. No objects are lost.
 pub fn combine_small_packs(repository: &Repository) -> io::Result<()> {
     let objects = repository.commondir().join("objects");
     let mut indexes = small_packs(&objects.join("pack"))?;
-    // With that file, somebody has git look after the packs, and it names them.
+    // A multi-pack index means that git maintains the packs, and it refers to them by name.
     if indexes.len() < MIN_PACKS || objects.join("pack/multi-pack-index").exists() {
         return Ok(());
     }
@@ -42,9 +41,9 @@ pub fn combine_small_packs(repository: &Repository) -> io::Result<()> {
     publish(incoming.path(), &objects, &name)?;
     let combined = objects.join(format!("pack/pack-{name}.idx"));
     if object_ids(&combined)? != ids {
-        return Err(io::Error::other("the new pack does not have all objects"));
+        return Err(io::Error::other("the combined pack is missing objects"));
     }
-    // A process that was killed here has made the same pack before.
+    // A process that was killed at this point may already have created the same pack.
     indexes.retain(|index| *index != combined);
     for index in indexes {
         fs::remove_file(&index)?;
@@ -53,7 +52,7 @@ pub fn combine_small_packs(repository: &Repository) -> io::Result<()> {
     Ok(())
 }
 
-/// The indexes of the small packs.
+/// The index files of the small packs.
 fn small_packs(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let files = fs::read_dir(directory)?.map(|entry| Ok(entry?.path()));
     let files: Vec<PathBuf> = files.collect::<io::Result<_>>()?;
@@ -69,14 +68,14 @@ fn object_ids(index: &Path) -> io::Result<BTreeSet<Oid>> {
     Ok(PackIndex::read(index)?.0.into_iter().map(|(id, _)| id).collect())
 }
 
-/// Writes a pack and its index, and returns the hash in their names. Deltas are searched anew: each fetched pack has the
-/// bases of its deltas whole, and copying its entries would keep every version of a file whole for ever.
+/// Writes a pack and its index, and returns the hash in their names. Deltas are recomputed: each fetched pack contains
+/// its delta bases in full, so copying entries would keep a full copy of every version of a file forever.
 fn write_pack(
     repository: &Repository,
     ids: &BTreeSet<Oid>,
     directory: &Path,
 ) -> Result<String, git2::Error> {
-    // With its settings, the search for deltas takes bounded memory.
+    // These settings bound the memory used by the delta search.
     let repository = ecconfigd_git::libgit2::open_without_sync(repository.commondir())?;
     let mut builder = repository.packbuilder()?;
     ids.iter().try_for_each(|&id| builder.insert_object(id, None))?;

@@ -1,4 +1,4 @@
-//! HTTP/1.1 on one connection that is kept open.
+//! HTTP/1.1 over one persistent connection.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -16,10 +16,9 @@ use super::request::{RequestStream, SendError};
 use crate::limits::{CLOSE_TIMEOUT, HANDSHAKE_TIMEOUT, IDLE_TIMEOUT};
 use crate::{ConnectionError, Error};
 
-/// How often the progress of a request is checked while it is being sent.
+/// How often upload progress is checked.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
-/// An open connection.
 pub(crate) struct HttpConnection {
     sender: SendRequest<RequestStream>,
     task: JoinHandle<()>,
@@ -36,15 +35,15 @@ impl HttpConnection {
             .map_err(|_| failed())?;
         let task = tokio::spawn(async move {
             if let Err(error) = connection.await {
-                tracing::debug!("the connection has ended: {error}");
+                tracing::debug!("connection closed: {error}");
             }
         });
         Ok(Self { sender, task })
     }
 
-    /// The connection, unless the server has closed it.
+    /// Returns the connection, unless the server has closed it.
     pub(crate) async fn if_open(mut self) -> Option<Self> {
-        // The task of the connection must run for its end to be noticed.
+        // The connection's task must run to notice a close.
         yield_now().await;
         yield_now().await;
         match timeout(IDLE_TIMEOUT, self.sender.ready()).await {
@@ -53,9 +52,8 @@ impl HttpConnection {
         }
     }
 
-    /// Sends a request and waits for the head of its response. `response_timeout` counts from the
-    /// end of the request. `on_sent` is called from time to time with the number of bytes sent so
-    /// far.
+    /// Sends a request and waits for the response headers. `response_timeout` starts once the request is fully sent.
+    /// `on_sent` is called periodically with the number of bytes sent so far.
     pub(crate) async fn send(
         &mut self,
         request: Request<RequestStream>,
@@ -67,11 +65,11 @@ impl HttpConnection {
         tokio::pin!(response);
         let (mut sent_before, mut last_progress) = (0, Instant::now());
         loop {
-            let pause = match sent_before < length {
+            let wait = match sent_before < length {
                 true => PROGRESS_INTERVAL,
                 false => response_timeout.saturating_sub(last_progress.elapsed()),
             };
-            if let Ok(response) = timeout(pause, &mut response).await {
+            if let Ok(response) = timeout(wait, &mut response).await {
                 return response.map_err(|mut error| match error.take_message() {
                     Some(_) => SendError::NotSent(error.into_error()),
                     None => SendError::ConnectionLost(error.into_error()),
@@ -89,7 +87,7 @@ impl HttpConnection {
         }
     }
 
-    /// Closes the connection, and tells the server so if that is possible at once.
+    /// Closes the connection, gracefully if that can be done quickly.
     pub(crate) async fn close(self) {
         drop(self.sender);
         let _ = timeout(CLOSE_TIMEOUT, self.task).await;

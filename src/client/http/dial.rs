@@ -1,4 +1,4 @@
-//! Connects to a server over TLS, by the first of its addresses that works.
+//! Connects to a server over TLS, trying each of its addresses.
 
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
@@ -20,16 +20,15 @@ use tokio_rustls::client::TlsStream;
 use crate::limits::{CONNECT_TIMEOUT, HANDSHAKE_TIMEOUT, RESOLVE_TIMEOUT, RESTART_RETRY_DELAYS};
 use crate::{ConnectionError, Error, TrustError};
 
-/// A connection, and the certificate that the server has presented.
 pub(crate) struct TlsConnection {
     pub(crate) stream: TlsStream<TcpStream>,
     pub(crate) certificate: CertificateDer<'static>,
-    /// Whether the server has asked for the key of this node.
+    /// Whether the server requested this node's key.
     pub(crate) shows_key: bool,
 }
 
-/// Connects to the first of these addresses that can be reached and trusted. If none can, and one
-/// of the servers may be restarting, all are tried again a few times.
+/// Connects to the first address that is reachable and trusted. If all fail and a server may be restarting, retries a
+/// few times with backoff.
 pub(crate) async fn dial_any<'a>(
     addresses: &'a [Address],
     tls: &Arc<ClientConfig>,
@@ -48,7 +47,7 @@ pub(crate) async fn dial_any<'a>(
         }
         match delays.next() {
             Some(delay) if failures.iter().any(Error::suggests_restart) => {
-                tracing::debug!(?delay, "a server may be restarting");
+                tracing::debug!(?delay, "retrying because a server may be restarting");
                 tokio::time::sleep(*delay).await;
             }
             _ => return Err(combined(failures)),
@@ -56,18 +55,18 @@ pub(crate) async fn dial_any<'a>(
     }
 }
 
-/// Logs the servers that were skipped. One that is not trusted deserves a warning even if another
-/// can be used: somebody may be pretending to be the server.
+/// Logs the skipped servers. An untrusted one gets a warning even if another server works, because it may be an
+/// impostor.
 fn log_skipped(failures: &[Error]) {
     for error in failures {
         match error {
-            Error::Certificate(_) => tracing::warn!("{}", error.with_hint()),
+            Error::Certificate(_) => tracing::warn!("{}", error.with_hints()),
             _ => tracing::debug!("{error}"),
         }
     }
 }
 
-/// One error for all servers: the first that is about trust, if there is one.
+/// Combines the errors from all servers. A trust error takes precedence.
 fn combined(mut errors: Vec<Error>) -> Error {
     if errors.is_empty() {
         return ConnectionError::NoServer.into();
@@ -100,7 +99,7 @@ async fn resolve(address: &Address) -> Result<Vec<SocketAddr>, Error> {
         return Ok(vec![(ip, port).into()]);
     }
     if address.is_loopback() {
-        // Without a look at /etc/hosts, which may have one family only (RFC 6761, section 6.3).
+        // Bypass /etc/hosts, which may list only one address family (RFC 6761, section 6.3).
         return Ok(vec![(Ipv4Addr::LOCALHOST, port).into(), (Ipv6Addr::LOCALHOST, port).into()]);
     }
     match timeout(RESOLVE_TIMEOUT, look_up(host.to_owned(), port)).await {
@@ -110,7 +109,7 @@ async fn resolve(address: &Address) -> Result<Vec<SocketAddr>, Error> {
     }
 }
 
-/// Like tokio's `lookup_host`, which panics if the system allows no thread.
+/// Replaces tokio's `lookup_host`, which panics if it cannot spawn a thread.
 async fn look_up(host: String, port: u16) -> io::Result<Vec<SocketAddr>> {
     let (sender, found) = oneshot::channel();
     thread::Builder::new().spawn(move || sender.send((host, port).to_socket_addrs()))?;
@@ -130,7 +129,7 @@ async fn connect(
         }
     };
     tracing::debug!(%address, %candidate, time = ?start.elapsed(), "connected");
-    // Each request is written in one piece, so delaying small packets only costs time.
+    // Each request is written in one piece, so Nagle's algorithm would only add latency.
     let _ = stream.set_nodelay(true);
     let start = Instant::now();
     let stream = start_tls(address, candidate, stream, tls).await?;
@@ -138,7 +137,7 @@ async fn connect(
     let version = session.protocol_version();
     let shows_key = session.alpn_protocol() == Some(NODE_PROTOCOL);
     let certificate = session.peer_certificates().and_then(|chain| chain.first()).cloned();
-    tracing::debug!(%address, ?version, time = ?start.elapsed(), "TLS is agreed on");
+    tracing::debug!(%address, ?version, time = ?start.elapsed(), "TLS handshake complete");
     let certificate = certificate.ok_or_else(|| ConnectionError::NoCertificate(address.clone()))?;
     Ok(TlsConnection { stream, certificate: certificate.into_owned(), shows_key })
 }
@@ -149,8 +148,7 @@ async fn start_tls(
     stream: TcpStream,
     tls: &Arc<ClientConfig>,
 ) -> Result<TlsStream<TcpStream>, Error> {
-    // TLS does not allow every host name, such as one with an underscore at its end. The key of
-    // such a server can be checked all the same.
+    // Some host names are invalid in TLS, such as those ending in an underscore. A pinned key can still be verified.
     let name = ServerName::try_from(address.host.clone())
         .unwrap_or_else(|_| ServerName::from(candidate.ip()));
     let handshake = TlsConnector::from(tls.clone()).connect(name, stream);
@@ -186,17 +184,16 @@ fn handshake_error(server: Address, error: io::Error) -> Error {
     failure.into()
 }
 
-/// The certificate that a server presents, after it has proved that it holds the key. No request is
-/// sent to the server.
+/// Returns a server's certificate once it has proved that it holds the key. No request is sent.
 ///
 /// # Errors
-/// [`Error::Connection`] if the server cannot be reached.
+/// [`Error::Connection`] if the server is unreachable.
 pub fn probe_certificate(address: &Address) -> Result<CertificateDer<'static>, Error> {
     let config = tls::trust_any_for_inspection().map_err(TrustError::Tls)?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|e| Error::io("setting up the connection", e))?;
+        .map_err(|e| Error::io("set up the connection", e))?;
     let config = Arc::new(config);
     let connection = runtime.block_on(dial_any(std::slice::from_ref(address), &config));
     let certificate = connection.map(|(_, connection)| connection.certificate);
