@@ -1,24 +1,22 @@
-//! How long eccfg waits for a server, and how much it accepts.
+//! Timeouts and size limits.
 
 use std::time::Duration;
 
-/// A host name must be resolved within this time.
 pub(crate) const RESOLVE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Each IP address of a host must accept a connection within this time.
+/// Applies to each IP address of a host.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// The TLS handshake must be done within this time.
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-/// When a connection is closed, telling the server may take this time.
+/// Time allowed for closing a connection gracefully.
 pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
-/// A transfer is given up if the server neither accepts nor sends anything for this time.
+/// A transfer is aborted after making no progress for this long.
 pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long the first byte of a response may take if the server answers from memory.
+/// Time to first byte for requests that the server handles from memory.
 pub(crate) const QUICK_RESPONSE_TIMEOUT: Duration = IDLE_TIMEOUT;
-/// How long the first byte of a response may take if the server has work to do. It may queue the
-/// request for a minute, and then packs objects or writes to its disk.
+/// Time to first byte for expensive requests. The server may queue one for a minute, and then has to pack objects or
+/// write to disk.
 pub(crate) const SLOW_RESPONSE_TIMEOUT: Duration = Duration::from_secs(180);
 
-/// A restarting server refuses connections for a moment: the delays before further attempts.
+/// Backoff for a restarting server, which briefly refuses connections.
 pub(crate) const RESTART_RETRY_DELAYS: [Duration; 4] = [
     Duration::from_millis(200),
     Duration::from_millis(400),
@@ -26,16 +24,16 @@ pub(crate) const RESTART_RETRY_DELAYS: [Duration; 4] = [
     Duration::from_millis(1600),
 ];
 
-/// If a busy server asks for a longer delay than this, its refusal is reported at once.
+/// If a busy server asks for a longer delay, the request fails immediately.
 pub(crate) const MAX_RETRY_AFTER: Duration = Duration::from_secs(10);
-/// How many times a request is sent again to a busy server.
 pub(crate) const MAX_BUSY_RETRIES: u32 = 2;
 
-/// Maximum number of bytes of a response in JSON.
 pub(crate) const MAX_JSON_BYTES: u64 = 16 << 20;
-/// Maximum number of bytes of the response to a push, or of a list of references.
+/// Maximum size of a push response or a reference list.
 pub(crate) const MAX_REPORT_BYTES: u64 = 16 << 20;
-/// Maximum number of characters that are printed of a server's message.
+/// Longer messages from a server are shortened.
 pub(crate) const MAX_MESSAGE_CHARS: usize = 400;
-/// A push of more bytes than this is written to a temporary file.
+/// Any further hints from a server are dropped.
+pub(crate) const MAX_HINTS: usize = 2;
+/// Larger pushes are spooled to a temporary file.
 pub(crate) const MAX_IN_MEMORY: usize = 1 << 20;

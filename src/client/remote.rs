@@ -22,25 +22,23 @@ use crate::http::response::{HttpResponse, interrupted};
 use crate::limits::{MAX_JSON_BYTES, QUICK_RESPONSE_TIMEOUT, SLOW_RESPONSE_TIMEOUT};
 use crate::{Error, sanitize};
 
-/// A server that was reached and is trusted.
+/// A connection to a trusted server.
 pub struct Remote {
     pub(crate) client: HttpClient,
-    /// Whether the server is known to take [`HeadsQuery`] by GET only, because it is an older one.
+    /// Whether the server is an older version that accepts [`HeadsQuery`] only by GET.
     pub(crate) is_get_only: bool,
-    /// What is sent with each push.
+    /// Git push options to send with each push.
     pub push_options: Vec<String>,
-    /// Whether the server may put a pushed commit on top of newer ones.
+    /// Whether the server may rebase a pushed commit onto newer ones.
     pub may_rebase: bool,
 }
 
 impl Remote {
-    /// Tries the addresses in order, each for a few seconds, and keeps the first that can be
-    /// reached and that `tls` trusts. If none can be used and one of them refuses connections, it
-    /// may be restarting, and all are tried again for three seconds.
+    /// Tries the addresses in order, for a few seconds each, and uses the first that is reachable and trusted by `tls`.
+    /// If all fail and one refused the connection, it may be restarting, so all are retried for three seconds.
     ///
     /// # Errors
-    /// [`Error::Certificate`] if a server was reached that is not trusted, else
-    /// [`Error::Connection`].
+    /// [`Error::Certificate`] if a reachable server is not trusted, otherwise [`Error::Connection`].
     pub fn connect(addresses: &[Address], tls: ClientConfig) -> Result<Self, Error> {
         let addresses: Vec<Address> = addresses.iter().map(Address::with_default_port).collect();
         Ok(Self {
@@ -51,7 +49,7 @@ impl Remote {
         })
     }
 
-    /// Sends these credentials with all further requests.
+    /// Sends these credentials with all later requests.
     pub fn log_in(&mut self, credentials: &Credentials) {
         let authorization = match credentials.source {
             PasswordSource::NodeKey => None,
@@ -68,13 +66,12 @@ impl Remote {
         self.client.log_in(credentials, authorization);
     }
 
-    /// Whether to wait for a busy server and ask it again, as is done unless this is called. If not, its
-    /// refusal is returned at once.
+    /// Sets whether to retry when the server is busy (the default) or to fail immediately.
     pub fn set_waits_while_busy(&mut self, waits: bool) {
         self.client.waits_while_busy = waits;
     }
 
-    /// Asks the server to send its member list with any response, unless that has this tag.
+    /// Requests the member list with any response, whenever its tag differs from `known`.
     pub fn track_members(&mut self, known: u64) {
         self.client.known_members = Some(known);
     }
@@ -84,12 +81,12 @@ impl Remote {
         self.client.new_members.take()
     }
 
-    /// The address of the server.
+    /// The address that was connected to.
     pub fn address(&self) -> &Address {
         &self.client.address
     }
 
-    /// The certificate that the server has presented.
+    /// The certificate that the server presented.
     pub fn certificate(&self) -> &CertificateDer<'static> {
         &self.client.certificate
     }
@@ -99,10 +96,10 @@ impl Remote {
         Fingerprint::of(self.certificate())
     }
 
-    /// Gets the resource at this path, which must be percent-encoded.
+    /// Sends a GET request and decodes the JSON response. `path` must be percent-encoded.
     ///
     /// # Errors
-    /// The error that the server reports; [`Error::Connection`] if the response has another form.
+    /// If the request fails or is rejected. [`Error::Connection`] if the response is malformed.
     pub fn get<T: DeserializeOwned>(&mut self, path: &str) -> Result<T, Error> {
         self.call(Method::GET, path)
     }
@@ -125,7 +122,7 @@ impl Remote {
         path: &str,
         body: &impl Serialize,
     ) -> Result<T, Error> {
-        let body = serde_json::to_vec(body).expect("requests can be written as JSON");
+        let body = serde_json::to_vec(body).expect("request types serialize to JSON");
         self.request_json(method, path, RequestContent::Memory(body.into()))
     }
 
@@ -139,11 +136,11 @@ impl Remote {
             0 => &[],
             _ => &[("content-type", "application/json")],
         };
-        // A request that changes something may copy a whole subcluster.
+        // A mutating request may copy an entire subcluster.
         let response_timeout =
             if method.is_safe() { QUICK_RESPONSE_TIMEOUT } else { SLOW_RESPONSE_TIMEOUT };
         let request = HttpRequest {
-            // The second answer to a change that was made would say that it is not possible any more.
+            // Retrying a change that already succeeded would report a spurious failure.
             is_idempotent: method.is_safe(),
             method,
             path: path.to_owned(),
@@ -155,10 +152,10 @@ impl Remote {
         read_json(self.client.execute(&request, &mut |_| {})?)
     }
 
-    /// All nodes, or those of one subcluster.
+    /// Lists all nodes, or the nodes of one subcluster.
     ///
     /// # Errors
-    /// [`Error::NotFound`] if there is no such subcluster, or the error that the server reports.
+    /// [`Error::NotFound`] if the subcluster does not exist, or any other request error.
     pub fn nodes(&mut self, subcluster: Option<&str>) -> Result<NodeList, Error> {
         let query = subcluster.map(|name| format!("?subcluster={}", percent_encode(name)));
         let request = HttpRequest::get(format!("/nodes{}", query.unwrap_or_default()));
@@ -170,7 +167,7 @@ impl Remote {
     }
 }
 
-/// Decodes the JSON body of a response. No content is `null`.
+/// Decodes a JSON response body. A 204 response decodes as `null`.
 pub(crate) fn read_json<T: DeserializeOwned>(response: HttpResponse<'_>) -> Result<T, Error> {
     let address = response.address();
     let mut body = Vec::new();
@@ -184,13 +181,13 @@ pub(crate) fn read_json<T: DeserializeOwned>(response: HttpResponse<'_>) -> Resu
     serde_json::from_slice(&body).map_err(|_| not_an_ecconfigd(address))
 }
 
-/// The header that names the servers that did not tell the asked one what they know.
+/// Lists the members that did not respond when the server collected node statuses.
 const X_SILENT_MEMBERS: HeaderName = HeaderName::from_static("x-silent-members");
 
-/// The nodes, as docs/json.md describes them.
+/// The node list, as described in docs/json.md.
 pub struct NodeList {
-    /// One for each subcluster of each node.
+    /// One row per node and subcluster.
     pub rows: Vec<NodeStatus>,
-    /// The servers that have not told what they know.
+    /// The members whose reports are missing because they did not respond.
     pub silent: Vec<String>,
 }

@@ -1,4 +1,4 @@
-//! The directory `etc/.eccfg`, which holds what eccfg knows about its servers, and who owns its files.
+//! Creation and ownership of `etc/.eccfg`, where eccfg stores its state.
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, ErrorKind};
@@ -13,7 +13,7 @@ use nix::unistd::{User, geteuid};
 
 use crate::{Error, LocalError};
 
-/// Creates the directory if it is missing, and gives it to the owner of its files.
+/// Creates the directory if it is missing, owned by [`file_owner`].
 ///
 /// # Errors
 /// [`Error::Local`] if it cannot be created.
@@ -29,18 +29,16 @@ fn create_directory(path: &Path) -> io::Result<()> {
     }
     let mut options = File::options();
     let directory = options.read(true).custom_flags(O_DIRECTORY | O_NOFOLLOW).open(path)?;
-    // The mode cannot be given at creation, because the umask would remove bits from it.
+    // Set the mode after creation, so that the umask does not apply.
     directory.set_permissions(Permissions::from_mode(0o755))?;
     file_owner().map_or(Ok(()), |owner| owner.chown(&directory))
 }
 
-/// The error for a file in this directory, or the directory itself, that cannot be written.
 pub(crate) fn not_written(path: &Path, source: io::Error) -> Error {
     LocalError::Unwritable { path: path.to_owned(), source }.into()
 }
 
-/// The service's user, if this process is root's and there is such a user; else nobody is named,
-/// and files belong to the user that runs this process.
+/// The service user, if running as root and that user exists. With `None`, files belong to the current user.
 pub fn file_owner() -> Option<Owner> {
     let account = geteuid().is_root().then(|| User::from_name(SERVICE)).and_then(Result::ok);
     account.flatten().map(|user| Owner::of_account(&user))

@@ -1,5 +1,4 @@
-//! Sends requests to one server, one after the other, over a connection that is kept open and made
-//! again when it has ended.
+//! Sends sequential requests to one server over a persistent connection, reconnecting as needed.
 
 mod connection;
 pub mod dial;
@@ -32,36 +31,34 @@ use self::response::HttpResponse;
 use crate::limits::{MAX_BUSY_RETRIES, MAX_RETRY_AFTER};
 use crate::{Credentials, Error};
 
-/// An HTTP client of one server.
 pub(crate) struct HttpClient {
-    /// Always there, except while the client is dropped.
+    /// `None` only during drop.
     runtime: Option<Runtime>,
     tls: Arc<ClientConfig>,
     pub(crate) address: Address,
     pub(crate) certificate: CertificateDer<'static>,
-    /// Whether the server has been shown a key of this node.
+    /// Whether this node's key was presented to the server.
     pub(crate) shows_key: bool,
-    /// Tells this machine from another one with the same key.
+    /// Distinguishes this machine from a clone with the same key.
     machine: Option<HeaderValue>,
     authorization: Option<HeaderValue>,
-    /// Who is logged in.
     credentials: Option<Credentials>,
     connection: Option<HttpConnection>,
-    /// Whether a busy server is asked again after a while.
+    /// Whether to retry when the server is busy.
     pub(crate) waits_while_busy: bool,
-    /// The tag of the newest member list, if the server is to send other ones.
+    /// The tag of the known member list. If set, the server sends its list when that differs.
     pub(crate) known_members: Option<u64>,
-    /// A member list that the server has sent, until it is taken.
+    /// A member list from the server that the caller has not taken yet.
     pub(crate) new_members: Option<String>,
 }
 
 impl HttpClient {
-    /// Connects to the first of these addresses that can be reached and trusted.
+    /// Connects to the first address that is reachable and trusted.
     pub(crate) fn connect(addresses: &[Address], tls: ClientConfig) -> Result<Self, Error> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
-            .map_err(|e| Error::io("setting up the connection", e))?;
+            .map_err(|e| Error::io("set up the connection", e))?;
         let tls = Arc::new(tls);
         let (address, dialled) = runtime.block_on(dial_any(addresses, &tls))?;
         let address = address.clone();
@@ -84,18 +81,18 @@ impl HttpClient {
         })
     }
 
-    /// Sends this header, if there is one, and names the account of these credentials in errors from now on.
+    /// Sets the `Authorization` header for later requests, and the credentials that errors refer to.
     pub(crate) fn log_in(&mut self, credentials: &Credentials, authorization: Option<HeaderValue>) {
         self.credentials = Some(credentials.clone());
         self.authorization = authorization;
     }
 
     fn runtime(&self) -> &Runtime {
-        self.runtime.as_ref().expect("the runtime is taken when this is dropped")
+        self.runtime.as_ref().expect("the runtime is only taken on drop")
     }
 
-    /// Sends a request, and waits a while if the server is busy or restarting. `on_sent` is called
-    /// from time to time with the number of bytes sent so far.
+    /// Sends a request, retrying briefly if the server is busy or restarting. `on_sent` is called periodically with the
+    /// number of bytes sent so far.
     pub(crate) fn execute(
         &mut self,
         request: &HttpRequest,
@@ -122,14 +119,13 @@ impl HttpClient {
         Ok(HttpResponse::new(self.runtime(), &self.address, self.credentials.as_ref(), response))
     }
 
-    /// Sends a request. If the connection turns out to have ended, it is made again once, unless
-    /// the server could then do the same thing twice.
+    /// Sends a request. If the connection was lost, reconnects and retries once, unless it could execute twice.
     fn execute_once(
         &mut self,
         request: &HttpRequest,
         on_sent: &mut dyn FnMut(u64),
     ) -> Result<Response<Incoming>, RequestError> {
-        let mut is_second = false;
+        let mut is_retry = false;
         loop {
             self.ensure_connected().map_err(RequestError::NotExecuted)?;
             let start = Instant::now();
@@ -137,7 +133,7 @@ impl HttpClient {
                 Ok(response) => {
                     let (method, path, status) =
                         (&request.method, &request.path, response.status());
-                    tracing::debug!(%method, path, %status, time = ?start.elapsed(), "answered");
+                    tracing::debug!(%method, path, %status, time = ?start.elapsed(), "received response");
                     return Ok(response);
                 }
                 Err(error) => {
@@ -147,18 +143,18 @@ impl HttpClient {
                         SendError::ConnectionLost(_) => request.is_idempotent,
                         SendError::TimedOut => false,
                     };
-                    if is_second || !may_repeat {
+                    if is_retry || !may_repeat {
                         let timeout = request.response_timeout;
                         return Err(error.into_request_error(&self.address, timeout));
                     }
-                    tracing::debug!("the connection has ended: trying again on another");
-                    is_second = true;
+                    tracing::debug!("connection lost; retrying on a new one");
+                    is_retry = true;
                 }
             }
         }
     }
 
-    /// Connects again if the connection is known to have ended.
+    /// Reconnects if the connection is known to be closed.
     fn ensure_connected(&mut self) -> Result<(), Error> {
         let connection = self.connection.take();
         let runtime = self.runtime();
@@ -192,7 +188,7 @@ impl HttpClient {
     fn message(&self, request: &HttpRequest) -> Request<RequestStream> {
         let mut message = Request::new(request.content.stream());
         *message.method_mut() = request.method.clone();
-        *message.uri_mut() = request.path.parse().expect("paths are encoded where they are made");
+        *message.uri_mut() = request.path.parse().expect("callers percent-encode paths");
         let headers = message.headers_mut();
         let host = HeaderValue::from_str(&self.address.to_string());
         headers.insert(HOST, host.expect("addresses are ASCII"));
@@ -220,7 +216,7 @@ impl HttpClient {
 }
 
 impl Drop for HttpClient {
-    /// Does not wait for a host name that is still being resolved: the program must be able to end.
+    /// Does not wait for a pending DNS lookup, which would block the program from exiting.
     fn drop(&mut self) {
         let Some(runtime) = self.runtime.take() else { return };
         if let Some(connection) = self.connection.take() {
@@ -230,7 +226,7 @@ impl Drop for HttpClient {
     }
 }
 
-/// How long a busy server asks not to be asked again, if that is short enough to wait for.
+/// A busy server's `Retry-After` delay, if it is short enough to wait for.
 fn retry_delay(response: &Response<Incoming>) -> Option<Duration> {
     if !matches!(response.status(), StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE)
     {
@@ -241,18 +237,18 @@ fn retry_delay(response: &Response<Incoming>) -> Option<Duration> {
     (delay <= MAX_RETRY_AFTER).then_some(delay)
 }
 
-/// The header in which the machine names itself.
+/// The header that carries [`machine_name`].
 pub(crate) const MACHINE: HeaderName = HeaderName::from_static("ecconfigd-machine");
 
-/// Bytes of the hash that are sent.
-const BYTES: usize = 8;
+/// Number of hash bytes in a machine name.
+const MACHINE_NAME_BYTES: usize = 8;
 
-/// A name that the machine has until it is started again; none if the system does not tell. The host name is in
-/// it because containers of one host have the same number.
+/// Identifies this machine until it reboots, or `None` without a boot ID. The host name is included because containers
+/// on one host share a boot ID.
 pub(crate) fn machine_name() -> Option<HeaderValue> {
     let boot = fs::read("/proc/sys/kernel/random/boot_id").ok()?;
     let host = nix::unistd::gethostname().ok()?;
     let hash = Sha256::new().chain_update(boot).chain_update(host.as_encoded_bytes()).finalize();
-    let name = HEXLOWER.encode(&hash[..BYTES]);
+    let name = HEXLOWER.encode(&hash[..MACHINE_NAME_BYTES]);
     HeaderValue::from_str(&name).ok()
 }

@@ -1,4 +1,4 @@
-//! What a server says when it does not do what was requested, and which kind of [`Error`] that is.
+//! Maps a server's error responses to [`Error`].
 
 use std::fmt;
 
@@ -7,23 +7,26 @@ use ecconfigd_momentum::Address;
 use hyper::StatusCode;
 
 use self::ServerRefusalKind as Kind;
+use crate::limits::MAX_HINTS;
 use crate::sanitize::sanitize;
 use crate::{ConnectionError, Credentials, Error, PasswordSource};
 
-/// A server's statement that it has not done what was requested.
+/// An error reported by a server. `Display` is a single line without hints.
 #[derive(Debug, thiserror::Error)]
 pub struct ServerRefusal {
     server: Address,
     kind: ServerRefusalKind,
-    /// The server's own sentence, sanitized. May be empty.
+    /// The server's message, sanitized. May be empty.
     detail: String,
+    /// The server's hints, sanitized and without labels.
+    hints: Vec<String>,
 }
 
-/// What was refused, or why.
+/// What was rejected, or why.
 #[derive(Debug)]
 #[expect(missing_docs, reason = "the message in `Display` describes each variant and its fields")]
 pub enum ServerRefusalKind {
-    /// The detail says all.
+    /// The server's message is self-explanatory.
     Other,
     Request,
     Commit {
@@ -53,16 +56,17 @@ pub enum ServerRefusalKind {
 }
 
 impl ServerRefusalKind {
-    /// The refusal of this kind by a server, with the text that it has sent.
+    /// Builds a rejection of this kind with the server's message.
     pub fn by(self, server: &Address, detail: impl AsRef<[u8]>) -> Box<ServerRefusal> {
         Box::new(ServerRefusal {
             server: server.clone(),
             kind: self,
-            detail: sanitize(detail.as_ref()),
+            detail: sanitize(without_label(detail.as_ref(), "error:")),
+            hints: Vec::new(),
         })
     }
 
-    /// The same where the server itself has failed, so that another one may do better.
+    /// Like [`Self::by`], for a failure of the server itself, where another server may succeed.
     pub fn failure_of(self, server: &Address, detail: impl AsRef<[u8]>) -> Error {
         ConnectionError::Reported(self.by(server, detail)).into()
     }
@@ -70,84 +74,115 @@ impl ServerRefusalKind {
 
 impl fmt::Display for ServerRefusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { server, kind, detail } = self;
-        let because = if detail.is_empty() { String::new() } else { format!(": {detail}") };
+        let Self { server, kind, detail, .. } = self;
+        let cause = if detail.is_empty() { String::new() } else { format!(": {detail}") };
         match kind {
-            Kind::Other => write!(f, "{server}{because}"),
-            Kind::Request => write!(f, "{server} refuses this{because}"),
+            Kind::Other => write!(f, "{server}{cause}"),
+            Kind::Request => write!(f, "{server} rejected the request{cause}"),
             Kind::Commit { subcluster } => {
-                write!(f, "{server} refuses the commit to {subcluster}{because}")
+                write!(f, "{server} rejected the commit to {subcluster}{cause}")
             }
             Kind::NoRevision { subcluster } => {
-                write!(f, "the subcluster {subcluster} has no revision yet at {server}")
+                write!(f, "subcluster \"{subcluster}\" has no revisions on {server} yet")
             }
-            Kind::NoCredentials => write!(f, "{server} wants a name and a password"),
-            Kind::WrongPassword { name, source } => write!(
-                f,
-                "{server} does not accept {}",
+            Kind::NoCredentials => write!(f, "{server} requires a username and password"),
+            Kind::WrongPassword { name, source } => {
+                write!(f, "authentication failed on {server}: ")?;
                 match source {
-                    PasswordSource::Stored(path) =>
-                        format!("the password of {name} that this node keeps in {}", path.display()),
-                    PasswordSource::Token =>
-                        "this token: its time is over, or it was used already".to_owned(),
-                    PasswordSource::Remembered => format!(
-                        "the password of {name} any more that was typed here before. It is forgotten"
-                    ),
-                    _ =>
-                        format!("this password of {name}: either the name or the password is wrong"),
+                    PasswordSource::Stored(path) => {
+                        write!(f, "wrong password for {name} in {}", path.display())
+                    }
+                    PasswordSource::Token => {
+                        write!(f, "the token is invalid, expired or already used")
+                    }
+                    PasswordSource::Remembered => {
+                        write!(
+                            f,
+                            "the cached password for {name} is no longer valid and was discarded"
+                        )
+                    }
+                    _ => write!(f, "wrong username or password for {name}"),
                 }
-            ),
-            Kind::UnknownKey => write!(f, "{server} does not know this node{because}"),
-            Kind::ForbiddenToNode => write!(f, "{server} refuses this to this node{because}"),
+            }
+            Kind::UnknownKey => write!(f, "{server} does not recognize this node{cause}"),
+            Kind::ForbiddenToNode => {
+                write!(f, "permission denied for this node on {server}{cause}")
+            }
             Kind::Forbidden { account } => {
-                let account = account.as_deref().unwrap_or("nobody without a name");
-                write!(f, "{account} may not do this on {server}{because}")
+                let account = account.as_deref().unwrap_or("anonymous users");
+                write!(f, "permission denied for {account} on {server}{cause}")
             }
-            Kind::TooLarge => write!(f, "{server} does not take so much at once{because}"),
-            Kind::TooSlow => write!(
-                f,
-                "{server} has waited too long for what this machine sends: the network is slow or was interrupted"
-            ),
-            Kind::Busy => write!(f, "{server} cannot do this at the moment{because}"),
+            Kind::TooLarge => write!(f, "the request is too large for {server}{cause}"),
+            Kind::TooSlow => {
+                write!(
+                    f,
+                    "{server} timed out waiting for the request: the network is slow or was interrupted"
+                )
+            }
+            Kind::Busy => write!(f, "{server} is unavailable{cause}"),
             Kind::DiskFull => {
-                write!(f, "the disk of {server} is full, and nothing was changed{because}")
+                write!(f, "{server} cannot write to its disk, so nothing was changed{cause}")
             }
-            Kind::Unpack => write!(f, "{server} could not take the commit{because}"),
-            Kind::Failed { status: None } => write!(f, "{server} failed{because}"),
+            Kind::Unpack => write!(f, "{server} could not store the commit{cause}"),
+            Kind::Failed { status: None } => write!(f, "server error on {server}{cause}"),
             Kind::Failed { status: Some(code) } => {
-                write!(f, "{server} failed with status {code}{because}")
+                write!(f, "server error on {server} (HTTP {code}){cause}")
             }
         }
     }
 }
 
 impl ServerRefusal {
-    pub(crate) fn hint(&self) -> Option<String> {
+    /// Attaches the server's hints. They are untrusted, so their number and length are limited.
+    pub(crate) fn with_server_hints(mut self: Box<Self>, hints: &[String]) -> Box<Self> {
+        let hints = hints.iter().map(|hint| sanitize(without_label(hint.as_bytes(), "hint:")));
+        self.hints = hints.filter(|hint| !hint.is_empty()).take(MAX_HINTS).collect();
+        self
+    }
+
+    /// The server's hints, or the client's own if it sent none. Only the client knows where a password came from, so
+    /// its own hints always win for a failed login.
+    pub fn hints(&self) -> Vec<String> {
+        let host = &self.server.host;
         let hint = match &self.kind {
-            Kind::NoCredentials => "give --username and --password",
+            Kind::NoCredentials => "to log in, add `--username NAME`".to_owned(),
             Kind::WrongPassword { name, source } => match source {
                 PasswordSource::Stored(_) => {
-                    "run `eccfg store-password` with the one that is valid now"
+                    "to store the current password, run `eccfg store-password`".to_owned()
                 }
                 PasswordSource::Token => {
-                    &format!("on a server, this makes another one: ecconfigd token --node {name}")
+                    format!("to create a new token, run `ecconfigd token --node {name}` on {host}")
                 }
-                PasswordSource::Remembered => "run this again to type the new one",
-                _ => &format!(
-                    "an administrator sets a new one on the server with: ecconfigd passwd {name}"
-                ),
+                PasswordSource::Remembered => return Vec::new(),
+                _ => {
+                    return vec![
+                        "to log in as another user, add `--username NAME`".to_owned(),
+                        format!("to reset the password, run `ecconfigd passwd {name}` on {host}"),
+                    ];
+                }
             },
-            Kind::Forbidden { .. } => "name an administrator's account: eccfg --username NAME …",
-            Kind::TooLarge => "commit less at a time",
-            Kind::TooSlow => "try again",
-            _ => return None,
+            _ if !self.hints.is_empty() => return self.hints.clone(),
+            Kind::UnknownKey => "to register this node again, run `eccfg register`".to_owned(),
+            Kind::Forbidden { .. } | Kind::ForbiddenToNode => {
+                "to log in as an administrator, add `--username NAME`".to_owned()
+            }
+            Kind::TooLarge => "to commit fewer files at a time, run `eccfg commit FILE`".to_owned(),
+            Kind::DiskFull | Kind::Unpack | Kind::Failed { .. } => {
+                format!("to see the server's log, run `journalctl -u ecconfigd` on {host}")
+            }
+            _ => return Vec::new(),
         };
-        Some(hint.to_owned())
+        vec![hint]
     }
 }
 
-/// The error for an error response. `credentials` are those that were sent. Most codes need nothing beyond their
-/// status, so codes of later versions are handled too.
+/// Removes a leading label, which the renderer would otherwise print twice.
+fn without_label<'a>(text: &'a [u8], label: &str) -> &'a [u8] {
+    text.trim_ascii_start().strip_prefix(label.as_bytes()).unwrap_or(text)
+}
+
+/// Classifies an error response. `credentials` are the ones that were sent. The HTTP status is enough for most error
+/// codes, so codes added in later versions are handled too.
 pub(crate) fn status_error(
     address: &Address,
     credentials: Option<&Credentials>,
@@ -156,10 +191,11 @@ pub(crate) fn status_error(
     let Ok(status) = StatusCode::from_u16(problem.status) else { return not_an_ecconfigd(address) };
     let detail = &problem.detail;
     let has_detail = !sanitize(detail.as_bytes()).is_empty();
-    let refusal = |kind: Kind| kind.by(address, detail);
-    let of_node = credentials.is_some_and(|it| it.source == PasswordSource::NodeKey);
+    let refusal = |kind: Kind| kind.by(address, detail).with_server_hints(&problem.hints);
+    let failure = |kind: Kind| Error::from(ConnectionError::Reported(refusal(kind)));
+    let is_node = credentials.is_some_and(|it| it.source == PasswordSource::NodeKey);
     match status {
-        StatusCode::UNAUTHORIZED if of_node => Error::UnknownNode(refusal(Kind::UnknownKey)),
+        StatusCode::UNAUTHORIZED if is_node => Error::UnknownNode(refusal(Kind::UnknownKey)),
         StatusCode::UNAUTHORIZED => Error::Authentication(refusal(match credentials.cloned() {
             Some(Credentials { name, source, .. }) => Kind::WrongPassword { name, source },
             None => Kind::NoCredentials,
@@ -167,7 +203,7 @@ pub(crate) fn status_error(
         StatusCode::FORBIDDEN if problem.code == ErrorCode::WrongSubcluster => {
             Error::UnknownNode(refusal(Kind::Request))
         }
-        StatusCode::FORBIDDEN if of_node => Error::Authentication(refusal(Kind::ForbiddenToNode)),
+        StatusCode::FORBIDDEN if is_node => Error::Authentication(refusal(Kind::ForbiddenToNode)),
         StatusCode::FORBIDDEN => {
             let account = credentials.map(|it| it.name.clone());
             Error::Authentication(refusal(Kind::Forbidden { account }))
@@ -176,30 +212,27 @@ pub(crate) fn status_error(
             Error::NotFound(refusal(Kind::Other))
         }
         StatusCode::CONFLICT => Error::Conflict(refusal(Kind::Request)),
-        StatusCode::PAYLOAD_TOO_LARGE => Error::Refused(refusal(Kind::TooLarge)),
-        StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => {
-            Kind::Busy.failure_of(address, detail)
-        }
-        StatusCode::REQUEST_TIMEOUT => Kind::TooSlow.failure_of(address, detail),
-        StatusCode::INSUFFICIENT_STORAGE => Kind::DiskFull.failure_of(address, detail),
-        _ if status.is_server_error() => {
-            Kind::Failed { status: Some(problem.status) }.failure_of(address, detail)
-        }
-        _ if status.is_client_error() && has_detail => Error::Refused(refusal(Kind::Request)),
+        StatusCode::PAYLOAD_TOO_LARGE => Error::Rejected(refusal(Kind::TooLarge)),
+        StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => failure(Kind::Busy),
+        StatusCode::REQUEST_TIMEOUT => failure(Kind::TooSlow),
+        StatusCode::INSUFFICIENT_STORAGE => failure(Kind::DiskFull),
+        _ if status.is_server_error() => failure(Kind::Failed { status: Some(problem.status) }),
+        _ if status.is_client_error() && has_detail => Error::Rejected(refusal(Kind::Request)),
         _ => not_an_ecconfigd(address),
     }
 }
 
-/// The error for an `ERR` line of git's protocol.
-pub(crate) fn git_error(address: &Address, why: &str) -> Error {
-    let Problem { code, detail, .. } = Problem::from_git_reason(why);
+/// Classifies an `ERR` line in git's protocol.
+pub(crate) fn git_error(address: &Address, reason: &str) -> Error {
+    let Problem { code, detail, hints, .. } = Problem::from_git_reason(reason);
+    let rejection = Kind::Other.by(address, detail).with_server_hints(&hints);
     match code {
-        ErrorCode::SubclusterInConflict => Error::Conflict(Kind::Other.by(address, detail)),
-        _ => Error::NotFound(Kind::Other.by(address, detail)),
+        ErrorCode::SubclusterInConflict => Error::Conflict(rejection),
+        _ => Error::NotFound(rejection),
     }
 }
 
-/// The error for a server that answers, but not as an ecconfigd does.
+/// The error for a response that ecconfigd would not send.
 pub(crate) fn not_an_ecconfigd(address: &Address) -> Error {
     ConnectionError::NotEcconfigd(address.clone()).into()
 }

@@ -1,4 +1,4 @@
-//! A request, and the ways in which it can fail to get a response.
+//! Requests, their bodies, and the ways sending them can fail.
 
 use std::fs::File;
 use std::io;
@@ -18,26 +18,25 @@ use hyper::body::{Body, Frame, SizeHint};
 use crate::limits::QUICK_RESPONSE_TIMEOUT;
 use crate::{ConnectionError, Error};
 
-/// Names in lower case, and values.
+/// Pairs of lowercase name and value.
 pub(crate) type StaticHeaders = &'static [(&'static str, &'static str)];
 
-/// A request to the server.
 pub(crate) struct HttpRequest {
     pub(crate) method: Method,
     /// Path and query, percent-encoded.
     pub(crate) path: String,
     pub(crate) headers: StaticHeaders,
-    /// The ETag of a response that is known already and need not be sent again.
+    /// The ETag of a cached response.
     pub(crate) if_none_match: Option<String>,
     pub(crate) content: RequestContent,
-    /// How long the first byte of the response may take, from the end of the request.
+    /// Time allowed between the end of the request and the first byte of the response.
     pub(crate) response_timeout: Duration,
-    /// Whether the request may be sent again if it is not known what became of it.
+    /// Whether the request may be retried when its outcome is unknown.
     pub(crate) is_idempotent: bool,
 }
 
 impl HttpRequest {
-    /// A question that is answered at once. `path` must be percent-encoded.
+    /// A GET request with the short timeout. `path` must be percent-encoded.
     pub(crate) fn get(path: String) -> Self {
         Self {
             method: Method::GET,
@@ -53,11 +52,11 @@ impl HttpRequest {
 
 /// Why a request has no usable response.
 pub(crate) enum RequestError {
-    /// The server has done nothing.
+    /// The server did not execute the request.
     NotExecuted(Error),
-    /// The connection has ended, and it is not known what the server has done.
+    /// The connection was lost, and the outcome is unknown.
     ConnectionLost(Error),
-    /// The server does not answer in time, and may still be working on the request.
+    /// The server did not respond in time, and may still be executing the request.
     TimedOut(Error),
 }
 
@@ -71,13 +70,12 @@ impl From<RequestError> for Error {
     }
 }
 
-/// Why sending a request once has brought no response.
+/// Why a single attempt got no response.
 pub(crate) enum SendError {
-    /// Nothing of the request was sent.
+    /// No part of the request was sent.
     NotSent(hyper::Error),
-    /// The connection has ended, and it is not known what became of the request.
+    /// The connection was lost, and the outcome is unknown.
     ConnectionLost(hyper::Error),
-    /// The server did not answer in time.
     TimedOut,
 }
 
@@ -105,10 +103,10 @@ impl SendError {
     }
 }
 
-/// Bytes that are read and sent at a time.
+/// Bytes per body frame.
 const CHUNK: u64 = 64 << 10;
 
-/// The content of a request. It can be sent any number of times.
+/// A request body that can be sent more than once.
 #[derive(Clone)]
 pub(crate) enum RequestContent {
     Memory(Bytes),
@@ -116,10 +114,10 @@ pub(crate) enum RequestContent {
     File(Arc<File>, u64),
 }
 
-/// [`RequestContent`] that is being sent once.
+/// One transmission of a [`RequestContent`].
 pub(crate) struct RequestStream {
     pub(crate) content: RequestContent,
-    /// The number of bytes that were sent so far.
+    /// Bytes sent so far.
     pub(crate) sent: Arc<AtomicU64>,
 }
 
@@ -128,7 +126,6 @@ impl RequestContent {
         Self::Memory(Bytes::new())
     }
 
-    /// Bytes.
     pub(crate) fn len(&self) -> u64 {
         match self {
             Self::Memory(bytes) => bytes.len() as u64,
@@ -136,7 +133,6 @@ impl RequestContent {
         }
     }
 
-    /// A stream from the first byte.
     pub(crate) fn stream(&self) -> RequestStream {
         RequestStream { content: self.clone(), sent: Arc::default() }
     }
@@ -157,7 +153,7 @@ impl Body for RequestStream {
     type Data = Bytes;
     type Error = io::Error;
 
-    /// Reads files in place: the runtime serves this connection alone, so nothing else has to wait.
+    /// Blocking file reads are fine here, because the runtime serves only this connection.
     fn poll_frame(
         self: Pin<&mut Self>,
         _: &mut Context<'_>,

@@ -1,4 +1,4 @@
-//! One response: its status as success or as an error, and its body as bytes to be read.
+//! Turns a response into a body reader or an error, depending on its status.
 
 use std::io::{self, ErrorKind, Read};
 
@@ -21,7 +21,7 @@ use crate::{ConnectionError, Credentials, Error};
 pub(crate) struct HttpResponse<'a> {
     runtime: &'a Runtime,
     address: &'a Address,
-    /// Who was logged in, for errors.
+    /// For error messages.
     credentials: Option<&'a Credentials>,
     status: StatusCode,
     headers: HeaderMap,
@@ -62,7 +62,7 @@ impl<'a> HttpResponse<'a> {
         if self.status.is_success() { Ok(self.reader()) } else { Err(self.into_error()) }
     }
 
-    /// The newest revision of the subcluster that the request was about.
+    /// The latest revision of the subcluster that the request referred to.
     pub(crate) fn revision(&self) -> Option<u64> {
         self.headers.get("x-config-revision")?.to_str().ok()?.parse().ok()
     }
@@ -89,12 +89,12 @@ impl<'a> HttpResponse<'a> {
     }
 
     fn into_error(self) -> Error {
-        /// Leaves room for fields of later versions beside the sentence.
+        /// Generous, to allow for fields added in later versions.
         const MAX_PROBLEM_BYTES: u64 = 64 << 10;
         let (address, credentials, status) = (self.address, self.credentials, self.status);
         let (media_type, mut body) = (self.content_type().to_owned(), Vec::new());
         if [PROBLEM_JSON, "text/plain"].contains(&&*media_type) {
-            // If the body is cut off or does not arrive, the status still tells what is wrong.
+            // If the body is truncated or missing, the status is enough to classify the error.
             let _ = self.reader().take(MAX_PROBLEM_BYTES).read_to_end(&mut body);
         }
         let problem = Problem::from_response(status.as_u16(), &media_type, &body);
@@ -111,7 +111,7 @@ impl ResponseReader<'_> {
                 Err(_) => return Err(ErrorKind::TimedOut.into()),
                 Ok(None) => return Ok(None),
                 Ok(Some(Err(error))) => {
-                    tracing::debug!("the answer was cut off: {error}");
+                    tracing::debug!("the response was truncated: {error}");
                     return Err(ErrorKind::UnexpectedEof.into());
                 }
                 Ok(Some(Ok(frame))) => match frame.into_data() {
@@ -137,7 +137,7 @@ impl Read for ResponseReader<'_> {
     }
 }
 
-/// The error for a response in git's protocol that cannot be read to its end.
+/// The error for a git protocol response that cannot be read completely.
 pub(crate) fn protocol_error(address: &Address, error: protocol::Error) -> Error {
     match error {
         protocol::Error::Truncated => interrupted(address, ErrorKind::UnexpectedEof),
@@ -147,7 +147,7 @@ pub(crate) fn protocol_error(address: &Address, error: protocol::Error) -> Error
     }
 }
 
-/// The error for a response whose body ends too early.
+/// The error for a stalled or truncated response body.
 pub(crate) fn interrupted(address: &Address, kind: ErrorKind) -> Error {
     Error::from(match kind {
         ErrorKind::TimedOut => ConnectionError::Stalled(address.clone()),

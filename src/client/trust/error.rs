@@ -8,18 +8,23 @@ use ecconfigd_tls::{self as tls, Fingerprint, UnknownKey, UnprovenKey};
 use rustls::CertificateError;
 use rustls::pki_types::UnixTime;
 
-/// No request has been sent to the server, and nothing has been stored.
+use super::FINGERPRINT_COMMAND;
+use crate::sanitize;
+
+/// A server failed verification. No request was sent to it, and nothing was stored.
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the message describes each variant and its fields")]
 pub enum TrustError {
-    /// The TLS handshake has failed.
-    #[error("{}", rejected(.server, .why))]
+    /// The certificate was rejected during the TLS handshake.
+    #[error("{}", describe_rejection(.server, .why))]
     Rejected { server: Address, why: CertificateError },
-    /// `file` is the certificate of this machine's server, if the fingerprint was not given.
+    /// `file` is the local server's certificate, if the expected fingerprint came from there.
     #[error(
-        "{server} shows the certificate {presented}, and this is not {}, {expected}: either that one is out of date, \
-         or somebody stands between this machine and the server; nothing was changed",
-        .file.as_ref().map_or("the one that was given".into(), |file| format!("that of {}", file.display()))
+        "the certificate of {server} does not match {}\n\
+         expected:  {expected}\n\
+         presented: {presented}\n\
+         note: either the expected fingerprint is out of date, or {INTERCEPTED}",
+        .file.as_ref().map_or("the given fingerprint".into(), |file| file.display().to_string())
     )]
     Mismatch {
         server: Address,
@@ -27,14 +32,13 @@ pub enum TrustError {
         expected: Fingerprint,
         file: Option<PathBuf>,
     },
-    #[error("the certificate of {0} was not accepted: nothing was changed")]
+    #[error("the certificate of {0} was not accepted\nnote: nothing was changed")]
     Declined(Address),
-    /// Nobody could be asked.
     #[error(
-        "{0} is not known to this node, and shows a certificate with the fingerprint {1}; nothing was changed"
+        "{0} is not trusted yet, and its fingerprint cannot be confirmed without a terminal\nfingerprint: {1}"
     )]
     Unverified(Address, Fingerprint),
-    #[error("{0} is not there")]
+    #[error("CA file {0} does not exist")]
     NoAuthorities(PathBuf),
     #[error("{0}: {1}")]
     InvalidAuthorities(PathBuf, #[source] tls::Error),
@@ -42,87 +46,95 @@ pub enum TrustError {
     Tls(#[from] tls::Error),
 }
 
+const INTERCEPTED: &str = "someone is intercepting the connection";
+const TIME_FORMAT: &str = "%F %R UTC";
+
 impl TrustError {
-    pub(crate) fn hint(&self) -> Option<String> {
+    pub(crate) fn hints(&self) -> Vec<String> {
+        let verify = |server: &Address| {
+            format!("to see the real fingerprint, run `{FINGERPRINT_COMMAND}` on {}", server.host)
+        };
         let (server, why) = match self {
             Self::Rejected { server, why } => (server, why),
-            Self::Unverified(..) => {
-                return Some(
-                    "if its log tells the same one at its start, give it with --fingerprint".into(),
+            Self::Mismatch { server, .. } => return vec![verify(server)],
+            Self::Unverified(server, fingerprint) => {
+                let trust = format!(
+                    "only if it matches, run `eccfg trust --fingerprint {fingerprint} {server}`"
                 );
+                return vec![verify(server), trust];
             }
-            _ => return None,
+            _ => return Vec::new(),
         };
-        let hint = match why {
-            CertificateError::Other(other) if other.0.is::<UnknownKey>() => &format!(
-                "ask for the fingerprint on the server itself (`openssl x509 -noout -fingerprint -sha256 -in \
-                 /var/ecconfigd/apache/server.crt`); only if it is the same, accept it with: eccfg trust {server}"
-            ),
-            CertificateError::Other(other) if other.0.is::<UnprovenKey>() => return None,
-            CertificateError::ExpiredContext { .. } => &format!(
-                "it must be renewed there (ecconfigd renews its own by itself at its next start); if it has not, this \
-                 machine's clock is wrong: it shows {}",
-                format_utc(MINUTE, unix_now())
-            ),
-            CertificateError::NotValidYetContext { .. } => &format!(
-                "this machine's clock is probably wrong, it shows {}; set it and try again",
-                format_utc(MINUTE, unix_now())
-            ),
-            CertificateError::NotValidForNameContext { .. } => {
-                "use one of these, or have the name put into the certificate"
+        let check_clock = || "to check this machine's clock, run `timedatectl`".to_owned();
+        match why {
+            CertificateError::Other(other) if other.0.is::<UnknownKey>() => {
+                vec![verify(server), format!("only if it matches, run `eccfg trust {server}`")]
             }
-            CertificateError::UnknownIssuer | CertificateError::BadSignature => &format!(
-                "if it is right, accept the authority with: eccfg trust --ca-file FILE {server}"
-            ),
-            _ => "a good one must be put in its place there",
-        };
-        Some(hint.to_owned())
+            CertificateError::ExpiredContext { .. } => vec![
+                format!(
+                    "install a new certificate on {}, then run `systemctl reload ecconfigd` there",
+                    server.host
+                ),
+                check_clock(),
+            ],
+            CertificateError::NotValidYetContext { .. } => vec![check_clock()],
+            CertificateError::UnknownIssuer | CertificateError::BadSignature => {
+                vec![format!("if the CA has changed, run `eccfg trust --ca-file FILE {server}`")]
+            }
+            _ => Vec::new(),
+        }
     }
 }
 
-const MINUTE: &str = "%F %R UTC";
-
-fn rejected(server: &Address, why: &CertificateError) -> String {
-    const INTRUDER: &str = "somebody stands between this machine and the server";
-    let minute =
-        |time: &UnixTime| format_utc(MINUTE, time.as_secs().try_into().unwrap_or(i64::MAX));
+fn describe_rejection(server: &Address, why: &CertificateError) -> String {
+    let time =
+        |time: &UnixTime| format_utc(TIME_FORMAT, time.as_secs().try_into().unwrap_or(i64::MAX));
+    let clock =
+        || format!("note: the time on this machine is {}", format_utc(TIME_FORMAT, unix_now()));
     if let CertificateError::Other(other) = why
         && let Some(UnknownKey { is_first, certificate, .. }) = other.0.downcast_ref()
     {
-        let what = match is_first {
-            true => format!(
-                "this machine does not trust any configuration server yet, {server} neither"
-            ),
+        return match is_first {
+            true => format!("{server} is not trusted yet\nfingerprint: {certificate}"),
             false => format!(
-                "the key of {server} is none of those that this machine trusts: either ecconfigd was newly installed \
-                 there or got a new key, or {INTRUDER}"
+                "{server} presented an untrusted key\n\
+                 fingerprint: {certificate}\n\
+                 note: either the server was reinstalled or has a new key, or {INTERCEPTED}"
             ),
         };
-        return format!("{what}. It shows the certificate {certificate}");
     }
-    let what = match why {
+    let problem = match why {
         CertificateError::Other(other) if other.0.is::<UnprovenKey>() => {
             return format!(
-                "{server} cannot prove that it has the key of the certificate that it shows: either {INTRUDER}, or the \
-                 server's files are mixed up; nothing was sent there"
+                "{server} cannot prove that it has the key for its certificate\n\
+                 note: either its key and certificate do not match, or {INTERCEPTED}\n\
+                 note: no request was sent"
             );
         }
         CertificateError::ExpiredContext { not_after, .. } => {
-            format!("has expired on {}", minute(not_after))
+            format!("expired on {}\n{}", time(not_after), clock())
         }
         CertificateError::NotValidYetContext { not_before, .. } => {
-            format!("is not valid before {}", minute(not_before))
+            format!("is not valid until {}\n{}", time(not_before), clock())
         }
         CertificateError::NotValidForNameContext { presented, .. } => {
-            let names =
-                if presented.is_empty() { "none at all".into() } else { presented.join(", ") };
-            format!("is not for this name but for {names}")
+            let names = match presented.is_empty() {
+                true => "none".to_owned(),
+                false => sanitize(presented.join(", ").as_bytes()),
+            };
+            format!(
+                "is not valid for this host name\n\
+                 valid names: {names}\n\
+                 note: connect using a valid name, or reissue the certificate with this one"
+            )
         }
-        // rustls reports the second if another authority of the same name is trusted.
+        // rustls reports `BadSignature` if a different CA with the same name is trusted.
         CertificateError::UnknownIssuer | CertificateError::BadSignature => format!(
-            "has not been signed by an authority in etc/.eccfg/ca.pem: either another authority signs now, or {INTRUDER}"
+            "is not signed by a CA in etc/.eccfg/ca.pem\nnote: either the CA has changed, or {INTERCEPTED}"
         ),
-        other => format!("is of no use ({other:?})"),
+        other => {
+            format!("is invalid ({other:?})\nnote: the certificate must be replaced on the server")
+        }
     };
-    format!("the certificate of {server} {what}")
+    format!("the certificate of {server} {problem}")
 }

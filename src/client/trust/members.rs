@@ -1,4 +1,4 @@
-//! The members of the cluster, as this machine has learned them from a server that it trusts.
+//! The cluster's members, as learned from a trusted server.
 
 use std::fs;
 use std::path::PathBuf;
@@ -14,34 +14,34 @@ use super::{PinnedKey, TrustStore};
 use crate::Error;
 use crate::state_directory::{file_owner, not_written};
 
-/// The content of `etc/.eccfg/members.json`. The default is what a standalone server's node knows.
+/// The content of `etc/.eccfg/members.json`. The default value describes a standalone server.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KnownMembers {
-    /// The server of the working copy that this was learned for.
+    /// The origin of the working copy that this list belongs to.
     origin: String,
-    /// The key that was last seen at that address, which need not be the member's address in the list.
+    /// The key last seen at the origin's address, which may differ from that member's address in the list.
     origin_key: Option<String>,
-    /// The [`member_list`] as it was received.
+    /// The [`member_list`] as received.
     list: String,
-    /// Stands in for an empty list, in the same format: a former member that has become standalone.
+    /// Replaces an empty list, in the same format: a former member that is now standalone.
     standalone: Option<String>,
     /// See [`KnownMembers::distrust`].
     is_distrusted: bool,
 }
 
 impl KnownMembers {
-    /// Where it is stored.
+    /// The path of `members.json`.
     pub fn path(layout: &Layout) -> PathBuf {
         layout.eccfg().join("members.json")
     }
 
-    /// A missing or damaged file lists nobody. The next response brings the list again.
+    /// A missing or damaged file counts as an empty list, which the next response replaces.
     pub fn load(layout: &Layout) -> Self {
         let text = fs::read(Self::path(layout)).unwrap_or_default();
         serde_json::from_slice(&text).unwrap_or_default()
     }
 
-    /// Replaces the file.
+    /// Replaces the file atomically.
     ///
     /// # Errors
     /// [`Error::Local`] if it cannot be written.
@@ -52,7 +52,7 @@ impl KnownMembers {
         saved.map_err(|error| not_written(&path, error))
     }
 
-    /// The same, or nothing if it was learned for a working copy from another server.
+    /// Returns `self`, or an empty list if it belongs to a working copy with a different origin.
     pub fn for_origin(self, origin: &Address) -> Self {
         match self.origin == origin.to_string() {
             true => self,
@@ -60,7 +60,7 @@ impl KnownMembers {
         }
     }
 
-    /// What to send to [`crate::Remote::track_members`].
+    /// The tag to pass to [`crate::Remote::track_members`].
     pub fn tag(&self) -> u64 {
         if self.is_distrusted { 0 } else { member_list_tag(&self.list) }
     }
@@ -89,7 +89,7 @@ impl KnownMembers {
         trust.pinned_at(&self.origin.parse().ok()?)
     }
 
-    /// The addresses to fail over to. The origin's member comes last: it has just been tried.
+    /// The addresses to fail over to. The origin comes last, because it has just been tried.
     pub fn addresses(&self) -> Vec<Address> {
         let mut entries: Vec<_> = self.entries().collect();
         entries.sort_by_key(|(key, _)| Some(*key) == self.origin_key());
@@ -101,14 +101,14 @@ impl KnownMembers {
         self.entries().filter(|(key, _)| keys.contains(key)).filter_map(|(_, address)| address)
     }
 
-    /// Whether the origin has left the cluster, and nobody has run `eccfg trust` for it since.
+    /// Whether the origin has left the cluster and has not been trusted again with `eccfg trust`.
     pub fn is_origin_removed(&self, trust: &TrustStore) -> bool {
         self.origin_key().is_some_and(|origin| self.keys().all(|key| key != origin))
             && self.pin_of_origin(trust).is_none()
     }
 
-    /// What is known after a trusted server has sent this list. `None` if it is the list of another cluster:
-    /// `repo=` may name unrelated servers.
+    /// The new state after a trusted server sent `list`. Returns `None` if the list belongs to another cluster, which
+    /// can happen because `repo=` may name unrelated servers.
     pub fn updated(&self, list: &str, sender: &PinnedKey, trust: &TrustStore) -> Option<Self> {
         let (key, address) = (sender.key.to_string(), sender.address.to_string());
         let origin_key = match address == self.origin {
@@ -137,15 +137,15 @@ impl KnownMembers {
         (is_related && updated.keys().next().is_some()).then_some(updated)
     }
 
-    /// The keys that were in the cluster until this update.
+    /// The keys that this update removes from the cluster.
     pub fn removed_by(&self, updated: &Self, sender: KeyId) -> Vec<KeyId> {
         let stays =
             |key| updated.keys().any(|it| it == key) || updated.list.is_empty() && key == sender;
         self.keys().chain(updated.origin_key()).filter(|key| !stays(*key)).collect()
     }
 
-    /// Keeps only the addresses in use until a pinned server has sent the list again. This follows `eccfg trust`:
-    /// the key that it replaces may have been stolen, and the thief may have sent this list.
+    /// Stops trusting the learned keys, but keeps their addresses, until a pinned server sends the list again. Called
+    /// after `eccfg trust`: the replaced key may have been stolen, and the attacker may have sent this list.
     pub fn distrust(&mut self) {
         self.is_distrusted = self.entries().count() > 0;
     }
@@ -161,7 +161,7 @@ mod tests {
         PinnedKey { key, address: format!("cm{n}:2027").parse().unwrap() }
     }
 
-    /// The list has other addresses than the node uses, as it does where the node uses a DNS name.
+    /// Uses different addresses than the node does, as happens when the node uses DNS names.
     fn list(members: &[u8]) -> String {
         let entries = members.iter().map(|n| format!("{} 192.0.2.{n}:2027", server(*n).key));
         entries.collect::<Vec<_>>().join(", ")
@@ -171,7 +171,7 @@ mod tests {
         TrustStore::Keys(servers.iter().copied().map(server).collect())
     }
 
-    /// A node of server 1 that has learned of servers 1 to 3.
+    /// A node with origin 1 that has learned about servers 1 to 3.
     fn learned() -> KnownMembers {
         let new = KnownMembers::default().for_origin(&server(1).address);
         new.updated(&list(&[1, 2, 3]), &server(1), &trusting(&[1])).unwrap()
@@ -182,14 +182,14 @@ mod tests {
     }
 
     #[test]
-    fn the_other_members_are_tried_before_the_origins_second_address() {
+    fn other_members_are_tried_before_the_origins_second_address() {
         assert_eq!(hosts(&learned()), ["192.0.2.2", "192.0.2.3", "192.0.2.1"]);
         assert!(!learned().is_origin_removed(&trusting(&[])));
         assert!(hosts(&learned().for_origin(&server(9).address)).is_empty());
     }
 
     #[test]
-    fn a_removed_origin_is_dropped_until_somebody_trusts_it_again() {
+    fn removed_origin_is_skipped_until_trusted_again() {
         let updated = learned().updated(&list(&[2, 3, 4]), &server(2), &trusting(&[1])).unwrap();
         assert!(
             learned().removed_by(&updated, server(2).key).iter().all(|key| *key == server(1).key)
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_survivor_that_has_become_standalone_is_the_only_member() {
+    fn standalone_survivor_becomes_the_only_member() {
         let updated = learned().updated("", &server(2), &trusting(&[1])).unwrap();
         assert_eq!(updated.keys().collect::<Vec<_>>(), [server(2).key]);
         assert_eq!(hosts(&updated), ["cm2"]);
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn a_standalone_origin_is_trusted_by_its_pin_alone() {
+    fn standalone_origin_is_trusted_only_by_its_pin() {
         let updated = learned().updated("", &server(1), &trusting(&[1])).unwrap();
         assert_eq!(updated.keys().count(), 0);
         assert_eq!(learned().removed_by(&updated, server(1).key), [server(2).key, server(3).key]);
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn after_eccfg_trust_no_learned_key_counts_until_the_list_is_sent_again() {
+    fn learned_keys_are_distrusted_until_the_list_is_resent() {
         let mut known = learned();
         known.distrust();
         assert_eq!((known.trusted_keys().count(), hosts(&known).len()), (0, 3));
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_of_other_clusters_and_unreadable_lists_are_ignored() {
+    fn foreign_and_malformed_lists_are_ignored() {
         let trust = trusting(&[1, 8]);
         assert_eq!(learned().updated(&list(&[8, 9]), &server(8), &trust), None);
         assert_eq!(learned().updated("", &server(8), &trust), None);
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_without_an_address_is_not_removed() {
+    fn member_without_an_address_is_not_removed() {
         let list = format!("{}, {}", server(1).key, list(&[2, 3]));
         let updated = learned().updated(&list, &server(2), &trusting(&[1])).unwrap();
         assert_eq!(learned().removed_by(&updated, server(2).key), []);

@@ -1,5 +1,5 @@
-//! Which servers this machine trusts: those with a key that somebody has accepted and the other members of
-//! their cluster, or those whose certificate an authority of the operator has signed.
+//! The servers this machine trusts: either pinned keys plus the other members of their cluster, or certificates
+//! signed by the operator's CA.
 
 mod error;
 mod members;
@@ -21,22 +21,25 @@ pub use self::error::TrustError;
 pub use self::members::KnownMembers;
 pub use self::verification::ServerVerification;
 
-/// What this machine trusts.
+/// Prints the fingerprint of the server's certificate, when run on the server.
+pub const FINGERPRINT_COMMAND: &str =
+    "openssl x509 -noout -fingerprint -sha256 -in /var/ecconfigd/apache/server.crt";
+
+/// The servers this machine trusts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TrustStore {
-    /// Servers with one of these keys, whatever the names and dates of their certificates are.
+    /// Servers with one of these keys, regardless of the names and dates in their certificates.
     Keys(Vec<PinnedKey>),
-    /// Servers whose certificates are signed by these authorities, for their name and the current
-    /// time. The text is a file of certificates in PEM.
+    /// Servers with a valid certificate for their name, signed by one of these CAs (in PEM).
     Authorities(String),
 }
 
-/// A key that was accepted.
+/// A server key that an administrator has accepted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PinnedKey {
-    /// The key.
+    /// The hash of the public key.
     pub key: KeyId,
-    /// The address of the server that had the key when it was accepted.
+    /// The server's address when the key was accepted.
     pub address: Address,
 }
 
@@ -51,14 +54,14 @@ impl TrustStore {
         *self == Self::empty()
     }
 
-    /// The key that was accepted for this address, which must have a port.
+    /// The key pinned for this address, which must include a port.
     fn pinned_at(&self, address: &Address) -> Option<KeyId> {
         let Self::Keys(pins) = self else { return None };
         pins.iter().find(|pin| pin.address == *address).map(|pin| pin.key)
     }
 
-    /// The same, and the key of this machine's own ecconfigd, if it has one: whoever could use that key
-    /// has this machine already.
+    /// Also trusts the key of the local ecconfigd, if there is one. Anyone who can use that key already controls this
+    /// machine.
     pub fn with_own_server(self, layout: &Layout) -> Self {
         match (self, tls::key_of(&layout.certificates())) {
             (Self::Keys(mut pins), Ok(key)) => {
@@ -73,12 +76,12 @@ impl TrustStore {
     /// The TLS settings for connections to trusted servers.
     ///
     /// # Errors
-    /// [`Error::Certificate`] if the authorities' certificates are of no use.
+    /// [`Error::Certificate`] if the CA certificates are invalid.
     pub fn client_config(&self) -> Result<ClientConfig, Error> {
         self.client_config_with(&KnownMembers::default())
     }
 
-    /// The same, and for these members. With authorities, their certificates are verified like any other.
+    /// Like [`Self::client_config`], but also trusts these members' keys, unless CAs are in use.
     ///
     /// # Errors
     /// As [`TrustStore::client_config`].
@@ -94,10 +97,10 @@ impl TrustStore {
         config.map_err(|error| TrustError::Tls(error).into())
     }
 
-    /// Loads what was saved; [`TrustStore::empty`] if nothing was.
+    /// Loads the saved trust store, or [`TrustStore::empty`] if there is none.
     ///
     /// # Errors
-    /// [`Error::Local`] if a file cannot be read or understood.
+    /// [`Error::Local`] if a file cannot be read or parsed.
     pub fn load(layout: &Layout) -> Result<Self, Error> {
         if let Some(text) = read(&authorities_file(layout))? {
             return Ok(Self::Authorities(text));
@@ -107,7 +110,7 @@ impl TrustStore {
         parse(&text).map(Self::Keys).map_err(|line| LocalError::InvalidPin { path, line }.into())
     }
 
-    /// Saves what is trusted. The file for the other way to trust is deleted.
+    /// Saves the trust store. Saving pinned keys deletes the CA file, and vice versa.
     ///
     /// # Errors
     /// [`Error::Local`] if the files cannot be written.
@@ -122,12 +125,12 @@ impl TrustStore {
     }
 }
 
-/// Everybody may know which servers this machine trusts.
+/// The trust store holds no secrets.
 const MODE: u32 = 0o644;
 
 const HEADER: &str = "\
-# The keys of the configuration servers that this machine trusts, and where each was first met.
-# Written by eccfg: `eccfg trust HOST:PORT` accepts another one.
+# Keys of trusted configuration servers, each with the address where it was first seen.
+# Written by eccfg. To trust another server, run `eccfg trust HOST:PORT`.
 ";
 
 fn keys_file(layout: &Layout) -> PathBuf {
@@ -138,7 +141,7 @@ fn authorities_file(layout: &Layout) -> PathBuf {
     layout.eccfg().join("ca.pem")
 }
 
-/// The pinned keys in a text. The error is the number of the first line that cannot be understood.
+/// Parses the pinned keys. The error is the number of the first invalid line.
 fn parse(text: &str) -> Result<Vec<PinnedKey>, usize> {
     let lines = text.lines().map(str::trim).enumerate();
     let lines = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
@@ -156,7 +159,7 @@ fn to_text(pins: &[PinnedKey]) -> String {
     HEADER.to_owned() + &lines.collect::<String>()
 }
 
-/// The text of a file; `None` if there is no such file.
+/// Reads a file, or returns `None` if it does not exist.
 pub(crate) fn read(path: &Path) -> Result<Option<String>, Error> {
     let text = files::if_present(fs::read_to_string(path));
     text.map_err(|source| LocalError::Unreadable { path: path.to_owned(), source }.into())
@@ -169,7 +172,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read_and_remarks_are_passed_over() {
+    fn pins_round_trip_and_comments_are_skipped() {
         let line = format!("sha256//{}= [2001:db8::7]:2028", "A".repeat(43));
         let pins = parse(&format!("# mine\n\n  {line}\r\n")).unwrap();
         assert_eq!(pins[0].address, "[2001:db8::7]:2028".parse::<Address>().unwrap());

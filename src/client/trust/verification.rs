@@ -1,4 +1,4 @@
-//! Decides whether a server that this machine does not know yet is to be trusted.
+//! Verifies a server on first use.
 
 use std::path::Path;
 
@@ -9,24 +9,23 @@ use ecconfigd_tls::{self as tls, Fingerprint, KeyId};
 use super::{PinnedKey, TrustError, TrustStore};
 use crate::Error;
 
-/// How the certificate of a server is verified before it is trusted.
+/// How to verify a server's certificate before trusting it.
 pub enum ServerVerification<'a> {
-    /// By its fingerprint, which somebody has brought from the server.
+    /// Compare it with a fingerprint obtained out of band.
     Fingerprint(Fingerprint),
-    /// By a person, who is shown the address and the fingerprint. The function returns whether the
-    /// person accepts them.
+    /// Show the address and fingerprint to the user. The callback returns whether the user accepts them.
     Ask(&'a mut dyn FnMut(&Address, Fingerprint) -> bool),
-    /// By the certificate file of the server on this machine, which is where this layout says.
+    /// Compare it with the local server's certificate file in this layout.
     ThisMachine(&'a Layout),
-    /// By these authorities, from now on for all servers: see [`TrustStore::of_authorities`].
+    /// Trust these CAs for all servers from now on. See [`TrustStore::of_authorities`].
     Authorities(TrustStore),
 }
 
 impl TrustStore {
-    /// Trusts the authorities in a file of certificates in PEM.
+    /// Trusts the CAs in a PEM file.
     ///
     /// # Errors
-    /// [`Error::Certificate`] or [`Error::Local`] if the file is of no use.
+    /// [`Error::Certificate`] or [`Error::Local`] if the file is missing, unreadable or invalid.
     pub fn of_authorities(path: &Path) -> Result<Self, Error> {
         let missing = || TrustError::NoAuthorities(path.to_owned());
         let text = super::read(path)?.ok_or_else(missing)?;
@@ -35,13 +34,11 @@ impl TrustStore {
         Ok(Self::Authorities(text))
     }
 
-    /// Trusts the server at `address` too, if the verification succeeds. Its key replaces the one
-    /// that was accepted for this address before. No request is sent to the server, and nothing is
-    /// saved: see [`TrustStore::save`].
+    /// Adds the server at `address` if verification succeeds, replacing any key pinned for that address. Sends no
+    /// request. Call [`TrustStore::save`] to persist the change.
     ///
     /// # Errors
-    /// [`Error::Certificate`] if the verification fails, [`Error::Connection`] if the server cannot
-    /// be reached.
+    /// [`Error::Certificate`] if verification fails, [`Error::Connection`] if the server is unreachable.
     pub fn accept(
         &mut self,
         address: &Address,
@@ -53,9 +50,9 @@ impl TrustStore {
                 *self = authorities;
                 return Ok(());
             }
-            ServerVerification::Ask(ask) => {
+            ServerVerification::Ask(confirm) => {
                 let (presented, pin) = presented_by(address)?;
-                if !ask(address, presented) {
+                if !confirm(address, presented) {
                     return Err(TrustError::Declined(address.clone()).into());
                 }
                 self.pin(pin);
@@ -88,7 +85,7 @@ impl TrustStore {
     }
 }
 
-/// The certificate that a server presents, and its key. The server has proved that it holds the key.
+/// The fingerprint and key of a server's certificate. The server has proved that it holds the key.
 fn presented_by(address: &Address) -> Result<(Fingerprint, PinnedKey), Error> {
     let certificate = crate::probe_certificate(address)?;
     let key = KeyId::of(&certificate).map_err(TrustError::Tls)?;

@@ -1,5 +1,4 @@
-//! Asks a server something that is good to know and not needed: without a question for a password, and for a
-//! moment only.
+//! Optional requests to a server. They never prompt for a password, and time out quickly.
 
 use std::collections::BTreeSet;
 use std::sync::mpsc::channel;
@@ -17,11 +16,9 @@ use crate::login::LoginAs;
 use crate::login::password::PASSWORD_VARIABLE;
 use crate::session::Session;
 
-/// A server that has not answered within this time is not waited for.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// The newest revision of a subcluster at the server, and who pushed these commits. None if that cannot be
-/// found out at once.
+/// The latest revision of a subcluster, and who pushed these commits. `None` if no server responds quickly.
 pub fn subcluster_at_server(
     session: &Session,
     working_copy: &WorkingCopy,
@@ -32,23 +29,23 @@ pub fn subcluster_at_server(
     ask(session, working_copy, move |remote| remote.subcluster(&name, &commits))
 }
 
-/// The names of all subclusters. None if they cannot be found out at once.
+/// The names of all subclusters, or `None` if no server responds quickly.
 pub fn subclusters_at_server(session: &Session, working_copy: &WorkingCopy) -> Option<Vec<String>> {
     let heads = ask(session, working_copy, |remote| remote.subclusters(&[]))?;
     Some(heads.into_iter().map(|head| head.name).collect())
 }
 
-/// The names of all nodes. None if they cannot be found out at once.
+/// The names of all nodes, or `None` if no server responds quickly.
 pub fn nodes_at_server(session: &Session, working_copy: &WorkingCopy) -> Option<Vec<String>> {
     let rows = ask(session, working_copy, |remote| remote.nodes(None))?.rows;
     let names: BTreeSet<String> = rows.into_iter().map(|row| row.node).collect();
     Some(names.into_iter().collect())
 }
 
-/// Tells a server what this node has, if one can be reached at once.
+/// Reports this node's status, if a server responds quickly.
 ///
 /// # Errors
-/// [`Error::File`] if the status of the node cannot be read.
+/// [`Error::File`] if the node's status cannot be read.
 pub fn report_status(session: &Session, working_copy: &WorkingCopy) -> Result<(), Error> {
     let node_status = status_parameters(session, working_copy)?;
     let names: Vec<String> = working_copy.subclusters().into_iter().map(str::to_owned).collect();
@@ -60,7 +57,6 @@ pub fn report_status(session: &Session, working_copy: &WorkingCopy) -> Result<()
     Ok(())
 }
 
-/// What a server answers to a question that does not take long.
 fn ask<T: Send + 'static>(
     session: &Session,
     working_copy: &WorkingCopy,
@@ -75,15 +71,15 @@ fn ask<T: Send + 'static>(
             remote.log_in(&credentials);
             question(&mut remote)
         });
-        // Nobody may be waiting any more.
+        // The receiver may have timed out.
         let _ = sender.send(answer);
     });
     asking.ok()?;
     let answer = answer.recv_timeout(PATIENCE).ok()?;
-    answer.inspect_err(|error| tracing::debug!("the server was asked in vain: {error}")).ok()
+    answer.inspect_err(|error| tracing::debug!("optional request failed: {error}")).ok()
 }
 
-/// The credentials of the caller if the password is at hand, or else those of the node.
+/// The caller's credentials if they are available without a prompt, otherwise the node's.
 fn known_credentials(session: &Session) -> Option<Credentials> {
     let options = &session.options;
     let has_password = options.password.is_some()
