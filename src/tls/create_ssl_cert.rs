@@ -1,7 +1,5 @@
 //! The command `create_ssl_cert SERVICE HOSTNAME PREFIX [USER]`.
 
-use std::ffi::OsString;
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::SystemTime;
@@ -9,7 +7,8 @@ use std::time::SystemTime;
 use clap::{Parser, ValueEnum};
 use ecconfigd_base::audit::{self, AuditNotes};
 use ecconfigd_base::files::{Owner, OwnerError, become_account, is_controlled_by_root};
-use ecconfigd_base::process;
+use ecconfigd_base::help::{examples, exit_status};
+use ecconfigd_base::{print, process};
 use nix::unistd::geteuid;
 
 use super::error::Error;
@@ -19,25 +18,26 @@ use super::names::Names;
 use super::pair::Pair;
 use super::renewal::{generate, is_operators, renew};
 
-/// Make a self-signed certificate, or renew one: PREFIX/server.key and PREFIX/server.crt.
+/// Create or renew a self-signed certificate.
 ///
-/// A key that is there is kept, and a certificate that this command did not make.
+/// Writes PREFIX/server.key and PREFIX/server.crt. By default, an existing key is reused, and a certificate that
+/// create_ssl_cert did not create is not overwritten.
 #[derive(Debug, Parser)]
-#[command(name = "create_ssl_cert", version = ecconfigd_base::version::full())]
+#[command(name = "create_ssl_cert", version = ecconfigd_base::version::full(), after_help = after_help())]
 pub struct Arguments {
-    /// The service that will use the certificate
+    /// Service that will use the certificate
     service: Service,
-    /// The host name by which clients reach this machine
+    /// Host name that clients use to reach this machine
     hostname: String,
-    /// The directory to write to, /var/ecconfigd/apache for ecconfigd; made if missing
+    /// Output directory, created if missing (/var/ecconfigd/apache for ecconfigd)
     prefix: PathBuf,
-    /// The account that is to own the files
+    /// User who will own the files
     #[arg(default_value = "ecuser")]
     user: String,
-    /// Make a new key even if there is one
+    /// Generate a new key even if one exists
     #[arg(long)]
     new_key: bool,
-    /// Overwrite a certificate that this command did not make
+    /// Overwrite a certificate that create_ssl_cert did not create
     #[arg(long)]
     force: bool,
 }
@@ -49,29 +49,57 @@ enum Service {
     Msyspg,
 }
 
-/// Runs the command with the words of its command line, the first its own name.
-///
-/// The exit code is one of sysexits(3).
-pub fn main(
-    words: impl IntoIterator<Item = OsString>,
-    out: &mut impl Write,
-    err: &mut impl Write,
-) -> ExitCode {
+fn after_help() -> String {
+    let examples = examples(&["create_ssl_cert ecconfigd mgr.example.com /var/ecconfigd/apache"]);
+    let exit_status = exit_status(&[
+        (0, "Success"),
+        (64, "Invalid command line or host name"),
+        (66, "The existing key or certificate cannot be read"),
+        (67, "USER does not exist"),
+        (70, "Internal error"),
+        (71, "Cannot look up or switch to USER"),
+        (73, "The files cannot be written, or must not be overwritten"),
+        (77, "Only root can create files for another user"),
+        (78, "The existing key or certificate is unusable"),
+    ]);
+    format!("{examples}\n\n{exit_status}")
+}
+
+/// Runs create_ssl_cert with this process's arguments. Exit codes follow sysexits(3).
+pub fn main() -> ExitCode {
     process::harden();
-    // If nobody reads the output any more, nothing can be done.
-    let (code, _) = match Arguments::try_parse_from(words) {
-        Err(help) if !help.use_stderr() => (0, write!(out, "{help}")),
-        Err(usage) => (64, write!(err, "{usage}")),
-        Ok(arguments) => match arguments.run() {
-            Ok(done) => (0, write!(out, "{done}")),
-            Err(error) => (exit_code(&error), writeln!(err, "create_ssl_cert: {error}")),
-        },
+    let code = match Arguments::try_parse().map(Arguments::run) {
+        Ok(Ok(report)) => {
+            print::text(&report);
+            0
+        }
+        Ok(Err(error)) => {
+            print::error(with_hint(&error));
+            exit_code(&error)
+        }
+        Err(usage) => {
+            // Fails only if the reader has closed the pipe.
+            let _ = usage.print();
+            if usage.use_stderr() { 64 } else { 0 }
+        }
     };
     ExitCode::from(code)
 }
 
+/// Where an option solves the problem, suggests it rather than a complete command with other arguments.
+fn with_hint(error: &Error) -> String {
+    match error {
+        Error::NoKey(_) | Error::Issue(..) => {
+            format!("{error}\nhint: to generate a new key, add `--new-key`")
+        }
+        Error::Operators(_) => format!("{error}\nhint: to overwrite it, add `--force`"),
+        Error::Shared(_) => format!("{error}\nnote: pass the user who owns the directory as USER"),
+        _ => error.with_hint(),
+    }
+}
+
 impl Arguments {
-    /// Makes the certificate, and returns a report of it.
+    /// Creates the certificate and returns a summary to print.
     fn run(self) -> Result<String, Error> {
         audit::remember_operator();
         let names = Names::of_machine(&self.hostname)?;
@@ -92,15 +120,16 @@ impl Arguments {
         renew(&files, &key, &names, SystemTime::now())?;
         let pair = Pair::read(&files)?;
         if let Some(notes) = AuditNotes::beside(&prefix) {
-            let what = format!("made a new certificate of this server, {}", pair.fingerprint());
-            notes.add(what).map_err(|error| Error::Write(prefix, error))?;
+            let entry =
+                format!("created a new certificate for this server, {}", pair.fingerprint());
+            notes.add(entry).map_err(|error| Error::Write(prefix, error))?;
         }
         Ok(self.report(&files, &pair))
     }
 
-    /// Gives up the rights of root, unless the directory can be changed by root alone. In any other
-    /// directory, an account could put a link in the place of a file, and have root read or write
-    /// files that are not the account's. Root makes the directory before, where only root can.
+    /// Drops root privileges, unless only root can modify the directory. Otherwise a user could replace a file with a
+    /// symbolic link and trick root into reading or writing other files. A directory that only root can create is
+    /// created first.
     fn become_user(&self, prefix: &Path, files: &PairFiles) -> Result<(), Error> {
         let is_controlled_by_root =
             || is_controlled_by_root(prefix).map_err(|e| Error::Write(prefix.to_owned(), e));
@@ -119,8 +148,7 @@ impl Arguments {
         }
     }
 
-    /// The key in use, or else the first one in the file. None if there is none, or a new one is
-    /// wanted.
+    /// The key in use, or else the first one in the file. `None` if there is no key or a new one was requested.
     fn kept_key(&self, files: &PairFiles) -> Result<Option<PrivateKey>, Error> {
         if self.new_key {
             return Ok(None);
@@ -140,7 +168,7 @@ impl Arguments {
             format!("Valid until: {}", pair.last_day()),
             match files.owner {
                 Some(_) => format!("Owner:       {}", self.user),
-                None => format!("Owner:       you, there is no account {}", self.user),
+                None => format!("Owner:       current user ({} does not exist)", self.user),
             },
             self.service.next_step().to_owned(),
         ];
@@ -152,14 +180,14 @@ impl Arguments {
 }
 
 const NEW_KEY: &str = "\
-The key is new: nodes accept the server after `eccfg trust HOST`. If it is a member of a cluster, the others
-do not know it any more: run `eccfg join HOST` here, with another member as HOST, and restart ecconfigd.";
+The key has changed. Run `eccfg trust HOST` on each node, where HOST is this server.\n\
+If this server is in a cluster, run `eccfg join MEMBER` here, where MEMBER is another member, then restart ecconfigd.";
 
 impl Service {
     fn next_step(self) -> &'static str {
         match self {
             Service::Ecconfigd => {
-                "ecconfigd takes it up by itself; to make it do so now: systemctl reload ecconfigd"
+                "ecconfigd loads it automatically. To load it now, run `systemctl reload ecconfigd`."
             }
             Service::Ecwebui => "Restart ecwebui to use it.",
             Service::Msyspg => "Restart msyspg to use it.",
@@ -167,7 +195,7 @@ impl Service {
     }
 }
 
-/// The exit code for an error, as in sysexits(3).
+/// Follows sysexits(3).
 fn exit_code(error: &Error) -> u8 {
     match error {
         Error::HostName(_) => 64,

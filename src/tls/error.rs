@@ -1,70 +1,96 @@
-//! Failures with keys, certificates and TLS.
+//! Key, certificate and TLS errors.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use ecconfigd_base::files::OwnerError;
 
-/// Why a key and certificate could not be read, made or written. The message includes the cause.
+/// Why a key or certificate could not be read, created or written. The message includes the cause but no advice, so
+/// that it fits in a log entry.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// No certificate can carry this host name.
-    #[error("{0:?} is neither a host name nor an IP address; give the name that clients use")]
+    /// The name cannot be used in a certificate.
+    #[error("{0:?} is not a valid host name or IP address")]
     HostName(String),
-    /// The files cannot be given to the account that was named.
+    /// The files cannot be assigned to the requested user.
     #[error(transparent)]
     Owner(#[from] OwnerError),
-    /// A file of the pair is missing.
-    #[error("{0} is missing; put it back, or make a new pair with create_ssl_cert")]
+    /// The key or certificate file does not exist.
+    #[error("{0} is missing")]
     Missing(PathBuf),
-    /// A file exists and cannot be read.
-    #[error("{0} cannot be read: {1}; check its owner and mode, and those of its directories")]
+    /// A file exists but cannot be read.
+    #[error("cannot read {0}: {1}")]
     Read(PathBuf, io::Error),
     /// A file or directory cannot be written.
-    #[error("{0} cannot be written: {1}; check the directory's owner, mode and free space")]
+    #[error("cannot write {0}: {1}")]
     Write(PathBuf, io::Error),
-    /// The key file is a symbolic link where a link is not safe to follow.
-    #[error("{0} is a symbolic link, and what it points to is not ours to use; remove the link")]
+    /// The key file is a symbolic link that is not safe to follow.
+    #[error("refusing to follow symbolic link {0}")]
     Link(PathBuf),
-    /// Root would write into a directory that another account can change.
-    #[error("{0} can be exchanged by others than root; name the account that it is for as USER")]
+    /// Root would write to a directory that another user can modify.
+    #[error("refusing to write to {0} as root: other users can modify it")]
     Shared(PathBuf),
-    /// The certificate file has no certificate in it.
-    #[error("{0} holds no certificate in PEM form; put the server's certificate there")]
+    /// The certificate file contains no certificate.
+    #[error("{0} contains no PEM certificate")]
     NoCertificate(PathBuf),
-    /// The certificate file cannot be parsed; the text says why.
-    #[error("{0} holds a damaged certificate ({1}); put a whole one there")]
+    /// The certificate file cannot be parsed, for the given reason.
+    #[error("{0} contains an invalid certificate: {1}")]
     BadCertificate(PathBuf, String),
-    /// The certificate that a server showed is damaged; the text says how.
-    #[error("the server's certificate is damaged: {0}")]
+    /// The certificate that a server presented cannot be parsed, for the given reason.
+    #[error("the server's certificate is invalid: {0}")]
     Presented(String),
-    /// A file of authorities cannot be used; the text says why.
-    #[error("no authority can be taken from this: {0}; give a file of whole certificates")]
+    /// A CA file is unusable, for the given reason.
+    #[error("invalid CA file: {0}")]
     Authority(String),
-    /// The key file has no usable key in it.
-    #[error(
-        "{0} holds no private key in PEM form that is neither encrypted nor damaged; put one there, or make one with create_ssl_cert --new-key"
-    )]
+    /// The key file contains no usable key.
+    #[error("{0} contains no valid, unencrypted PEM private key")]
     NoKey(PathBuf),
-    /// The key file and the certificate file do not belong together.
-    #[error(
-        "no key in {0} belongs to the first certificate in {1}; put the server's own certificate first and its key beside it"
-    )]
+    /// The key file and the certificate file do not match.
+    #[error("no key in {0} matches the first certificate in {1}")]
     Mismatch(PathBuf, PathBuf),
-    /// There is a certificate already, and it is the operator's.
-    #[error("{0} was not made by this program and is kept; overwrite it with --force")]
+    /// The existing certificate was installed by the operator.
+    #[error("refusing to overwrite {0}: it was not created by create_ssl_cert")]
     Operators(PathBuf),
-    /// A certificate could not be signed with the key of this file.
-    #[error(
-        "no certificate can be made with {0}: {1}; make another key with create_ssl_cert --new-key"
-    )]
+    /// Signing a certificate with the key in this file failed.
+    #[error("cannot create a certificate with {0}: {1}")]
     Issue(PathBuf, rcgen::Error),
-    /// The TLS library refused its settings or found no randomness.
-    #[error("TLS cannot be set up: {0}; check that the system provides random numbers")]
+    /// The TLS library rejected its configuration or has no source of randomness.
+    #[error("cannot initialize TLS: {0}")]
     Tls(rustls::Error),
 }
 
 impl Error {
+    /// The message, followed by `note:` and `hint:` lines for the server's administrator.
+    pub fn with_hint(&self) -> String {
+        let directory = |file: &Path| file.parent().unwrap_or(file).display().to_string();
+        let replace = |file: &Path, options: &str| {
+            format!(
+                "hint: restore the file, or to switch to a new self-signed certificate, \
+                 run `create_ssl_cert ecconfigd $(hostname) '{}' {options}`",
+                directory(file)
+            )
+        };
+        let advice = match self {
+            Self::Missing(file) | Self::NoCertificate(file) | Self::BadCertificate(file, _) => {
+                replace(file, "--force")
+            }
+            Self::NoKey(file) => replace(file, "--force --new-key"),
+            Self::Read(path, _) | Self::Write(path, _) => {
+                format!(
+                    "hint: to check the owners and modes along the path, run `namei -l '{}'`",
+                    path.display()
+                )
+            }
+            Self::Link(link) => format!("hint: to remove the link, run `rm '{}'`", link.display()),
+            Self::Mismatch(..) => {
+                "note: the server's own certificate must come first, before any CA certificates"
+                    .to_owned()
+            }
+            _ => return self.to_string(),
+        };
+        format!("{self}\n{advice}")
+    }
+
     /// Turns [`Error::Missing`] into `None`.
     ///
     /// # Errors

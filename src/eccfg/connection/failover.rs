@@ -1,4 +1,4 @@
-//! With `repo=auto`, keeps the list of servers to fail over to in step with the cluster's members.
+//! With `repo=auto`, keeps the failover list in sync with the cluster's members.
 
 use std::fs;
 
@@ -15,14 +15,13 @@ use crate::agent::report::is_of_node;
 use crate::session::Session;
 
 impl Session {
-    /// What has been learned. `None` with an explicit `repo=` list, which is used as it is.
+    /// The learned members, or `None` with an explicit `repo=` list, which is used unchanged.
     pub(crate) fn known_members(&self) -> Result<Option<KnownMembers>, Error> {
         let is_auto = self.cluster_boot()?.is_none_or(|boot| boot.repo.contains(&RepoSource::Auto));
         Ok(is_auto.then(|| KnownMembers::load(&self.layout)))
     }
 
-    /// Stores the member list that the server has sent since the last call, and returns whether there was one.
-    /// A failure does not fail the command.
+    /// Stores any member list received since the last call, and returns whether there was one. Errors are ignored.
     pub(crate) fn learn_members(&self, remote: &mut Remote) -> bool {
         let Some(list) = remote.take_members() else { return false };
         if let (Ok(key), Ok(working_copy)) = (KeyId::of(remote.certificate()), self.working_copy())
@@ -33,8 +32,8 @@ impl Session {
         true
     }
 
-    /// On a member, adopts its server's list if that is newer. eccfg may not have run since the cluster was
-    /// set up, and that server may be the one that is down.
+    /// On a member, adopts the local server's list if it is newer. eccfg may not have run since the cluster was set up,
+    /// and the local server may be the one that is down.
     pub(crate) fn learn_members_locally(&self, working_copy: &WorkingCopy) {
         let (local, known) = (self.layout.cluster_members(), KnownMembers::path(&self.layout));
         let modified = |path| fs::metadata(path).and_then(|it| it.modified()).ok();
@@ -58,7 +57,7 @@ impl Session {
     fn store_members(&self, working_copy: &WorkingCopy, list: &str, sender: &PinnedKey) {
         let store = || -> Result<(), Error> {
             let known = self.known_members()?;
-            // A working copy elsewhere may be of another cluster.
+            // A working copy in another location may belong to another cluster.
             let Some(known) = known.filter(|_| is_of_node(self, working_copy).unwrap_or(false))
             else {
                 return Ok(());
@@ -67,7 +66,7 @@ impl Session {
             let mut trust = TrustStore::load(&self.layout)?;
             let Some(updated) = known.updated(list, sender, &trust) else { return Ok(()) };
             let removed = known.removed_by(&updated, sender.key);
-            // In this order, a crash cannot leave a removed member trusted.
+            // Save the trust store first, so that a crash cannot leave a removed member trusted.
             if let TrustStore::Keys(pins) = &mut trust
                 && pins.extract_if(.., |pin| removed.contains(&pin.key)).count() > 0
             {
@@ -87,18 +86,17 @@ impl Session {
     }
 }
 
-/// What `auto` has learned about the cluster.
+/// What `repo=auto` has learned about the cluster.
 #[derive(Default)]
 pub struct Learned {
-    /// Tried after the servers that `repo` names.
+    /// Tried after the servers listed in `repo`.
     pub members: Vec<Address>,
-    /// Whether the server of the working copy is no longer a member.
+    /// Whether the working copy's origin is no longer a member.
     pub is_origin_removed: bool,
 }
 
-/// The servers to try, in this order and each once. `origin` is the server that the working copy
-/// was checked out from. Without a working copy, the server that `ecconfigd.1` in cluster.boot
-/// names is tried after all others. If no server is named, it is the one on this machine.
+/// The servers to try, in order and without duplicates. `origin` is the server that the working copy was checked out
+/// from. Without a working copy, `ecconfigd.1` from cluster.boot is tried last. The default is the local server.
 pub fn addresses(
     boot: Option<&ClusterBoot>,
     origin: Option<&Address>,
@@ -131,17 +129,17 @@ fn is_same_server(one: &Address, other: &Address) -> bool {
     is_same_host && one.port == other.port
 }
 
-/// By its name, which stands for both families: some machines have no 127.0.0.1.
+/// Uses the name, which covers both address families, because some machines have no 127.0.0.1.
 fn this_machine() -> Address {
     Address { host: "localhost".to_owned(), port: None }.with_default_port()
 }
 
-/// The server that the installer has written into cluster.boot as `ecconfigd.1`.
+/// The server that the installer wrote to cluster.boot as `ecconfigd.1`.
 fn installer_server(boot: &ClusterBoot) -> Option<Address> {
     let text = boot.ecconfigd.as_deref()?;
     let address = text.parse();
     if address.is_err() {
-        tracing::warn!("ecconfigd.1={text} in cluster.boot is no host name: it is passed over");
+        tracing::warn!("ignoring ecconfigd.1={text} in cluster.boot: invalid host name");
     }
     address.ok()
 }
@@ -160,14 +158,14 @@ mod tests {
     }
 
     #[test]
-    fn they_are_tried_in_the_order_of_the_file_and_once() {
+    fn servers_are_tried_in_order_without_duplicates() {
         let lines = "repo=auto,mgr2,local,MGR1:2027,mgr2:2028,127.0.0.1";
         let expected = ["mgr1:2027", "mgr2:2027", "localhost:2027", "mgr2:2028"];
         assert_eq!(tried(lines, Some("mgr1")), expected);
     }
 
     #[test]
-    fn a_new_node_asks_the_installers_server_last() {
+    fn new_node_tries_the_installers_server_last() {
         assert_eq!(tried("ecconfigd.1=mgr", None), ["mgr:2027"]);
         assert_eq!(tried("repo=auto,local\necconfigd.1=mgr", None), ["localhost:2027", "mgr:2027"]);
         assert_eq!(tried("repo=local\necconfigd.1=mgr", None), ["localhost:2027"]);
@@ -175,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn where_nothing_names_a_server_it_is_the_one_on_this_machine() {
+    fn default_is_the_local_server() {
         for lines in ["", "ecconfigd.1=a b"] {
             assert_eq!(tried(lines, None), ["localhost:2027"], "{lines}");
         }

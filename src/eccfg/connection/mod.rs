@@ -1,4 +1,4 @@
-//! Connects a command to a server of this node, the first that can serve it.
+//! Connects a command to the first of this node's servers that can handle it.
 
 pub mod best_effort;
 mod failover;
@@ -33,15 +33,15 @@ impl Session {
         Ok(self.ask_in_turn(&servers, login, ask)?.0)
     }
 
-    /// Connects to a server of this node, whether there is a working copy or not. Returns also what the
-    /// server says of all subclusters, which shows that it can serve.
+    /// Connects to one of this node's servers, with or without a working copy. Also returns the heads of all
+    /// subclusters, which are requested to check that the server is usable.
     pub fn connect_to_any(&self, login: LoginAs) -> Result<(Remote, Vec<SubclusterHead>), Error> {
         let servers = self.servers(WorkingCopy::open(&self.paths()?)?.as_ref())?;
         let ask = |remote: &mut Remote| Ok(remote.subclusters(&[])?);
         self.ask_in_turn(&servers, login, ask)
     }
 
-    /// The subcluster that was named, or else that of the working copy.
+    /// The named subcluster, or by default the working copy's.
     pub fn subcluster_or_own(&self, named: Option<&str>) -> Result<String, Error> {
         match named {
             Some(name) => Ok(name.to_owned()),
@@ -49,7 +49,7 @@ impl Session {
         }
     }
 
-    /// The servers of this node, in the order in which they are asked.
+    /// This node's servers, in the order they are tried.
     pub fn servers(&self, working_copy: Option<&WorkingCopy>) -> Result<Vec<Address>, Error> {
         let origin = working_copy.map(WorkingCopy::origin).transpose()?;
         working_copy.inspect(|working_copy| self.learn_members_locally(working_copy));
@@ -62,11 +62,10 @@ impl Session {
         Ok(failover::addresses(self.cluster_boot()?.as_ref(), origin.as_ref(), learned))
     }
 
-    /// Calls `ask` with a connection to each of these servers in turn, until one can do what is asked.
-    /// Returns the connection to that one, and what `ask` has returned.
+    /// Runs `ask` against each server until one succeeds. Returns that connection and the result.
     ///
     /// # Errors
-    /// The error of `ask`, if another server could not do better; else what keeps each server from it.
+    /// The error from `ask` if another server would fail the same way, otherwise the combined errors of all servers.
     pub fn ask_in_turn<T>(
         &self,
         servers: &[Address],
@@ -82,7 +81,7 @@ impl Session {
                     others = &others[connected.map_or(others.len(), |position| position + 1)..];
                     remote.set_waits_while_busy(others.is_empty());
                     let mut answer = ask(&mut remote);
-                    // One of several servers that are no cluster may know the nodes by their password alone.
+                    // With several standalone servers, some may know this node only by its password.
                     if let Err(Error::Remote(client::Error::UnknownNode(_))) = &answer
                         && let Ok(stored) = load_service_credentials(&self.layout)
                     {
@@ -106,7 +105,7 @@ impl Session {
             };
             if !error.is_of_one_server() {
                 if self.forget_refused_password(&error) {
-                    self.output.warn("the password that was typed before is not valid any more");
+                    self.output.warn("the cached password is no longer valid");
                     (others, failures) = (servers, Vec::new());
                     continue;
                 }
@@ -116,16 +115,16 @@ impl Session {
             if others.is_empty() {
                 return Err(combined(failures));
             }
-            tracing::debug!("the next server is asked, for this one cannot do it");
+            tracing::debug!("failing over to the next server");
         }
     }
 
-    /// Connects to the first of these servers that answers.
+    /// Connects to the first of these servers that responds.
     pub fn connect_to(&self, addresses: &[Address], login: LoginAs) -> Result<Remote, Error> {
         let credentials = self.credentials(login)?;
         let tls = self.tls(credentials)?;
         let mut remote = timed("connect", || Remote::connect(addresses, tls))?;
-        tracing::debug!("{} answers", remote.address());
+        tracing::debug!("connected to {}", remote.address());
         if let Some(known) = self.known_members()? {
             remote.track_members(known.tag());
         }
@@ -133,8 +132,7 @@ impl Session {
         Ok(remote)
     }
 
-    /// The TLS settings for connections with these credentials: which servers are trusted, and which key is
-    /// shown.
+    /// The TLS configuration for these credentials: which servers to trust, and which key to present.
     pub fn tls(&self, credentials: &Credentials) -> Result<ClientConfig, Error> {
         let trust = TrustStore::load(&self.layout)?.with_own_server(&self.layout);
         let mut tls = trust.client_config_with(&self.known_members()?.unwrap_or_default())?;
@@ -148,17 +146,17 @@ impl Session {
         Ok(tls)
     }
 
-    /// Has all further connections show this key, whoever logs in.
+    /// Presents this key on all later connections, regardless of who logs in.
     pub fn show_key(&self, key: NodePrivateKey) {
         let _ = self.shown_key.set(key);
     }
 }
 
-/// One error for all servers: the first that does not go away by itself, if there is one.
+/// Combines the errors from all servers. The first permanent error takes precedence.
 fn combined(mut failures: Vec<Error>) -> Error {
-    let may_go_away = |error: &Error| matches!(error, Error::Remote(client::Error::Connection(_)));
-    let lasting = failures.iter().position(|error| !may_go_away(error));
-    if let Some(index) = lasting.or((failures.len() == 1).then_some(0)) {
+    let is_transient = |error: &Error| matches!(error, Error::Remote(client::Error::Connection(_)));
+    let permanent = failures.iter().position(|error| !is_transient(error));
+    if let Some(index) = permanent.or((failures.len() == 1).then_some(0)) {
         return failures.swap_remove(index);
     }
     let errors = failures.into_iter().filter_map(|error| match error {

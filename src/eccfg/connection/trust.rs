@@ -1,9 +1,9 @@
-//! Makes this machine trust a server that a person names for the first time.
+//! Establishes trust in a server on first use.
 
 use std::slice;
 
 use ecconfigd_client as client;
-use ecconfigd_client::trust::{KnownMembers, ServerVerification, TrustStore};
+use ecconfigd_client::trust::{FINGERPRINT_COMMAND, KnownMembers, ServerVerification, TrustStore};
 use ecconfigd_client::{Remote, TrustError};
 use ecconfigd_momentum::Address;
 use ecconfigd_tls as tls;
@@ -13,11 +13,11 @@ use crate::cli::args::VerificationOptions;
 use crate::cli::caller_files::CallerFiles;
 use crate::session::Session;
 
-/// Verifies the certificate of a server and trusts the server from then on. A server that is
-/// trusted already is not verified again, unless the command line says how.
+/// Verifies a server's certificate and trusts the server from then on. An already trusted server is verified again
+/// only if the command line specifies how.
 ///
 /// # Errors
-/// [`client::Error::Certificate`] if the server is not to be trusted: nothing is changed then.
+/// [`client::Error::Certificate`] if verification fails. Nothing is changed in that case.
 pub fn trust_server(
     session: &Session,
     server: &Address,
@@ -25,16 +25,17 @@ pub fn trust_server(
     files: CallerFiles,
 ) -> Result<(), Error> {
     let mut trust = TrustStore::load(&session.layout)?;
-    let mut unanswered = None;
-    let mut ask = |address: &Address, fingerprint| {
-        let question = format_args!(
-            "The certificate of {address} has the fingerprint\n    {fingerprint}\nOn the server this \
-             tells it:\n    openssl x509 -noout -fingerprint -sha256 -in \
-             /var/ecconfigd/apache/server.crt\nIs it the same?"
+    let mut unverified = None;
+    let mut confirm = |address: &Address, fingerprint| {
+        let prompt = format_args!(
+            "The certificate of {address} has this fingerprint:\n    {fingerprint}\n\
+             To see the real fingerprint, run this on the server:\n    {FINGERPRINT_COMMAND}\n\
+             Do the fingerprints match?"
         );
-        let answer = session.output.confirm(question);
-        unanswered = answer.is_none().then(|| TrustError::Unverified(address.clone(), fingerprint));
-        answer.unwrap_or(false)
+        let confirmed = session.output.confirm(prompt);
+        unverified =
+            confirmed.is_none().then(|| TrustError::Unverified(address.clone(), fingerprint));
+        confirmed.unwrap_or(false)
     };
     let verification = match (&options.fingerprint, files.authorities) {
         (Some(text), _) => {
@@ -46,11 +47,11 @@ pub fn trust_server(
         (None, None) if is_on_this_machine(session, server) => {
             ServerVerification::ThisMachine(&session.layout)
         }
-        (None, None) => ServerVerification::Ask(&mut ask),
+        (None, None) => ServerVerification::Ask(&mut confirm),
     };
     let before = trust.clone();
     let accepted = trust.accept(server, verification);
-    accepted.map_err(|error| unanswered.map_or(error, Into::into))?;
+    accepted.map_err(|error| unverified.map_or(error, Into::into))?;
     let etc = session.layout.etc();
     std::fs::create_dir_all(&etc).map_err(Error::file(&etc))?;
     if trust != before && KnownMembers::path(&session.layout).exists() {
@@ -73,12 +74,12 @@ fn is_trusted(server: &Address, trust: &TrustStore) -> Result<bool, Error> {
     }
 }
 
-/// Whether the server is that of this machine, whose certificate can be read here. On a fresh host a first
-/// connection starts the server, which makes the certificate before it answers.
+/// Whether the server is local and its certificate file is readable. On a fresh host, the first connection starts the
+/// server, which creates its certificate before responding.
 fn is_on_this_machine(session: &Session, server: &Address) -> bool {
     let has_certificate = || tls::fingerprint(&session.layout.certificates()).is_ok();
     if server.is_loopback() && !has_certificate() {
-        // Whatever comes of it: the certificate tells more.
+        // Only the side effect matters: the certificate file is checked below.
         let _ = client::probe_certificate(server);
     }
     server.is_loopback() && has_certificate()

@@ -1,4 +1,4 @@
-//! The key by which the servers know this node, and the name that goes with it.
+//! The key and name that identify this node to the servers.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, ErrorKind, Read};
@@ -13,33 +13,29 @@ use nix::libc::O_NOFOLLOW;
 
 use crate::Error;
 
-/// Only its owner and root may read the file.
 const MODE: u32 = 0o600;
-/// Maximum number of bytes that are read of the file.
 const MAX_FILE: u64 = 64 << 10;
-/// What stands before the name in the file.
+/// The prefix of the line that holds the node's name.
 const NAME: &str = "node ";
 
-/// Who this node is for the servers.
 #[derive(Debug)]
 pub struct NodeIdentity {
-    /// The name with which the key is registered.
+    /// The name that the key is registered under.
     pub name: String,
-    /// The private key.
     pub key: NodePrivateKey,
 }
 
 impl NodeIdentity {
-    /// The identity of this node; none if it is not registered.
+    /// This node's identity, or `None` if it is not registered.
     ///
     /// # Errors
-    /// [`Error::File`] if the file cannot be read, or holds something else.
+    /// [`Error::File`] if the file cannot be read, [`Error::Refused`] if it is invalid.
     pub fn load(layout: &Layout) -> Result<Option<Self>, Error> {
         read(&key_file(layout))
     }
 
-    /// A new identity with this name, which becomes this node's when it is [confirmed](Self::confirm). If eccfg
-    /// was killed, or got no answer, before that, it is the same as then: a server may know the key already.
+    /// Creates a pending identity, which takes effect when it is [confirmed](Self::confirm). Reuses the pending
+    /// identity of an interrupted attempt, because a server may already know that key.
     ///
     /// # Errors
     /// [`Error::File`] if the file cannot be read or written.
@@ -59,18 +55,18 @@ impl NodeIdentity {
         Ok(Self { name: name.to_owned(), key })
     }
 
-    /// Forgets the identity that was prepared, if it can be deleted.
+    /// Deletes the pending identity, ignoring errors.
     pub fn discard(layout: &Layout) {
         let _ = fs::remove_file(next_key_file(layout));
     }
 
-    /// Has the identity that was prepared take the place of the one before.
+    /// Replaces the current identity with the pending one.
     ///
     /// # Errors
     /// [`Error::File`] if the file cannot be renamed.
     pub fn confirm(layout: &Layout) -> Result<(), Error> {
         let path = key_file(layout);
-        // The servers have forgotten the key before, so a loss of power must not bring it back.
+        // The servers no longer accept the old key, so a power failure must not restore it.
         let renamed = fs::rename(next_key_file(layout), &path);
         renamed.and_then(|()| files::sync_dir(&layout.eccfg())).map_err(Error::file(&path))
     }
@@ -93,9 +89,11 @@ fn read(path: &Path) -> Result<Option<NodeIdentity>, Error> {
     };
     let name = text.lines().find_map(|line| line.strip_prefix(NAME));
     let identity = name.zip(NodePrivateKey::from_pem(&text));
-    let damaged = || Error::File {
-        path: path.to_owned(),
-        source: io::Error::other("it holds no key: run eccfg register --replace"),
+    let damaged = || {
+        Error::refused(
+            format!("{} does not contain a valid node key", path.display()),
+            ["to create and register a new key, run `eccfg register --replace`"],
+        )
     };
     let (name, key) = identity.ok_or_else(damaged)?;
     Ok(Some(NodeIdentity { name: name.trim().to_owned(), key }))

@@ -1,4 +1,4 @@
-//! Who eccfg logs in as: the person who calls it, or the node.
+//! Chooses who eccfg logs in as: the calling user or the node.
 
 pub mod identity;
 pub mod password;
@@ -19,17 +19,16 @@ use crate::session::Session;
 /// Who to log in as.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LoginAs {
-    /// The person who calls eccfg.
+    /// The user who ran eccfg.
     Caller,
-    /// Whoever may read: this node if it can speak by itself and the caller has not named an account, or else
-    /// the caller.
+    /// For read-only requests: the node if it has credentials and no account was given, otherwise the caller.
     Reader,
-    /// This node, with its key or the stored password of the service account.
+    /// This node, with its key or the service account's stored password.
     Service,
 }
 
 impl Session {
-    /// The credentials to log in with. A person is asked for the password at most once.
+    /// The credentials to log in with. Prompts for a password at most once.
     pub fn credentials(&self, login: LoginAs) -> Result<&Credentials, Error> {
         if let Some(credentials) = self.known_credentials() {
             return Ok(credentials);
@@ -46,7 +45,7 @@ impl Session {
         Ok(cell.get_or_init(|| credentials))
     }
 
-    /// Those with which this node speaks by itself: its key, or else the stored password of the service account.
+    /// The node's own credentials: its key, or else the service account's stored password.
     pub fn node_credentials(&self) -> Result<Credentials, Error> {
         match NodeIdentity::load(&self.layout)? {
             Some(identity) => Ok(Credentials::of_node(&identity.name)),
@@ -54,7 +53,7 @@ impl Session {
         }
     }
 
-    /// The credentials, if they have been needed and are not refused ones that were remembered.
+    /// The credentials in use, if any. Excludes a cached password that was rejected.
     pub fn known_credentials(&self) -> Option<&Credentials> {
         let is_usable = |credentials: &&Credentials| {
             credentials.source != PasswordSource::Remembered || !self.caller().has_forgotten()
@@ -62,25 +61,24 @@ impl Session {
         self.typed_again.get().or_else(|| self.credentials.get().filter(is_usable))
     }
 
-    /// Uses these credentials if none have been needed yet.
+    /// Sets the credentials, unless some are already in use.
     pub fn log_in_as(&self, credentials: Credentials) {
         let _ = self.credentials.set(credentials);
     }
 
-    /// The person who has called eccfg, even after root has become another user.
+    /// The user who ran eccfg, even after root has dropped privileges.
     pub fn caller(&self) -> &CallingUser {
         self.caller.get_or_init(|| CallingUser::find(&self.layout, &self.options))
     }
 
-    /// Remembers the account and the password, which a server has accepted.
+    /// Caches the credentials. Call this once a server has accepted them.
     pub fn remember_login(&self) {
         if let Some(credentials) = self.known_credentials() {
             self.caller().remember(credentials);
         }
     }
 
-    /// Forgets a remembered password if this error says that it is not valid any more. Returns whether the
-    /// person can be asked for another one.
+    /// Discards a cached password that this error shows to be invalid. Returns whether to prompt for a new one.
     pub fn forget_refused_password(&self, error: &Error) -> bool {
         let is_refused = matches!(error, Error::Remote(client::Error::Authentication(_)));
         let used = self.known_credentials().filter(|_| is_refused);
@@ -91,13 +89,12 @@ impl Session {
         is_remembered && self.output.can_prompt()
     }
 
-    /// The name of the author of commits: the account that is logged in.
+    /// The author name for commits, which is the logged-in account.
     pub fn author(&self) -> &str {
         self.known_credentials().map_or(SERVICE, |credentials| &credentials.name)
     }
 
-    /// Stores the password of the service account, if these are its credentials. Returns whether
-    /// they are.
+    /// Stores the password if these are the service account's credentials. Returns whether they are.
     pub fn store_if_service(&self, credentials: &Credentials) -> Result<bool, Error> {
         let is_service = credentials.name == SERVICE;
         if is_service {

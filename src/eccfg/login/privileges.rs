@@ -1,6 +1,6 @@
-//! Makes eccfg run as the service's user when root calls it.
+//! Switches from root to the service user.
 //!
-//! The working copy must belong to that user, who updates it without root.
+//! That user must own the working copy, because it updates the files without root privileges.
 
 use std::fs::{self, DirEntry, Metadata, OpenOptions, Permissions};
 use std::io;
@@ -19,8 +19,8 @@ use super::LoginAs;
 use crate::Error;
 use crate::session::Session;
 
-/// Goes on as the service's user, if root has called eccfg. What tells who the caller is and what the
-/// password is are read before, because only root may be able to.
+/// Switches to the service user if running as root. Reads the caller's identity and password file first, because they
+/// may be readable only by root.
 pub fn drop_privileges(session: &Session) -> Result<(), Error> {
     session.caller();
     if session.options.password_file.is_some() {
@@ -29,10 +29,10 @@ pub fn drop_privileges(session: &Session) -> Result<(), Error> {
     become_service_user(&session.layout, || session.paths())
 }
 
-/// Becomes the service's user if root asks something about the installation of the system, and changes no file.
+/// Switches from root to the service user for a read-only command, without changing any file's owner.
 ///
 /// # Errors
-/// [`Error::Refused`] if the user cannot be changed.
+/// [`Error::Refused`] if the switch fails.
 pub fn become_service_user_to_look(layout: &Layout) -> Result<(), Error> {
     if !geteuid().is_root() || layout.root() != Path::new("/") {
         return Ok(());
@@ -44,16 +44,14 @@ pub fn become_service_user_to_look(layout: &Layout) -> Result<(), Error> {
 }
 
 fn user_error(errno: nix::Error) -> Error {
-    Error::refused(format!("cannot become the user {SERVICE}: {}", errno.desc()), [])
+    Error::refused(format!("cannot switch to user {SERVICE}: {}", errno.desc()), [])
 }
 
-/// Gives the working copy to the service's user and becomes that user. Does nothing if this process
-/// is not root's, or if the installation is not that of the system but below another root
-/// directory. Must be called before a second thread is started.
+/// Chowns the working copy to the service user and switches to that user. Does nothing unless running as root without
+/// `--root`. Must be called before any thread is spawned.
 ///
 /// # Errors
-/// [`Error::File`] if the files cannot be given away, [`Error::Refused`] if the user cannot be
-/// changed.
+/// [`Error::File`] if the files cannot be chowned, [`Error::Refused`] if the switch fails.
 fn become_service_user(
     layout: &Layout,
     paths: impl FnOnce() -> Result<WorkingCopyPaths, Error>,
@@ -73,23 +71,21 @@ fn become_service_user(
     files::become_user(&user).map_err(user_error)
 }
 
-/// Refuses a link that another user than root has put in place of the working copy: it could lead
-/// root to any files.
+/// Rejects a working copy that is a symbolic link not owned by root, which could redirect root to any file.
 fn refuse_foreign_link(tree: &Path) -> Result<(), Error> {
     match fs::symlink_metadata(tree) {
         Ok(metadata) if metadata.is_symlink() && metadata.uid() != 0 => Err(Error::refused(
-            format!(
-                "{} is a symbolic link that is not root's, and is not followed",
-                tree.display()
-            ),
-            [&format!("run this as {SERVICE}")],
+            format!("refusing to follow symbolic link {}: it is not owned by root", tree.display()),
+            [&format!(
+                "to run the command as {SERVICE} instead of root, prefix it with `sudo -u {SERVICE}`"
+            )],
         )),
         _ => Ok(()),
     }
 }
 
-/// Allows the user to create files in this directory and to rename their own, and no others:
-/// scripts that root runs read files beside the working copy.
+/// Lets the user create files in this directory and rename only their own, because root's scripts read files next to
+/// the working copy.
 fn allow_exchange(directory: &Path, user: &User) -> io::Result<()> {
     const STICKY_AND_WRITABLE: u32 = 0o1070;
     fs::create_dir_all(directory)?;
@@ -102,7 +98,7 @@ fn allow_exchange(directory: &Path, user: &User) -> io::Result<()> {
     fs::set_permissions(directory, Permissions::from_mode(mode))
 }
 
-/// Gives a tree to the user, if it exists and nobody but root can put another one in its place.
+/// Chowns a tree to the user, if it exists and only root can replace it.
 fn hand_over(tree: &Path, user: &User) -> io::Result<()> {
     match is_fixed(tree.parent().unwrap_or(tree))? {
         true => files::if_present(give_tree(tree, user, None)).map(drop),
@@ -110,18 +106,16 @@ fn hand_over(tree: &Path, user: &User) -> io::Result<()> {
     }
 }
 
-/// Whether nobody but root can put another directory in place of this one. The directory itself may
-/// belong to another user.
+/// Whether only root can replace this directory. The directory itself may belong to another user.
 fn is_fixed(directory: &Path) -> io::Result<bool> {
     let parent = directory.parent().unwrap_or(directory);
     Ok(files::is_controlled_by_root(directory)?
         || !directory.is_symlink() && files::is_controlled_by_root(parent)?)
 }
 
-/// Gives everything in a tree to the user, who may change its directories meanwhile. So each entry
-/// is opened first, without following links, and the opened file is given away, whatever its name
-/// leads to by then. What is mounted in the tree is not part of it: `mount` is the one that the
-/// directory above lies on.
+/// Recursively chowns a tree to the user, who may be modifying it concurrently. To avoid races, each entry is opened
+/// without following links and chowned through its descriptor. Mounts inside the tree are skipped: `mount` is the
+/// parent directory's mount ID.
 fn give_tree(path: &Path, user: &User, mount: Option<u64>) -> io::Result<()> {
     let flags = (OFlag::O_PATH | OFlag::O_NOFOLLOW).bits();
     let opened = OpenOptions::new().read(true).custom_flags(flags).open(path)?;
@@ -142,8 +136,7 @@ fn give_tree(path: &Path, user: &User, mount: Option<u64>) -> io::Result<()> {
     Ok(())
 }
 
-/// Gives one directory entry to the user. Most files belong to the user already, which one system
-/// call shows.
+/// Most files already belong to the user, which takes only one system call to check.
 fn give_entry(entry: &DirEntry, user: &User, mount: u64) -> io::Result<()> {
     let metadata = entry.metadata()?;
     match belongs_to(&metadata, user) && !metadata.is_dir() {
@@ -156,9 +149,8 @@ fn belongs_to(metadata: &Metadata, user: &User) -> bool {
     metadata.uid() == user.uid.as_raw()
 }
 
-/// Whether an entry may be given to the user. Only root or its owner can have put a directory here.
-/// But a user can move a file here that they cannot read, or give it a second name here. So only
-/// files of root with a single name are given away.
+/// Whether an entry is safe to chown. Only root or its owner can have put a directory here. But a user can move or
+/// hard-link a file here that they cannot read, so only root's files with a single link qualify.
 fn may_be_given(metadata: &Metadata) -> bool {
     metadata.is_dir() || metadata.uid() == 0 && metadata.nlink() == 1
 }

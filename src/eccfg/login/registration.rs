@@ -1,4 +1,4 @@
-//! Registers this node at the servers, with a key of its own.
+//! Registers this node's key with the servers.
 
 use ecconfigd_api::Done;
 use ecconfigd_client as client;
@@ -12,27 +12,26 @@ use crate::Error;
 use crate::agent::report::configured_name;
 use crate::session::Session;
 
-/// The environment variable that may hold a token.
 pub const TOKEN_VARIABLE: &str = "ECCFG_TOKEN";
-/// Stands for whatever key the node has.
+/// Matches any key that is registered for the node.
 const ANY_KEY: &str = "any";
-/// Stands for the standard input in place of a token.
+/// As a token, means "read it from standard input".
 const STANDARD_INPUT: &str = "-";
 
-/// A registration that has been prepared.
+/// A registration that is ready to submit.
 pub struct Registration<'a> {
     session: &'a Session,
-    /// The name that the node is to have.
+    /// The name to register.
     pub name: String,
-    /// What the key takes the place of: the id of the key before, or `any`.
+    /// The ID of the key to replace, or `any`.
     replaces: Option<String>,
-    /// The name that the key before had, if it was another one.
+    /// The previous key's node name, if it differs.
     pub former_name: Option<String>,
 }
 
 impl<'a> Registration<'a> {
-    /// Makes a key, which all further connections of the session show. The name is the one that is given, or
-    /// else that of cluster.boot or of the host. `replaces_any` says that another machine may have had it.
+    /// Creates a key, which the session presents on all later connections. `name` defaults to the name in cluster.boot,
+    /// then the host name. With `replaces_any`, the name is taken over even if another machine has it.
     ///
     /// # Errors
     /// [`Error::InvalidNodeName`] if the node has no valid name, [`Error::File`] if the key cannot be written.
@@ -45,9 +44,9 @@ impl<'a> Registration<'a> {
         if !is_node_name(&name) {
             return Err(Error::InvalidNodeName(name));
         }
-        // One that is damaged is no identity any more.
+        // Treat a damaged identity as missing.
         let before = NodeIdentity::load(&session.layout).ok().flatten();
-        // The key of another name stays valid: this machine may be a clone, and the first one needs it.
+        // A key under another name stays valid: this machine may be a clone, and the original still needs it.
         let (own, other): (Vec<_>, Vec<_>) =
             before.into_iter().partition(|before| before.name.eq_ignore_ascii_case(&name));
         let own = own.first().and_then(|own| own.key.id().ok()).map(|id| id.to_string());
@@ -57,10 +56,10 @@ impl<'a> Registration<'a> {
         Ok(Self { session, name, replaces, former_name })
     }
 
-    /// Registers the key at a server, with the credentials of this connection. From then on it is the node's.
+    /// Registers the key using this connection's credentials, and makes it the node's identity.
     ///
     /// # Errors
-    /// [`client::Error::Conflict`] if there is a node of this name already, and the other errors of the server.
+    /// [`client::Error::Conflict`] if the name is already registered, or any other request error.
     pub fn submit(&self, remote: &mut Remote) -> Result<(), Error> {
         let boot = self.session.cluster_boot()?;
         let subcluster =
@@ -72,24 +71,24 @@ impl<'a> Registration<'a> {
         if let Err(client::Error::Conflict(_)) = &answered
             && self.replaces.as_deref() == Some(ANY_KEY)
         {
-            // Nothing is in the way but the key itself, which was revoked: the next attempt makes another one.
+            // The only possible conflict is that the key itself was revoked, so have the next attempt create a new one.
             NodeIdentity::discard(&self.session.layout);
         }
         answered?;
         NodeIdentity::confirm(&self.session.layout)
     }
 
-    /// The same, and has the key take the place of whatever key the node has.
+    /// Like [`Self::submit`], but replaces any key that is registered under the name.
     ///
     /// # Errors
-    /// Those of [`Self::submit`].
+    /// As [`Self::submit`].
     pub fn submit_in_place(&mut self, remote: &mut Remote) -> Result<(), Error> {
         self.replaces = Some(ANY_KEY.to_owned());
         self.submit(remote)
     }
 }
 
-/// Tells a person that the node has been renamed since it was registered.
+/// Warns if the node has been renamed since it was registered.
 ///
 /// # Errors
 /// [`Error::File`] if cluster.boot cannot be read.
@@ -99,22 +98,23 @@ pub fn warn_of_other_name(session: &Session) -> Result<(), Error> {
         && !known.eq_ignore_ascii_case(&name)
     {
         session.output.warn(format_args!(
-            "the servers know this node as {known}, and not as {name}: eccfg register tells them its new name"
+            "this node is named {name}, but is registered as {known}\n\
+             hint: to register the new name, run `eccfg register`"
         ));
     }
     Ok(())
 }
 
-/// The token that the command line, the standard input or the environment has.
+/// The registration token from the command line, standard input or the environment.
 ///
 /// # Errors
-/// [`Error::File`] if the standard input cannot be read.
+/// [`Error::File`] if standard input cannot be read.
 pub fn token(option: Option<&str>) -> Result<Option<String>, Error> {
     let token = match option {
         Some(STANDARD_INPUT) => {
             let mut line = String::new();
             let read = std::io::stdin().read_line(&mut line);
-            read.map_err(Error::file("the standard input".as_ref()))?;
+            read.map_err(Error::file("standard input".as_ref()))?;
             Some(line)
         }
         Some(token) => Some(token.to_owned()),

@@ -1,4 +1,4 @@
-//! The credentials of the person who calls eccfg.
+//! The credentials of the user who ran eccfg.
 
 use std::cell::Cell;
 use std::env;
@@ -16,22 +16,24 @@ use super::{MAX_PASSWORD_FILE, PASSWORD_VARIABLE, first_line};
 use crate::Error;
 use crate::cli::args::GlobalOptions;
 
-/// The person who calls eccfg, as far as that is known without a question.
+/// What is known about the calling user without prompting.
 pub(crate) struct CallingUser {
     account: Option<String>,
-    /// `None` if nobody sits at a terminal, or if nothing is to be remembered.
+    /// `None` without a terminal, or with `--no-auth-cache`.
     memory: Option<LoginMemory>,
-    /// Whether a remembered password must not be used any more.
+    /// Whether the cached password has been discarded.
     is_forgotten: Cell<bool>,
 }
 
 impl CallingUser {
-    /// Finds out who calls. Must be called while the process still has the rights of that person.
+    /// Must be called before dropping privileges.
     pub(crate) fn find(layout: &Layout, options: &GlobalOptions) -> Self {
         let may_remember = !options.no_auth_cache && io::stdin().is_terminal();
         let memory = may_remember.then(|| LoginMemory::open(layout));
         let memory = memory.and_then(|memory| {
-            memory.inspect_err(|error| tracing::debug!("logins are not remembered: {error}")).ok()
+            memory
+                .inspect_err(|error| tracing::debug!("the login cache is unavailable: {error}"))
+                .ok()
         });
         let last = memory.as_ref().and_then(LoginMemory::account);
         Self {
@@ -41,28 +43,29 @@ impl CallingUser {
         }
     }
 
-    /// Whether the remembered password must not be used any more.
     pub(crate) fn has_forgotten(&self) -> bool {
         self.is_forgotten.get()
     }
 
-    /// Whether the account is known without a question.
+    /// Whether the account is known without prompting.
     pub(crate) fn has_account(&self) -> bool {
         self.account.is_some()
     }
 
-    /// The credentials of the caller. The password is from the first of these places that has one:
-    /// `--password`, the environment variable [`PASSWORD_VARIABLE`], `--password-file`, the last login,
-    /// the terminal.
+    /// Takes the password from the first available source: `--password`, [`PASSWORD_VARIABLE`], `--password-file`, the
+    /// login cache, or a prompt.
     ///
     /// # Errors
-    /// [`Error::Usage`] if no account is named, [`Error::File`] if the file cannot be read,
-    /// [`Error::NoPassword`] if there is no password and no terminal to ask on.
+    /// [`Error::Usage`] if no account is given, [`Error::File`] if the password file cannot be read,
+    /// [`Error::NoPassword`] if a prompt is needed but impossible.
     pub(crate) fn credentials(&self, options: &GlobalOptions) -> Result<Credentials, Error> {
         let name = self.account.clone().map_or_else(ask_account, Ok)?;
-        // HTTP Basic separates name and password by the first colon (RFC 7617).
+        // HTTP Basic splits the name from the password at the first colon (RFC 7617).
         if name.is_empty() || name.contains(':') {
-            return Err(Error::usage(format!("{name:?} cannot be the name of an account"), []));
+            return Err(Error::usage(
+                format!("invalid username {name:?}: it must not be empty or contain a colon"),
+                [],
+            ));
         }
         let given = options.password.clone().or_else(|| env::var(PASSWORD_VARIABLE).ok());
         let given = match (given, &options.password_file) {
@@ -78,28 +81,28 @@ impl CallingUser {
             Some(password) => (password.to_owned(), PasswordSource::Remembered),
             None => (prompt(&name)?, PasswordSource::Typed),
         };
-        Ok(Credentials::new(name, password).from(source))
+        Ok(Credentials::new(name, password).with_source(source))
     }
 
-    /// Remembers credentials that the server has accepted, if the password was typed.
+    /// Caches accepted credentials, if the password was entered at a prompt.
     pub(crate) fn remember(&self, credentials: &Credentials) {
         let is_typed = credentials.source == PasswordSource::Typed;
         let Some(memory) = self.memory.as_ref().filter(|_| is_typed) else { return };
         if let Err(error) = memory.remember(&credentials.name, credentials.password()) {
-            tracing::debug!("the login cannot be remembered: {error}");
+            tracing::debug!("cannot cache the login: {error}");
         }
     }
 
-    /// Forgets the password, because the server has refused it, or because another server must not get it.
+    /// Discards the cached password, because it was rejected or must not be sent to a different server.
     pub(crate) fn forget_password(&self) {
         self.is_forgotten.set(true);
         if let Some(Err(error)) = self.memory.as_ref().map(LoginMemory::forget_password) {
-            tracing::debug!("the password cannot be forgotten: {error}");
+            tracing::debug!("cannot discard the cached password: {error}");
         }
     }
 }
 
-/// Whether the command line or the environment says who logs in.
+/// Whether the command line or the environment specifies an account or password.
 pub(crate) fn is_account_given(options: &GlobalOptions) -> bool {
     options.username.is_some()
         || options.password.is_some()
@@ -110,8 +113,8 @@ pub(crate) fn is_account_given(options: &GlobalOptions) -> bool {
 fn ask_account() -> Result<String, Error> {
     let nobody = || {
         Error::usage(
-            "it is not known with which account to log in",
-            [&format!("give --username NAME, or set {ACCOUNT_VARIABLE}")],
+            "no username was given",
+            [&format!("add `--username NAME`, or set {ACCOUNT_VARIABLE}")],
         )
     };
     if !io::stdin().is_terminal() {
@@ -119,7 +122,7 @@ fn ask_account() -> Result<String, Error> {
     }
     let mut name = String::new();
     let asked =
-        write!(io::stderr(), "Account: ").and_then(|()| io::stdin().lock().read_line(&mut name));
+        write!(io::stderr(), "Username: ").and_then(|()| io::stdin().lock().read_line(&mut name));
     match name.trim() {
         name if asked.is_ok() && !name.is_empty() => Ok(name.to_owned()),
         _ => Err(nobody()),
@@ -131,7 +134,10 @@ fn read_password_file(path: &Path) -> Result<String, Error> {
     let file = File::open(path).map_err(failed)?;
     let metadata = file.metadata().map_err(failed)?;
     if metadata.is_file() && metadata.mode() & 0o077 != 0 {
-        tracing::warn!("others than its owner may read {}: run `chmod 600` on it", path.display());
+        tracing::warn!(
+            "password file {0} is accessible to other users\nhint: to protect it, run `chmod 600 '{0}'`",
+            path.display()
+        );
     }
     let mut text = String::new();
     file.take(MAX_PASSWORD_FILE).read_to_string(&mut text).map_err(failed)?;
@@ -142,20 +148,20 @@ fn read_password_file(path: &Path) -> Result<String, Error> {
 }
 
 fn prompt(name: &str) -> Result<String, Error> {
-    rpassword::prompt_password(format!("Password of {name}: ")).map_err(|error| Error::NoPassword {
-        account: name.to_owned(),
-        has_terminal: error.kind() == io::ErrorKind::UnexpectedEof,
+    rpassword::prompt_password(format!("Password for {name}: ")).map_err(|error| {
+        Error::NoPassword {
+            account: name.to_owned(),
+            has_terminal: error.kind() == io::ErrorKind::UnexpectedEof,
+        }
     })
 }
 
-/// The environment variable that may name the account.
 const ACCOUNT_VARIABLE: &str = "ECCFG_USERNAME";
-/// The user whose name says nothing about the person.
+/// Does not identify a person, so it is never the default account.
 const ROOT: &str = "root";
 
-/// The account from the first of these places that has one: the variable [`ACCOUNT_VARIABLE`], the file
-/// `eccfg/account` in the caller's directory of configuration, the last login, the name of the user
-/// unless that is root.
+/// The default account, from the first available source: [`ACCOUNT_VARIABLE`], `eccfg/account` in the user's
+/// configuration directory, the last login, or the Unix user name unless it is root.
 fn usual_account(last: Option<&str>) -> Option<String> {
     variable(ACCOUNT_VARIABLE)
         .or_else(chosen_account)
@@ -167,7 +173,7 @@ fn variable(name: &str) -> Option<String> {
     env::var(name).ok().filter(|value| !value.is_empty())
 }
 
-/// The first line of the caller's own file (XDG Base Directory Specification).
+/// The first line of the user's account file (XDG Base Directory Specification).
 fn chosen_account() -> Option<String> {
     let home = || Some(PathBuf::from(variable("HOME")?).join(".config"));
     let directory = variable("XDG_CONFIG_HOME").map(PathBuf::from).or_else(home)?;
@@ -175,7 +181,7 @@ fn chosen_account() -> Option<String> {
     Some(first_line(&text).trim().to_owned()).filter(|name| !name.is_empty())
 }
 
-/// The value of `$USER`, or else the name of the user that runs this process.
+/// `$USER`, or else the name of this process's user.
 fn user_name() -> Option<String> {
     let of_process = || User::from_uid(getuid()).ok().flatten().map(|user| user.name);
     variable("USER").or_else(of_process)

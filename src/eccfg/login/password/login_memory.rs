@@ -1,10 +1,8 @@
-//! What eccfg remembers of a person's last login: the account until the machine restarts, and the
-//! password for a quarter of an hour.
+//! Caches a user's last login: the account until the next reboot, and the password for 15 minutes.
 //!
-//! The password is in the kernel's keyring (keyrings(7)). If that cannot be used, it is in the same
-//! file as the account, which only its owner may read and which lies in memory. Root always uses the
-//! file: eccfg has become another user when it knows that a password is right, and can write to an
-//! open file by then, but not to root's keyring.
+//! The password is stored in the kernel keyring (keyrings(7)). If that is unavailable, it is stored with the account,
+//! in a private file on tmpfs. Root always uses the file: by the time the password is accepted, eccfg has dropped
+//! privileges and can still write to an open file, but not to root's keyring.
 
 use std::env;
 use std::fs::{DirBuilder, File, OpenOptions};
@@ -19,21 +17,18 @@ use keyutils::{Keyring, SpecialKeyring};
 use nix::libc::O_NOFOLLOW;
 use nix::unistd::geteuid;
 
-/// How long a password is remembered after a login.
 const PASSWORD_TIME: Duration = Duration::from_secs(15 * 60);
-/// The description of the key that holds an account and its password.
+/// The keyring description of the key that holds the account and password.
 const KEY: &str = "eccfg:login";
-/// Maximum number of bytes that are read of the file.
 const MAX_FILE: u64 = 64 << 10;
 
-/// The memory of one person at this machine, open for the time of one run.
+/// One user's login cache, held open for the duration of a command.
 pub(super) struct LoginMemory {
     file: File,
     has_keyring: bool,
     last: LastLogin,
 }
 
-/// An account, and its password unless that has been forgotten.
 #[derive(Default)]
 struct LastLogin {
     account: Option<String>,
@@ -41,11 +36,10 @@ struct LastLogin {
 }
 
 impl LoginMemory {
-    /// Opens the memory of the person who runs this process. Must be called while the process still has
-    /// the rights of that person.
+    /// Opens the current user's cache. Must be called before dropping privileges.
     ///
     /// # Errors
-    /// If there is no directory for it.
+    /// If the runtime directory is unset or the file cannot be opened.
     pub(super) fn open(layout: &Layout) -> io::Result<Self> {
         let is_system = layout.root() == Path::new("/");
         let directory = directory(layout, is_system)?;
@@ -62,17 +56,16 @@ impl LoginMemory {
         Ok(Self { file, has_keyring, last })
     }
 
-    /// The account that was used last.
+    /// The most recently used account.
     pub(super) fn account(&self) -> Option<&str> {
         self.last.account.as_deref()
     }
 
-    /// The password of this account, if it is remembered.
     pub(super) fn password(&self, account: &str) -> Option<&str> {
         self.last.password.as_deref().filter(|_| self.account() == Some(account))
     }
 
-    /// Remembers an account with its password, from now on for a quarter of an hour.
+    /// Caches an account and its password, restarting the password's lifetime.
     ///
     /// # Errors
     /// If the file cannot be written.
@@ -84,7 +77,7 @@ impl LoginMemory {
         self.write(&format!("{account}\n{until}\n{password}\n"))
     }
 
-    /// Forgets the password, and keeps the account.
+    /// Discards the password but keeps the account.
     ///
     /// # Errors
     /// If the file cannot be written.
@@ -104,19 +97,18 @@ impl LoginMemory {
 }
 
 impl LastLogin {
-    /// Reads the lines of the file: the account, the time until which the password is remembered in
-    /// seconds since 1970, and the password.
+    /// Parses the file's lines: the account, the password's expiry as Unix time, and the password.
     fn parse(text: &str) -> Self {
         let mut lines = text.lines();
         let account = lines.next().filter(|account| !account.is_empty()).map(str::to_owned);
         let until = lines.next().and_then(|until| until.parse().ok()).unwrap_or(0);
-        // A clock that was set back must not make the time longer.
+        // Setting the clock back must not extend the lifetime.
         let is_valid = (now()..=now() + PASSWORD_TIME.as_secs()).contains(&until);
         Self { account, password: lines.next().filter(|_| is_valid).map(str::to_owned) }
     }
 }
 
-/// Where the file is: in memory, and writable for the caller alone.
+/// A tmpfs directory that only the caller can write to.
 fn directory(layout: &Layout, is_system: bool) -> io::Result<PathBuf> {
     if !is_system || geteuid().is_root() {
         return Ok(layout.root().join("run/eccfg"));
@@ -126,7 +118,7 @@ fn directory(layout: &Layout, is_system: bool) -> io::Result<PathBuf> {
     Ok(PathBuf::from(directory).join("eccfg"))
 }
 
-/// The user who has logged in to this machine: several people may use sudo.
+/// The user who logged in to this machine. Several people may share root through sudo.
 fn login_user() -> u32 {
     let by_sudo = env::var("SUDO_UID").ok().filter(|_| geteuid().is_root());
     by_sudo.and_then(|uid| uid.parse().ok()).unwrap_or_else(|| geteuid().as_raw())
@@ -147,7 +139,7 @@ fn password_in_keyring(account: &str) -> Option<String> {
     (name == account).then(|| password.to_owned())
 }
 
-/// Returns whether the password is in the keyring now and can be read again.
+/// Returns whether the password was stored and can be read back.
 fn put_into_keyring(account: &str, password: &str) -> bool {
     let payload = format!("{account}\n{password}");
     let put = || -> keyutils::Result<()> {
@@ -162,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_password_is_remembered_for_its_account_until_it_is_forgotten() {
+    fn password_is_cached_per_account_until_discarded() {
         let root = tempfile::tempdir().unwrap();
         let layout = Layout::new(root.path());
         let open = || LoginMemory::open(&layout).unwrap();
@@ -177,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_password_is_forgotten_after_its_time_and_when_the_clock_was_set_back() {
+    fn password_expires_on_time_or_when_the_clock_is_set_back() {
         let known = |until: u64| LastLogin::parse(&format!("jane\n{until}\nsecret\n")).password;
         assert_eq!(known(now() + 60).as_deref(), Some("secret"));
         for until in [0, now() - 1, now() + PASSWORD_TIME.as_secs() + 60] {

@@ -1,4 +1,4 @@
-//! Where passwords come from, and how they are kept out of the process list.
+//! Reads passwords, and keeps them out of the process list.
 
 mod caller;
 mod login_memory;
@@ -24,41 +24,39 @@ pub use self::process_list::hide_from_process_list;
 /// The environment variable that may hold the password.
 pub const PASSWORD_VARIABLE: &str = "ECCFG_PASSWORD";
 
-/// A file holds the password in its first line.
+/// Only the first line of a password file counts.
 pub(crate) fn first_line(text: &str) -> &str {
     text.lines().next().unwrap_or_default()
 }
 
-/// Only its owner and root may read the file.
 const MODE: u32 = 0o600;
-/// Maximum number of bytes that are read of a password file: far more than any password has.
 const MAX_PASSWORD_FILE: u64 = 64 << 10;
 
-/// The credentials of the service account, with the stored password: with them a node pulls without a person.
+/// The service account's credentials with the stored password, which a node uses for unattended pulls.
 ///
 /// # Errors
-/// [`Error::NoStoredPassword`] if no password was stored, [`Error::File`] if it cannot be
-/// read.
+/// [`Error::NoStoredPassword`] if no password is stored, [`Error::File`] if it cannot be read.
 pub fn load_service_credentials(layout: &Layout) -> Result<Credentials, Error> {
     let path = password_file(layout);
     let failed = |source: io::Error| match source.kind() {
         ErrorKind::NotFound => Error::NoStoredPassword(path.clone()),
         _ => Error::File { path: path.clone(), source },
     };
-    // The directory may belong to another user, who could replace the file by a link to any other
-    // file, and so make root send the first line of that file to the server.
+    // The directory's owner could replace the file with a symbolic link, and so trick root into sending the first line
+    // of any file to the server.
     let file = OpenOptions::new().read(true).custom_flags(O_NOFOLLOW).open(&path);
     let mut text = String::new();
     file.map_err(failed)?.take(MAX_PASSWORD_FILE).read_to_string(&mut text).map_err(failed)?;
     match first_line(&text) {
         "" => Err(Error::NoStoredPassword(path.clone())),
         password => {
-            Ok(Credentials::new(SERVICE, password).from(PasswordSource::Stored(path.clone())))
+            Ok(Credentials::new(SERVICE, password)
+                .with_source(PasswordSource::Stored(path.clone())))
         }
     }
 }
 
-/// Stores the password of the service account.
+/// Stores the service account's password in a file that only its owner can read.
 ///
 /// # Errors
 /// [`Error::Remote`] or [`Error::File`] if it cannot be written.
@@ -78,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_line_is_the_password_with_its_spaces() {
+    fn password_is_the_first_line_including_spaces() {
         for text in [" a b ", " a b \n", " a b \r\n", " a b \nmore\n"] {
             assert_eq!(first_line(text), " a b ");
         }

@@ -1,5 +1,4 @@
-//! Keeps a password on the command line out of the process list, which every user of the machine
-//! may read.
+//! Hides a command-line password from the process list, which every local user can read.
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
@@ -9,13 +8,12 @@ use std::{env, io};
 
 use super::PASSWORD_VARIABLE;
 
-/// Looks for a password among `arguments`, which are those of this process, with two hyphens before
-/// each long option. If there is one, executes the program again without it and with the password
-/// in [`PASSWORD_VARIABLE`], which only the same user and root can read. Returns if there is none.
-/// The option may be written `-p PW`, `-pPW`, `--password PW`, `--password=PW`, or be shortened.
+/// If `arguments` contain a password, re-executes the program with the password moved to [`PASSWORD_VARIABLE`], which
+/// only the same user and root can read. Otherwise returns. Long options must already have two hyphens. Recognizes
+/// `-p PW`, `-pPW`, `--password PW`, `--password=PW` and abbreviations.
 ///
 /// # Errors
-/// If the program cannot be executed again. It can go on, but the password stays visible.
+/// If the program cannot be re-executed. It can continue, but the password remains visible.
 pub fn hide_from_process_list(arguments: &[OsString]) -> io::Result<()> {
     let Some((others, password)) = extract_password(arguments) else { return Ok(()) };
     let mut others = others.into_iter();
@@ -25,15 +23,15 @@ pub fn hide_from_process_list(arguments: &[OsString]) -> io::Result<()> {
         command.arg0(&name).args(others.clone()).env(PASSWORD_VARIABLE, &password);
         command.exec()
     };
-    // The path keeps the name of the process as it is. If an upgrade has just replaced the program,
-    // the path is wrong, and the link still leads to the running one.
+    // Prefer the real path, which preserves the process name. If an upgrade has just replaced the binary, that path is
+    // stale, but /proc/self/exe still works.
     if let Ok(path) = env::current_exe() {
         execute(path.as_os_str());
     }
     Err(execute(OsStr::new("/proc/self/exe")))
 }
 
-/// Splits the last password from the other arguments; `None` if there is none.
+/// Separates the last password from the other arguments, or returns `None` if there is no password.
 fn extract_password(arguments: &[OsString]) -> Option<(Vec<OsString>, OsString)> {
     let (mut others, mut password) = (Vec::new(), None);
     let mut rest = arguments.iter();
@@ -44,7 +42,7 @@ fn extract_password(arguments: &[OsString]) -> Option<(Vec<OsString>, OsString)>
             }
             ArgumentKind::Password(None) => match rest.next() {
                 Some(value) => password = Some(value.clone()),
-                // The value is missing, which the parser of the command line reports.
+                // The value is missing. Let clap report that.
                 None => others.push(argument.clone()),
             },
             ArgumentKind::Message => {
@@ -61,14 +59,12 @@ fn extract_password(arguments: &[OsString]) -> Option<(Vec<OsString>, OsString)>
     password.map(|password| (others, password))
 }
 
-/// What an argument is.
 enum ArgumentKind<'a> {
-    /// The option for the password, perhaps with its value.
+    /// The password option, with its value if attached.
     Password(Option<&'a [u8]>),
-    /// The option for a message without its value: the next argument, even if it looks like an
-    /// option.
+    /// The message option without an attached value. The next argument is the value, even if it looks like an option.
     Message,
-    /// `--`, behind which there are no options.
+    /// `--`.
     EndOfOptions,
     Other,
 }
@@ -80,7 +76,7 @@ impl<'a> ArgumentKind<'a> {
             b"-p" => Self::Password(None),
             b"-m" => Self::Message,
             [b'-', b'-', long @ ..] => Self::of_long_option(long),
-            // clap accepts the value of a short option with an equals sign too.
+            // clap also accepts `-p=VALUE`.
             [b'-', b'p', b'=', value @ ..] | [b'-', b'p', value @ ..] => {
                 Self::Password(Some(value))
             }
@@ -113,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_password_is_taken_out_and_all_else_is_left() {
+    fn extracts_the_last_password_and_keeps_other_arguments() {
         for words in [
             &["eccfg", "commit", "--password", "a b", "--password=x=y", "--add-all"][..],
             &["eccfg", "-px=y", "commit", "--add-all"],
@@ -130,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_password_nothing_happens() {
+    fn arguments_without_a_password_are_unchanged() {
         for words in [
             &["eccfg", "pull", "-u", "admin"][..],
             &["eccfg", "--password-file", "x", "--password-file=x"],
