@@ -105,8 +105,8 @@ impl Error {
     pub(crate) fn hints(&self) -> Vec<String> {
         match self {
             Self::Refused { hints, .. } | Self::Usage { hints, .. } => hints.clone(),
-            Self::Remote(error) => error.hint().into_iter().collect(),
-            Self::Worktree(error) => error.hint().into_iter().collect(),
+            Self::Remote(error) => error.hints(),
+            Self::Worktree(error) => error.hints(),
             Self::NoSuchRevision { .. } => at_most_two(["eccfg pull brings newer ones"]),
             Self::NoSuchPath { path, revision } => {
                 let restore = format!(

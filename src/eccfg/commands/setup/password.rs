@@ -51,7 +51,7 @@ pub fn change(session: &Session) -> Result<(), Error> {
         "/password",
         &PasswordRequest { password: password.clone() },
     )?;
-    let login = Credentials::new(session.author(), password).from(PasswordSource::Typed);
+    let login = Credentials::new(session.author(), password).with_source(PasswordSource::Typed);
     session.caller().remember(&login);
     session.output.info(
         "Your password has been changed. The other servers of the cluster have it within seconds.",
