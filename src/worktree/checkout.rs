@@ -176,7 +176,7 @@ impl Checkout {
             Some(metadata) if metadata.is_dir() => {
                 scan::scan(&root, self.excluded_directory(), base, index)
             }
-            Some(_) => Err(Error::RootIsNoDirectory { root, subcluster: self.subcluster.clone() }),
+            Some(_) => Err(Error::RootIsNotDirectory { root, subcluster: self.subcluster.clone() }),
             None => Ok(ScannedTree::default()),
         }
     }

@@ -173,7 +173,7 @@ impl TreeEditor<'_> {
         let is_blocked = || !file.is_symlink() && file.is_dir() && fs::remove_dir(&file).is_err();
         match blocking_parent.or_else(|| is_blocked().then_some(path)) {
             None => Ok(()),
-            Some(other) => Err(Error::Blocked {
+            Err(Error::Blocked { => XX => Err(Error::Blocked {
                 path: checkout.tree_path(path),
                 by: checkout.tree_path(other),
             }),

@@ -224,9 +224,12 @@ struct ServerReport {
     /// The new revision number, if the server reported it.
     revision: Option<u64>,
     rebased: Option<Oid>,
+    /// The `hint:` lines that came with a rejection.
+    hints: Vec<String>,
 }
 
-/// Reads the response to a push, passing the server's messages to `progress`.
+/// Reads the response to a push, passing the server's messages to `progress`. For a rejected push, the
+/// `error:` and `hint:` lines are withheld: they are meant for git users, and the returned error has the same content.
 fn read_report(
     mut bands: SidebandReader<impl Read>,
     address: &Address,
@@ -234,6 +237,7 @@ fn read_report(
 ) -> Result<ServerReport, RequestError> {
     let unreadable = |error| RequestError::ConnectionLost(protocol_error(address, error));
     let (mut report, mut revision, mut rebased) = (Vec::new(), None, None);
+    let mut withheld = Vec::new();
     while let Some((band, content)) = bands.packet().map_err(unreadable)? {
         match band {
             Band::Data => report.extend_from_slice(content),
@@ -252,13 +256,20 @@ fn read_report(
                         Some(PushNotice::Committed(number)) => revision = Some(number),
                         None => {}
                     }
-                    progress(TransferProgress::Server(&line));
+                    match line.starts_with("error: ") || line.starts_with("hint: ") {
+                        true => withheld.push(line),
+                        false => progress(TransferProgress::Server(&line)),
+                    }
                 }
             }
         }
     }
     let report = PushReport::parse(&report).map_err(unreadable)?;
-    Ok(ServerReport { report, revision, rebased })
+    if report.unpack.is_ok() && report.results.iter().all(|result| result.refused.is_none()) {
+        withheld.drain(..).for_each(|line| progress(TransferProgress::Server(&line)));
+    }
+    withheld.retain(|line| line.starts_with("hint: "));
+    Ok(ServerReport { report, revision, rebased, hints: withheld })
 }
 
 impl BranchUpdate<'_> {

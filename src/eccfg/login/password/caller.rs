@@ -142,7 +142,10 @@ fn read_password_file(path: &Path) -> Result<String, Error> {
     let mut text = String::new();
     file.take(MAX_PASSWORD_FILE).read_to_string(&mut text).map_err(failed)?;
     match first_line(&text) {
-        "" => Err(Error::usage(format!("{}: the first line is empty", path.display()), [])),
+        "" => Err(Error::usage(
+            format!("no password in {}: the first line is empty", path.display()),
+            [],
+        )),
         password => Ok(password.to_owned()),
     }
 }
