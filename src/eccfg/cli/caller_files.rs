@@ -1,4 +1,4 @@
-//! Files named on the command line that perhaps only the caller may read.
+//! Files named on the command line, which may be readable only by the caller.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -9,19 +9,18 @@ use ecconfigd_client::trust::TrustStore;
 use super::args::{EccfgCommand, PutOptions};
 use crate::Error;
 
-/// The content of such files, read before root becomes the service's user.
+/// The contents of these files, read before root switches to the service user.
 #[derive(Default)]
 pub struct CallerFiles {
-    /// The authorities in the file of `--ca-file`.
+    /// The CA certificates from `--ca-file`.
     pub authorities: Option<TrustStore>,
-    /// The content of the file that `eccfg put` puts into the repository.
+    /// The source file of `eccfg put`.
     pub put_source: Vec<u8>,
-    /// The files that `eccfg check` names, as far as they can be read from the current directory.
+    /// The arguments of `eccfg check` that are readable files relative to the current directory.
     pub checked: BTreeMap<PathBuf, Vec<u8>>,
 }
 
 impl CallerFiles {
-    /// Reads the files that this command names.
     pub fn read(command: &EccfgCommand) -> Result<Self, Error> {
         let verification = match command {
             EccfgCommand::Bootstrap(options) => &options.contact.verification,

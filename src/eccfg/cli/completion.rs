@@ -1,5 +1,4 @@
-//! What the shell offers at the Tab key: the words of the command line, and the revisions, files, subclusters
-//! and nodes that there are.
+//! Shell completion of commands, options, revisions, files, subclusters and nodes.
 
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
@@ -17,20 +16,20 @@ use crate::history::{History, decode};
 use crate::login::privileges::become_service_user_to_look;
 use crate::session::Session;
 
-/// The variable with which the shell asks. Its value is the name of the shell.
+/// The shell sets this variable to its own name to request completions.
 pub const VARIABLE: &str = "ECCFG_COMPLETE";
 
-/// How many revisions are offered: older ones are rarely meant.
+/// Older revisions are rarely needed.
 const MAX_REVISIONS: usize = 30;
 
-/// Answers the shell, if it asks how a command line can go on. Returns whether it has asked.
+/// Prints completions if the shell requested them, and returns whether it did.
 pub fn answer_shell() -> clap::error::Result<bool> {
     let directory = env::current_dir().ok();
     let shell = CompleteEnv::with_factory(|| with_values(crate::command())).var(VARIABLE);
     shell.try_complete(env::args_os(), directory.as_deref())
 }
 
-/// Adds what the values of the arguments can be.
+/// Attaches a completer to each argument that names a revision, file, subcluster or node.
 fn with_values(command: Command) -> Command {
     let is_copy = command.get_name() == "copy";
     let with_value = |argument: Arg| {
@@ -52,10 +51,10 @@ fn with_values(command: Command) -> Command {
     command.mut_args(with_value).mut_subcommands(with_values)
 }
 
-/// A value, and what is said about it.
+/// A value and its description.
 type Offer = (String, Option<String>);
 
-/// The values that begin with what was typed. If they cannot be found out, there are none.
+/// The values that start with `typed`. Errors result in no candidates.
 fn offered(
     typed: &OsStr,
     values: fn(&Session) -> Result<Vec<Offer>, Error>,
@@ -68,7 +67,7 @@ fn offered(
         .collect()
 }
 
-/// A session in the installation that the typed words name.
+/// Creates a session from the options typed so far.
 fn session() -> Result<Session, Error> {
     ecconfigd_git::libgit2::configure()?;
     let words: Vec<OsString> = env::args_os().collect();
@@ -111,7 +110,7 @@ fn nodes(session: &Session) -> Result<Vec<Offer>, Error> {
     Ok(names.into_iter().map(|name| (name, None)).collect())
 }
 
-/// Files and directories of the working copy, named as from its root or from the current directory.
+/// Paths in the working copy, relative to its root or to the current directory.
 fn files(typed: &OsStr) -> Vec<CompletionCandidate> {
     let Ok(tree) = session().and_then(|session| Ok(session.paths()?.tree)) else {
         return Vec::new();
@@ -121,18 +120,17 @@ fn files(typed: &OsStr) -> Vec<CompletionCandidate> {
     let here = env::current_dir().ok().filter(|here| here.starts_with(&tree) && *here != tree);
     let places = [Some(tree), here].into_iter().flatten();
     let names = places.flat_map(|place| names_in(&place.join(directory)));
-    // The shell takes what is offered as it is, and would execute what is in it.
+    // The shell inserts candidates unquoted, so a file name could otherwise run a command.
     let names = names.filter(|name| name.chars().all(is_harmless));
     let paths = names.map(|name| format!("{directory}{name}"));
     paths.filter(|path| path.starts_with(&*typed)).map(CompletionCandidate::new).collect()
 }
 
-/// Whether no shell gives this character a meaning.
 fn is_harmless(c: char) -> bool {
     c.is_alphanumeric() || "._-+,:@%/".contains(c)
 }
 
-/// The names in a directory, with a slash behind those of directories.
+/// The entries of a directory. Subdirectories have a trailing slash.
 fn names_in(directory: &Path) -> Vec<String> {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     let mut names: Vec<String> = entries

@@ -1,11 +1,11 @@
-//! The help of eccfg: its commands in groups.
+//! The top-level help, which lists the commands in groups.
 
 use clap::Command;
 
-/// The groups, in the order in which the help and the manual page have them. Each command is in one.
+/// The groups in the order of the help and the manual page. Every command belongs to exactly one.
 pub const GROUPS: [(&str, &[&str]); 4] = [
     (
-        "Look",
+        "Inspect",
         &[
             "status",
             "diff",
@@ -57,7 +57,7 @@ pub const GROUPS: [(&str, &[&str]); 4] = [
     ),
 ];
 
-/// Adds the groups to the definition of the command line.
+/// Replaces clap's flat list of commands with the groups.
 pub fn grouped(mut command: Command) -> Command {
     let names = GROUPS.iter().flat_map(|(_, names)| *names);
     for (position, name) in names.enumerate() {
@@ -66,12 +66,17 @@ pub fn grouped(mut command: Command) -> Command {
     let groups: String =
         GROUPS.iter().map(|(title, names)| group(&command, title, names)).collect();
     command.help_template(format!(
-        "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{groups}Options:\n{{options}}\n\n\
-         eccfg COMMAND --help says more about a command, and eccfg(8) about all of it."
+        "{{about-with-newline}}\n\
+         {{usage-heading}} {{usage}}\n\
+         \n\
+         {groups}Options:\n\
+         {{options}}{{after-help}}\n\
+         \n\
+         Run `eccfg COMMAND --help` for help on a command, or see eccfg(8)."
     ))
 }
 
-/// A group with a line for each command. Of a command that has others, these are listed.
+/// Formats a group with one line per command. A command that requires a subcommand is replaced by its subcommands.
 fn group(command: &Command, title: &str, names: &[&str]) -> String {
     let mut lines = Vec::new();
     for command in names.iter().filter_map(|name| command.find_subcommand(name)) {
@@ -96,24 +101,61 @@ fn about(command: &Command) -> String {
 #[cfg(test)]
 mod tests {
     use clap::CommandFactory;
+    use ecconfigd_base::help::{EXAMPLES, section};
 
     use super::*;
     use crate::cli::args::CommandLine;
 
     #[test]
-    fn every_command_is_in_one_group_with_a_short_purpose() {
+    fn every_command_is_in_one_group() {
         let eccfg = CommandLine::command();
         let commands = eccfg.get_subcommands().filter(|command| !command.is_hide_set());
         for command in commands {
             let name = command.get_name();
             let groups = GROUPS.iter().filter(|(_, names)| names.contains(&name));
             assert_eq!(groups.count(), 1, "{name} must be in one group of help.rs");
-            assert!((1..=62).contains(&about(command).len()), "{name}: {}", about(command));
         }
     }
 
     #[test]
-    fn every_argument_has_a_text() {
+    fn command_list_fits_80_columns() {
+        let eccfg = CommandLine::command();
+        for (title, names) in GROUPS {
+            for line in group(&eccfg, title, names).lines() {
+                assert!(line.len() <= 80, "{line}");
+            }
+        }
+    }
+
+    #[test]
+    fn every_command_has_a_summary_and_examples_that_parse() {
+        fn check(command: &Command, path: &[&str]) {
+            let summary = about(command);
+            assert!(!summary.is_empty() && !summary.contains(". "), "{path:?}: {summary}");
+            let examples = section(command, EXAMPLES);
+            assert!(!examples.is_empty(), "{path:?} has no example");
+            for example in examples {
+                let words = shlex::split(&example).unwrap();
+                let is_operator = |word: &str| ["<", ">", "|", "&&"].contains(&word);
+                let words: Vec<&str> = words
+                    .iter()
+                    .map(String::as_str)
+                    .take_while(|word| !is_operator(word))
+                    .collect();
+                assert!(words.starts_with(path), "{example} is not an example of {path:?}");
+                if let Err(error) = CommandLine::command().try_get_matches_from(words) {
+                    panic!("{example}: {error}");
+                }
+            }
+            for subcommand in command.get_subcommands().filter(|it| !it.is_hide_set()) {
+                check(subcommand, &[path, &[subcommand.get_name()]].concat());
+            }
+        }
+        check(&CommandLine::command(), &["eccfg"]);
+    }
+
+    #[test]
+    fn every_argument_has_help() {
         fn check(command: &Command) {
             for argument in command.get_arguments() {
                 let (name, id) = (command.get_name(), argument.get_id());

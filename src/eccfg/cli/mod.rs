@@ -1,4 +1,4 @@
-//! The command line: its definition, alternative spellings, help, completion, and the paths and revisions in it.
+//! The command line: its definition, aliases, help and completion, and the paths and revisions in its arguments.
 
 pub mod args;
 pub mod caller_files;

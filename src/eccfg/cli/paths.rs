@@ -1,5 +1,5 @@
-//! Paths on the command line, which name files of the working copy, and the caller's current directory. After an
-//! update, that may be in the tree that was replaced, whose files are gone.
+//! Resolves path arguments against the working copy and the caller's current directory. After an update, the current
+//! directory may be inside the replaced tree, which has been deleted.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -11,14 +11,15 @@ use ecconfigd_worktree::{WorkingCopy, WorkingCopyPaths};
 use crate::Error;
 use crate::session::Session;
 
-/// The path in the whole tree that an argument means. An absolute path must lead into the working
-/// copy. A relative one is looked up from the root of the working copy, or from the directory in it that
-/// `--wc` names, and then from the current directory. If there is no such file, because it was deleted,
-/// it is the one whose directories are there, and rather that of the current directory. One that names
-/// nothing, such as `.`, is looked up from the current directory alone, unless there is `--wc`.
+/// Resolves an argument to a path relative to the root of the working copy.
+///
+/// An absolute path must be inside the working copy. A relative path is looked up in the root (or the `--wc`
+/// directory), and then in the current directory. If neither exists, as with a deleted file, the candidate with the
+/// fewest missing parents wins, and the current directory breaks a tie. Without `--wc`, a path such as `.` refers only
+/// to the current directory.
 ///
 /// # Errors
-/// [`Error::Usage`] if the path leads outside.
+/// [`Error::Usage`] if the path is outside the working copy.
 pub fn resolve(working_copy: &WorkingCopy, argument: &Path) -> Result<Vec<u8>, Error> {
     let paths = &working_copy.paths;
     let tree = &paths.tree;
@@ -42,11 +43,11 @@ pub fn resolve(working_copy: &WorkingCopy, argument: &Path) -> Result<Vec<u8>, E
     }
 }
 
-/// Does the same for a command that undoes or deletes: if the current directory is elsewhere and has a file of
-/// this name, too, that one may be meant.
+/// Like [`resolve`], for destructive commands. If the current directory is outside the working copy and has a file of
+/// the same name, the user may have meant that file.
 ///
 /// # Errors
-/// [`Error::Usage`] also if it is not clear which file is meant.
+/// [`Error::Usage`] if the path is outside the working copy or ambiguous.
 pub fn resolve_to_change(working_copy: &WorkingCopy, argument: &Path) -> Result<Vec<u8>, Error> {
     let path = resolve(working_copy, argument)?;
     let paths = &working_copy.paths;
@@ -58,16 +59,18 @@ pub fn resolve_to_change(working_copy: &WorkingCopy, argument: &Path) -> Result<
     match is_elsewhere && meant.canonicalize().ok() != argument.canonicalize().ok() {
         true => Err(Error::usage(
             format!(
-                "nothing was changed, because there is a {} in the current directory, too",
+                "{} is ambiguous: it also exists in the current directory\nnote: nothing was changed",
                 argument.display()
             ),
-            [&format!("to mean the one in the working copy, type {}", meant.display())],
+            [&format!(
+                "to select the file in the working copy, use its full path: {}",
+                meant.display()
+            )],
         )),
         false => Ok(path),
     }
 }
 
-/// How many of the directories above a file are not there.
 fn missing_directories(tree: &Path, path: &Path) -> usize {
     let above = path.ancestors().skip(1);
     above.filter(|directory| !tree.join(directory).is_dir()).count()
@@ -75,21 +78,18 @@ fn missing_directories(tree: &Path, path: &Path) -> usize {
 
 fn outside(working_copy: &WorkingCopy, argument: &Path) -> Error {
     let (argument, tree) = (argument.display(), working_copy.paths.tree.display());
-    Error::usage(
-        match other_working_copy(&working_copy.paths) {
-            Some(other) => format!(
-                "{argument} is in another working copy than {tree}, which this is about: add --wc {} if you mean \
-             that one",
-                other.display()
-            ),
-            None => format!("{argument} leads outside of the working copy {tree}"),
-        },
-        [],
-    )
+    let message = format!("{argument} is outside the working copy {tree}");
+    match other_working_copy(&working_copy.paths) {
+        Some(other) => Error::usage(
+            message,
+            [&format!("to use the working copy that you are in, add --wc {}", other.display())],
+        ),
+        None => Error::usage(message, []),
+    }
 }
 
-/// The path relative to the tree, without `.` and `..`; `None` if it leads outside. It may reach
-/// the tree through links.
+/// The normalized path relative to the tree, or `None` if it is outside. The path may reach the tree through symbolic
+/// links.
 fn relative_to_tree(tree: &Path, path: &Path) -> Option<PathBuf> {
     let is_tree = |above: &&Path| above.canonicalize().is_ok_and(|above| above == *tree);
     let path = normalise(path);
@@ -99,7 +99,7 @@ fn relative_to_tree(tree: &Path, path: &Path) -> Option<PathBuf> {
     (!below.components().any(|part| part.as_os_str() == ".git")).then(|| below.to_owned())
 }
 
-/// The path without `.` and `..`.
+/// Removes `.` and `..` components without accessing the file system.
 fn normalise(path: &Path) -> PathBuf {
     let mut normal = PathBuf::new();
     for component in path.components() {
@@ -112,23 +112,23 @@ fn normalise(path: &Path) -> PathBuf {
     normal
 }
 
-/// Whether `path` is `directory` or lies in it. The empty path is the root of the tree.
+/// Whether `path` is `directory` or is inside it. The empty path is the root of the tree.
 pub fn is_within(path: &[u8], directory: &[u8]) -> bool {
     directory.is_empty()
         || path.strip_prefix(directory).is_some_and(|rest| rest.is_empty() || rest[0] == b'/')
 }
 
-/// What the system adds to the path of a directory that was deleted.
+/// Linux appends this to the path of a deleted directory.
 const DELETED: &[u8] = b" (deleted)";
 
-/// The current directory, if it lies in this working copy. For a directory that an update has replaced,
-/// this is the new one, which need not exist.
+/// The current directory, if it is inside this working copy. If an update has replaced the directory, this is its
+/// counterpart in the new tree, which may not exist.
 pub fn in_working_copy(paths: &WorkingCopyPaths) -> Option<PathBuf> {
     let here = env::current_dir().ok().filter(|here| here.starts_with(&paths.tree));
     here.or_else(|| replaced_directory(paths))
 }
 
-/// The working copy that the current directory lies in, if it is another one than this.
+/// The working copy that contains the current directory, if it differs from this one.
 pub fn other_working_copy(paths: &WorkingCopyPaths) -> Option<PathBuf> {
     let here = env::current_dir().ok()?;
     let around = WorkingCopyPaths::around(&here).ok()?;
@@ -136,8 +136,8 @@ pub fn other_working_copy(paths: &WorkingCopyPaths) -> Option<PathBuf> {
     (is_other && here.starts_with(&around.tree)).then_some(around.tree)
 }
 
-/// Warns a person whose shell stands where it does not show what the command is about: in a directory
-/// that an update has replaced, or in another working copy.
+/// Warns if the user's shell shows different files than the command acts on, because it is in a replaced directory or
+/// in another working copy.
 pub fn warn_of_place(session: &Session) {
     let Ok(paths) = session.paths() else { return };
     if let Some(directory) = replaced_directory(&paths) {
@@ -146,7 +146,7 @@ pub fn warn_of_place(session: &Session) {
         && WorkingCopy::exists_at(&paths).unwrap_or(false)
     {
         session.output.warn(format_args!(
-            "this is about the working copy {}; add --wc {} if you mean the one that you are in",
+            "using the working copy {}, not the one that you are in\nhint: to use that one, add --wc {}",
             paths.tree.display(),
             other.display()
         ));
@@ -155,19 +155,21 @@ pub fn warn_of_place(session: &Session) {
 
 fn advice(directory: &Path, tree: &Path) -> String {
     match directory.is_dir() {
-        true => "an update has replaced the directory that you are in, so the shell shows none of its files; \
-                 to see the new ones, type: cd ."
-            .to_owned(),
+        true => {
+            "an update replaced the current directory, so your shell no longer sees its files\n\
+             hint: to enter the new directory, run `cd .`"
+                .to_owned()
+        }
         false => format!(
-            "an update has deleted the directory that you are in; type: cd {}",
+            "an update deleted the current directory\nhint: to return to the working copy, run `cd {}`",
             tree.display()
         ),
     }
 }
 
-/// The path that the current directory had before an update replaced it; `None` if it was not replaced.
+/// The original path of the current directory, if an update has replaced it.
 fn replaced_directory(paths: &WorkingCopyPaths) -> Option<PathBuf> {
-    // The system still knows the name that the replaced tree had when it was removed.
+    // The kernel still knows the path that the replaced tree had when it was removed.
     let here = fs::read_link("/proc/self/cwd").ok()?;
     let here = here.as_os_str().as_bytes();
     let here = Path::new(OsStr::from_bytes(here.strip_suffix(DELETED).unwrap_or(here)));

@@ -1,4 +1,4 @@
-//! The local changes that a command line names, and revisions among its files as git and Subversion have them:
+//! Selects local changes by path, and extracts revisions from file arguments in the styles of git and Subversion:
 //! `eccfg diff 3 5 FILE`, `3:FILE` and `FILE@3`.
 
 use std::path::{Path, PathBuf};
@@ -9,12 +9,10 @@ use super::paths::{is_within, resolve};
 use crate::Error;
 use crate::history::is_revision;
 
-/// The changes to these files and directories. If none is named, these are all changes, or all in the
-/// directory that `--wc` names.
+/// The changes to these files and directories. Without any, all changes in the working copy or the `--wc` directory.
 ///
 /// # Errors
-/// [`Error::NoSuchPath`] if there is no such file, so that a mistyped name does not look like a file
-/// without changes.
+/// [`Error::NoSuchPath`] if a path does not exist, so that a typo is not mistaken for an unchanged file.
 pub fn selected_changes(
     working_copy: &WorkingCopy,
     files: &[PathBuf],
@@ -26,11 +24,10 @@ pub fn selected_changes(
     select(working_copy, files, changes)
 }
 
-/// Those of `changes` that are at or below these files and directories, or in the directory that `--wc`
-/// names.
+/// Filters `changes` to these files and directories or, without any, to the `--wc` directory.
 ///
 /// # Errors
-/// [`Error::Usage`] if a path leads outside of the working copy.
+/// [`Error::Usage`] if a path is outside the working copy.
 pub fn select(
     working_copy: &WorkingCopy,
     files: &[PathBuf],
@@ -59,8 +56,7 @@ fn refuse_unknown_path(
     }
 }
 
-/// Takes what can only be revisions out of `files`, and returns them as a range. What is the name of a file is
-/// none.
+/// Removes the revisions from `files` and returns them as a range. An existing file is never treated as a revision.
 pub fn take_revisions(working_copy: &WorkingCopy, files: &mut Vec<PathBuf>) -> Option<String> {
     let is_revision = |file: &mut PathBuf| {
         file.to_str().is_some_and(is_revision)

@@ -1,4 +1,4 @@
-//! The options of commands that change files, here or for all nodes.
+//! Options of the commands that change files or create revisions.
 
 use std::path::PathBuf;
 
@@ -7,44 +7,43 @@ use ecconfigd_git::protocol::{BAKE, FORCE_INVALID, NOW, WAVES};
 
 #[derive(Debug, Args)]
 pub struct CommitOptions {
-    /// Add all unknown files without asking.
+    /// Add all untracked files without prompting.
     #[arg(short, long)]
     pub add_all: bool,
-    /// Delete all missing files without asking.
+    /// Delete all missing files without prompting.
     #[arg(long)]
     pub delete_all: bool,
-    /// Why [default without a terminal: the names of the files].
+    /// Commit message [default: prompt for it, or list the changed files if there is no terminal].
     #[arg(short, long, value_name = "TEXT", allow_hyphen_values = true)]
     pub message: Option<String>,
-    /// Have the change wait until another administrator approves it, even if the settings do not demand that.
+    /// Create a proposal for another administrator to approve, even if no approval is required.
     #[arg(long)]
     pub propose: bool,
     #[command(flatten)]
     pub going_live: GoingLiveOptions,
-    /// Files and directories [default: all local changes]. An ignored file is sent only if it is named.
+    /// Files and directories to commit [default: all local changes]. Ignored files are committed only if named.
     #[arg(value_name = "FILE")]
     pub files: Vec<PathBuf>,
 }
 
 #[derive(Debug, Args)]
 pub struct GoingLiveOptions {
-    /// Send the configuration although the mail server cannot read it. The reason is recorded.
+    /// Accept the change even if it fails validation. The reason is recorded.
     #[arg(long, value_name = "REASON", value_parser = reason)]
     pub force_invalid: Option<String>,
-    /// Let all nodes have the change at once, although revisions go out in waves. It is recorded.
+    /// Deploy to all nodes immediately, overriding any waves or freeze. The override is recorded.
     #[arg(long, conflicts_with_all = ["waves", "bake"])]
     pub now: bool,
-    /// The waves in which this change goes out: groups and shares of the nodes, such as canary,10%,50%. It is
-    /// recorded.
+    /// Roll out in these waves: groups or percentages of nodes, such as canary,10%,50%. The override is recorded.
     #[arg(long, value_name = "LIST")]
     pub waves: Option<String>,
-    /// How long each wave of this change is watched. It is recorded.
+    /// Monitor each wave for this long before starting the next. The override is recorded.
     #[arg(long, value_name = "SECONDS")]
     pub bake: Option<u32>,
 }
 
 impl GoingLiveOptions {
-    /// These options for a command line, each behind a blank.
+    /// Formats these options for a suggested command, each preceded by a space.
     pub fn as_typed(&self) -> String {
         let typed = |option: String| match option.split_once('=') {
             Some((name, value)) => {
@@ -55,7 +54,7 @@ impl GoingLiveOptions {
         self.push_options().into_iter().map(typed).collect()
     }
 
-    /// The same as `git push -o` says it.
+    /// These options in the form that `git push -o` sends.
     pub fn push_options(&self) -> Vec<String> {
         let options = [
             self.force_invalid.as_ref().map(|reason| format!("{FORCE_INVALID}={reason}")),
@@ -67,88 +66,88 @@ impl GoingLiveOptions {
     }
 }
 
-/// A reason, on one line.
+/// Validates a reason and collapses it to one line.
 fn reason(text: &str) -> Result<String, String> {
-    /// Maximum number of characters that a server records.
+    /// The server records no more characters than this.
     const MAX_REASON: usize = 200;
     let reason = text.split_whitespace().collect::<Vec<_>>().join(" ");
     match reason.chars().count() {
-        0 => Err("say why: it is recorded".to_owned()),
+        0 => Err("the reason must not be empty".to_owned()),
         1..=MAX_REASON => Ok(reason),
-        _ => Err(format!("use at most {MAX_REASON} characters")),
+        _ => Err(format!("the reason must be at most {MAX_REASON} characters long")),
     }
 }
 
 #[derive(Debug, Args)]
 pub struct UndoOptions {
-    /// Do not ask. Refused if this would undo a revision that this node does not have yet.
+    /// Do not prompt for confirmation. Fails if this would undo a revision that this node has not pulled.
     #[arg(short, long)]
     pub yes: bool,
-    /// Why.
+    /// Commit message.
     #[arg(short, long, value_name = "TEXT", allow_hyphen_values = true)]
     pub message: Option<String>,
-    /// A revision of `global`, and not of the subcluster.
+    /// Act on `global` instead of this node's subcluster.
     #[arg(long)]
     pub global: bool,
-    /// The revision: its number, or seven digits or more of its commit id.
+    /// Revision number, or at least seven digits of a commit ID.
     pub revision: String,
 }
 
 #[derive(Debug, Args)]
 pub struct CopyDirectoryOptions {
-    /// Do not ask, even if DESTINATION is there.
+    /// Do not prompt before overwriting DESTINATION.
     #[arg(short, long)]
     pub yes: bool,
-    /// Why.
+    /// Commit message.
     #[arg(short, long, value_name = "TEXT", allow_hyphen_values = true)]
     pub message: Option<String>,
-    /// A directory of the working copy, such as that of a node.
+    /// Directory to copy, such as a node's directory.
     pub source: PathBuf,
-    /// Another one, which need not be there.
+    /// Directory to create or overwrite.
     pub destination: PathBuf,
 }
 
 #[derive(Debug, Args)]
 pub struct PutOptions {
-    /// Why.
+    /// Commit message.
     #[arg(short, long, value_name = "TEXT", allow_hyphen_values = true)]
     pub message: Option<String>,
-    /// The command that prints the running configuration [default: the variable ECCFG_RUNNING, or
+    /// Command that prints the running configuration [default: $ECCFG_RUNNING, or
     /// ec_console /tmp/2025 config showrecurse].
     #[arg(long, value_name = "COMMAND")]
     pub running_command: Option<String>,
-    /// A file of this machine, or the word running.
+    /// A local file, or the word "running".
     pub source: PathBuf,
-    /// The path in the repository, for a file.
+    /// Path of the file in the repository.
     pub destination: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
 pub struct ResolveOptions {
-    /// Where changes overlap, keep the local ones.
+    /// Keep the local side of each conflict.
     #[arg(long, alias = "ours", conflicts_with_all = ["theirs", "revert", "accept"])]
     pub mine: bool,
-    /// Where changes overlap, take those of the server.
+    /// Keep the server's side of each conflict.
     #[arg(long, conflicts_with_all = ["revert", "accept"])]
     pub theirs: bool,
-    /// Give up all local changes of the file.
+    /// Discard all local changes to the file.
     #[arg(long)]
     pub revert: bool,
-    /// End all conflicts, as without a FILE.
+    /// Resolve all conflicts (the default without FILE).
     #[arg(long, conflicts_with = "files")]
     pub all: bool,
-    /// The words that Subversion has for this.
+    /// Subversion's spelling of the options above.
     #[arg(long, hide = true, value_enum, conflicts_with = "revert")]
     pub accept: Option<AcceptedSide>,
-    /// Files in conflict [default: all].
+    /// Conflicted files [default: all].
     #[arg(value_name = "FILE")]
     pub files: Vec<PathBuf>,
 }
 
-/// A value of Subversion's option `--accept`.
+/// A value of Subversion's `--accept` option.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub enum AcceptedSide {
-    /// What is in the file now.
+    /// The current contents of the file.
     Working,
     #[value(aliases = ["mine-conflict", "mine-full", "mc", "mf"])]
     Mine,
@@ -158,21 +157,21 @@ pub enum AcceptedSide {
 
 #[derive(Debug, Args)]
 pub struct RestoreOptions {
-    /// The revision to take them from [default: that of the working copy, and of files that it does
-    /// not have, the last that has them].
+    /// Revision to restore from [default: the checked-out revision, or for a deleted file the last revision that
+    /// contains it].
     #[arg(short, long, short_alias = 's', alias = "source", value_name = "REVISION")]
     pub revision: Option<String>,
-    /// Files and directories.
+    /// Files and directories to restore.
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
 }
 
 #[derive(Debug, Args)]
 pub struct AddOptions {
-    /// All new files, as without a FILE.
+    /// Add all untracked files (the default without FILE).
     #[arg(short = 'A', long, conflicts_with = "files")]
     pub all: bool,
-    /// New files and directories [default: all].
+    /// Files and directories to add [default: all untracked files].
     #[arg(value_name = "FILE")]
     pub files: Vec<PathBuf>,
 }

@@ -1,4 +1,4 @@
-//! The options of the commands with which a machine comes to a cluster.
+//! Options of the commands that connect a machine to a cluster.
 
 use std::path::PathBuf;
 
@@ -8,40 +8,40 @@ use clap::Args;
 #[derive(Debug, Args)]
 #[group(multiple = false)]
 pub struct VerificationOptions {
-    /// The fingerprint of the server's certificate. On the server,
-    /// `openssl x509 -noout -fingerprint -sha256 -in /var/ecconfigd/apache/server.crt` tells it.
+    /// Expected fingerprint of the server's certificate. To print it, run
+    /// `openssl x509 -noout -fingerprint -sha256 -in /var/ecconfigd/apache/server.crt` on the server.
     #[arg(long, value_name = "SHA256:HEX")]
     pub fingerprint: Option<String>,
-    /// A file of certificates that sign those of the servers.
+    /// Verify servers against the CA certificates in this file.
     #[arg(long, value_name = "FILE")]
     pub ca_file: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
 pub struct BootstrapOptions {
-    /// The subcluster that this node is to be a member of [default: default].
+    /// Subcluster for this node to join [default: default].
     #[arg(long, value_name = "NAME", conflicts_with = "singlenode")]
     pub clustername: Option<String>,
-    /// This node is no member of a cluster: cluster.boot is not written.
+    /// Set up a standalone node, without writing cluster.boot.
     #[arg(long)]
     pub singlenode: bool,
     #[command(flatten)]
     pub contact: FirstContactOptions,
-    /// The server [default: the one on this machine].
+    /// Server to check out from [default: localhost].
     #[arg(value_name = "HOST[:PORT]")]
     pub server: Option<String>,
 }
 
 #[derive(Debug, Args)]
 pub struct RegisterOptions {
-    /// The name of this node [default: node_name in cluster.boot, or the short name of the host].
+    /// Name of this node [default: node_name in cluster.boot, or the short host name].
     #[arg(long, value_name = "NAME")]
     pub node_name: Option<String>,
-    /// In place of a password: what `ecconfigd token --node NAME` has printed on a server. - reads it from
-    /// the standard input [default: $ECCFG_TOKEN].
+    /// Log in with a token from `ecconfigd token --node NAME` instead of a password. Use - to read it from standard
+    /// input [default: $ECCFG_TOKEN].
     #[arg(long, value_name = "TOKEN")]
     pub token: Option<String>,
-    /// Take the place of another machine that has this name.
+    /// Replace another machine that is registered under this name.
     #[arg(long)]
     pub replace: bool,
 }
@@ -50,18 +50,18 @@ pub struct RegisterOptions {
 pub struct JoinOptions {
     #[command(flatten)]
     pub verification: VerificationOptions,
-    /// A server of the cluster, or the one that is to be the first of it.
+    /// Any member of the cluster, or the standalone server that becomes its first member.
     #[arg(value_name = "HOST[:PORT]")]
     pub server: String,
 }
 
 #[derive(Debug, Args)]
 pub struct FirstContactOptions {
-    /// The name of this node [default: node_name in cluster.boot, or the short name of the host].
+    /// Name of this node [default: node_name in cluster.boot, or the short host name].
     #[arg(long, value_name = "NAME")]
     pub node_name: Option<String>,
-    /// In place of a password: what `ecconfigd token --node NAME` has printed on a server. - reads it from
-    /// the standard input [default: $ECCFG_TOKEN].
+    /// Log in with a token from `ecconfigd token --node NAME` instead of a password. Use - to read it from standard
+    /// input [default: $ECCFG_TOKEN].
     #[arg(long, value_name = "TOKEN")]
     pub token: Option<String>,
     #[command(flatten)]
@@ -70,21 +70,21 @@ pub struct FirstContactOptions {
 
 #[derive(Debug, Args)]
 pub struct NodeTakeoverOptions {
-    /// Give the working copy back to Subversion, at the revision of the takeover, and bring the original's programs back.
+    /// Return the working copy to Subversion at the revision of the takeover, and restore the original programs.
     #[arg(long, conflicts_with = "finish")]
     pub undo: bool,
-    /// Delete what was kept for --undo.
+    /// Make the takeover permanent by deleting the files saved for --undo.
     #[arg(long)]
     pub finish: bool,
-    /// The original server on this node has only copies of the repositories: stop it for good.
+    /// Permanently stop the original server on this node. Use this if its repositories are only replicas.
     #[arg(long)]
     pub retire_server: bool,
-    /// The directory of the subcluster's repository that this node has checked out, or / for its root.
+    /// Repository directory that this node has checked out, or / for the repository root.
     #[arg(long, value_name = "DIR", default_value_t)]
     pub live_dir: ecconfigd_momentum::LiveDirectory,
     #[command(flatten)]
     pub contact: FirstContactOptions,
-    /// The server [default: the one that Subversion has checked out from].
+    /// Server to use [default: the one that Subversion checked out from].
     #[arg(value_name = "HOST[:PORT]")]
     pub server: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! The options of commands that show something.
+//! Options of the commands that show files and history.
 
 use std::path::PathBuf;
 
@@ -8,87 +8,87 @@ use ecconfigd_validation::ReportFormat;
 
 #[derive(Debug, Args)]
 pub struct DiffOptions {
-    /// Compare this revision with the files here, or two revisions with each other.
+    /// Compare a revision with the working copy, or two revisions with each other.
     #[arg(short, long, value_name = "REVISION[:REVISION]", num_args = 1)]
     pub revision: Vec<String>,
-    /// Show what this revision changed.
+    /// Show the changes made by this revision.
     #[arg(short, long, value_name = "REVISION", conflicts_with = "revision")]
     pub change: Option<String>,
-    /// Show what the server has and this node has not: what a pull would bring.
+    /// Show the changes on the server that this node has not pulled.
     #[arg(long, alias = "remote", conflicts_with_all = ["revision", "change"])]
     pub server: bool,
-    /// Count the changed lines of each file only.
+    /// Show only the number of changed lines in each file.
     #[arg(long)]
     pub stat: bool,
-    /// List the changed files only.
+    /// Show only the name and status of each changed file.
     #[arg(long, aliases = ["name-only", "summarize"], conflicts_with = "stat")]
     pub name_status: bool,
-    // All local changes are shown, as there is nothing between them and a commit.
+    // Accepted for git users and ignored: eccfg has no staging area.
     #[arg(long, alias = "cached", hide = true)]
     pub staged: bool,
-    /// Files and directories [default: all]. Revisions may stand among them: diff 3 5 FILE.
+    /// Files and directories to compare [default: all]. Revisions can be given here too: diff 3 5 FILE.
     #[arg(value_name = "FILE")]
     pub files: Vec<PathBuf>,
 }
 
 #[derive(Debug, Args)]
 pub struct CheckOptions {
-    /// Check all files, and not only what was changed here.
+    /// Check all files, not only the changed ones.
     #[arg(short, long, conflicts_with = "files")]
     pub all: bool,
-    /// For people, for scripts, for code scanning, or for GitHub Actions.
+    /// Output format.
     #[arg(long, value_name = "FORMAT", value_enum, default_value_t)]
     pub format: ReportFormat,
-    /// Files and directories [default: the local changes]. A file outside of the working copy is checked by itself.
+    /// Files and directories to check [default: the local changes]. A file outside the working copy is checked alone.
     #[arg(value_name = "FILE")]
     pub files: Vec<PathBuf>,
 }
 
 #[derive(Debug, Args)]
 pub struct LogOptions {
-    /// Show this revision, or those from one to another, in this order.
+    /// Show this revision, or this range in the given order.
     #[arg(short, long, short_alias = 'c', value_name = "REVISION[:REVISION]")]
     pub revision: Option<String>,
-    /// Show no more than NUMBER.
+    /// Show at most NUMBER revisions.
     #[arg(short = 'n', long, short_alias = 'l', aliases = ["limit", "max-count"], value_name = "NUMBER")]
     pub number: Option<usize>,
-    /// Show one line for each.
+    /// Show one line per revision.
     #[arg(long)]
     pub oneline: bool,
-    /// Show the changed files with --oneline, too.
+    /// With --oneline, also list the changed files.
     #[arg(short, long, aliases = ["name-status", "name-only"])]
     pub verbose: bool,
-    /// Show the changed lines, too (-p).
+    /// Also show the diff of each revision (-p).
     #[arg(long)]
     pub patch: bool,
-    /// Count the changed lines of each file.
+    /// Also show the number of changed lines in each file.
     #[arg(long, conflicts_with = "patch")]
     pub stat: bool,
-    /// Only those of authors whose name holds this text.
+    /// Show only revisions whose author contains TEXT.
     #[arg(long, value_name = "TEXT")]
     pub author: Option<String>,
-    /// Only those whose message holds this text.
+    /// Show only revisions whose message contains TEXT.
     #[arg(long, alias = "search", value_name = "TEXT")]
     pub grep: Option<String>,
-    /// Only those since this time: 2026-12-31, yesterday, '2 weeks ago'.
+    /// Show only revisions since TIME, such as 2026-12-31, yesterday or '2 weeks ago'.
     #[arg(long, alias = "after", value_name = "TIME")]
     pub since: Option<String>,
-    /// Only those until this time.
+    /// Show only revisions up to TIME.
     #[arg(long, alias = "before", value_name = "TIME")]
     pub until: Option<String>,
-    // What git needs these options for is done anyway.
+    // Accepted for git users and ignored: this is the default behavior.
     #[arg(long, aliases = ["graph", "decorate", "all"], hide = true)]
     pub follow: bool,
-    /// For people, or for programs.
+    /// Output format.
     #[arg(long, value_name = "FORMAT", value_enum, default_value_t)]
     pub format: OutputFormat,
-    /// Only those that changed these files and directories, under the names that they have had.
+    /// Show only revisions that changed these files or directories, following renames.
     #[arg(value_name = "FILE")]
     pub files: Vec<PathBuf>,
 }
 
 impl LogOptions {
-    /// Whether a revision is left out for another reason than the files that it changed.
+    /// Whether revisions are filtered by anything other than their paths.
     pub fn is_limited(&self) -> bool {
         let texts = [&self.revision, &self.author, &self.grep, &self.since, &self.until];
         texts.into_iter().any(Option::is_some)
@@ -97,25 +97,25 @@ impl LogOptions {
 
 #[derive(Debug, Args)]
 pub struct BlameOptions {
-    /// Show the file as it is at this revision [default: as it is here].
+    /// Show the file at this revision [default: the working copy].
     #[arg(short, long, value_name = "REVISION")]
     pub revision: Option<String>,
-    /// Only these lines.
+    /// Show only this range of lines.
     #[arg(short = 'L', long, value_name = "FIRST[,LAST]")]
     pub lines: Option<String>,
-    /// The file. Its revision may stand beside it: blame 3 FILE.
+    /// File to annotate, optionally preceded by a revision: blame 3 FILE.
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
 }
 
 #[derive(Debug, Args)]
 pub struct ListOptions {
-    /// The files of this revision [default: that of the working copy].
+    /// Revision to list [default: the checked-out revision].
     #[arg(short, long, value_name = "REVISION")]
     pub revision: Option<String>,
-    /// List what is in directories, too.
+    /// List subdirectories recursively.
     #[arg(short = 'R', long)]
     pub recursive: bool,
-    /// A directory [default: the whole working copy].
+    /// Directory to list [default: the root of the working copy].
     pub directory: Option<PathBuf>,
 }

@@ -1,4 +1,4 @@
-//! The definition of the command line. The comments on commands and options are what `--help` prints.
+//! The command-line definition. `--help` and eccfg(8) are generated from the doc comments and examples.
 
 mod changing;
 mod joining;
@@ -11,6 +11,7 @@ mod subcluster;
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand};
+use ecconfigd_base::help::{examples, exit_status};
 
 pub use self::changing::{
     AcceptedSide, AddOptions, CommitOptions, CopyDirectoryOptions, GoingLiveOptions, PutOptions,
@@ -27,13 +28,19 @@ pub use self::nodes::{NodesCommand, NodesOptions, TimesOptions, WaitOptions};
 pub use self::proposals::{ApproveOptions, ProposalsOptions};
 pub use self::rollout::{RolloutCommand, RolloutOptions};
 pub use self::subcluster::{PinOptions, SubclusterCommand};
+use crate::error::EXIT_CODES;
 
-/// The nodes' tool of the configuration server.
+/// Manage the configuration of a mail cluster from one of its nodes.
 ///
-/// Works on the working copy in /opt/msys/ecelerity/etc/conf, whatever the current directory is.
-/// The options of the original may be shortened while they stay unique, and written with one hyphen.
+/// eccfg acts on the working copy in /opt/msys/ecelerity/etc/conf, regardless of the current directory.
+/// Options can be abbreviated to any unique prefix and written with a single hyphen.
 #[derive(Debug, Parser)]
 #[command(name = "eccfg", version = ecconfigd_base::version::full(), args_override_self = true)]
+#[command(after_help = format!("{}\n\n{}", examples(&[
+    "eccfg status",
+    "eccfg commit -m 'Listen on the new address'",
+    "eccfg nodes",
+]), exit_status(&EXIT_CODES)))]
 pub struct CommandLine {
     #[command(flatten)]
     pub options: GlobalOptions,
@@ -41,82 +48,97 @@ pub struct CommandLine {
     pub command: EccfgCommand,
 }
 
-/// The options that every command has.
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Common options")]
 pub struct GlobalOptions {
-    /// Tell errors only.
+    /// Print only results and errors.
     #[arg(short, long, global = true, conflicts_with = "debug")]
     pub quiet: bool,
 
-    /// Tell every step and how long it took.
+    /// Print each step and how long it took.
     #[arg(long, global = true)]
     pub debug: bool,
 
-    /// The account to log in with [default: $ECCFG_USERNAME, the file ~/.config/eccfg/account, the
-    /// account of the last login here, $USER unless that is root].
+    /// Account to log in as [default: $ECCFG_USERNAME, ~/.config/eccfg/account, the last account used on this
+    /// machine, or $USER unless it is root].
     #[arg(short, long, global = true, value_name = "NAME")]
     pub username: Option<String>,
 
-    /// The password. Without it: the environment variable ECCFG_PASSWORD, --password-file, or the
-    /// question on the terminal.
+    /// Password [default: $ECCFG_PASSWORD, --password-file, or a prompt].
     #[arg(short, long, global = true, value_name = "PASSWORD", allow_hyphen_values = true)]
     pub password: Option<String>,
 
-    /// A file whose first line is the password.
+    /// Read the password from the first line of FILE.
     #[arg(long, global = true, value_name = "FILE", conflicts_with = "password")]
     pub password_file: Option<PathBuf>,
 
-    /// Neither use nor remember a password that was typed. Otherwise it is asked once in 15 minutes.
+    /// Do not use or update the password cache, which stores a typed password for 15 minutes.
     #[arg(long, global = true)]
     pub no_auth_cache: bool,
 
-    /// Sign commits with this SSH key: a private one, or the public one of a key in ssh-agent [default:
+    /// Sign commits with this SSH key: a private key, or the public key of one in ssh-agent [default:
     /// $ECCFG_SIGNING_KEY].
     #[arg(long, global = true, value_name = "FILE")]
     pub signing_key: Option<PathBuf>,
 
-    /// The working copy, or a directory in it that the command is limited to [default:
+    /// Working copy to use, or a directory inside it to limit the command to [default:
     /// /opt/msys/ecelerity/etc/conf].
     #[arg(long = "wc", alias = "working-copy", global = true, value_name = "PATH")]
     pub working_copy: Option<PathBuf>,
 
-    /// Keep every file below DIR. Needs no privileges.
+    /// Use DIR as the root directory for all files. Requires no privileges.
     #[arg(long, global = true, value_name = "DIR")]
     pub root: Option<PathBuf>,
 }
 
-/// The commands.
 #[derive(Debug, Subcommand)]
 pub enum EccfgCommand {
-    /// Check the configuration out of a server for the first time.
+    /// Check out the configuration for the first time.
+    #[command(after_help = examples(&[
+        "eccfg bootstrap --username admin --clustername west scmgr",
+        "eccfg bootstrap --singlenode",
+    ]))]
     Bootstrap(BootstrapOptions),
-    /// Take over the working copy of Subversion, in place.
+    /// Convert a Subversion working copy in place.
     ///
-    /// It stays at its revision, with its local changes and unknown files. The original's programs and cron jobs
-    /// are replaced. Running it again changes nothing.
+    /// The working copy keeps its revision, local changes and untracked files. The original programs and cron jobs
+    /// are replaced. It is safe to run this command again.
+    #[command(after_help = examples(&["eccfg takeover --username admin", "eccfg takeover --undo"]))]
     Takeover(NodeTakeoverOptions),
-    /// Give this node a key of its own, by which the servers know it.
+    /// Create a key for this node and register it with the servers.
     ///
-    /// From then on it needs no stored password, and nobody else can speak in its name. Takes an administrator,
-    /// or a token. bootstrap does this too. Again, it gives the node another key, and the old one is worthless.
+    /// A registered node needs no stored password, and no other machine can impersonate it. Requires an
+    /// administrator's password or a token. `eccfg bootstrap` registers the node too. Registering again replaces
+    /// the key and revokes the old one.
+    #[command(after_help = examples(&[
+        "eccfg register --username admin",
+        "eccfg register --node-name mta2 --token - < token.txt",
+    ]))]
     Register(RegisterOptions),
-    /// Make the ecconfigd of this machine a member of a cluster.
+    /// Add this machine's ecconfigd to a cluster.
     ///
-    /// Takes an administrator. bootstrap --clustername does that too. The name of this machine must stand in
-    /// global/msgc_server.conf (or mbus.conf), with its address.
+    /// Requires an administrator's password. This machine's name and address must be listed in
+    /// global/msgc_server.conf (or mbus.conf). `eccfg bootstrap --clustername NAME` joins the cluster too.
+    #[command(after_help = examples(&["eccfg join --username admin scmgr"]))]
     Join(JoinOptions),
-    /// Bring the working copy to the newest revision.
+    /// Update the working copy to the latest revision.
+    ///
+    /// Local changes are merged. If they conflict, nothing is changed unless you pass --mine, --theirs or --manual.
+    /// The mail server is reloaded if any file changed.
+    #[command(after_help = examples(&["eccfg pull", "eccfg pull --dry-run", "eccfg pull --manual"]))]
     Pull(PullOptions),
-    /// Pull each change as soon as it is made, until told to stop.
+    /// Pull each new revision as soon as it is available.
     ///
-    /// For a service of its own, in place of the timer: waits at the server for the next change, and
-    /// does then what pull --auto does. While no server can be reached it tries again, at most once a
-    /// minute.
+    /// Runs until it is stopped, usually as eccfg-watch.service instead of the timer. It waits for the server to
+    /// announce a change and then does the same as `eccfg pull --auto`. If no server is reachable, it retries with
+    /// a delay of up to about a minute.
+    #[command(after_help = examples(&["eccfg watch"]))]
     Watch,
-    /// List which node has which revision.
+    /// Show the revision and status of each node.
     ///
-    /// The exit code is 1 if any is behind.
+    /// With the name of a node, shows its details. Exits with status 1 if any node is behind or has not confirmed
+    /// its revision.
+    #[command(after_help = examples(&["eccfg nodes", "eccfg nodes --failed", "eccfg nodes mta1"]))]
     #[command(args_conflicts_with_subcommands = true)]
     Nodes {
         #[command(subcommand)]
@@ -124,170 +146,213 @@ pub enum EccfgCommand {
         #[command(flatten)]
         options: NodesOptions,
     },
-    /// Show where nodes are not as their revisions say.
+    /// Show configuration drift on the nodes.
     ///
-    /// These are files that were edited there, and options with which the mail server runs. The exit code is 1 if
-    /// there are any.
+    /// Lists uncommitted changes on each node, and running options that differ from the committed files. Exits with
+    /// status 1 if there is any drift.
+    #[command(after_help = examples(&["eccfg drift", "eccfg drift mta1"]))]
     Drift {
-        /// Only the nodes of this subcluster, or this node.
+        /// Show only this subcluster or node.
         #[arg(value_name = "SUBCLUSTER|NODE")]
         wanted: Option<String>,
     },
-    /// Show or change how the newest revision goes out in waves.
+    /// Show or control the rollout of the latest revision.
     ///
-    /// See CHANGES IN WAVES in eccfg(8).
+    /// See ROLLOUTS in eccfg(8).
+    #[command(after_help = examples(&["eccfg rollout", "eccfg rollout pause --subcluster west"]))]
     Rollout(RolloutOptions),
-    /// Commit the local changes.
-    Commit(CommitOptions),
-    /// List the changes that wait for approval, or show one.
-    Proposals(ProposalsOptions),
-    /// Approve the change that another administrator has proposed.
+    /// Commit local changes and deploy them to the other nodes.
     ///
-    /// Shows it first, and asks on a terminal. With the last approval that it needs, it goes live.
+    /// The changes are validated first. The mail server on this node is not reloaded.
+    #[command(after_help = examples(&[
+        "eccfg commit -m 'Listen on the new address'",
+        "eccfg commit --add-all -m 'Add a relay' default",
+        "eccfg commit --waves 10%,50% --bake 600 -m 'Tighten TLS settings'",
+    ]))]
+    Commit(CommitOptions),
+    /// List the proposals awaiting approval, or show one.
+    #[command(after_help = examples(&["eccfg proposals", "eccfg proposals 3f2a91c"]))]
+    Proposals(ProposalsOptions),
+    /// Approve another administrator's proposal.
+    ///
+    /// Shows the change and, on a terminal, asks for confirmation. The proposal is committed once it has all the
+    /// required approvals.
+    #[command(after_help = examples(&["eccfg approve 3f2a91c"]))]
     Approve(ApproveOptions),
-    /// Delete a proposal, your own or that of another.
+    /// Reject a proposal, or withdraw your own.
+    #[command(after_help = examples(&["eccfg reject 3f2a91c"]))]
     Reject {
-        /// The proposal, as NAME or SUBCLUSTER/NAME.
+        /// Proposal to reject, as NAME or SUBCLUSTER/NAME.
         name: String,
     },
-    /// Delete files and directories here, and with the next commit.
+    /// Delete files and schedule the deletion for the next commit.
+    #[command(after_help = examples(&["eccfg delete default/old.conf"]))]
     Delete {
-        /// Files and directories.
+        /// Files and directories to delete.
         #[arg(required = true, value_name = "FILE")]
         files: Vec<PathBuf>,
     },
-    /// Undo local changes, deletions included.
+    /// Discard local changes, including deletions.
+    #[command(after_help = examples(&["eccfg revert default/ecelerity.conf"]))]
     Revert {
-        /// Files and directories.
+        /// Files and directories to revert.
         #[arg(required = true, value_name = "FILE")]
         files: Vec<PathBuf>,
     },
-    /// Bring deleted or older files back, as local changes.
+    /// Restore deleted files or earlier versions as local changes.
     ///
-    /// The next commit makes them live.
+    /// The restored files are deployed by the next commit.
+    #[command(after_help = examples(&[
+        "eccfg restore default/old.conf",
+        "eccfg restore -r 41 default/ecelerity.conf",
+    ]))]
     Restore(RestoreOptions),
-    /// Rename a file or directory, and keep its history.
+    /// Move or rename a file or directory, keeping its history.
     ///
-    /// The next commit sends it. The shell's mv, followed by commit --add-all --delete-all, does the same.
+    /// The change is included in the next commit. This is equivalent to the shell's mv followed by
+    /// `eccfg commit --add-all --delete-all`.
+    #[command(after_help = examples(&["eccfg mv mta1/relay.conf default"]))]
     Mv {
-        /// The file or directory.
+        /// File or directory to move.
         source: PathBuf,
-        /// Its new name, or the directory that it is to be in.
+        /// New name, or the directory to move it into.
         destination: PathBuf,
     },
-    /// Copy a file or directory, and keep its history.
+    /// Copy a file or directory, keeping its history.
     ///
-    /// The next commit sends it. The log of a copied file goes on with that of its source.
+    /// The copy is included in the next commit. Its log includes the history of the source.
+    #[command(after_help = examples(&["eccfg cp default/common.conf mta1/common.conf"]))]
     Cp {
-        /// The file or directory.
+        /// File or directory to copy.
         source: PathBuf,
-        /// The name of the copy, or the directory that it is to be in.
+        /// Name of the copy, or the directory to copy it into.
         destination: PathBuf,
     },
-    /// Take new files into the next commit.
+    /// Schedule new files for the next commit.
     ///
-    /// It would otherwise ask about them.
+    /// Otherwise `eccfg commit` asks about each untracked file.
+    #[command(after_help = examples(&["eccfg add default/relay.conf"]))]
     Add(AddOptions),
-    /// End a conflict that `pull --manual` has left in a file.
+    /// Resolve conflicts left by `eccfg pull --manual`.
     ///
-    /// Without an option, what is in the file now is what the next commit takes.
+    /// By default, accepts the current contents of each file.
+    #[command(after_help = examples(&["eccfg resolve default/common.conf", "eccfg resolve --theirs"]))]
     Resolve(ResolveOptions),
-    /// List the local changes.
+    /// List local changes.
     ///
-    /// M changed, A added, D deleted, ? unknown, ! missing, C in conflict.
+    /// The status letters are M (modified), A (added), D (deleted), ? (untracked), ! (missing) and C (conflicted).
+    #[command(after_help = examples(&["eccfg status", "eccfg status --ignored default"]))]
     Status {
-        // It is short without this, which git has.
+        // Accepted for git users and ignored: the output is always short.
         #[arg(short, long, alias = "porcelain", hide = true)]
         short: bool,
-        /// For people, or for programs.
+        /// Output format.
         #[arg(long, value_name = "FORMAT", value_enum, default_value_t)]
         format: OutputFormat,
-        /// List the ignored files, too, with I: those of .gitignore, and what editors leave behind.
+        /// Also list ignored files (I), such as editor backups and files that match .gitignore.
         #[arg(long)]
         ignored: bool,
-        /// Files and directories [default: all].
+        /// Files and directories to show [default: all].
         #[arg(value_name = "FILE")]
         files: Vec<PathBuf>,
     },
-    /// Tell the subcluster, server and revision of the working copy.
+    /// Show the working copy's subcluster, server and revision.
+    #[command(after_help = examples(&["eccfg info"]))]
     Info,
-    /// Show the local changes, or what differs between revisions.
+    /// Show local changes, or the differences between revisions.
+    #[command(after_help = examples(&["eccfg diff", "eccfg diff --server", "eccfg diff -r 41:47 default"]))]
     Diff(DiffOptions),
-    /// Find mistakes before they are committed.
+    /// Check the configuration for errors before committing it.
     ///
-    /// Without FILE: in the local changes, and what these break elsewhere. Asks no server. In a git clone of a
-    /// subcluster, it checks that clone.
+    /// By default, checks the local changes and their effect on other files. Does not contact the server. Inside a
+    /// git clone of a subcluster, checks that clone.
+    #[command(after_help = examples(&["eccfg check", "eccfg check --all --format github"]))]
     Check(CheckOptions),
-    /// Show the revisions, the newest first.
+    /// Show the revision history, newest first.
+    #[command(after_help = examples(&[
+        "eccfg log -n 5",
+        "eccfg log --patch --since yesterday default/ecelerity.conf",
+    ]))]
     Log(LogOptions),
-    /// Show who changed each line of a file last.
+    /// Show who last changed each line of a file.
+    #[command(after_help = examples(&["eccfg blame -L 10,20 default/ecelerity.conf"]))]
     Blame(BlameOptions),
     /// List the files under version control.
+    #[command(after_help = examples(&["eccfg ls --recursive default"]))]
     Ls(ListOptions),
-    /// Print a file as it is at a revision.
+    /// Print a file at a given revision.
+    #[command(after_help = examples(&["eccfg cat -r 41 default/ecelerity.conf"]))]
     Cat {
-        /// A revision: its number, or seven digits or more of a commit id [default: that of the
-        /// working copy].
+        /// Revision number, or at least seven digits of a commit ID [default: the checked-out revision].
         #[arg(short, long, value_name = "REVISION")]
         revision: Option<String>,
-        /// The file.
+        /// File to print.
         file: PathBuf,
     },
-    /// Go back to an earlier revision, for all nodes.
+    /// Roll all nodes back to an earlier revision.
     ///
-    /// Shows first which later revisions this undoes and which files change, and asks. To undo one
-    /// revision and keep the later ones, use revert-revision.
+    /// Lists the revisions to undo and the affected files, asks for confirmation, and commits the result as a new
+    /// revision. To undo one revision and keep the later ones, use `eccfg revert-revision`.
+    #[command(after_help = examples(&["eccfg rollback 46", "eccfg rollback --global --yes 12"]))]
     Rollback {
         #[command(flatten)]
         options: UndoOptions,
-        /// Undo this revision alone, as revert-revision does.
+        /// Undo only REVISION itself, like `eccfg revert-revision`.
         #[arg(long)]
         only: bool,
     },
-    /// Undo one revision and keep the later ones, and pull.
+    /// Undo one revision on all nodes, keeping the later ones.
     ///
-    /// Shows first which files change, and asks.
+    /// Lists the affected files, asks for confirmation, commits the result as a new revision, and pulls it.
+    #[command(after_help = examples(&["eccfg revert-revision 47", "eccfg revert-revision HEAD"]))]
     RevertRevision {
         #[command(flatten)]
         options: UndoOptions,
-        /// Where later revisions have changed the same lines, leave both in the files here, with
-        /// markers, and commit nothing.
+        /// If later revisions changed the same lines, leave conflict markers in the working copy and commit nothing.
         #[arg(long)]
         manual: bool,
     },
-    /// Make a directory in the repository an exact copy of another.
+    /// Make a repository directory an exact copy of another.
+    #[command(after_help = examples(&["eccfg clone mta1 mta2"]))]
     Clone(CopyDirectoryOptions),
-    /// Copy the files of a directory in the repository into another.
+    /// Copy a repository directory's files into another directory.
     ///
-    /// As clone does, but the files that only DESTINATION has are kept.
+    /// Unlike `eccfg clone`, this keeps files that exist only in DESTINATION.
+    #[command(after_help = examples(&["eccfg overlay mta1 mta2"]))]
     Overlay(CopyDirectoryOptions),
-    /// Put a file, or the running configuration, into the repository.
+    /// Commit a single file, or save the running configuration.
     ///
-    /// Does nothing if it is there already. `put running` saves the running configuration.
+    /// Does nothing if the repository already has the same contents.
+    #[command(after_help = examples(&["eccfg put /tmp/relay.conf default/relay.conf", "eccfg put running"]))]
     Put(PutOptions),
-    /// Accept the key of a server.
+    /// Trust a server's key.
+    #[command(after_help = examples(&["eccfg trust scmgr", "eccfg trust --ca-file /etc/pki/ca.pem scmgr"]))]
     Trust(TrustOptions),
-    /// Keep the service account's password on this node.
+    /// Store the service account's password on this node.
     ///
-    /// `pull --auto`, `watch` and `put running` need it. Asks for it, or reads the first line of the standard input.
+    /// `eccfg pull --auto`, `eccfg watch` and `eccfg put running` need it on a node that has no key. Prompts for the
+    /// password, or reads it from the first line of standard input.
+    #[command(after_help = examples(&["eccfg store-password"]))]
     StorePassword,
-    /// Change the password of your account, on all servers.
+    /// Change your password on all servers.
     ///
-    /// Asks for the new one, or reads the first line of the standard input.
+    /// Prompts for the new password, or reads it from the first line of standard input.
+    #[command(after_help = examples(&["eccfg passwd --username admin"]))]
     Passwd,
-    /// Look at subclusters and change them at the server.
+    /// List and manage subclusters.
+    #[command(after_help = examples(&["eccfg subcluster clusters", "eccfg subcluster create west"]))]
     #[command(subcommand)]
     Subcluster(SubclusterCommand),
-    /// The same as `subcluster override`.
+    /// Alias for `eccfg subcluster override`.
     #[command(hide = true)]
     Override(PinOptions),
-    /// The same as `subcluster resume`.
+    /// Alias for `eccfg subcluster resume`.
     #[command(hide = true)]
     Resume(PinOptions),
 }
 
 impl EccfgCommand {
-    /// Whether it can make a commit for the live configuration.
+    /// Whether the command can create a revision.
     pub fn commits(&self) -> bool {
         matches!(
             self,
@@ -303,31 +368,31 @@ impl EccfgCommand {
 
 #[derive(Debug, Args)]
 pub struct PullOptions {
-    /// For cron: as the service account, and as `autoupdate` in cluster.boot says.
+    /// Run unattended: log in as the node or the service account, and obey `autoupdate` in cluster.boot.
     #[arg(long)]
     pub auto: bool,
-    /// Where no server has what this node has, go back to the older revision that they have.
+    /// Accept an older revision if no server has the one that this node has.
     #[arg(long)]
     pub allow_older: bool,
-    /// Try the newest revision again, which the check has refused here.
+    /// Retry a revision that failed on this node.
     #[arg(long)]
     pub retry: bool,
-    // As with Subversion's update: the answer says what to do here.
+    // Accepted for Subversion users, so that the error can suggest the right command.
     #[arg(short, long, hide = true)]
     pub revision: Option<String>,
-    /// Take the newest revision, although it goes out in waves and this node has not its turn yet.
+    /// Pull the latest revision even if its rollout has not reached this node.
     #[arg(long)]
     pub now: bool,
-    /// Show what a pull would change here, and change nothing.
+    /// Show what would change, without changing anything.
     #[arg(short = 'n', long, aliases = ["check", "preview"])]
     pub dry_run: bool,
-    /// Where changes overlap, keep the local ones.
+    /// Keep the local side of each conflict.
     #[arg(long, alias = "ours", conflicts_with_all = ["theirs", "manual"])]
     pub mine: bool,
-    /// Where changes overlap, take the new ones.
+    /// Keep the server's side of each conflict.
     #[arg(long, conflicts_with = "manual")]
     pub theirs: bool,
-    /// Where changes overlap, leave both in the file, with markers.
+    /// Leave conflict markers in the files, to resolve by hand.
     #[arg(long)]
     pub manual: bool,
 }
@@ -336,7 +401,7 @@ pub struct PullOptions {
 pub struct TrustOptions {
     #[command(flatten)]
     pub verification: VerificationOptions,
-    /// The server [default: the one of the working copy].
+    /// Server to trust [default: the working copy's server].
     #[arg(value_name = "HOST[:PORT]")]
     pub server: Option<String>,
 }

@@ -6,23 +6,23 @@ use super::{GoingLiveOptions, OutputFormat};
 
 #[derive(Debug, Args)]
 pub struct ProposalsOptions {
-    /// For people, or for programs.
+    /// Output format.
     #[arg(long, value_name = "FORMAT", value_enum, default_value_t)]
     pub format: OutputFormat,
-    /// The proposal whose changes are shown, as NAME or SUBCLUSTER/NAME.
+    /// Proposal to show, as NAME or SUBCLUSTER/NAME.
     pub name: Option<String>,
 }
 
 #[derive(Debug, Args)]
 pub struct ApproveOptions {
-    /// Do not ask.
+    /// Do not prompt for confirmation.
     #[arg(short, long)]
     pub yes: bool,
-    /// Refuse unless the proposal still is this commit, which you have looked at before.
+    /// Approve only if the proposal is still at this commit.
     #[arg(long, value_name = "ID")]
     pub commit: Option<String>,
     #[command(flatten)]
     pub going_live: GoingLiveOptions,
-    /// The proposal, as NAME or SUBCLUSTER/NAME.
+    /// Proposal to approve, as NAME or SUBCLUSTER/NAME.
     pub name: String,
 }

@@ -1,80 +1,96 @@
-//! The commands behind `eccfg subcluster`.
+//! The subcommands of `eccfg subcluster`.
 
 use clap::{Args, Subcommand};
+use ecconfigd_base::help::examples;
 
 #[derive(Debug, Args)]
 pub struct PinOptions {
-    /// The subcluster.
+    /// Name of the subcluster.
     pub cluster: String,
-    /// The host name of a server.
+    /// Host name of a server.
     pub node: String,
 }
 
 #[derive(Debug, Subcommand)]
 pub enum SubclusterCommand {
-    /// List the subclusters on one line, with ! before one in CONFLICT.
+    /// List the subclusters, marking those in CONFLICT with !.
+    #[command(after_help = examples(&["eccfg subcluster clusters"]))]
     Clusters,
-    /// Put a subcluster into CONFLICT: updates and commits are refused.
+    /// Put a subcluster in CONFLICT, blocking pulls and commits.
+    #[command(after_help = examples(&["eccfg subcluster conflict west"]))]
     Conflict {
-        /// The subcluster.
+        /// Name of the subcluster.
         cluster: String,
     },
     /// Copy a subcluster.
     ///
-    /// If DESTINATION is there, the newest files of SOURCE are copied over its files. Otherwise you are asked
-    /// whether to make it.
+    /// If DESTINATION exists, the latest files of SOURCE are copied over its files. Otherwise eccfg asks whether to
+    /// create it.
+    #[command(after_help = examples(&[
+        "eccfg subcluster copy --with-history default west",
+        "eccfg subcluster copy staging west",
+    ]))]
     Copy {
-        /// Make DESTINATION, which must not exist, with all revisions of SOURCE.
+        /// Create DESTINATION with the full history of SOURCE. DESTINATION must not exist.
         #[arg(long)]
         with_history: bool,
-        /// Do not ask, whether DESTINATION is there or not.
+        /// Do not prompt before creating or overwriting DESTINATION.
         #[arg(short, long)]
         yes: bool,
-        /// The subcluster to copy.
+        /// Subcluster to copy.
         source: String,
-        /// The subcluster that is to be like it.
+        /// Subcluster to create or overwrite.
         destination: String,
     },
-    /// Make a subcluster from the packaged templates.
+    /// Create a subcluster from the packaged templates.
+    #[command(after_help = examples(&["eccfg subcluster create west"]))]
     Create {
-        /// Its name.
+        /// Name of the new subcluster.
         cluster: String,
     },
-    /// Delete a subcluster on all servers. Asks for its name again.
+    /// Delete a subcluster on all servers.
     ///
-    /// For 30 days it can be brought back with undelete. Nodes that use it keep what they have.
+    /// Asks you to confirm by typing the name. `eccfg subcluster undelete` can restore the subcluster for 30 days.
+    /// Its nodes keep their current files.
+    #[command(after_help = examples(&["eccfg subcluster delete west"]))]
     Delete {
-        /// Do not ask.
+        /// Do not prompt for confirmation.
         #[arg(short, long)]
         yes: bool,
-        /// Its name.
+        /// Name of the subcluster.
         cluster: String,
     },
-    /// Bring a deleted subcluster back, with its history.
+    /// Restore a deleted subcluster with its history.
+    #[command(after_help = examples(&["eccfg subcluster undelete west"]))]
     Undelete {
-        /// Its name.
+        /// Name of the deleted subcluster.
         cluster: String,
     },
-    /// Tell the host name of the MASTER.
+    /// Print the host name of the leader.
+    #[command(after_help = examples(&["eccfg subcluster master"]))]
     Master {
-        /// The subcluster [default: default].
+        /// Name of the subcluster [default: default].
         cluster: Option<String>,
     },
-    /// Pin the MASTER to a node, for good.
+    /// Pin the leader to a server, even across restarts.
+    #[command(after_help = examples(&["eccfg subcluster override default scmgr"]))]
     Override(PinOptions),
-    /// Let the MASTER be elected again; NODE is it for the moment.
+    /// Resume leader elections, starting with NODE as leader.
+    #[command(after_help = examples(&["eccfg subcluster resume default scmgr"]))]
     Resume(PinOptions),
-    /// Try to end the CONFLICT of a subcluster.
+    /// Try to take a subcluster out of CONFLICT.
+    #[command(after_help = examples(&["eccfg subcluster resolve west"]))]
     Resolve {
-        /// The subcluster.
+        /// Name of the subcluster.
         cluster: String,
     },
-    /// Tell the SLAVE nodes that can be reached.
+    /// List the reachable followers.
+    #[command(after_help = examples(&["eccfg subcluster slaves --verbose"]))]
     Slaves {
-        /// One line for each, with how many changes of the cluster it lacks.
+        /// Print one line per follower, with the number of changes that it is behind.
         #[arg(long)]
         verbose: bool,
-        /// The subcluster [default: default].
+        /// Name of the subcluster [default: default].
         cluster: Option<String>,
     },
 }

@@ -1,9 +1,9 @@
-//! Shortened long options.
+//! Abbreviated long options.
 
 use clap::Arg;
 
-/// The options that the tool before eccfg had. They may be shortened while they stay unique among
-/// themselves, whatever options have come since.
+/// The options of the original tool. An abbreviation that is unique among these keeps working, even if a newer option
+/// has the same prefix.
 const ORIGINAL: [&str; 18] = [
     "add-all",
     "auto",
@@ -25,11 +25,11 @@ const ORIGINAL: [&str; 18] = [
     "with-history",
 ];
 
-/// All other options need this many letters. So a single letter that people know from Subversion or git is
-/// never taken for an option that only begins with it.
+/// The shortest abbreviation of any other option. This prevents a short option from Subversion or git from being
+/// mistaken for a long option with the same initial.
 const MIN_LETTERS: usize = 3;
 
-/// The option that a name means, which may be shortened. None if there is none, or more than one.
+/// Finds an option by its name or abbreviation. Returns `None` if it is unknown or ambiguous.
 pub fn find<'a>(options: &[&'a Arg], typed: &str) -> Option<&'a Arg> {
     let exact = options.iter().find(|option| names(option).any(|name| name == typed));
     let is_original = |name: &str| ORIGINAL.contains(&name) && name.starts_with(typed);
@@ -38,7 +38,7 @@ pub fn find<'a>(options: &[&'a Arg], typed: &str) -> Option<&'a Arg> {
     exact.or_else(|| only(options, is_original)).or_else(|| only(options, is_other))
 }
 
-/// The only option that has such a name.
+/// The matching option, if there is exactly one.
 fn only<'a>(options: &[&'a Arg], is_wanted: impl Fn(&str) -> bool) -> Option<&'a Arg> {
     let mut found = options.iter().filter(|option| names(option).any(&is_wanted));
     found.next().copied().filter(|_| found.next().is_none())

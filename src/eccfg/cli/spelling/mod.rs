@@ -1,5 +1,5 @@
-//! Reads the command line as people type it: long options shortened and with one hyphen, as the tool
-//! before eccfg took them, and the words that Subversion and git have for the commands.
+//! Normalizes the command line for clap. Like the original tool, eccfg accepts long options that are abbreviated or
+//! have a single hyphen. It also accepts the command names of Subversion and git.
 
 mod long_options;
 mod other_words;
@@ -13,65 +13,56 @@ use self::other_words::Meaning;
 use super::args::CommandLine;
 use crate::Error;
 
-/// Letters that git has for an option of this command, where another option of eccfg has the letter.
+/// Short options from git that override a global option of eccfg for one command: (command, letter, long option).
 const LETTERS: [(&str, u8, &str); 1] = [("log", b'p', "patch")];
 
-/// What those want who give `revert` a revision.
-const REVERT_REVISION: &str = "revert undoes local changes: eccfg revert-revision REVISION undoes a revision, \
-                               and eccfg restore -r REVISION FILE brings a file back as it was";
+/// The error for `eccfg revert -r REVISION`.
+const REVERT_REVISION: &str = "revert discards local changes and does not take a revision\n\
+    hint: to undo a revision, run `eccfg revert-revision REVISION`\n\
+    hint: to restore an earlier version of a file, run `eccfg restore -r REVISION FILE`";
 
-/// The command line as clap reads it.
-#[derive(Debug)]
-pub struct CommandWords {
-    /// The arguments, with the name of the program.
-    pub arguments: Vec<OsString>,
-    /// Which words were replaced: `update: pull here`.
-    pub remarks: Vec<String>,
-}
-
-/// Writes out each long option, which may be shortened and have a single hyphen: `-clustername`, `-mess=text`.
-/// Short options (`-m`), the value of the option before, and everything behind `--` stay as they are.
-/// Commands that eccfg does not have are replaced by the one that does the same.
+/// Expands long options that are abbreviated or have a single hyphen (`-clustername`, `-mess=text`), and replaces
+/// command aliases. Short options, option values and everything after `--` are left unchanged.
 ///
 /// # Errors
-/// [`Error::Usage`] if no single command does what a word means elsewhere.
-pub fn normalise(arguments: Vec<OsString>) -> Result<CommandWords, Error> {
+/// [`Error::Usage`] with a hint for a Subversion or git command that has no direct equivalent.
+pub fn normalise(arguments: Vec<OsString>) -> Result<Vec<OsString>, Error> {
     let mut eccfg = CommandLine::command();
     eccfg.build();
-    let words = CommandWords { arguments: Vec::new(), remarks: Vec::new() };
     let has_separator = arguments.iter().any(|argument| argument == "--");
     let next = NextArgument::Any;
-    let mut reader = ArgumentReader { command: &eccfg, next, has_separator, words };
+    let mut reader =
+        ArgumentReader { command: &eccfg, next, has_separator, normalized: Vec::new() };
     let mut arguments = arguments.into_iter();
-    reader.words.arguments.extend(arguments.next());
+    reader.normalized.extend(arguments.next());
     arguments.try_for_each(|argument| reader.read(argument))?;
-    let last = reader.words.arguments.last();
+    let last = reader.normalized.last();
     if reader.command.get_name() == "status" && last.is_some_and(|argument| argument == "-u") {
         return Err(Error::usage(
-            "-u is --username here",
-            ["eccfg pull --dry-run lists what is new at the server"],
+            "-u is short for --username and requires a value",
+            ["to list the changes on the server, run `eccfg pull --dry-run`"],
         ));
     }
-    Ok(reader.words)
+    Ok(reader.normalized)
 }
 
-/// What the next argument can be.
+/// How the next argument must be interpreted.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum NextArgument {
     Any,
-    /// The value of the option before.
+    /// As the value of the preceding option.
     Value,
-    /// No option, because `--` came before.
+    /// As a positional argument, because it follows `--`.
     NoOption,
 }
 
 struct ArgumentReader<'c> {
-    /// The command or subcommand that the arguments belong to.
+    /// The innermost command or subcommand seen so far.
     command: &'c Command,
     next: NextArgument,
-    /// Whether there is a `--` among the arguments.
+    /// Whether the arguments include `--`.
     has_separator: bool,
-    words: CommandWords,
+    normalized: Vec<OsString>,
 }
 
 impl ArgumentReader<'_> {
@@ -98,11 +89,11 @@ impl ArgumentReader<'_> {
             (NextArgument::Any, [b'-', letters @ ..]) => self.letters(letters),
             (NextArgument::Any, word) => self.command_word(word)?,
         };
-        self.words.arguments.extend(replaced.unwrap_or_else(|| vec![argument]));
+        self.normalized.extend(replaced.unwrap_or_else(|| vec![argument]));
         Ok(())
     }
 
-    /// The long option with this name, which may be shortened and have a value: `mess=text`.
+    /// Expands a long option, which may be abbreviated and include a value: `mess=text`.
     fn long_option(&mut self, typed: &[u8]) -> Option<Vec<OsString>> {
         let (name, value) = match typed.iter().position(|&byte| byte == b'=') {
             Some(end) => (&typed[..end], Some(&typed[end..])),
@@ -122,14 +113,14 @@ impl ArgumentReader<'_> {
         Some(vec![text(&[b"--", name, value.unwrap_or_default()].concat())])
     }
 
-    /// What stands behind a single hyphen.
+    /// Interprets an argument that starts with a single hyphen.
     fn letters(&mut self, letters: &[u8]) -> Option<Vec<OsString>> {
         let command = self.command.get_name();
         let own = LETTERS.iter().find(|(name, letter, _)| *name == command && letters == [*letter]);
         match letters {
             _ if own.is_some() => self.long_option(own?.2.as_bytes()),
             b"v" => self.long_option(self.meaning_of_v()),
-            // In git, `-a` takes all files that are known, as eccfg does without it, and no others.
+            // git's `-a` commits all tracked files and no others, which is what eccfg does by default.
             [b'a', rest @ ..] if command == "commit" && rest.starts_with(b"m") => {
                 self.next = self.after_letters(rest);
                 Some(vec![text(&[b"-", rest].concat())])
@@ -152,7 +143,7 @@ impl ArgumentReader<'_> {
         }
     }
 
-    /// `-v` is the version of a program, and more of what a command tells.
+    /// `-v` means the version before a command, and more output after one.
     fn meaning_of_v(&self) -> &'static [u8] {
         match self.command.get_name() {
             "eccfg" => b"version",
@@ -161,7 +152,7 @@ impl ArgumentReader<'_> {
         }
     }
 
-    /// What can follow short options in one argument (`-am`): the first that has a value takes the rest.
+    /// In a group of short options (`-am`), the first that takes a value consumes the rest, or else the next argument.
     fn after_letters(&self, letters: &[u8]) -> NextArgument {
         let takes_value = |letter: &u8| {
             let mut options = self.command.get_arguments().filter(|o| is_letter_of(o, *letter));
@@ -181,12 +172,12 @@ impl ArgumentReader<'_> {
         self.command.get_arguments().any(|option| is_letter_of(option, letter))
     }
 
-    /// Whether the command takes a revision without an option: `rollback -r 7` is `rollback 7`.
+    /// Whether the command takes a positional revision, so that `rollback -r 7` means `rollback 7`.
     fn has_revision_argument(&self) -> bool {
         self.command.get_positionals().any(|argument| argument.get_id() == "revision")
     }
 
-    /// A word that may be a command: its options are allowed from here on.
+    /// Descends into the subcommand that this word names, if any, so that its options are recognized.
     fn command_word(&mut self, word: &[u8]) -> Result<Option<Vec<OsString>>, Error> {
         let Ok(word) = std::str::from_utf8(word) else { return Ok(None) };
         if let Some(command) = self.command.find_subcommand(word) {
@@ -197,9 +188,10 @@ impl ArgumentReader<'_> {
         let before_files = before_files.and_then(|word| other_words::meaning(&word, self.command));
         match before_files.or_else(|| other_words::meaning(word, self.command)) {
             None => Ok(None),
-            Some(Meaning::Advice(advice)) => Err(Error::usage(format!("{word}: {advice}"), [])),
+            Some(Meaning::Advice(advice)) => {
+                Err(Error::usage(format!("unknown command {word:?}\n{advice}"), []))
+            }
             Some(Meaning::Command(command)) => {
-                self.words.remarks.push(format!("{word}: {command} here"));
                 self.command = command
                     .split(' ')
                     .fold(self.command, |here, word| here.find_subcommand(word).unwrap_or(here));

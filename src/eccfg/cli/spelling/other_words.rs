@@ -1,18 +1,17 @@
-//! Words that Subversion and git have for commands, and what they are here.
+//! Maps the command names of Subversion and git to those of eccfg.
 
 use clap::Command;
 
-/// What a word means.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Meaning {
-    /// This command, perhaps with an option.
+    /// The equivalent command, possibly with options.
     Command(&'static str),
-    /// No single command: what to do instead.
+    /// There is no direct equivalent. These `note:` and `hint:` lines explain what to do instead.
     Advice(&'static str),
 }
 
-/// Of several commands, a word is the first that there is where it stands: `list` is `ls`, and behind
-/// `subcluster` it is `clusters`.
+/// Aliases and their targets. The first target that exists in the current context wins: `list` means `ls`, but after
+/// `subcluster` it means `clusters`.
 const COMMANDS: [(&[&str], &[&str]); 26] = [
     (&["update", "up"], &["pull"]),
     (&["fetch"], &["pull --dry-run"]),
@@ -24,11 +23,11 @@ const COMMANDS: [(&[&str], &[&str]); 26] = [
     (&["annotate", "ann", "praise"], &["blame"]),
     (&["list", "ls", "ls-files", "ls-tree"], &["ls", "clusters"]),
     (&["checkout", "co", "init"], &["bootstrap"]),
-    // With `--`, it is git's command that brings files back.
+    // With `--`, git's checkout restores files.
     (&["checkout --", "co --"], &["restore"]),
     (&["move", "rename", "ren"], &["mv"]),
     (&["version"], &["--version"]),
-    (&["delete", "remove", "rm", "del"], &["delete", "forget"]),
+    (&["delete", "remove", "rm", "del"], &["delete", "remove"]),
     (&["resolved"], &["resolve"]),
     (&["node", "hosts"], &["nodes"]),
     (&["cluster", "sub"], &["subcluster"]),
@@ -44,38 +43,45 @@ const COMMANDS: [(&[&str], &[&str]); 26] = [
 ];
 
 const ADVICE: [(&[&str], &str); 8] = [
-    (&["push"], "eccfg commit has sent it already; eccfg status lists what is not committed"),
+    (
+        &["push"],
+        "note: `eccfg commit` sends changes to the server directly\n\
+         hint: to list uncommitted changes, run `eccfg status`",
+    ),
     (
         &["merge", "rebase"],
-        "eccfg pull merges the newest revision with the local changes, and eccfg revert-revision REVISION undoes \
-         one revision",
+        "hint: to merge the latest revision with local changes, run `eccfg pull`\n\
+         hint: to undo a revision, run `eccfg revert-revision REVISION`",
     ),
-    (&["mkdir"], "make the directory with mkdir: eccfg commit takes the files in it"),
+    (
+        &["mkdir"],
+        "hint: create the directory with the shell's mkdir, add files to it, and run `eccfg commit`",
+    ),
     (
         &["undo", "reset"],
-        "eccfg revert FILE undoes local changes, eccfg revert-revision REVISION undoes a revision, and eccfg \
-         rollback REVISION goes back to one",
+        "hint: to discard local changes, run `eccfg revert FILE`\n\
+         hint: to undo a revision, run `eccfg revert-revision REVISION`",
     ),
     (
         &["branch", "tag", "switch", "sw"],
-        "there are subclusters instead: eccfg subcluster clusters lists them, and cluster_name in \
-         cluster.boot says which one this node has",
+        "note: eccfg has subclusters instead, and cluster_name in cluster.boot selects one for this node\n\
+         hint: to list them, run `eccfg subcluster clusters`",
     ),
-    (&["members"], "ecconfigd members lists the servers of the cluster, on any of them"),
+    (&["members"], "hint: to list the members of the cluster, run `ecconfigd members` on a server"),
     (
         &["cleanup", "gc"],
-        "this is not needed: the next command finishes what a killed one has left",
+        "note: no cleanup is needed, because eccfg recovers from an interrupted command automatically",
     ),
     (
         &["users", "accounts"],
-        "accounts are on the server: ecconfigd users lists them there, ecconfigd passwd NAME changes a \
-         password, and ecconfigd passwd --create NAME makes an account",
+        "hint: to list the accounts, run `ecconfigd users` on a server\n\
+         hint: to change your own password, run `eccfg passwd`",
     ),
 ];
 
-/// What a word means that is no subcommand of `command`.
+/// Looks up a word that is not a subcommand of `command`.
 pub fn meaning(word: &str, command: &Command) -> Option<Meaning> {
-    // Elsewhere a word may be the name of a subcluster or a file.
+    // After the first position, the word may be the name of a subcluster or a file.
     let is_first = command.get_name() == "eccfg";
     let commands = COMMANDS.iter().filter(|(words, _)| words.contains(&word));
     let exists = |meant: &&&str| {

@@ -1,18 +1,18 @@
-//! Command lines as people type them.
+//! Tests of option abbreviations and command aliases.
 
 use super::*;
 
-fn read(line: &str) -> CommandWords {
+fn read(line: &str) -> Vec<OsString> {
     normalise(["eccfg"].into_iter().chain(line.split(' ')).map(OsString::from).collect()).unwrap()
 }
 
-/// The arguments as clap gets them, without the name of the program.
+/// The normalized arguments, without the program name.
 fn normalised(line: &str) -> String {
-    read(line).arguments[1..].join(" ".as_ref()).into_string().unwrap()
+    read(line)[1..].join(" ".as_ref()).into_string().unwrap()
 }
 
 #[test]
-fn long_options_may_have_one_hyphen_and_be_short() {
+fn long_options_can_be_abbreviated_and_have_one_hyphen() {
     for (typed, meant) in [
         ("bootstrap -clustername west", "bootstrap --clustername west"),
         ("bootstrap -c west -s", "bootstrap --clustername west --singlenode"),
@@ -31,7 +31,7 @@ fn long_options_may_have_one_hyphen_and_be_short() {
 }
 
 #[test]
-fn what_is_no_long_option_is_left_alone() {
+fn short_options_and_values_are_unchanged() {
     for words in [
         "commit -m why -u admin -p pw",
         "-u commit -n5 log",
@@ -48,7 +48,7 @@ fn what_is_no_long_option_is_left_alone() {
 }
 
 #[test]
-fn letters_that_people_know_never_become_options_that_begin_with_them() {
+fn short_options_of_svn_and_git_are_not_treated_as_abbreviations() {
     for (typed, meant) in [
         ("log -r 3:5", "log -r 3:5"),
         ("log -5 -p", "log -n5 --patch"),
@@ -67,27 +67,26 @@ fn letters_that_people_know_never_become_options_that_begin_with_them() {
 }
 
 #[test]
-fn words_of_svn_and_git_are_replaced_and_told() {
-    for (typed, meant, remark) in [
-        ("update", "pull", "update: pull here"),
-        ("-u ci ci -m ci", "-u ci commit -m ci", "ci: commit here"),
-        ("help ann", "help blame", "ann: blame here"),
-        ("subcluster list", "subcluster clusters", "list: clusters here"),
-        ("nodes rm mta2", "nodes forget mta2", "rm: forget here"),
-        ("checkout -- a.conf", "restore -- a.conf", "checkout: restore here"),
-        ("checkout cm1", "bootstrap cm1", "checkout: bootstrap here"),
-        ("version", "--version", "version: --version here"),
-        ("fetch", "pull --dry-run", "fetch: pull --dry-run here"),
-        ("undelete a.conf", "restore a.conf", "undelete: restore here"),
-        ("create list", "subcluster create list", "create: subcluster create here"),
+fn svn_and_git_commands_are_replaced_or_explained() {
+    for (typed, meant) in [
+        ("update", "pull"),
+        ("-u ci ci -m ci", "-u ci commit -m ci"),
+        ("help ann", "help blame"),
+        ("subcluster list", "subcluster clusters"),
+        ("nodes rm mta2", "nodes remove mta2"),
+        ("checkout -- a.conf", "restore -- a.conf"),
+        ("checkout cm1", "bootstrap cm1"),
+        ("version", "--version"),
+        ("fetch", "pull --dry-run"),
+        ("undelete a.conf", "restore a.conf"),
+        ("create list", "subcluster create list"),
     ] {
         assert_eq!(normalised(typed), meant);
-        assert_eq!(read(typed).remarks, [remark]);
     }
     for (typed, advice) in [
-        ("push", "push: eccfg commit has sent it already"),
-        ("revert -r 12", "revert undoes local changes: eccfg revert-revision"),
-        ("revert -c12 a.conf", "revert undoes local changes: eccfg revert-revision"),
+        ("push", "unknown command \"push\"\nnote: `eccfg commit` sends changes"),
+        ("revert -r 12", REVERT_REVISION),
+        ("revert -c12 a.conf", REVERT_REVISION),
     ] {
         let words = ["eccfg"].into_iter().chain(typed.split(' ')).map(OsString::from);
         let error = normalise(words.collect()).unwrap_err();
@@ -96,7 +95,7 @@ fn words_of_svn_and_git_are_replaced_and_told() {
 }
 
 #[test]
-fn every_word_of_svn_in_the_table_is_a_command_here() {
+fn common_svn_commands_have_an_equivalent() {
     let mut eccfg = CommandLine::command();
     eccfg.build();
     for word in [
