@@ -4,6 +4,7 @@ use std::io;
 
 use clap::{Arg, Command};
 use clap_mangen::Man;
+use ecconfigd_base::help::{self, EXAMPLES, EXIT_STATUS};
 
 const MANUAL: &str = "Momentum Administration";
 
@@ -17,7 +18,7 @@ pub fn page(command: Command, by_hand: &str) -> io::Result<Vec<u8>> {
     let subcommands: Vec<Command> = subcommands.into_iter().flat_map(leaves).cloned().collect();
     let usage = usage(&command, &subcommands);
     // An empty date would be left out, and the words behind it would move up.
-    let man = Man::new(command.override_usage(usage)).title(name).section("8").date(" ");
+    let man = Man::new(command.clone().override_usage(usage)).title(name).section("8").date(" ");
     let man = man.manual(MANUAL);
 
     let mut page = Vec::new();
@@ -28,12 +29,19 @@ pub fn page(command: Command, by_hand: &str) -> io::Result<Vec<u8>> {
     man.render_name_section(&mut page)?;
     man.render_synopsis_section(&mut page)?;
     man.render_description_section(&mut page)?;
+    examples(&command, &mut page);
     man.render_options_section(&mut page)?;
     if !subcommands.is_empty() {
         page.extend_from_slice(b".SH COMMANDS\n");
         subcommands.iter().try_for_each(|subcommand| section(subcommand, &mut page))?;
     }
+    let (by_hand, see_also) =
+        by_hand.split_at(by_hand.find(".SH SEE ALSO").unwrap_or(by_hand.len()));
     page.extend_from_slice(by_hand.as_bytes());
+    if !by_hand.contains(".SH EXIT STATUS") {
+        exit_status(&command, &mut page);
+    }
+    page.extend_from_slice(see_also.as_bytes());
     Ok(tidy(&page))
 }
 
@@ -62,7 +70,30 @@ fn section(subcommand: &Command, page: &mut Vec<u8>) -> io::Result<()> {
     let own = own(subcommand).cloned();
     let options = Command::new("options").disable_help_flag(true).args(own);
     body(page, |text| Man::new(about).render_description_section(text))?;
-    body(page, |text| Man::new(options).render_options_section(text))
+    body(page, |text| Man::new(options).render_options_section(text))?;
+    examples(subcommand, page);
+    Ok(())
+}
+
+/// Appends the examples from the command's `--help`.
+fn examples(command: &Command, page: &mut Vec<u8>) {
+    let examples = help::section(command, EXAMPLES);
+    if !examples.is_empty() {
+        // groff would turn a plain apostrophe into a typographic one, which breaks copy and paste.
+        let lines = escaped(&examples.join("\n").replace('\\', "\\e")).replace('\'', "\\(aq");
+        page.extend(format!(".PP\n{EXAMPLES}\n.RS 4\n.nf\n{lines}\n.fi\n.RE\n").bytes());
+    }
+}
+
+/// Appends the exit codes from the command's `--help`.
+fn exit_status(command: &Command, page: &mut Vec<u8>) {
+    let lines = help::section(command, EXIT_STATUS);
+    if !lines.is_empty() {
+        page.extend_from_slice(b".SH EXIT STATUS\n");
+    }
+    for (code, meaning) in lines.iter().filter_map(|line| line.split_once("  ")) {
+        page.extend(format!(".TP\n.B {code}\n{}\n", escaped(meaning)).bytes());
+    }
 }
 
 /// Adds a section without its heading.

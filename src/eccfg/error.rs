@@ -1,4 +1,4 @@
-//! Why a command fails: the kind of failure with its fields, its exit code, and at most two hints.
+//! Command failures, with their exit codes and at most two hints each.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -14,31 +14,47 @@ use ecconfigd_worktree::{self as worktree, RejectedBy, TakeoverError, TreeReject
 use crate::agent::reload::ReloadError;
 use crate::password::PASSWORD_VARIABLE;
 
+/// The exit codes and their meanings, for `--help`, the manual page and the journal.
+pub(crate) const EXIT_CODES: [(u8, &str); 12] = [
+    (0, "success"),
+    (1, "the operation was rejected, or something needs your attention"),
+    (2, "invalid command line"),
+    (3, "authentication failed, or the account lacks permission"),
+    (4, "the server is unreachable or failed"),
+    (5, "the server's identity could not be verified"),
+    (6, "a local file could not be read or written"),
+    (7, "the files were updated, but the reload or ECCFG_HOOK failed"),
+    (8, "nothing was committed, because new or missing files need confirmation"),
+    (9, "the new revision failed validation or its health check on this node"),
+    (10, "the configuration has errors"),
+    (11, "the change became a proposal and awaits approval"),
+];
+
 /// A failed command. Its `Display` is the message without the hints.
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the message describes each variant and its fields")]
 pub enum Error {
-    /// Nothing is broken, but a person has to decide or do something first. A reason that other code has to
-    /// recognize gets a variant of its own.
+    /// Nothing is broken, but the user must act first. A reason that other code must recognize gets its own variant.
     #[error("{message}")]
     Refused { message: String, hints: Vec<String> },
-    /// The command line is wrong.
+    /// The command line is invalid.
     #[error("{message}")]
     Usage { message: String, hints: Vec<String> },
-    #[error("there is no revision {name}; the newest that this node knows is {newest}")]
+    #[error("revision {name} not found\nnote: the latest revision known to this node is {newest}")]
     NoSuchRevision { name: String, newest: usize },
-    /// `revision` is set if the argument could also name a revision that the person wants to undo.
-    #[error("there is no {} in the working copy, nor was there in its revision", printable(.path))]
+    /// `revision` is set if the argument could also be a revision that the user wants to undo.
+    #[error("{} not found in the working copy", printable(.path))]
     NoSuchPath { path: Vec<u8>, revision: Option<String> },
-    #[error("{0:?} cannot be the name of a node")]
+    #[error("invalid node name {0:?}")]
     InvalidNodeName(String),
     #[error(
-        "{server} has an older revision of {subcluster} than this node, or another history: the node keeps what it has"
+        "{server} has an older revision of {subcluster} than this node, or a different history\n\
+         note: the working copy was not changed"
     )]
     Older { server: Address, subcluster: String },
-    #[error("this node does not have the password of {SERVICE}")]
+    #[error("no password for {SERVICE} is stored on this node")]
     NoStoredPassword(PathBuf),
-    #[error("the server wants the password of {account}, and {}", if *.has_terminal { "none was entered" } else { "there is no terminal to ask on" })]
+    #[error("a password is required for {account}, but {}", if *.has_terminal { "none was entered" } else { "there is no terminal to prompt on" })]
     NoPassword { account: String, has_terminal: bool },
     #[error(transparent)]
     Remote(#[from] client::Error),
@@ -54,16 +70,15 @@ pub enum Error {
     #[error("the check refuses what a pull would bring: {0}")]
     WouldBeRejected(TreeRejection),
     #[error(
-        "nothing was committed, because these files are new or missing, and there is no terminal to ask whether \
-         they belong to the change: {}", printable_truncated_list(.0, 10)
+        "commit aborted: cannot ask about new or missing files without a terminal\n{}", printable_truncated_list(.0, 10)
     )]
     Undecided(Vec<Vec<u8>>),
-    #[error("the configuration has errors: the mail server cannot read it as it is")]
+    #[error("the configuration has errors")]
     InvalidFiles,
-    #[error("nothing was committed, because the mail server cannot read this")]
+    #[error("commit aborted: the configuration has errors")]
     InvalidCommit,
     #[error(
-        "nothing was committed, because {SETTINGS_FILE} is invalid, which --force-invalid does not override"
+        "commit aborted: {SETTINGS_FILE} is invalid\nnote: --force-invalid does not apply to this file"
     )]
     InvalidSettings,
     /// The subcluster and name of each proposal, and the options that `eccfg approve` needs for it.
@@ -80,14 +95,14 @@ impl Error {
         Self::Usage { message: message.to_string(), hints: at_most_two(hints) }
     }
 
-    /// Adds the path to the system's error, for `map_err`.
+    /// Attaches a path to an I/O error, for use with `map_err`.
     pub(crate) fn file(path: &Path) -> impl FnOnce(io::Error) -> Self + use<> {
         let path = path.to_owned();
         move |source| Self::File { path, source }
     }
 
-    /// Whether another server may do what this one could not: it cannot be reached, joins a cluster,
-    /// only votes, does not know this node, is behind the others, has a damaged repository, or one in CONFLICT.
+    /// Whether another server might succeed. This one may be unreachable, joining, a witness, lagging, unaware of
+    /// this node, or have a repository that is damaged or in CONFLICT.
     pub(crate) fn is_of_one_server(&self) -> bool {
         use client::Error::{Conflict, Connection, NotFound, UnknownNode};
         matches!(
@@ -97,7 +112,7 @@ impl Error {
         )
     }
 
-    /// The message, and a line for each hint.
+    /// The message followed by its `hint:` lines, ready for `ecconfigd_base::print::error`.
     pub fn with_hints(&self) -> String {
         self.hints().iter().fold(self.to_string(), |text, hint| format!("{text}\nhint: {hint}"))
     }
@@ -107,38 +122,39 @@ impl Error {
             Self::Refused { hints, .. } | Self::Usage { hints, .. } => hints.clone(),
             Self::Remote(error) => error.hints(),
             Self::Worktree(error) => error.hints(),
-            Self::NoSuchRevision { .. } => at_most_two(["eccfg pull brings newer ones"]),
-            Self::NoSuchPath { path, revision } => {
-                let restore = format!(
-                    "eccfg restore {} brings back what was deleted earlier",
-                    printable(path)
-                );
-                let undo = revision
-                    .iter()
-                    .map(|it| format!("to undo that revision: eccfg revert-revision {it}"));
-                [restore].into_iter().chain(undo).collect()
+            Self::NoSuchRevision { .. } => {
+                at_most_two(["to fetch newer revisions, run `eccfg pull`"])
             }
+            Self::NoSuchPath { revision: Some(revision), .. } => {
+                vec![format!("to undo revision {revision}, run `eccfg revert-revision {revision}`")]
+            }
+            Self::NoSuchPath { path, revision: None } => vec![format!(
+                "if it was deleted in an earlier revision, run `eccfg restore {}`",
+                printable(path)
+            )],
             Self::NoStoredPassword(path) => {
-                vec![format!("run `eccfg store-password`, which keeps it in {}", path.display())]
+                vec![format!("to store it in {}, run `eccfg store-password`", path.display())]
             }
             Self::NoPassword { .. } => {
-                vec![format!("give --password-file FILE, or set {PASSWORD_VARIABLE}")]
+                vec![format!("use --password-file FILE, or set {PASSWORD_VARIABLE}")]
             }
-            Self::InvalidNodeName(_) => at_most_two(["give another one with --node-name"]),
+            Self::InvalidNodeName(_) => {
+                at_most_two(["choose a different name with --node-name NAME"])
+            }
             Self::Older { .. } => at_most_two([
-                "if going back is meant, as after a backup was restored, use eccfg pull --allow-older",
+                "if this is expected, for example after restoring a backup, run `eccfg pull --allow-older`",
             ]),
             Self::Rejected { .. } => at_most_two([
                 "eccfg rollback undoes the revision for all nodes",
                 "eccfg pull --retry tries it again here",
             ]),
             Self::Undecided(_) => at_most_two([
-                "to send all changes, add --add-all and --delete-all",
-                "to send some, name them: eccfg commit FILE...",
+                "to commit all changes, run `eccfg commit --add-all --delete-all`",
+                "to commit only some files, run `eccfg commit FILE...`",
             ]),
             Self::InvalidCommit => at_most_two([
-                "correct the files and repeat the command",
-                "if it must go live all the same, add --force-invalid REASON",
+                "fix the errors and run the command again",
+                "to commit anyway, add --force-invalid REASON",
             ]),
             Self::File { .. }
             | Self::Reload(_)
@@ -149,7 +165,7 @@ impl Error {
         }
     }
 
-    /// The exit code, as eccfg(8) lists them.
+    /// One of [`EXIT_CODES`].
     pub(crate) fn exit_code(&self) -> u8 {
         use worktree::Error::{File, Git, NoParent, Rejected};
         match self {
@@ -167,21 +183,9 @@ impl Error {
         }
     }
 
-    /// What the exit code says. In the journal systemd puts another word beside it, such as NOPERMISSION.
-    pub(crate) fn exit_code_in_words(&self) -> &'static str {
-        match self.exit_code() {
-            1 => "refused, or a person has to decide",
-            2 => "the command line is wrong",
-            3 => "the name or the password is wrong, or the account may not do this",
-            4 => "the server cannot be reached, or fails",
-            5 => "the server is not known to be the right one",
-            6 => "a file of this machine failed",
-            7 => "the mail server was not told to reload",
-            9 => "this node has refused the new configuration",
-            10 => "the configuration has errors",
-            11 => "the change waits for approval",
-            _ => "nobody can be asked whether new or missing files belong to the commit",
-        }
+    /// For the journal, where systemd labels exit codes with unrelated names such as NOPERMISSION.
+    pub(crate) fn exit_code_meaning(&self) -> &'static str {
+        EXIT_CODES[usize::from(self.exit_code())].1
     }
 }
 
@@ -197,7 +201,7 @@ impl From<TakeoverError> for Error {
     }
 }
 
-/// An address that is not valid comes from the command line.
+/// Invalid addresses come from the command line.
 impl From<AddressError> for Error {
     fn from(error: AddressError) -> Self {
         Self::usage(error, [])
@@ -223,9 +227,10 @@ fn rejected(revisions: &str, why: &TreeRejection) -> String {
 fn proposed(proposals: &[(String, String)], options: &str) -> String {
     let line = |(subcluster, name): &(String, String)| {
         format!(
-            "the change of {subcluster} is not live yet, and waits for another administrator to say: \
-             eccfg approve {name}{options}"
+            "Created proposal {name} for {subcluster}. The change will not be deployed until it is \
+             approved.\n\
+             hint: ask another administrator to run `eccfg approve {name}{options}`"
         )
     };
-    proposals.iter().map(line).collect::<Vec<_>>().join("\neccfg: ")
+    proposals.iter().map(line).collect::<Vec<_>>().join("\n")
 }

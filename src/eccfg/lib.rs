@@ -1,16 +1,15 @@
-//! eccfg, the command on the nodes: keeps a working copy of the configuration up to date, and
-//! commits changes to it.
+//! eccfg, the command-line tool on the nodes. It keeps a working copy up to date and commits changes to it.
 //!
-//! | module | what it does |
+//! | module | purpose |
 //! |---|---|
-//! | `cli` | defines the command line, and reads it as people type it |
-//! | `commands` | one file for each command: its arguments and its output |
+//! | `cli` | defines and normalizes the command line |
+//! | `commands` | one file per command |
 //! | `agent` | keeps the node up to date: pull, watch, check, confirm, revert, report |
 //! | `commit`, `history` | create and push revisions; number and search them |
-//! | `validate` | checks the configuration before others get it |
-//! | `connection`, `login` | which server is used, and who eccfg logs in as |
-//! | `output` | everything that is printed or asked |
-//! | `session` | what every command needs: paths, settings, and the lock of the working copy |
+//! | `validate` | validates the configuration before it is committed |
+//! | `connection`, `login` | selects the server and the credentials |
+//! | `output` | messages, prompts, diffs and progress |
+//! | `session` | state shared by all commands: paths, settings and the working copy lock |
 //!
 //! Invariant: the configuration files change only through `ecconfigd_worktree`, and servers are reached only through
 //! `ecconfigd_client`. A revision that the check or the mail server rejects does not stay live.
@@ -30,11 +29,11 @@ mod session;
 mod settings;
 mod validate;
 
-use std::ffi::OsString;
 use std::process::ExitCode;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, FromArgMatches};
+use ecconfigd_base::message::Label;
 use ecconfigd_base::{print, process};
 use libsystemd::logging::connected_to_journal;
 
@@ -44,7 +43,7 @@ pub use self::error::Error;
 pub use self::login::password;
 use self::session::Session;
 
-/// The definition of the command line, for the manual page and the completions.
+/// The command-line definition, for the manual page, completions and tests.
 pub fn command() -> clap::Command {
     cli::help::grouped(CommandLine::command())
 }
@@ -60,7 +59,7 @@ pub fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     }
-    let arguments = match read_arguments() {
+    let arguments = match cli::spelling::normalise(std::env::args_os().collect()) {
         Ok(arguments) => arguments,
         Err(error) => {
             print_failure(&error);
@@ -68,9 +67,7 @@ pub fn main() -> ExitCode {
         }
     };
     if let Err(error) = password::hide_from_process_list(&arguments) {
-        print::stderr_line(format_args!(
-            "eccfg: others can see the password in the process list: {error}"
-        ));
+        print::warning(format_args!("cannot hide the password from the process list: {error}"));
     }
     let matches = command().try_get_matches_from(arguments);
     let command_line = match matches.and_then(|matches| CommandLine::from_arg_matches(&matches)) {
@@ -81,7 +78,7 @@ pub fn main() -> ExitCode {
         }
         Err(mut error) => {
             suggest_revision(&mut error);
-            // If this cannot be printed either, there is nobody to tell.
+            // There is nowhere left to report a failure to print.
             let _ = error.print();
             return if error.use_stderr() { ExitCode::from(2) } else { ExitCode::SUCCESS };
         }
@@ -96,35 +93,28 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// Says how to find a revision if none was named.
+/// Adds a tip to clap's error about a missing revision.
 fn suggest_revision(error: &mut clap::Error) {
     let missing = error.get(ContextKind::InvalidArg);
     if error.kind() == ErrorKind::MissingRequiredArgument
         && matches!(missing, Some(ContextValue::Strings(names)) if names.iter().any(|name| name == "<REVISION>"))
     {
-        let tip =
-            "eccfg log lists the revisions, and eccfg revert-revision HEAD undoes the newest one";
+        let tip = "to list the revisions, run `eccfg log`";
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
     }
 }
 
-/// The arguments of this process as clap reads them.
-fn read_arguments() -> Result<Vec<OsString>, Error> {
-    let words = cli::spelling::normalise(std::env::args_os().collect())?;
-    let is_quiet = words.arguments.iter().any(|word| word == "-q" || word == "--quiet");
-    for remark in words.remarks.iter().filter(|_| !is_quiet) {
-        print::stderr_line(format_args!("eccfg: {remark}"));
-    }
-    Ok(words.arguments)
-}
-
 fn print_failure(error: &Error) {
-    let (code, words) = (error.exit_code(), error.exit_code_in_words());
-    match connected_to_journal() {
-        true => print::stderr_line(format_args!("eccfg: {error} (exit status {code}: {words})")),
-        false => print::stderr_line(format_args!("eccfg: {error}")),
+    let mut text = error.with_hints();
+    if connected_to_journal() {
+        text +=
+            &format!("\nnote: exit status {}: {}", error.exit_code(), error.exit_code_meaning());
     }
-    error.hints().iter().for_each(|hint| print::stderr_line(format_args!("hint: {hint}")));
+    match error {
+        // A proposal is the expected outcome. Its exit code only shows scripts that the change is not live.
+        Error::Proposed { .. } => print::stderr_line(text),
+        _ => print::message(Label::Error, text),
+    }
 }
 
 fn run(command_line: CommandLine) -> Result<(), Error> {

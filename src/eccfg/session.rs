@@ -1,4 +1,4 @@
-//! What every command needs: the paths, the settings of the node, and the output.
+//! State shared by all commands: paths, node settings and output.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::ffi::OsString;
@@ -20,36 +20,32 @@ use crate::login::password::CallingUser;
 use crate::output::pager::Pager;
 use crate::output::{Output, changes};
 
-/// One run of eccfg.
+/// One invocation of eccfg.
 pub struct Session {
-    /// The paths of the installation.
     pub layout: Layout,
-    /// What is printed.
     pub output: Output,
-    /// The options that every command has.
     pub options: GlobalOptions,
-    /// The credentials, once they were needed.
+    /// Loaded on first use.
     pub(crate) credentials: OnceCell<Credentials>,
-    /// Those that were typed after a remembered password had been refused.
+    /// The credentials entered after the server rejected a cached password.
     pub(crate) typed_again: OnceCell<Credentials>,
-    /// The key that is shown to servers, if it is not that of the credentials.
+    /// The key presented to servers, if it differs from the key of the credentials.
     pub(crate) shown_key: OnceCell<NodePrivateKey>,
-    /// The person who has called eccfg, once that was needed.
+    /// The user who invoked eccfg, looked up on first use.
     pub(crate) caller: OnceCell<CallingUser>,
-    /// Whether the newest revision is wanted, although it may not be this node's turn yet.
+    /// Whether to pull the latest revision even if its rollout has not reached this node.
     pub(crate) skips_waves: Cell<bool>,
-    /// Whether commits become proposals, even if the server would take them as they are.
+    /// Whether commits become proposals even if the server requires no approval.
     pub(crate) proposes: Cell<bool>,
-    /// What signs commits, if the person has named a key.
+    /// Set if the user has specified a signing key.
     pub(crate) signer: RefCell<Option<Signer>>,
-    /// The mistakes that the person has been shown.
+    /// The diagnostics printed so far, so that the server's copies are not repeated.
     pub(crate) told: RefCell<String>,
     environment: OnceCell<Environment>,
     pager: RefCell<Option<Pager>>,
 }
 
 impl Session {
-    /// Starts a session with these options.
     pub fn new(options: GlobalOptions) -> Result<Self, Error> {
         let root = options.root.clone().unwrap_or_else(|| PathBuf::from("/"));
         let root = std::path::absolute(&root).map_err(Error::file(&root))?;
@@ -70,22 +66,22 @@ impl Session {
         })
     }
 
-    /// Starts the pager of the person at the terminal. Must be called while eccfg still runs as that person.
+    /// Starts the pager. Must be called before dropping privileges.
     pub fn prepare_pager(&self) {
         *self.pager.borrow_mut() = Pager::start();
     }
 
-    /// Has the pager show what is printed from here on, if there is one.
+    /// Sends all further output to the pager, if there is one.
     ///
     /// # Errors
-    /// [`Error::File`] if the standard output cannot be exchanged.
+    /// [`Error::File`] if standard output cannot be redirected.
     pub fn show_pages(&self) -> Result<(), Error> {
         let mut pager = self.pager.borrow_mut();
         let shown = pager.as_mut().map_or(Ok(()), Pager::show);
-        shown.map_err(Error::file("the standard output".as_ref()))
+        shown.map_err(Error::file("standard output".as_ref()))
     }
 
-    /// The paths of the working copy, which need not exist.
+    /// The paths of the working copy, which may not exist yet.
     pub fn paths(&self) -> Result<WorkingCopyPaths, Error> {
         Ok(match &self.options.working_copy {
             Some(directory) => WorkingCopyPaths::around(directory)?,
@@ -93,7 +89,7 @@ impl Session {
         })
     }
 
-    /// The settings in the node's cluster.boot, if there is such a file.
+    /// Parses the node's cluster.boot, if it exists.
     pub fn cluster_boot(&self) -> Result<Option<ClusterBoot>, Error> {
         let file = self.layout.cluster_boot();
         let text = match fs::read(&file) {
@@ -105,19 +101,19 @@ impl Session {
         boot.map(Some).map_err(|error| Error::refused(format!("{}: {error}", file.display()), []))
     }
 
-    /// Opens the working copy to read it. Another eccfg may change it meanwhile.
+    /// Opens the working copy without locking it, so another eccfg may change it concurrently.
     pub fn working_copy(&self) -> Result<WorkingCopy, Error> {
         let paths = self.paths()?;
         WorkingCopy::open(&paths)?.ok_or_else(|| {
             let how = match paths.tree.join(ecconfigd_worktree::SVN).exists() {
-                true => "eccfg takeover makes one of Subversion's",
-                false => "eccfg bootstrap HOST makes one",
+                true => "to convert the Subversion working copy there, run `eccfg takeover`",
+                false => "to create one, run `eccfg bootstrap HOST`",
             };
-            Error::refused(format!("there is no working copy in {}", paths.tree.display()), [how])
+            Error::refused(format!("no working copy found in {}", paths.tree.display()), [how])
         })
     }
 
-    /// A variable of this process, or else of the file `environment`.
+    /// Looks a variable up in the process environment, then in the `environment` file.
     pub fn variable(&self, name: &str) -> Result<Option<String>, Error> {
         if let Ok(value) = std::env::var(name) {
             return Ok(Some(value));
@@ -134,7 +130,7 @@ impl Session {
         Ok(self.environment.get_or_init(|| environment))
     }
 
-    /// The search path for commands of the mail server, whose directory is not in that of cron.
+    /// `PATH` with the mail server's program directory prepended, because cron's `PATH` lacks it.
     pub fn search_path(&self) -> OsString {
         let mut path = self.layout.programs().into_os_string();
         if let Some(others) = std::env::var_os("PATH") {
@@ -144,46 +140,44 @@ impl Session {
         path
     }
 
-    /// Whether eccfg runs without a terminal and without a name to log in as, such as from cron.
+    /// Whether eccfg is running without a terminal and without `--username`, as it does from cron.
     pub fn is_unattended(&self) -> bool {
         self.options.username.is_none() && !io::stdin().is_terminal()
     }
 
-    /// Locks the working copy to change it, and finishes what a killed eccfg has left.
+    /// Locks the working copy and recovers from any interrupted command.
     pub fn lock_working_copy(&self) -> Result<(WorkingCopyLock, WorkingCopy), Error> {
-        Ok(self.lock_unless_busy(false)?.expect("the lock is waited for"))
+        Ok(self.lock_unless_busy(false)?.expect("a blocking lock is always acquired"))
     }
 
-    /// Does the same as [`Session::lock_working_copy`], but returns `None` if another eccfg holds
-    /// the lock and `gives_way` is set.
+    /// Like [`Session::lock_working_copy`], but with `gives_way` returns `None` instead of waiting for the lock.
     pub fn lock_unless_busy(
         &self,
         gives_way: bool,
     ) -> Result<Option<(WorkingCopyLock, WorkingCopy)>, Error> {
         let paths = self.paths()?;
-        // Taking the lock creates directories, which is wrong where there is no working copy.
+        // Taking the lock creates directories, which must not happen if there is no working copy.
         if !WorkingCopy::exists_at(&paths)? {
             drop(self.working_copy()?);
         }
         let lock = match WorkingCopyLock::try_take(&paths)? {
             Some(lock) => lock,
             None if gives_way => {
-                self.output.info("Another eccfg is at work: nothing was done.");
+                self.output.info("Skipped: another eccfg process is running.");
                 return Ok(None);
             }
             None => {
-                self.output.info("Waiting for another eccfg to finish.");
+                self.output.info("Waiting for another eccfg process to finish.");
                 WorkingCopyLock::take(&paths)?
             }
         };
-        // It must be opened after the lock was taken, because another eccfg may have exchanged the
-        // tree.
+        // Open it only now, because the previous lock holder may have swapped the tree.
         let mut working_copy = self.working_copy()?;
         self.recover(&lock, &mut working_copy)?;
         Ok(Some((lock, working_copy)))
     }
 
-    /// Finishes what a killed eccfg has left in the working copy.
+    /// Completes or reverts the work of an interrupted command.
     pub fn recover(
         &self,
         lock: &WorkingCopyLock,
@@ -197,8 +191,8 @@ impl Session {
         }
     }
 
-    /// Finishes what a killed update has left, unless another eccfg is at work. It needs no server: files that
-    /// were not accepted must not stay because none can be reached.
+    /// Recovers from an interrupted update, unless another eccfg holds the lock. This needs no server, so that
+    /// unconfirmed files do not stay live during an outage.
     pub fn recover_update(&self) -> Result<(), Error> {
         let paths = self.paths()?;
         if paths.is_updating()

@@ -1,4 +1,4 @@
-//! The settings as a working copy knows them. Uncommitted changes of the file have no effect.
+//! Reads the settings from a working copy's history. Uncommitted changes to the settings file have no effect.
 
 use ecconfigd_git::file_history;
 use ecconfigd_settings::{
@@ -8,8 +8,8 @@ use ecconfigd_settings::{
 use ecconfigd_worktree::{GLOBAL, WorkingCopy};
 use git2::{Oid, Repository};
 
-/// The settings that apply at a commit of `global`, selected as on the server. The defaults if its history cannot be
-/// read: the server enforces the rules in any case.
+/// The settings in effect at a commit of `global`, selected as on the server. Falls back to the defaults if the history
+/// is unreadable, which is safe because the server enforces the rules.
 pub fn settings_at(global: &Repository, commit: Oid) -> Settings {
     let versions = file_history::versions(
         global,
@@ -21,19 +21,18 @@ pub fn settings_at(global: &Repository, commit: Oid) -> Settings {
     ActiveSettings::select(versions).unwrap_or_default().settings
 }
 
-/// The settings at these commits, one for each checkout.
+/// The settings at these commits, one per checkout.
 pub fn settings_in(working_copy: &WorkingCopy, commits: &[Oid]) -> Settings {
     let global = working_copy.checkouts.iter().zip(commits).find(|(it, _)| it.subcluster == GLOBAL);
     global.map(|(global, commit)| settings_at(&global.repository, *commit)).unwrap_or_default()
 }
 
-/// The settings at the commits that are checked out.
 pub fn checked_out_settings(working_copy: &WorkingCopy) -> Settings {
     let heads = working_copy.heads().unwrap_or_default().into_iter();
     settings_in(working_copy, &heads.map_while(|head| head).collect::<Vec<_>>())
 }
 
-/// The stanza `nodes` for the subcluster of the working copy.
+/// The `nodes` stanza for the working copy's subcluster.
 pub fn node_settings(working_copy: &WorkingCopy) -> NodeSettings {
     checked_out_settings(working_copy).nodes.of(&working_copy.checkouts[0].subcluster).clone()
 }

@@ -1,4 +1,4 @@
-//! What eccfg prints about an update.
+//! Prints the result of an update.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -23,19 +23,17 @@ pub const IN_CONFLICT: &str = "\
 Edit the files and run eccfg resolve FILE, or take one side of what overlaps: eccfg resolve --mine FILE or
 --theirs FILE. eccfg revert FILE gives up the local changes.";
 
-/// Names the files with edits that were made during the update and could not be merged.
+/// Reports edits that were made during the update and could not be merged.
 pub fn print_set_aside(output: Output, paths: &[Vec<u8>]) {
     for path in paths {
         output.error(format_args!(
-            "a file was edited while it was being updated, and the edit overlaps with what is new: it is \
-             kept in {}",
+            "an edit made during the update conflicts with the new revision\nnote: the edited file was saved as {}",
             printable(path)
         ));
     }
 }
 
-/// Prints one line for each updated file. Files in conflict are left out: [`print_conflicts`] has
-/// more to say about them.
+/// Prints one line per updated file. Conflicts are left to [`print_conflicts`].
 pub fn print_files(output: Output, updated: &UpdatedFiles) {
     let settled = updated.files.iter().filter(|(status, _)| *status != FileStatus::Conflict);
     for (status, path) in settled {
@@ -44,8 +42,7 @@ pub fn print_files(output: Output, updated: &UpdatedFiles) {
     print_set_aside(output, &updated.set_aside);
 }
 
-/// Prints one line for each directory and file of the first checkout, with their absolute paths, as the
-/// original does.
+/// Prints the absolute path of each directory and file in the first checkout, as the original does.
 pub fn print_checkout(output: Output, tree: &Path, created: &UpdatedFiles) {
     let mut directories = BTreeSet::new();
     let print = |path: &[u8]| {
@@ -59,7 +56,6 @@ pub fn print_checkout(output: Output, tree: &Path, created: &UpdatedFiles) {
     print_set_aside(output, &created.set_aside);
 }
 
-/// Prints one line for each file in conflict.
 pub fn print_conflicts(output: Output, conflicts: &[MergeConflict]) {
     for conflict in conflicts {
         let path = printable(conflict.path());
@@ -67,20 +63,18 @@ pub fn print_conflicts(output: Output, conflicts: &[MergeConflict]) {
     }
 }
 
-/// Prints which revisions the working copy is at.
 pub fn print_revisions(output: Output, heads: &[SubclusterHead]) {
     output.info(format_args!("OK: {}.", revisions(heads)));
 }
 
-/// These revisions, such as `default at revision 5, global at revision 1`.
+/// Formats revisions as `default at revision 5, global at revision 1`.
 pub fn revisions(heads: &[SubclusterHead]) -> String {
     let revision =
         |head: &SubclusterHead| Some(format!("{} at revision {}", head.name, head.revision?));
     heads.iter().filter_map(revision).collect::<Vec<_>>().join(", ")
 }
 
-/// Warns a person whose shell is in the working copy: after the exchange of the trees, the shell is
-/// in the old one.
+/// Warns a user whose shell is inside the working copy, because the swap leaves the shell in the old tree.
 pub fn print_invalidated_directory(
     output: Output,
     working_copy: &WorkingCopy,

@@ -1,4 +1,4 @@
-//! Tells of mistakes in a change before it is sent, and of those that only the server has found.
+//! Prints diagnostics, both from local validation and from the server.
 
 use std::io::stderr;
 
@@ -10,7 +10,7 @@ use super::colours::Colours;
 use crate::session::Session;
 use crate::validate::Comparison;
 
-/// Shows what is wrong with a change; with `--quiet`, errors only.
+/// Prints the diagnostics for a change. With `--quiet`, prints only errors.
 pub fn tell_mistakes(session: &Session, comparison: &Comparison<'_>, report: &Report) {
     let mut report = report.clone();
     if session.output.is_quiet {
@@ -21,8 +21,8 @@ pub fn tell_mistakes(session: &Session, comparison: &Comparison<'_>, report: &Re
     session.output.error_text(&human_in(&report, &content, Colours::look(&stderr())));
 }
 
-/// Shows the lines of the server about a push that the person does not know yet. Of a push that is repeated, nothing;
-/// with `--quiet`, only why one was refused.
+/// Prints the server's messages about a push, except those already shown. Prints nothing for a push that will be
+/// retried, and with `--quiet` only the reasons for a rejection.
 pub fn tell_server_words<T>(session: &Session, said: &str, result: &Result<T, client::Error>) {
     let is_told = match result {
         Ok(_) => !session.output.is_quiet,
@@ -33,7 +33,7 @@ pub fn tell_server_words<T>(session: &Session, said: &str, result: &Result<T, cl
     }
 }
 
-/// The paragraphs that are not in `told`, without the lines about the new revision: eccfg has its own.
+/// The paragraphs of `server_output` that are not in `shown`. Omits the revision and author, which eccfg prints itself.
 fn unknown(said: &str, told: &str) -> String {
     let is_of_revision = |line: &&str| {
         ["Committed revision ", "Author: ", "Authors: "].iter().any(|it| line.starts_with(it))
@@ -50,7 +50,7 @@ mod tests {
     use super::unknown;
 
     #[test]
-    fn what_was_shown_before_is_not_repeated() {
+    fn diagnostics_are_not_repeated() {
         let one = "warning[comma]: one\n  --> a.conf:1:1\n";
         let two = "error[comma]: two\n  --> b.conf:1:1\n";
         let said = format!("{one}\n{two}\nCommitted revision 2.\nAuthor: Jane (by admin)\n");

@@ -1,4 +1,4 @@
-//! What eccfg prints, and the questions it asks on the terminal.
+//! Output and interactive prompts.
 
 pub mod changes;
 pub mod colours;
@@ -11,6 +11,7 @@ mod progress;
 use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};
 
+use ecconfigd_base::message::Label;
 use ecconfigd_base::print;
 use serde::Serialize;
 
@@ -19,102 +20,91 @@ use self::progress::ProgressDisplay;
 use crate::Error;
 use crate::session::Session;
 
-/// Prints to the standard output and the standard error, as much as `--quiet` allows.
+/// Prints to standard output and standard error, honoring `--quiet`.
 #[derive(Clone, Copy, Debug)]
 pub struct Output {
     /// Whether only results and errors are printed.
     pub is_quiet: bool,
-    /// The colours of what is shown.
+    /// The colors for standard output.
     pub colours: Colours,
-    is_terminal: bool,
 }
 
 impl Output {
-    /// Prints only results and errors if `is_quiet` is set.
     pub fn new(is_quiet: bool) -> Self {
-        Self {
-            is_quiet,
-            colours: Colours::on(&io::stdout()),
-            is_terminal: io::stdout().is_terminal(),
-        }
+        Self { is_quiet, colours: Colours::on(&io::stdout()) }
     }
 
-    /// Prints a line of the result that the command was called for, with `--quiet` too.
+    /// Prints a line of the command's result, even with `--quiet`.
     pub fn print(&self, line: impl Display) {
         print::line(line);
     }
 
-    /// Prints the result that the command was called for, byte for byte.
+    /// Prints the command's result byte for byte.
     pub fn print_bytes(&self, content: &[u8]) -> Result<(), Error> {
         self.print_part(content).map(drop)
     }
 
-    /// Prints a part of a long result. Returns whether anybody reads on.
+    /// Prints part of a long result. Returns `false` if the reader has closed the pipe.
     pub fn print_part(&self, content: &[u8]) -> Result<bool, Error> {
         match io::stdout().write_all(content).and_then(|()| io::stdout().flush()) {
             Ok(()) => Ok(true),
-            // If the reader has closed the pipe, there is nobody to tell.
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),
-            Err(error) => Err(Error::file("the standard output".as_ref())(error)),
+            Err(error) => Err(Error::file("standard output".as_ref())(error)),
         }
     }
 
-    /// Prints a line beside the result: a person sees it, and a program that reads the result does not.
-    pub fn hint(&self, line: impl Display) {
-        match self.is_terminal {
-            true => self.info(line),
-            false => self.warn(line),
+    /// Prints background information to standard error, so that it does not mix with the result.
+    pub fn note(&self, text: impl Display) {
+        if !self.is_quiet {
+            print::message(Label::Note, text);
         }
     }
 
-    /// Prints the result that the command was called for, for programs.
     pub fn print_json(&self, value: &impl Serialize) {
         self.print(format_args!("{:#}", serde_json::json!(value)));
     }
 
-    /// Prints a line about what the command does.
+    /// Prints a status line, unless `--quiet` is set.
     pub fn info(&self, line: impl Display) {
         if !self.is_quiet {
             self.print(line);
         }
     }
 
-    /// Shows the progress of something that may take long.
     pub fn progress(&self) -> ProgressDisplay {
         ProgressDisplay::new(self.is_quiet)
     }
 
-    /// Prints a warning: the command goes on, but somebody should look at this.
-    pub fn warn(&self, line: impl Display) {
+    /// Prints a warning, unless `--quiet` is set.
+    pub fn warn(&self, text: impl Display) {
         if !self.is_quiet {
-            self.error(line);
+            print::warning(text);
         }
     }
 
-    /// Prints an error that does not end the command, with `--quiet` too.
-    pub fn error(&self, line: impl Display) {
-        print::stderr_line(format_args!("eccfg: {line}"));
+    /// Prints an error that does not abort the command, even with `--quiet`.
+    pub fn error(&self, text: impl Display) {
+        print::error(text);
     }
 
-    /// Prints a text of several lines about something that went wrong.
+    /// Prints preformatted text, such as diagnostics, to standard error.
     pub fn error_text(&self, text: &str) {
         if !text.is_empty() {
             print::stderr_line(text.trim_end_matches('\n'));
         }
     }
 
-    /// Asks a question to be answered with yes or no; `None` if there is no terminal.
+    /// Asks a yes/no question. Returns `None` if there is no terminal.
     pub fn confirm(&self, question: impl Display) -> Option<bool> {
         let answer = self.prompt(format_args!("{question} (y/n) "))?;
         Some(matches!(answer.trim(), "y" | "Y" | "yes"))
     }
 
-    /// Whether there is a terminal, and so perhaps a person, to ask.
     pub fn can_prompt(&self) -> bool {
         io::stdin().is_terminal() && io::stderr().is_terminal()
     }
 
-    /// Asks for a line of text; `None` if there is no terminal.
+    /// Prompts for a line of text. Returns `None` if there is no terminal.
     pub fn prompt(&self, question: impl Display) -> Option<String> {
         if !self.can_prompt() {
             return None;
@@ -126,10 +116,10 @@ impl Output {
     }
 }
 
-/// Returns if the person at the terminal agrees, or has agreed before with `--yes`.
+/// Asks for confirmation, unless it was already given with `--yes`.
 ///
 /// # Errors
-/// [`Error::Refused`] if the person says no, or if there is no terminal to ask on.
+/// [`Error::Refused`] if the user declines or there is no terminal.
 pub fn require_consent(
     session: &Session,
     is_given: bool,
@@ -140,10 +130,10 @@ pub fn require_consent(
     }
     match session.output.confirm(question) {
         Some(true) => Ok(()),
-        Some(false) => Err(Error::refused("nothing was changed", [])),
+        Some(false) => Err(Error::refused("canceled\nnote: nothing was changed", [])),
         None => Err(Error::refused(
-            "nothing was changed, because there is no terminal to ask on",
-            ["with --yes it is done without a question"],
+            "cannot ask for confirmation without a terminal\nnote: nothing was changed",
+            ["to proceed without confirmation, add --yes"],
         )),
     }
 }

@@ -1,4 +1,4 @@
-//! Shows long results page by page on a terminal, as git does.
+//! Pipes long output through a pager on a terminal, as git does.
 
 use std::env;
 use std::io::{self, IsTerminal, Write, stdout};
@@ -10,31 +10,29 @@ use nix::unistd::{dup, dup2_stdout};
 
 use crate::login::password::PASSWORD_VARIABLE;
 
-/// What shows the pages if `PAGER` names nothing.
+/// Used if `PAGER` is not set.
 const DEFAULT: &str = "if command -v less >/dev/null; then less; else cat; fi";
-/// What `less` does if `LESS` says nothing: it ends by itself if all fits on the screen, and keeps colours and
-/// the text on the screen.
+/// Used if `LESS` is not set: exit if the output fits on one screen, leave it on the screen, and pass colors through.
 const LESS: &str = "-F -X -R";
 
-/// The pager of the person at the terminal, which waits until there is something to show.
+/// The user's pager, which stays idle until there is output.
 pub struct Pager {
     process: Child,
     input: Option<ChildStdin>,
-    /// The terminal, while the standard output is the pager's input.
+    /// The original standard output, while it is redirected to the pager.
     terminal: Option<OwnedFd>,
 }
 
 impl Pager {
-    /// Starts a pager if the standard output is a terminal and the person wants one. It runs as that person:
-    /// root's terminal must not be within reach of the service's user, whose processes can control each
-    /// other.
+    /// Starts a pager if standard output is a terminal and paging is not disabled. The pager runs as the caller,
+    /// because processes of the service user can control each other and must not gain access to root's terminal.
     pub fn start() -> Option<Self> {
         let pager = env::var("PAGER").unwrap_or_else(|_| DEFAULT.to_owned());
         if !stdout().is_terminal() || ["", "cat"].contains(&pager.trim()) {
             return None;
         }
-        // The first line starts it: until then, the terminal may be needed for a question. Where there is
-        // no such program, all is shown at once.
+        // The pager starts after the first line, because a prompt may need the terminal until then. If the pager is
+        // not installed, `cat` takes over.
         let script = format!("read -r start && {{ {pager}\n}} || [ $? -ne 127 ] || cat");
         let mut shell = Command::new("/bin/sh");
         shell.args(["-c", &script]).env_remove(PASSWORD_VARIABLE).stdin(Stdio::piped());
@@ -46,11 +44,11 @@ impl Pager {
         Some(Self { process, input, terminal: None })
     }
 
-    /// Has it show what this process prints from here on.
+    /// Redirects standard output to the pager.
     pub fn show(&mut self) -> io::Result<()> {
         let Some(mut input) = self.input.take() else { return Ok(()) };
         input.write_all(b"\n")?;
-        // Ctrl-C is for the pager, which goes on and needs the terminal.
+        // Ctrl-C is meant for the pager, which keeps running and still needs the terminal.
         SigSet::from(SIGINT).thread_block()?;
         self.terminal = Some(dup(stdout())?);
         Ok(dup2_stdout(input)?)
@@ -58,9 +56,9 @@ impl Pager {
 }
 
 impl Drop for Pager {
-    /// Waits until the person has read all.
+    /// Waits for the user to quit the pager.
     fn drop(&mut self) {
-        // What cannot be written any more, nobody wants to read.
+        // This fails only if the pager has already exited.
         let _ = stdout().flush();
         drop(self.input.take());
         if let Some(terminal) = self.terminal.take() {

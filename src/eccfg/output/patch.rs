@@ -1,4 +1,4 @@
-//! What differs between two trees, as git prints it.
+//! Formats the differences between two trees as git does.
 
 use ecconfigd_base::print::printable;
 use ecconfigd_worktree::{Checkout, FileStatus, TreeFiles, write_tree};
@@ -7,32 +7,29 @@ use git2::{Delta, DiffFindOptions, DiffFormat, DiffOptions, DiffStatsFormat, Tre
 use super::colours::{Colours, Ink};
 use crate::Error;
 
-/// The width of the summary of a patch, in characters.
+/// The width of a diffstat, in columns.
 const SUMMARY_WIDTH: usize = 80;
 
-/// How patches are printed.
 #[derive(Clone, Copy)]
 pub struct PatchStyle {
-    /// The colours of the lines.
     pub colours: Colours,
-    /// What is told of each file.
     pub form: PatchForm,
 }
 
-/// What a patch tells of each file.
+/// How much detail a patch shows for each file.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum PatchForm {
-    /// Its changed lines.
+    /// The changed lines.
     Lines,
-    /// How many lines were changed.
+    /// The number of changed lines.
     Counts,
-    /// That it was added, deleted or changed.
+    /// Only the name and status.
     Names,
 }
 
 impl PatchStyle {
-    /// The patch that leads from some files of a checkout to others. Writes the trees that it compares:
-    /// see [`Checkout::keep_new_objects_in_memory`].
+    /// The patch between two sets of files. This writes both trees to the repository: see
+    /// [`Checkout::keep_new_objects_in_memory`].
     ///
     /// # Errors
     /// [`Error::Worktree`] if a file cannot be read.
@@ -52,8 +49,7 @@ impl PatchStyle {
         self.between_trees(checkout, Some(&old), Some(&new), b"")
     }
 
-    /// The patch that leads from one tree of a checkout to another, for this file or directory. The
-    /// empty path stands for all.
+    /// The patch between two trees, limited to `path` unless it is empty.
     ///
     /// # Errors
     /// [`Error::Worktree`] if a file cannot be read.
@@ -117,7 +113,7 @@ impl PatchStyle {
     }
 }
 
-/// A patch that another machine has made, in colours and without anything that could move the cursor.
+/// Colors a patch received from another machine, and replaces its control characters.
 pub fn foreign_patch(patch: &str, colours: Colours) -> Vec<u8> {
     let mut shown = Vec::new();
     for line in patch.lines() {

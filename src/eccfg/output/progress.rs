@@ -1,4 +1,4 @@
-//! Shows the progress of something that takes long on a terminal.
+//! Progress bars for slow operations.
 
 use std::io::{IsTerminal, stderr};
 use std::time::{Duration, Instant};
@@ -6,17 +6,17 @@ use std::time::{Duration, Instant};
 use ecconfigd_client::TransferProgress;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-/// A transfer that takes less time than this is not shown.
+/// Transfers that finish sooner show no progress bar.
 const DISPLAY_DELAY: Duration = Duration::from_millis(500);
 
-/// A line that is updated in place, and removed at the end.
+/// A line that is updated in place and cleared when dropped.
 pub struct ProgressDisplay {
     bar: ProgressBar,
     start: Instant,
 }
 
 impl ProgressDisplay {
-    /// Shows nothing if the standard error is no terminal, or if `is_quiet` is set.
+    /// The bar is hidden if `is_quiet` is set or standard error is not a terminal.
     pub fn new(is_quiet: bool) -> Self {
         let is_shown = !is_quiet && stderr().is_terminal();
         let target =
@@ -28,7 +28,6 @@ impl ProgressDisplay {
         Self { bar, start: Instant::now() }
     }
 
-    /// Shows a bar of which so many steps are done, beside a sentence.
     pub fn show_steps(&mut self, sentence: String, done: u64, all: u64) {
         let style = ProgressStyle::with_template("[{bar:20}] {elapsed_precise} {msg}");
         self.bar.set_style(style.expect("the template is well-formed").progress_chars("=> "));
@@ -37,7 +36,6 @@ impl ProgressDisplay {
         self.bar.set_message(sentence);
     }
 
-    /// Shows how far the transfer has come.
     pub fn update(&mut self, progress: TransferProgress<'_>) {
         if self.start.elapsed() < DISPLAY_DELAY {
             return;
