@@ -1,0 +1,213 @@
+//! A failed command on a node, stored as fields so that each view can choose what to show.
+
+use std::fmt;
+
+use ecconfigd_base::message::shorten;
+use ecconfigd_base::print::harmless;
+use ecconfigd_momentum::GLOBAL;
+use serde::{Deserialize, Serialize};
+
+// The limits of a stored or reported failure. Text is measured in characters.
+const MAX_REVISIONS: usize = 2;
+const MAX_NAME: usize = 64;
+const MAX_COMMAND: usize = 200;
+const MAX_OUTPUT: usize = 600;
+const MAX_OUTPUT_LINES: usize = 10;
+
+const ELLIPSIS: &str = "...";
+
+/// The step of an update that failed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum FailureStage {
+    /// `ECCFG_CHECK`, which runs before the mail server reads the files.
+    Check,
+    /// `ECCFG_RELOAD`.
+    Reload,
+    /// `ECCFG_HEALTH`, which runs after the reload.
+    Health,
+    /// `ECCFG_HOOK`, which runs last.
+    Hook,
+    /// Recorded by another version.
+    #[default]
+    #[serde(other)]
+    Unknown,
+}
+
+/// One revision of a release. Displays as `revision 14` or `global revision 3`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SubclusterRevision {
+    /// The node's subcluster, or `global`.
+    pub subcluster: String,
+    /// The revision number.
+    pub revision: u64,
+}
+
+impl SubclusterRevision {
+    /// Names a release in the singular, such as `revision 14 with global revision 3`. `None` if it is empty.
+    pub fn describe<'a>(release: impl IntoIterator<Item = &'a Self>) -> Option<String> {
+        let names: Vec<String> = release.into_iter().map(Self::to_string).collect();
+        (!names.is_empty()).then(|| names.join(" with "))
+    }
+}
+
+impl fmt::Display for SubclusterRevision {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let prefix = if self.subcluster == GLOBAL { "global " } else { "" };
+        write!(f, "{prefix}revision {}", self.revision)
+    }
+}
+
+/// A command that failed during a node's last update.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NodeFailure {
+    /// The step that ran the command.
+    pub stage: FailureStage,
+    /// The new revisions that the node rejected. Empty if it kept the files.
+    pub revisions: Vec<SubclusterRevision>,
+    /// The shell command line. Empty if an earlier version recorded the failure.
+    pub command: String,
+    /// `None` if the command was killed or could not be started. It can be 0: the mail server reports some errors
+    /// only in its output.
+    pub exit_status: Option<i32>,
+    /// The signal that killed the command.
+    pub signal: Option<i32>,
+    /// The seconds after which eccfg killed the command.
+    pub timeout: Option<u64>,
+    /// The lines of standard output, followed by those of standard error.
+    pub output: Vec<String>,
+}
+
+impl NodeFailure {
+    /// What failed, such as `revision 14 failed its health check`.
+    pub fn summary(&self) -> String {
+        let Some(release) = SubclusterRevision::describe(&self.revisions) else {
+            return self.stage_summary().to_owned();
+        };
+        match self.stage {
+            FailureStage::Check => format!("{release} failed its configuration check"),
+            FailureStage::Reload => format!("{release} failed to load"),
+            FailureStage::Health => format!("{release} failed its health check"),
+            FailureStage::Hook | FailureStage::Unknown => format!("{release} failed"),
+        }
+    }
+
+    fn stage_summary(&self) -> &'static str {
+        match self.stage {
+            FailureStage::Check => "configuration check failed",
+            FailureStage::Reload => "reload failed",
+            FailureStage::Health => "health check failed",
+            FailureStage::Hook => "ECCFG_HOOK failed",
+            FailureStage::Unknown => "update failed",
+        }
+    }
+
+    /// How the command ended, such as `exited with status 1`.
+    pub fn outcome(&self) -> String {
+        match (self.exit_status, self.signal, self.timeout) {
+            (Some(status), ..) => format!("exited with status {status}"),
+            (_, Some(signal), _) => format!("was killed by signal {signal}"),
+            (.., Some(seconds)) => format!("timed out after {seconds} s"),
+            _ => "could not be run".to_owned(),
+        }
+    }
+
+    /// The command's output, followed by the command and its outcome unless the output is explanation enough.
+    pub fn details(&self) -> Vec<String> {
+        let is_explained = self.exit_status.is_some() && !self.output.is_empty();
+        let outcome = (!is_explained && !self.command.is_empty())
+            .then(|| format!("`{}` {}", self.command, self.outcome()));
+        self.output.iter().cloned().chain(outcome).collect()
+    }
+
+    /// The details on one line.
+    pub fn cause(&self) -> String {
+        self.details().iter().map(|line| line.trim()).collect::<Vec<_>>().join("; ")
+    }
+
+    /// The stage and the cause on one line, for a view that already names the revision.
+    pub fn reason(&self) -> String {
+        format!("{}: {}", self.stage_summary(), self.cause())
+    }
+
+    /// A copy that is small enough to store and report, without control characters. `...` marks each omission.
+    pub fn truncated(&self) -> Self {
+        let clean = |text: &str, max_chars| {
+            let text: String = text.replace(['\t', '\n'], " ").chars().map(harmless).collect();
+            shorten(&text, max_chars)
+        };
+        let (mut output, mut remaining) = (Vec::new(), MAX_OUTPUT);
+        for (index, line) in self.output.iter().enumerate() {
+            let length = line.chars().count();
+            if index > 0 && (index == MAX_OUTPUT_LINES || length > remaining) {
+                output.push(ELLIPSIS.to_owned());
+                break;
+            }
+            output.push(clean(line, remaining));
+            remaining = remaining.saturating_sub(length);
+        }
+        let revisions = self.revisions.iter().take(MAX_REVISIONS).map(|it| SubclusterRevision {
+            subcluster: clean(&it.subcluster, MAX_NAME),
+            revision: it.revision,
+        });
+        Self {
+            revisions: revisions.collect(),
+            command: clean(&self.command, MAX_COMMAND),
+            output,
+            ..*self
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn failure(output: &[&str]) -> NodeFailure {
+        NodeFailure {
+            stage: FailureStage::Health,
+            command: "probe".into(),
+            exit_status: Some(1),
+            output: output.iter().map(ToString::to_string).collect(),
+            ..NodeFailure::default()
+        }
+    }
+
+    #[test]
+    fn summary_names_the_rejected_revisions() {
+        let revisions = [("west", 14), ("global", 3)]
+            .map(|(name, revision)| SubclusterRevision { subcluster: name.into(), revision });
+        let rejected = NodeFailure { revisions: revisions.into(), ..failure(&[]) };
+        assert_eq!(
+            rejected.summary(),
+            "revision 14 with global revision 3 failed its health check"
+        );
+        assert_eq!(failure(&[]).summary(), "health check failed");
+    }
+
+    #[test]
+    fn reason_names_the_command_only_if_its_output_is_not_enough() {
+        assert_eq!(failure(&["a", " b"]).reason(), "health check failed: a; b");
+        assert_eq!(failure(&[]).cause(), "`probe` exited with status 1");
+        let hung = NodeFailure { exit_status: None, timeout: Some(5), ..failure(&[]) };
+        assert_eq!(hung.cause(), "`probe` timed out after 5 s");
+    }
+
+    #[test]
+    fn truncation_is_bounded_marked_and_idempotent() {
+        let long = "word ".repeat(200);
+        for (output, lines, last) in [
+            (vec!["line"; 50], MAX_OUTPUT_LINES + 1, ELLIPSIS),
+            (vec![&*long], 1, " word..."),
+            (vec!["line", &*long], 2, ELLIPSIS),
+            (vec!["a\x1b[2J"], 1, "a\u{fffd}[2J"),
+        ] {
+            let truncated = failure(&output).truncated();
+            assert_eq!(truncated.output.len(), lines);
+            assert!(truncated.output[lines - 1].ends_with(last), "{truncated:?}");
+            assert!(truncated.output.concat().chars().count() <= MAX_OUTPUT + ELLIPSIS.len());
+            assert_eq!(truncated.truncated(), truncated);
+        }
+    }
+}
