@@ -1,29 +1,29 @@
-//! Notifications. Webhooks receive them as JSON and the log stores them so: add fields, and rename none.
+//! Notifications. Webhooks receive them as JSON and the log stores the same JSON, so fields must not be renamed.
 
 use serde::{Deserialize, Serialize};
 
-/// Something that has happened.
+/// One notification.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Event {
-    /// The same in each attempt to send it, and for each receiver.
+    /// Stays the same across retries and receivers, so that duplicates can be detected.
     pub id: String,
     /// The kind of event, such as `node_failed`. A string, so that members can keep kinds of later versions.
     pub event: String,
-    /// When it was noticed, in seconds since 1970.
+    /// When it was detected, in seconds since 1970.
     pub time: i64,
-    /// The member that has noticed it.
+    /// The member that detected it.
     pub server: String,
-    /// One sentence for people.
+    /// A human-readable summary on one line.
     pub text: String,
-    /// The subcluster that it is about.
+    /// The affected subcluster.
     pub subcluster: Option<String>,
-    /// The revision that it is about.
+    /// The affected revision.
     pub revision: Option<u64>,
-    /// Of a commit: the revision of the event before.
+    /// For a commit, the revision of the previous event.
     pub previous: Option<u64>,
     /// The author of the revision.
     pub author: Option<String>,
-    /// The first of the nodes that it is about.
+    /// The affected nodes. A long list is truncated.
     pub nodes: Vec<String>,
 }

@@ -6,7 +6,7 @@ use ecconfigd_git::protocol::Id;
 use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
-use crate::ReloadResult;
+use crate::{NodeFailure, ReloadResult};
 
 /// The state of a node in one subcluster, worst first. `ecconfigd_fleet::node_state` computes it.
 #[derive(
@@ -39,7 +39,7 @@ pub enum NodeState {
     Restart,
     /// An administrator keeps it on its revision.
     Held,
-    /// A rollout of a newer revision has not reached it yet.
+    /// An administrator has pinned it to its revision.
     Pending,
     /// It runs the newest revision.
     Ok,
@@ -69,7 +69,7 @@ pub struct NodeStatus {
     pub node: String,
     /// The address that it polls from; for IPv6, its network.
     pub from: Option<IpAddr>,
-    /// A node has one element for `global` and one for its own.
+    /// A node has one element for its own subcluster and one for `global`.
     pub subcluster: String,
     /// The worst state that applies.
     pub state: NodeState,
@@ -95,9 +95,9 @@ pub struct NodeStatus {
     pub since: Option<u64>,
     /// The revision that it rejected or reverted and will not retry by itself.
     pub rejected: Option<u64>,
-    /// Whether an administrator keeps it on its revision, whatever its state.
+    /// Whether it is held, whatever its state.
     pub held: bool,
-    /// The groups of the settings that it is in.
+    /// The node groups in the settings that it belongs to.
     pub groups: Vec<String>,
     /// When it last polled.
     pub seen: u64,
@@ -107,8 +107,11 @@ pub struct NodeStatus {
     pub confirmed: Option<bool>,
     /// `None` if it reloads no mail server, or does not report that.
     pub reload: Option<ReloadResult>,
-    /// Why its last update failed.
+    /// Why its last update failed, on one line.
     pub error: Option<String>,
+    /// The details of `error`, if a command failed and the node reports them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failure: Option<Box<NodeFailure>>,
     /// The changes for which its mail server must be restarted.
     pub restart: Option<String>,
     /// The files with uncommitted changes.
@@ -159,6 +162,6 @@ pub struct DeliveryTimes {
     pub p95: Option<u64>,
     /// The delay of `slowest`.
     pub max: Option<u64>,
-    /// The name of the last node.
+    /// The node that was last to run it.
     pub slowest: Option<String>,
 }

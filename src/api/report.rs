@@ -1,20 +1,21 @@
-//! What a node reports about itself in the query of its poll. Anybody may have written it, so it is validated here.
+//! The report that a node sends in the query of its poll. It is untrusted input, so it is validated here.
 //!
 //! Servers also store reports as JSON and exchange them, so no parameter or field may be renamed.
 
 use std::time::{Duration, SystemTime};
 
+use ecconfigd_base::message::shorten;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::is_node_name;
 use serde::{Deserialize, Serialize};
 
 use crate::query::{encode, parameter, parameters};
-use crate::{ErrorCode, Problem};
+use crate::{ErrorCode, NodeFailure, Problem};
 
 const MAX_SUBCLUSTERS: usize = 8;
 /// In characters, for each of `error`, `restart` and `edited`.
 const MAX_TEXT: usize = 300;
-/// In bytes. A longer `differs` is cut.
+/// In bytes. A longer `differs` is truncated.
 const MAX_OPTIONS: usize = 200;
 const MAX_VERSION: usize = 32;
 
@@ -24,45 +25,48 @@ const MAX_VERSION: usize = 32;
 pub struct NodeReport {
     /// The node's name, in lower case.
     pub node: String,
-    /// A number that no other working copy on the node's machine has; none if the node does not tell.
+    /// Distinguishes machines that have the same name. `None` if the node does not report it.
     pub instance: Option<u64>,
     /// The subclusters that it pulls.
     pub parts: Vec<ReportedSubcluster>,
-    /// Whether the mail server took the configuration when it last reloaded it; none if the node
-    /// does not tell.
+    /// The result of the mail server's last reload. `None` if the node does not report it.
     pub reload: Option<ReloadResult>,
-    /// Whether the node tells no mail server to reload. Then `reload` means nothing.
+    /// Whether the node has no mail server to reload, in which case `reload` is meaningless.
     pub no_reload: bool,
-    /// The last failure, if there was one since the last success.
+    /// The last failure since the last successful update, on one line.
     pub error: Option<String>,
-    /// Whether the mail server has confirmed what the node has; none if the node does not tell.
+    /// The details of `error`, if a command failed. Versions up to 5.0.0 neither send nor forward them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failure: Option<Box<NodeFailure>>,
+    /// Whether the mail server passed its health check with these files. `None` if the node does not report it.
     pub confirmed: Option<bool>,
-    /// Whether a failed reload says nothing of what the node has, because the mail server was not healthy before.
+    /// Whether the mail server was unhealthy before the update, so that a failed reload does not implicate the files.
+    #[serde(rename = "unjudged")]
     pub unjudged: bool,
-    /// Why the mail server must be started again, if it must.
+    /// The changes that require a restart of the mail server.
     pub restart: Option<String>,
-    /// Which files have local changes on the node, if any.
+    /// The files that have uncommitted changes.
     pub edited: Option<String>,
-    /// In which options the running configuration differs from the committed files, if in any.
+    /// The options whose running values differ from the committed files.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub differs: Option<String>,
-    /// The version of the node's eccfg; none if it does not tell.
+    /// The version of the node's eccfg, if reported.
     pub version: Option<String>,
 }
 
-/// A subcluster that a node pulls, and the commit of it that the node has.
+/// A subcluster that a node pulls, and the commit that the node has checked out.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportedSubcluster {
-    /// Its name.
+    /// The subcluster's name.
     pub subcluster: String,
     /// `None` before the first checkout.
     pub commit: Option<Id>,
     /// When a report first showed this commit. The server sets it.
     pub since: Timestamp,
-    /// The commit that the node has last refused or taken back, if nothing newer has come since.
+    /// The commit that the node last rejected or reverted, until it installs another one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refused: Option<Id>,
-    /// How often that had begun to go out again by then.
+    /// How often the rollout of that commit had been retried at the time.
     #[serde(default)]
     pub attempt: u32,
 }
@@ -109,26 +113,28 @@ impl NodeReport {
             confirmed: parameter(query, "confirmed")?.map(|text| text == "yes"),
             unjudged: parameter(query, "unjudged")?.is_some(),
             error: parameter(query, "error")?.filter(|error| !error.is_empty()),
+            // A failure in a format of a later version must not cost the node its poll.
+            failure: parameter(query, "failure")?.and_then(|json| serde_json::from_str(&json).ok()),
             restart: parameter(query, "restart")?.filter(|reasons| !reasons.is_empty()),
             edited: parameter(query, "edited")?.filter(|edits| !edits.is_empty()),
             differs: parameter(query, "differs")?.filter(|options| !options.is_empty()),
             version: parameter(query, "version")?.filter(|version| !version.is_empty()),
         };
-        report.check().map(Some)
+        report.validate().map(Some)
     }
 
-    /// The report, if its values are well-formed and short enough to be kept.
+    /// Truncates `differs` and `failure`, and checks the other values.
     ///
     /// # Errors
-    /// `invalid-request` if they are not.
-    pub fn check(mut self) -> Result<Self, Problem> {
-        self.differs =
-            self.differs.map(|text| text[..text.floor_char_boundary(MAX_OPTIONS)].to_owned());
+    /// `invalid-request` if a value is malformed or too long.
+    pub fn validate(mut self) -> Result<Self, Problem> {
+        self.differs = self.differs.map(|text| shorten_to_bytes(&text, MAX_OPTIONS));
+        self.failure = self.failure.map(|failure| Box::new(failure.truncated()));
         if !is_node_name(&self.node) {
-            return Err(bad("node= takes a host name"));
+            return Err(bad("node= must be a host name"));
         }
         if self.parts.len() > MAX_SUBCLUSTERS {
-            return Err(bad("a node has too many subclusters"));
+            return Err(bad("too many subclusters in the node's report"));
         }
         let texts = [
             ("error", &self.error, MAX_TEXT),
@@ -144,15 +150,15 @@ impl NodeReport {
         Ok(self)
     }
 
-    /// The parameters that [`Self::parse`] reads, except `name=`. Texts are cut to the length that servers accept.
+    /// The parameters that [`Self::parse`] reads, except `name=`. Texts are shortened to the length that servers accept.
     pub fn to_query(&self) -> String {
         let mut query = format!("node={}", encode(&self.node));
         let mut add = |key: &str, value: Option<String>| {
             query.extend(value.map(|value| format!("&{key}={}", encode(&value))));
         };
         let hex = |id: Option<Id>| Some(id.map(|id| id.to_string()).unwrap_or_default());
-        let word = |is_so, yes: &str, no: &str| if is_so { yes } else { no }.to_owned();
-        let text = |text: &Option<String>| Some(text.as_ref()?.chars().take(MAX_TEXT).collect());
+        let word = |is_true, yes: &str, no: &str| if is_true { yes } else { no }.to_owned();
+        let text = |text: &Option<String>| Some(shorten(text.as_ref()?, MAX_TEXT));
         add("instance", self.instance.map(|number| number.to_string()));
         self.parts.iter().for_each(|part| add("commit", hex(part.commit)));
         if self.parts.iter().any(|part| part.refused.is_some()) {
@@ -167,18 +173,20 @@ impl NodeReport {
         add("unjudged", self.unjudged.then(|| "1".into()));
         add("version", self.version.clone());
         add("error", text(&self.error));
+        let failure = self.failure.as_ref().map(|failure| failure.truncated());
+        add("failure", failure.and_then(|failure| serde_json::to_string(&failure).ok()));
         add("restart", text(&self.restart));
         add("edited", text(&self.edited));
         add("differs", text(&self.differs));
         query
     }
 
-    /// What the node reports about one subcluster, if it pulls it.
+    /// The part of the report about one subcluster, if the node pulls it.
     pub fn part(&self, subcluster: &str) -> Option<&ReportedSubcluster> {
         self.parts.iter().find(|part| part.subcluster == subcluster)
     }
 
-    /// Since when the node has had this commit of a subcluster, if it has it.
+    /// When the node first reported this commit, if it still has it.
     pub fn has_since(&self, subcluster: &str, commit: Option<Id>) -> Option<Timestamp> {
         self.part(subcluster).filter(|part| part.commit == commit).map(|part| part.since)
     }
@@ -189,37 +197,41 @@ impl ReloadResult {
         match text {
             "ok" => Ok(Self::Ok),
             "failed" => Ok(Self::Failed),
-            _ => Err(bad("reload= takes ok or failed")),
+            _ => Err(bad("reload= must be ok or failed")),
         }
     }
 }
 
-/// The commits that a parameter names for these subclusters, in their order. Those that are left out are none.
+/// The commit for each of `names` in a repeated parameter. Missing values are `None`.
 fn commits(query: Option<&str>, key: &str, names: &[String]) -> Result<Vec<Option<Id>>, Problem> {
     let commits = parameters(query, key).map(|text| match &*text? {
         "" => Ok(None),
         hex => Id::from_hex(hex.as_bytes())
             .map(Some)
-            .ok_or_else(|| bad(format!("{key}= takes the id of a commit in full"))),
+            .ok_or_else(|| bad(format!("{key}= must be a full commit ID"))),
     });
     let mut commits: Vec<_> = commits.collect::<Result<_, _>>()?;
     if commits.len() > names.len() {
-        return Err(bad(format!("there are more {key}= than name=")));
+        return Err(bad(format!("more {key}= than name= parameters")));
     }
     commits.resize(names.len(), None);
     Ok(commits)
 }
 
 fn number(key: &str, text: &str) -> Result<u64, Problem> {
-    text.parse().map_err(|_| bad(format!("{key}= takes a number")))
+    text.parse().map_err(|_| bad(format!("{key}= must be a number")))
 }
 
-fn bad(what: impl Into<String>) -> Problem {
-    Problem::new(ErrorCode::InvalidRequest, what)
+fn bad(detail: impl Into<String>) -> Problem {
+    Problem::new(ErrorCode::InvalidRequest, detail)
 }
 
-/// Milliseconds since 1970; 0 if the moment is not known. An update and the question that tells of it are often
-/// in the same second.
+fn shorten_to_bytes(text: &str, max_bytes: usize) -> String {
+    shorten(text, text[..text.floor_char_boundary(max_bytes)].chars().count())
+}
+
+/// Milliseconds since 1970, or 0 if unknown. Seconds would be too coarse: an update and the poll that reports it
+/// often fall in the same second.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Timestamp(u64);
@@ -235,22 +247,22 @@ impl Timestamp {
         self.0 / 1000
     }
 
-    /// The time from another moment to this one; zero if that is later.
+    /// The time elapsed since `earlier`, or zero if that is later.
     pub fn after(self, earlier: Self) -> Duration {
         Duration::from_millis(self.0.saturating_sub(earlier.0))
     }
 
-    /// The moment that was this much earlier.
+    /// Subtracts a duration, saturating at zero.
     pub fn minus(self, time: Duration) -> Self {
         Self(self.0.saturating_sub(milliseconds(time)))
     }
 
-    /// By how many milliseconds this is later than another moment.
+    /// The signed difference in milliseconds.
     pub fn offset_from(self, other: Self) -> i64 {
         self.0.cast_signed().saturating_sub(other.0.cast_signed())
     }
 
-    /// The same moment by a clock that shows so many milliseconds more. One that is not known stays so.
+    /// Converts to a clock that is this many milliseconds ahead. An unknown time stays unknown.
     pub fn shifted(self, milliseconds: i64) -> Self {
         if self.is_known() { Self(self.0.saturating_add_signed(milliseconds)) } else { self }
     }
@@ -279,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn a_report_is_read_in_full() {
+    fn parses_all_parameters() {
         let report = parse(&format!(
             "node=MTA1&instance=7&commit={ID}&commit=&reload=failed&error=no%20way&restart=SpoolBase%20(a:1)&refused=&refused={ID}&edited=a.conf&version=4.1.0&later=x"
         ));
@@ -301,6 +313,7 @@ mod tests {
             confirmed: None,
             unjudged: false,
             error: Some("no way".into()),
+            failure: None,
             restart: Some("SpoolBase (a:1)".into()),
             edited: Some("a.conf".into()),
             version: Some("4.1.0".into()),
@@ -312,7 +325,31 @@ mod tests {
     }
 
     #[test]
-    fn malformed_values_are_refused() {
+    fn failure_survives_the_query_and_an_unreadable_one_is_ignored() {
+        let failure = NodeFailure { output: vec!["a \"b\" & c".into()], ..NodeFailure::default() };
+        let failure = Some(Box::new(failure));
+        let report = NodeReport { node: "mta1".into(), failure, ..NodeReport::default() };
+        assert_eq!(parse(&report.to_query()).unwrap().unwrap().failure, report.failure);
+        assert_eq!(parse("node=mta1&failure=later").unwrap().unwrap().failure, None);
+    }
+
+    #[test]
+    fn long_texts_are_shortened_between_words() {
+        let long = Some("word ".repeat(100));
+        let report = NodeReport {
+            node: "mta1".into(),
+            error: long.clone(),
+            differs: long,
+            ..NodeReport::default()
+        };
+        let parsed = parse(&report.to_query()).unwrap().unwrap();
+        for text in [parsed.error, parsed.differs] {
+            assert!(text.unwrap().ends_with(" word..."));
+        }
+    }
+
+    #[test]
+    fn rejects_malformed_values() {
         let long = format!("node=a&error={}", "x".repeat(MAX_TEXT + 1));
         let long_reason = format!("node=a&restart={}", "x".repeat(MAX_TEXT + 1));
         let many = format!("node=a&commit={ID}&commit={ID}&commit={ID}");

@@ -1,43 +1,45 @@
-//! Has a command check the configuration that an update brings, before the mail server is asked to confirm it.
+//! Runs the configuration check on the new files before the mail server reloads them.
 
 use std::path::Path;
 use std::process::Output;
 use std::time::Duration;
 
+use ecconfigd_api::FailureStage;
 use ecconfigd_base::tunable::Tunable;
-use ecconfigd_worktree::{Judges, RejectedBy, TreeJudge, TreeRejection, WorkingCopy};
+use ecconfigd_worktree::{Judges, TreeJudge, TreeRejection, WorkingCopy};
 
 use super::confirm::Confirmation;
+use super::rejection::reject;
 use super::report::is_of_node;
-use super::shell::{CommandFailureCause, ShellCommand, has_printed, has_program};
+use super::shell::{ShellCommand, has_printed, has_program};
 use crate::Error;
 use crate::session::Session;
 
-/// The variable with the command, in the environment or the file `environment`.
+/// Holds the command. Set in the environment or in the file `environment`.
 const VARIABLE: &str = "ECCFG_CHECK";
-/// The variable that says whether the command can only judge the files at their place.
+/// Whether the command can only check files that are already installed.
 const LIVE_VARIABLE: &str = "ECCFG_CHECK_LIVE";
-/// The variable that tells the command where the files are.
+/// Passes the path of the new files to the command.
 const TREE_VARIABLE: &str = "ECCFG_TREE";
-/// A command that runs longer than this is killed, and has not accepted the files.
+/// A check that runs longer is killed and counts as failed.
 static TIME_LIMIT: Tunable = Tunable::new("CHECK_TIMEOUT", Duration::from_secs(30));
 
-/// The mail server's own check. It takes no path and judges what is in place.
+/// The mail server's own check. It takes no path and checks the installed files.
 const VALIDATE_CONFIG: &str = "validate_config";
-/// What that prints.
+// The verdicts that it prints.
 const VALID: &str = "Configuration valid";
 const INVALID: &str = "Syntax error in ";
 
-/// The command that judges new configurations on this node.
+/// The command that checks new configurations on this node.
 pub struct TreeCheck<'a> {
     session: &'a Session,
     command: String,
-    /// Whether the command can judge a tree only in the place of the old one.
+    /// Whether the new tree has to be installed before the command can check it.
     pub is_live: bool,
 }
 
 impl<'a> TreeCheck<'a> {
-    /// The command that somebody has set, or else that of the mail server. `None` if neither is there.
+    /// The configured command, or else the mail server's own. `None` if neither exists.
     ///
     /// # Errors
     /// [`Error::Refused`] if a setting is invalid, or another [`Error`] if it cannot be read.
@@ -51,12 +53,12 @@ impl<'a> TreeCheck<'a> {
             Some("no") => false,
             Some(other) => {
                 return Err(Error::refused(
-                    format!("{LIVE_VARIABLE} is {other:?}"),
-                    ["write yes or no"],
+                    format!("invalid value {other:?} for {LIVE_VARIABLE}: expected yes or no"),
+                    [],
                 ));
             }
         };
-        // A working copy that a person has made elsewhere is never at the place that it judges.
+        // A live check reads the node's own working copy, never one elsewhere.
         if is_live && !is_of_node(session, working_copy)? {
             return Ok(None);
         }
@@ -64,7 +66,7 @@ impl<'a> TreeCheck<'a> {
     }
 
     fn has_accepted(&self, output: &Output) -> bool {
-        // What the mail server's command prints is documented, and its exit status is not.
+        // The output of the mail server's command is documented, but its exit status is not.
         let is_called_valid = self.command.trim() == VALIDATE_CONFIG && has_printed(output, VALID);
         !has_printed(output, INVALID) && (output.status.success() || is_called_valid)
     }
@@ -78,26 +80,22 @@ impl TreeJudge for TreeCheck<'_> {
             ..ShellCommand::new(self.session, "check", &self.command)
         };
         let Err(failure) = command.run(|output| self.has_accepted(output)) else { return Ok(()) };
-        let reason = match failure.cause {
-            CommandFailureCause::Ended(_) => failure.cause.to_string(),
-            _ => failure.to_string(),
-        };
-        Err(TreeRejection { by: RejectedBy::Check, reason })
+        Err(reject(failure.at_stage(FailureStage::Check)))
     }
 }
 
-/// Who has to accept the new files of an update before they count: the check, and then the mail server.
+/// The tests that new files must pass: the configuration check, then the mail server's reload and health check.
 pub struct Acceptance<'a> {
     check: Option<TreeCheck<'a>>,
     confirmation: Option<Confirmation<'a>>,
 }
 
 impl<'a> Acceptance<'a> {
-    /// Finds out who can judge the next update. `has_reloaded` tells whether the mail server reloads after an update,
-    /// and has done so after the last one. If not, it is not asked.
+    /// Determines which tests apply to the next update. The mail server takes part only if `has_reloaded` is set,
+    /// which means that updates reload it and that its last reload succeeded.
     ///
     /// # Errors
-    /// If the settings of the node are invalid or cannot be read.
+    /// If the node's settings are invalid or unreadable.
     pub fn prepare(
         session: &'a Session,
         working_copy: &WorkingCopy,
@@ -111,7 +109,7 @@ impl<'a> Acceptance<'a> {
         Ok(Self { check, confirmation })
     }
 
-    /// Does an update with these judges.
+    /// Runs an update with these tests.
     pub fn judging<T>(&self, update: impl FnOnce(Judges<'_>) -> T) -> T {
         let mut live: Vec<&dyn TreeJudge> = Vec::new();
         let mut hidden: Option<&dyn TreeJudge> = None;
@@ -126,7 +124,7 @@ impl<'a> Acceptance<'a> {
         update(Judges { hidden, live: &live })
     }
 
-    /// Whether the mail server is asked about the new files.
+    /// Whether the mail server has to confirm the new files.
     pub fn asks_mail_server(&self) -> bool {
         self.confirmation.is_some()
     }

@@ -1,31 +1,32 @@
-//! Has the mail server confirm a new configuration: it must take it, and be healthy afterwards. Otherwise the update
-//! puts the earlier files back. No server is needed for that.
+//! Confirms a new configuration: the mail server must reload it and then pass its health check. Otherwise the update
+//! restores the previous files, which works without a server.
 
 use std::cell::Cell;
 use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use ecconfigd_worktree::{RejectedBy, TreeJudge, TreeRejection, WorkingCopy};
+use ecconfigd_api::{FailureStage, NodeFailure};
+use ecconfigd_worktree::{TreeJudge, TreeRejection, WorkingCopy};
 
+use super::rejection::{quote_details, reject};
 use super::reload::{ReloadError, reload_command, run_reload};
 use super::report::is_of_node;
 use super::revert::{MailServerSignal, Probation, ProbationVerdict};
-use super::shell::{CommandFailure, ShellCommand, has_succeeded, mail_server_command};
+use super::shell::{ShellCommand, has_succeeded, mail_server_command};
 use super::state::{AgentState, checked_out};
 use crate::Error;
 use crate::session::Session;
 use crate::settings::node_settings;
 
-/// The variable with the command that tells whether the mail server is healthy, in the environment or the file
-/// `environment`.
+/// Holds the health check command. Set in the environment or in the file `environment`.
 const VARIABLE: &str = "ECCFG_HEALTH";
-/// What the mail server's console is asked if nobody has set a command. It answers while the mail server works.
+/// The default health check: a console command that succeeds whenever the mail server is running.
 const REQUEST: &str = "version";
-/// A mail server that was healthy before the update answers within this time.
+/// The timeout of a health check that does not follow a reload.
 const ANSWER_TIME: Duration = Duration::from_secs(5);
 
-/// What the mail server has to do before a new configuration counts.
+/// The reload and the health check that a new configuration has to pass.
 pub struct Confirmation<'a> {
     session: &'a Session,
     reload: String,
@@ -35,20 +36,20 @@ pub struct Confirmation<'a> {
 }
 
 impl<'a> Confirmation<'a> {
-    /// None if there is no mail server to ask.
+    /// `None` if this node has no mail server.
     fn of(session: &'a Session, working_copy: &WorkingCopy) -> Result<Option<Self>, Error> {
         let Some(reload) = reload_command(session)? else { return Ok(None) };
         let health = mail_server_command(session, VARIABLE, REQUEST)?;
-        // The files before an update decide that: a new revision does not decide how it is judged itself.
+        // Read before the update, so that a revision cannot change the timeout that applies to itself.
         let time_limit = node_settings(working_copy).confirm_timeout();
         Ok(Some(Self { session, reload, health, time_limit, is_confirmed: Cell::new(false) }))
     }
 
-    /// Asks the mail server whether it is healthy now. If it is not, or if there is none, its failure after the
-    /// update would say nothing about the new files, and the result is `None`.
+    /// Returns `None` if there is no mail server, or if it is already unhealthy: a failure after the update would
+    /// then prove nothing about the new files.
     ///
     /// # Errors
-    /// If the settings of the node cannot be read.
+    /// If the node's settings cannot be read.
     pub fn prepare(
         session: &'a Session,
         working_copy: &WorkingCopy,
@@ -59,41 +60,42 @@ impl<'a> Confirmation<'a> {
         let Some(confirmation) = Self::of(session, working_copy)? else { return Ok(None) };
         match confirmation.ask_health(ANSWER_TIME) {
             Ok(()) => Ok(Some(confirmation)),
-            Err(why) => {
+            Err(failure) => {
                 session.output.warn(format_args!(
-                    "the mail server was not healthy before this update, so the new files stay whatever it makes \
-                     of them: {why}"
+                    "the mail server was already unhealthy before this update{}\n\
+                     note: the new files will not be reverted if it fails with them",
+                    quote_details(&failure)
                 ));
                 Ok(None)
             }
         }
     }
 
-    /// Whether the mail server has taken the new configuration.
+    /// Whether the mail server has reloaded the new configuration and is healthy.
     pub fn is_confirmed(&self) -> bool {
         self.is_confirmed.get()
     }
 
-    /// Reloads the mail server and watches it until [`Probation`] has decided. The error is the reason to revert.
-    fn reload_and_watch(&self) -> Result<(), String> {
+    /// Reloads the mail server and checks its health until [`Probation`] reaches a verdict.
+    fn reload_and_watch(&self) -> Result<(), Box<NodeFailure>> {
         let reloaded = run_reload(self.session, &self.reload);
         let (mut probation, start) = (Probation::new(self.time_limit), Instant::now());
         let mut is_announced = false;
         loop {
             let signal = match &reloaded {
-                Err(failure) => MailServerSignal::ReloadFailed(failure.to_string()),
+                Err(failure) => MailServerSignal::ReloadFailed(failure.clone()),
                 Ok(()) => match self.ask_health(self.time_limit.saturating_sub(start.elapsed())) {
                     Ok(()) => MailServerSignal::Healthy,
-                    Err(failure) => MailServerSignal::Unhealthy(failure.to_string()),
+                    Err(failure) => MailServerSignal::Unhealthy(failure),
                 },
             };
             match probation.observe(signal, start.elapsed()) {
                 ProbationVerdict::Keep => return Ok(()),
                 ProbationVerdict::Revert { reason } => return Err(reason),
-                ProbationVerdict::Wait { pause, reason } => {
+                ProbationVerdict::Wait { pause } => {
                     if !std::mem::replace(&mut is_announced, true) {
                         self.session.output.info(format_args!(
-                            "The mail server is not healthy yet, and has {} s for that: {reason}",
+                            "Waiting up to {} s for the mail server to become healthy.",
                             self.time_limit.as_secs()
                         ));
                     }
@@ -103,11 +105,12 @@ impl<'a> Confirmation<'a> {
         }
     }
 
-    fn ask_health(&self, time_limit: Duration) -> Result<(), CommandFailure> {
+    fn ask_health(&self, time_limit: Duration) -> Result<(), Box<NodeFailure>> {
         let Some(line) = &self.health else { return Ok(()) };
         let command =
             ShellCommand { time_limit, ..ShellCommand::new(self.session, "health", line) };
-        command.run(has_succeeded).map(drop)
+        let result = command.run(has_succeeded);
+        result.map(drop).map_err(|failure| failure.at_stage(FailureStage::Health))
     }
 }
 
@@ -115,21 +118,21 @@ impl TreeJudge for Confirmation<'_> {
     fn judge(&self, _tree: &Path) -> Result<(), TreeRejection> {
         let confirmed = self.reload_and_watch();
         self.is_confirmed.set(confirmed.is_ok());
-        confirmed.map_err(|reason| TreeRejection { by: RejectedBy::MailServer, reason })
+        confirmed.map_err(reject)
     }
 }
 
-/// Has the mail server confirm what this node has already, because it was committed here, or because others wait for it.
-/// Does nothing if there is no mail server to ask.
+/// Confirms the revisions that are already checked out, because they were committed here or a rollout is waiting for
+/// the result. Returns whether they are newly confirmed. Does nothing without a mail server.
 ///
 /// # Errors
-/// [`Error::Reload`] if it does not confirm it. It is then told to reload with the next pull.
+/// [`Error::Reload`] if the reload or the health check fails. The next pull then reloads again.
 pub fn confirm_present(session: &Session, working_copy: &WorkingCopy) -> Result<bool, Error> {
     let Some(confirmation) = Confirmation::of(session, working_copy)? else { return Ok(false) };
     let (state, commits) = (&working_copy.paths.state, checked_out(working_copy)?);
     let is_noted = AgentState::load(state).confirmed == commits;
     let confirmed = match is_noted {
-        true => confirmation.ask_health(ANSWER_TIME).map_err(|failure| failure.to_string()),
+        true => confirmation.ask_health(ANSWER_TIME),
         false => confirmation.reload_and_watch(),
     };
     match confirmed {
@@ -137,19 +140,19 @@ pub fn confirm_present(session: &Session, working_copy: &WorkingCopy) -> Result<
             AgentState::update(state, |record| record.confirmed = commits)?;
             Ok(!is_noted)
         }
-        Err(why) => {
+        Err(failure) => {
             AgentState::update(state, |record| {
                 record.confirmed.clear();
                 record.unchecked.clear();
                 record.reload_pending = true;
             })?;
-            Err(ReloadError::Unconfirmed(why).into())
+            Err(ReloadError::Unconfirmed(failure).into())
         }
     }
 }
 
-/// Checks the health of a mail server that has no reload pending, and confirms the node's revisions or takes that back.
-/// Without this, a report would stay as it was at the last update. Returns whether there is news to report.
+/// Checks the health of a mail server that has no reload pending, and sets or clears the confirmation. Otherwise the
+/// report would keep the result of the last update. Returns whether the report has changed.
 ///
 /// # Errors
 /// If the settings or the working copy cannot be read.
@@ -163,14 +166,17 @@ pub fn check_health(session: &Session, working_copy: &WorkingCopy) -> Result<boo
     let (confirmed, unchecked) =
         match (confirmation.ask_health(ANSWER_TIME), before.confirmed == commits) {
             (Ok(()), false) => (commits, Vec::new()),
-            (Err(why), true) => {
-                session.output.warn(format_args!("the mail server is not healthy: {why}"));
+            (Err(failure), true) => {
+                let details = quote_details(&failure);
+                session
+                    .output
+                    .warn(format_args!("the mail server failed its health check{details}"));
                 (Vec::new(), commits)
             }
             _ => return Ok(false),
         };
     AgentState::update_if_possible(state, |record| {
-        // The working copy is not locked, and the result says nothing about an update that has begun meanwhile.
+        // The working copy is not locked, and the result does not apply to an update that has started since.
         if *record == before {
             (record.confirmed, record.unchecked) = (confirmed, unchecked);
         }

@@ -1,5 +1,5 @@
-//! Drift: where a node is not as its revision says. Finds local edits and differing options of the running mail
-//! server for the reports, saves the patch at the server, and undoes edits if administrators want that.
+//! Drift: differences between a node and its revision. Detects uncommitted changes and changed running options,
+//! uploads the patch, and reverts the changes if the settings say so.
 
 use std::time::Duration;
 
@@ -20,27 +20,26 @@ use crate::output::patch::{PatchForm, PatchStyle};
 use crate::session::Session;
 use crate::settings::node_settings;
 
-/// The tree is looked through so often. A node that waits for changes reports less often than that; one that pulls by
-/// timer does every minute.
+/// The minimum time between scans of a clean tree. `eccfg watch` reports less often, but the timer runs every minute.
 const LOOK_INTERVAL_SECONDS: i64 = 300;
 
-/// How many paths or options are named.
+/// How many paths or options a report names.
 const LISTED: usize = 3;
 
-/// The first changed paths, and how many more there are. New files that nobody has added are none of them. A change is
-/// noticed within five minutes, and its end with the next report.
+/// Summarizes the changed paths, ignoring untracked files. A change is detected within five minutes, and the next
+/// report after it is undone is clean again.
 ///
 /// # Errors
 /// If the tree or a repository cannot be read.
 pub fn local_edits(working_copy: &WorkingCopy) -> Result<Option<String>, Error> {
     let (state, commits, now) = (&working_copy.paths.state, checked_out(working_copy)?, unix_now());
-    // A time in the future says nothing.
+    // A time in the future is not trusted.
     let is_recent = |time: i64| (0..LOOK_INTERVAL_SECONDS).contains(&now.saturating_sub(time));
     if AgentState::load(state).clean_scan.is_some_and(|(of, time)| of == commits && is_recent(time))
     {
         return Ok(None);
     }
-    let edits = timed("look for local changes", || find(working_copy))?;
+    let edits = timed("scan for local changes", || find(working_copy))?;
     AgentState::update_if_possible(state, |record| {
         record.clean_scan = edits.is_none().then_some((commits, now))
     });
@@ -53,13 +52,13 @@ fn find(working_copy: &WorkingCopy) -> Result<Option<String>, Error> {
     Ok((!paths.is_empty()).then(|| printable_truncated_list(&paths, LISTED)))
 }
 
-/// Maximum number of bytes of the patch: it stays in the history of the branch `running`.
+/// In bytes. The patch stays in the history of the `running` branch forever.
 const MAX_PATCH: usize = 256 << 10;
 
-/// Sends the patch, unless there is none or it is the one that was sent last.
+/// Uploads the patch of the uncommitted changes, unless it is empty or was already uploaded.
 ///
 /// # Errors
-/// If the working copy cannot be read, or the server does not take the patch.
+/// If the working copy cannot be read, or the server rejects the patch.
 pub fn save_edits(
     session: &Session,
     remote: &mut Remote,
@@ -84,7 +83,7 @@ pub fn save_edits(
     AgentState::update(&working_copy.paths.state, |record| record.saved_edits = Some(note))
 }
 
-/// Takes a working copy of its own, because that writes no objects to the disk afterwards.
+/// Consumes the working copy, because it can no longer write objects to disk afterwards.
 fn patch(working_copy: WorkingCopy) -> Result<Vec<u8>, Error> {
     let style = PatchStyle { colours: Colours::NONE, form: PatchForm::Lines };
     let mut patch = Vec::new();
@@ -99,15 +98,15 @@ fn patch(working_copy: WorkingCopy) -> Result<Vec<u8>, Error> {
     }
     if patch.len() > MAX_PATCH {
         patch.truncate(MAX_PATCH);
-        patch.extend(b"\nThe rest is left out: eccfg diff on the node shows all.\n");
+        patch.extend(b"\nPatch truncated. To see all of it, run `eccfg diff` on the node.\n");
     }
     Ok(patch)
 }
 
-/// Notes which options of this running configuration differ from the committed files.
+/// Records which options of the running configuration differ from the committed files.
 ///
 /// # Errors
-/// If the note cannot be written.
+/// If the node's state cannot be written.
 pub fn compare_running(
     session: &Session,
     working_copy: &WorkingCopy,
@@ -115,7 +114,7 @@ pub fn compare_running(
     running: &[u8],
 ) -> Result<(), Error> {
     let drifted = match session.variable("EC_CONF_SEARCH_PATH")? {
-        // The mail server may read quite other files then.
+        // The mail server may be reading entirely different files.
         Some(_) => Vec::new(),
         None => drifted_options(running, node, &mut |path| committed(working_copy, path)),
     };
@@ -139,12 +138,11 @@ fn committed(working_copy: &WorkingCopy, path: &str) -> Option<IncludeTarget> {
     ))
 }
 
-/// Puts back changed and deleted files, and keeps each edit beside its file. Files that were added stay. Nothing is
-/// done while somebody may still be at work: all of them must have been left alone for some time. If `reloads` is
-/// set, the mail server has to reload afterwards.
+/// Restores modified and deleted files, saving each edit next to its file. Added files are left alone. Does nothing
+/// while any of the files was touched recently, since its editor may not be done. `reloads` schedules a reload.
 ///
 /// # Errors
-/// If the tree or a repository cannot be read or changed. What can be undone is undone all the same.
+/// If the tree or a repository cannot be read or changed. The other files are still restored.
 pub fn restore_files(
     session: &Session,
     working_copy: &WorkingCopy,
@@ -172,7 +170,6 @@ pub fn restore_files(
     undone.into_iter().collect()
 }
 
-/// Puts one file back.
 fn undo(
     session: &Session,
     lock: &WorkingCopyLock,
@@ -182,22 +179,21 @@ fn undo(
     let kept = working_copy.editor(lock).set_aside(change)?;
     working_copy.editor(lock).revert(change)?;
     let path = working_copy.path_of(change);
-    let kept = kept.map_or(String::new(), |kept| format!(", and is kept in {}", printable(&kept)));
-    session.output.warn(format_args!(
-        "{} was changed here and not committed. The change was undone{kept}",
-        printable(&path)
-    ));
+    let kept = kept.map_or(String::new(), |kept| {
+        format!("\nnote: your version was saved as {}", printable(&kept))
+    });
+    session.output.warn(format_args!("reverted uncommitted changes to {}{kept}", printable(&path)));
     Ok(())
 }
 
-/// The changes of files that were committed once: there is something to put back.
+/// The changes to files that have a committed version to restore.
 fn undoable_changes(working_copy: &WorkingCopy) -> Result<Vec<LocalChange>, Error> {
     let mut changes = working_copy.changes()?;
     changes.retain(|change| change.before.is_some());
     Ok(changes)
 }
 
-/// Whether nobody has touched a file for some time. A time in the future says nothing.
+/// Whether the file has been untouched for `time`. A modification time in the future is ignored.
 fn is_left_alone(working_copy: &WorkingCopy, change: &LocalChange, time: Duration) -> bool {
     let age = working_copy.last_touched(change).and_then(|touched| touched.elapsed().ok());
     age.is_none_or(|age| age >= time)

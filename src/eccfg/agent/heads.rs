@@ -1,4 +1,4 @@
-//! Asks the server which revisions this node is to run, with its report in the same request, and fetches them.
+//! Polls the server for this node's revisions, sending the node's report in the same request, and fetches them.
 
 use std::time::Duration;
 
@@ -17,8 +17,8 @@ use super::state::{AgentState, checked_out};
 use crate::Error;
 use crate::session::Session;
 
-/// Asks for the newest revisions of the working copy's subclusters. The server waits with its
-/// answer up to `wait` for one that is newer than the answer with this ETag.
+/// Requests the newest revisions of the working copy's subclusters. The server holds the request for up to `wait`
+/// while its response would still match `etag`.
 pub fn poll_heads(
     session: &Session,
     remote: &mut Remote,
@@ -33,10 +33,10 @@ pub fn poll_heads(
         node_status.push_str(&format!("{separator}rollouts={node}"));
     }
     let query = HeadsQuery { names: &names, etag, wait, node_status: &node_status };
-    timed(format_args!("ask for {}", names.join(" and ")), || Ok(remote.poll_heads(&query)?))
+    timed(format_args!("poll {}", names.join(" and ")), || Ok(remote.poll_heads(&query)?))
 }
 
-/// The name of the node whose turn counts for this working copy. None if it takes the newest revision.
+/// The name that determines this working copy's wave. `None` if it always gets the newest revision.
 pub fn name_in_waves(
     session: &Session,
     working_copy: &WorkingCopy,
@@ -47,7 +47,7 @@ pub fn name_in_waves(
     }
 }
 
-/// Asks for the newest revisions of the working copy's subclusters, and gets them at once.
+/// Like [`poll_heads`], but without waiting.
 pub fn newest_heads(
     session: &Session,
     remote: &mut Remote,
@@ -57,7 +57,8 @@ pub fn newest_heads(
         HeadsAnswer::Heads { heads, .. } => Ok(heads),
         HeadsAnswer::Unchanged { .. } => Err(Error::refused(
             format!(
-                "{} says that nothing is newer than what it was not told: it is no ecconfigd",
+                "unexpected response from {}: \"not modified\" for an unconditional request\n\
+                 note: the server does not appear to be an ecconfigd",
                 remote.address()
             ),
             [],
@@ -65,29 +66,28 @@ pub fn newest_heads(
     }
 }
 
-/// Asks for the newest revisions of these subclusters, without telling the server about this node.
+/// Requests the newest revisions of these subclusters without sending the node's report.
 pub fn request_heads(
     remote: &mut Remote,
     names: &[&str],
 ) -> Result<Vec<SubclusterHead>, client::Error> {
-    timed(format_args!("ask for {}", names.join(" and ")), || remote.subclusters(names))
+    timed(format_args!("poll {}", names.join(" and ")), || remote.subclusters(names))
 }
 
-/// The newest revisions at the server, for the subclusters of a working copy.
+/// The server's revisions for the subclusters of a working copy.
 pub struct ServerRevisions {
     /// As the server reports them.
     pub heads: Vec<SubclusterHead>,
     /// Their commits, one for each checkout of the working copy.
     pub commits: Vec<Oid>,
-    /// Whether the node has a revision that it is to leave, because others have failed with it.
+    /// Whether the node must revert its revision because the rollout has stopped.
     pub is_withdrawn: bool,
-    /// How often each of these revisions has begun to go out again.
+    /// How often the rollout of each revision has been retried.
     pub attempts: Vec<u32>,
 }
 
 impl ServerRevisions {
-    /// Finds the commits in `heads`, which `server` has reported. Fails if a subcluster of the working copy
-    /// has none, or cannot be read at the server.
+    /// Fails if `server` reports no revision, or an error, for a subcluster of the working copy.
     pub fn new(
         working_copy: &WorkingCopy,
         server: &Address,
@@ -131,24 +131,24 @@ impl ServerRevisions {
         Ok(Self { heads, commits, is_withdrawn, attempts })
     }
 
-    /// Whether the revisions are those that are meant for this node, as they go out in waves.
+    /// Whether a rollout or a hold has assigned the revisions.
     pub fn are_in_waves(&self) -> bool {
         self.heads.iter().any(|head| head.in_waves)
     }
 
-    /// Whether other nodes wait for what this one makes of them.
+    /// Whether a rollout is waiting for this node's result.
     pub fn are_watched(&self) -> bool {
         self.heads.iter().any(|head| head.watched)
     }
 }
 
-/// Whether the node has a newer revision than the one that is meant for it, such as one that was committed here.
+/// Whether the node has a newer revision than its assigned one, for example after a local commit.
 fn is_ahead(checkout: &Checkout, head: &SubclusterHead, present: Oid) -> bool {
-    let is_newer = |meant| checkout.repository.graph_descendant_of(present, meant);
-    head.commit.is_some_and(|meant| is_newer(meant.into()).unwrap_or(false))
+    let is_newer = |assigned| checkout.repository.graph_descendant_of(present, assigned);
+    head.commit.is_some_and(|assigned| is_newer(assigned.into()).unwrap_or(false))
 }
 
-/// Fetches a commit and everything that it needs, unless it is there already.
+/// Fetches a commit and its history, unless it is already present.
 pub fn fetch_commit(
     session: &Session,
     remote: &mut Remote,
@@ -167,10 +167,10 @@ pub fn fetch_commit(
     })
 }
 
-/// Fetches the newest revisions of the server: one commit for each checkout. Returns a warning for each that goes back.
+/// Fetches one commit for each checkout. Returns a warning for each that is older than the node's revision.
 ///
 /// # Errors
-/// [`Error::Older`] if the node would go back, unless `may_go_back` is set.
+/// [`Error::Older`] for an older revision, unless `may_go_back` is set.
 pub fn fetch_upstream(
     session: &Session,
     remote: &mut Remote,
@@ -187,10 +187,10 @@ pub fn fetch_upstream(
                 return Err(Error::Older { server: server.clone(), subcluster: name.clone() });
             }
             warnings.push(format!(
-                "{server} has an older revision of {name} than this node, or another history: the node goes back to that"
+                "switching to an older or unrelated revision of {name} from {server}"
             ));
         }
-        // The newest commit of another subcluster says nothing about this one, if the node stays.
+        // The move may still fail, and the commit belongs to the other subcluster.
         if !working_copy.is_moving() {
             checkout.set_upstream(commit)?;
         }
@@ -198,7 +198,7 @@ pub fn fetch_upstream(
     Ok(warnings)
 }
 
-/// Asks for the newest revisions, fetches them, and returns their commits, one for each checkout.
+/// Fetches the newest revisions and returns one commit for each checkout.
 ///
 /// # Errors
 /// [`Error::Older`] if the server has older revisions than the node.

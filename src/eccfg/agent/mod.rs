@@ -7,6 +7,7 @@ pub mod drift;
 pub mod heads;
 pub mod preview;
 pub mod pull;
+pub mod rejection;
 pub mod reload;
 pub mod report;
 mod restart;

@@ -14,12 +14,12 @@ use crate::login::LoginAs;
 use crate::output::changes;
 use crate::session::Session;
 
-/// Prints what a pull would print of the files, what the check says of them, and what would need a restart of the
-/// mail server. Only the repositories get what is new.
+/// Prints the files that a pull would change, the result of the configuration check, and any changes that would need
+/// a restart. Fetches new commits but leaves the files alone.
 ///
 /// # Errors
-/// [`Error::Refused`] if local changes overlap with new ones, which a person would have to decide;
-/// [`Error::WouldBeRejected`] if the check refuses the files.
+/// [`Error::Refused`] if local edits conflict with the new revision; [`Error::WouldBeRejected`] if the new files fail
+/// the check.
 pub fn preview_pull(session: &Session, strategy: MergeStrategy) -> Result<(), Error> {
     let (lock, mut working_copy) = session.lock_working_copy()?;
     working_copy.refuse_conflicts()?;
@@ -41,12 +41,15 @@ pub fn preview_pull(session: &Session, strategy: MergeStrategy) -> Result<(), Er
     changes::print_conflicts(session.output, &plan.conflicts);
     if !plan.conflicts.is_empty() {
         return Err(Error::refused(
-            "a pull would leave these files for you to decide",
-            ["eccfg diff FILE shows the local changes, and eccfg diff --server FILE the new ones"],
+            "a pull would conflict with local edits",
+            [
+                "to see the local edits, run `eccfg diff`",
+                "to see the incoming changes, run `eccfg diff --server`",
+            ],
         ));
     }
     if !is_new {
-        session.output.info("Nothing is new for the files here.");
+        session.output.info("Already up to date.");
         return Ok(());
     }
     check(session, &lock, &mut working_copy, &plan)?;
@@ -55,11 +58,13 @@ pub fn preview_pull(session: &Session, strategy: MergeStrategy) -> Result<(), Er
     let (before, after, moment) = (&before[..], &targets.commits[..], Moment::now());
     let change = restart::Change { before, after, new_directory, moment };
     restart::preview(session, &working_copy, &change);
-    session.output.info("Nothing was changed: eccfg pull does it.");
+    session
+        .output
+        .info("Dry run: no files were changed. To apply these changes, run `eccfg pull`.");
     Ok(())
 }
 
-/// Tells what the check says of the new files, if there is one that can judge them before they are live.
+/// Runs the configuration check, if it can work on files that are not installed.
 fn check(
     session: &Session,
     lock: &WorkingCopyLock,
@@ -69,8 +74,8 @@ fn check(
     let Some(check) = TreeCheck::of(session, working_copy)? else { return Ok(()) };
     if check.is_live {
         session.output.info(
-            "The check can only judge files that are live: eccfg pull calls it, and goes back if it refuses \
-             them.",
+            "Skipped the configuration check, which needs the files to be installed. A real pull runs it \
+             and reverts if it fails.",
         );
         return Ok(());
     }
@@ -78,6 +83,6 @@ fn check(
         ecconfigd_worktree::Error::Rejected(why) => Error::WouldBeRejected(why),
         error => error.into(),
     })?;
-    session.output.info("The check accepts these files.");
+    session.output.info("The configuration check passed.");
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Pulls from the servers of the node in turn, until one has what the node needs.
+//! Tries the node's servers in order until one can serve the pull.
 
 use ecconfigd_client::Remote;
 use ecconfigd_worktree::WorkingCopy;
@@ -10,14 +10,13 @@ use crate::Error;
 use crate::login::LoginAs;
 use crate::session::Session;
 
-/// Updates the working copy to the newest revision of the first server that can serve it. A node only
-/// goes back if no server has what it has, and if a person allows it or, in an automatic update, the
-/// whole cluster has nothing newer.
+/// Updates the working copy from the first server that can serve it. The node moves to an older revision only if no
+/// server has its current one, and then only with `--allow-older` or, in an automatic update, when a majority of the
+/// cluster has nothing newer.
 ///
 /// # Errors
-/// [`Error::Refused`] if a person has to decide something first, such as about a conflict;
-/// [`Error::Rejected`] if the check or the mail server rejects the new files, or has rejected them and a person asks
-/// for them again; [`Error::Reload`] if the mail server does not reload; another [`Error`] for any other failure.
+/// [`Error::Refused`] if the user has to act first, as on a conflict; [`Error::Rejected`] if the new files fail on
+/// this node, or failed earlier and the pull is manual; [`Error::Reload`] if the mail server does not reload.
 pub fn pull(session: &Session, mode: UpdateMode) -> Result<(), Error> {
     let Some(update) = Update::prepare(session, mode)? else { return Ok(()) };
     let login = if mode.is_automatic { LoginAs::Service } else { LoginAs::Reader };
@@ -38,23 +37,22 @@ pub fn pull(session: &Session, mode: UpdateMode) -> Result<(), Error> {
         result => result,
     };
     match result {
-        // It was told when it was refused, and would be told every minute.
+        // Already reported. The timer would repeat it every minute.
         Err(Error::Rejected { is_repeat: true, .. }) if mode.is_automatic => Ok(()),
         result => result,
     }
 }
 
-/// What becomes of a revision that is older than what the node has.
+/// How to treat a revision that is older than the node's.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum OlderRevision {
     Refused,
-    /// It is taken if a majority of the cluster has nothing newer.
+    /// Accepted if a majority of the cluster has nothing newer.
     TakenIfConfirmed,
     Taken,
 }
 
-/// Updates the working copy to the newest revision of this server, and tells it the result if there
-/// was anything to do.
+/// Updates the working copy from one server, and reports the result if anything happened.
 fn pull_from(
     update: &Update<'_>,
     remote: &mut Remote,
@@ -79,9 +77,9 @@ fn pull_from(
             | Err(Error::Rejected { is_repeat: true, .. })
     );
     if has_recovered || !has_done_nothing {
-        // The request for the newest revision reports what this node has.
+        // Every poll carries the node's report.
         if let Err(error) = newest_heads(update.session, remote, working_copy) {
-            tracing::debug!("the server was not told what came of the update: {error}");
+            tracing::debug!("cannot report the result of the update: {error}");
         }
     }
     result.map(drop)

@@ -1,36 +1,51 @@
-//! Makes the mail server read its configuration again, and then calls `ECCFG_HOOK`. Both stay pending in the
-//! [`AgentState`] until they have succeeded.
+//! Reloads the mail server and then runs `ECCFG_HOOK`. Both stay pending in the [`AgentState`] until they succeed.
 
+use ecconfigd_api::{FailureStage, NodeFailure};
 use ecconfigd_momentum::ClusterBoot;
 use ecconfigd_worktree::WorkingCopyPaths;
 
-use super::shell::{CommandFailure, ShellCommand, has_succeeded, mail_server_command};
+use super::rejection::quote_details;
+use super::shell::{ShellCommand, has_succeeded, mail_server_command};
 use super::state::AgentState;
 use crate::Error;
 use crate::output::logging::tell_journal;
 use crate::session::Session;
 
-/// What the mail server's console is asked.
+/// The default: a command for the mail server's console.
 const REQUEST: &str = "config reload";
-/// The variable that replaces the command, in the environment or the file `environment`.
+/// Overrides the command. Set in the environment or in the file `environment`.
 const VARIABLE: &str = "ECCFG_RELOAD";
-/// The variable with the hook.
+/// Holds the hook's command.
 pub const HOOK: &str = "ECCFG_HOOK";
 
-/// The files are those of the newest revision, but they are not known to be in use.
+/// The files are up to date, but the mail server may not be using them.
 #[derive(Debug, thiserror::Error)]
 pub enum ReloadError {
     #[error(
-        "the files are up to date, but the running process was not told to reload, which the next pull tries again: {0}"
+        "the mail server failed to reload{}\n\
+         note: the files are up to date, and the next pull retries the reload",
+        quote_details(.0)
     )]
-    Reload(CommandFailure),
+    Reload(Box<NodeFailure>),
     #[error(
-        "the files are up to date, but {HOOK} has failed, which the next pull calls again: {0}"
+        "{HOOK} failed{}\nnote: the files are up to date, and the next pull retries the hook",
+        quote_details(.0)
     )]
-    Hook(CommandFailure),
-    /// With the reason from [`super::revert::Probation`].
-    #[error("the mail server does not confirm the revision that this node has: {0}")]
-    Unconfirmed(String),
+    Hook(Box<NodeFailure>),
+    /// The reload or the health check failed for revisions that were already checked out.
+    #[error(
+        "the mail server failed with this node's current revision{}\n\
+         note: the files were not reverted, and the next pull retries the reload",
+        quote_details(.0)
+    )]
+    Unconfirmed(Box<NodeFailure>),
+}
+
+impl ReloadError {
+    pub fn failure(&self) -> &NodeFailure {
+        let (Self::Reload(failure) | Self::Hook(failure) | Self::Unconfirmed(failure)) = self;
+        failure
+    }
 }
 
 /// Records whether the mail server has to reload.
@@ -38,36 +53,33 @@ pub fn set_pending(paths: &WorkingCopyPaths, is_pending: bool) -> Result<(), Err
     AgentState::update(&paths.state, |record| record.reload_pending = is_pending)
 }
 
-/// The command that makes the mail server reload. `None` if nobody has set one and the console of the mail
-/// server is not installed.
+/// `None` if no command is configured and the mail server's console is not installed.
 ///
 /// # Errors
-/// If the settings of the node cannot be read.
+/// If the node's settings cannot be read.
 pub fn reload_command(session: &Session) -> Result<Option<String>, Error> {
     mail_server_command(session, VARIABLE, REQUEST)
 }
 
-/// Whether an update makes the mail server reload: not if nobody is there to tell, and not if
-/// cluster.boot leaves that to the administrator.
+/// Whether updates reload the mail server: there is a command for it, and cluster.boot does not disable it.
 ///
 /// # Errors
-/// If the settings of the node cannot be read.
+/// If the node's settings cannot be read.
 pub fn is_done_here(session: &Session) -> Result<bool, Error> {
-    let is_left_out = |boot: ClusterBoot| !boot.reload_config_on_update;
-    Ok(!session.cluster_boot()?.is_some_and(is_left_out) && reload_command(session)?.is_some())
+    let is_disabled = |boot: ClusterBoot| !boot.reload_config_on_update;
+    Ok(!session.cluster_boot()?.is_some_and(is_disabled) && reload_command(session)?.is_some())
 }
 
-/// Makes the mail server reload. If there is no command for that, a warning says so once, and not after
-/// each update, and the reload stays pending until there is one.
+/// Reloads the mail server. Without a command, it warns once and the reload stays pending until there is one.
 ///
 /// # Errors
-/// [`Error::Reload`] if the command fails or is not there: the reload is then still pending.
+/// [`Error::Reload`] if the command fails or is not found. The reload stays pending.
 pub fn reload(session: &Session, paths: &WorkingCopyPaths) -> Result<(), Error> {
     let Some(command) = reload_command(session)? else {
         if !AgentState::load(&paths.state).warned_of_no_reload {
             session.output.warn(format_args!(
-                "no mail server was told to reload, because ec_console is not installed: {VARIABLE} in {} \
-                 can name another command",
+                "the mail server was not reloaded because ec_console is not installed\n\
+                 hint: to use another command, set {VARIABLE} in {}",
                 session.layout.environment().display()
             ));
             AgentState::update(&paths.state, |record| record.warned_of_no_reload = true)?;
@@ -79,14 +91,13 @@ pub fn reload(session: &Session, paths: &WorkingCopyPaths) -> Result<(), Error> 
     set_pending(paths, false)
 }
 
-/// Tells that an update was cut short before its files were accepted, and that the earlier ones are back. The mail
-/// server may have read the new ones, so it reloads. If that fails, it is tried again by the next pull.
+/// Reports that an interrupted update was reverted. The mail server may have read the new files, so it is reloaded.
+/// If that fails, the next pull retries.
 ///
 /// # Errors
-/// If the settings of the node cannot be read.
+/// If the node's settings cannot be read.
 pub fn after_interrupted_trial(session: &Session, paths: &WorkingCopyPaths) -> Result<(), Error> {
-    let message = "an update was cut short before its files were accepted: this node has gone back to the earlier \
-                   ones";
+    let message = "reverted an update that was interrupted before it passed its checks";
     session.output.warn(message);
     tell_journal(message);
     match AgentState::load(&paths.state).reload_pending && is_done_here(session)? {
@@ -95,16 +106,17 @@ pub fn after_interrupted_trial(session: &Session, paths: &WorkingCopyPaths) -> R
     }
 }
 
-/// Makes the mail server read the files again that it had before an update. If it does not, a warning says so, and
-/// the next pull tries it again.
+/// Reloads the mail server after a revert. A failure is only a warning, and the next pull retries.
 ///
 /// # Errors
-/// If the settings of the node cannot be read.
+/// If the node's settings cannot be read.
 pub fn reload_earlier_files(session: &Session, paths: &WorkingCopyPaths) -> Result<(), Error> {
     match reload(session, paths) {
-        Err(Error::Reload(ReloadError::Reload(why))) => {
+        Err(Error::Reload(ReloadError::Reload(failure))) => {
             session.output.warn(format_args!(
-                "the mail server does not reload the earlier files either, which the next pull tries again: {why}"
+                "the mail server also failed to reload the previous files{}\n\
+                 note: the next pull retries the reload",
+                quote_details(&failure)
             ));
             Ok(())
         }
@@ -112,15 +124,16 @@ pub fn reload_earlier_files(session: &Session, paths: &WorkingCopyPaths) -> Resu
     }
 }
 
-pub fn run_reload(session: &Session, command: &str) -> Result<(), CommandFailure> {
-    ShellCommand::new(session, "reload", command).run(has_succeeded).map(drop)
+pub fn run_reload(session: &Session, command: &str) -> Result<(), Box<NodeFailure>> {
+    let result = ShellCommand::new(session, "reload", command).run(has_succeeded);
+    result.map(drop).map_err(|failure| failure.at_stage(FailureStage::Reload))
 }
 
-/// Calls the hook if changes are pending for it. Its standard input has the changed paths, one on each line. The
-/// working copy must be locked, so that none are added meanwhile.
+/// Runs the hook if it has pending changes, passing one path per line on standard input. The working copy must be
+/// locked, so that no paths are added meanwhile.
 ///
 /// # Errors
-/// [`Error::Reload`] if the command fails: it is then still pending.
+/// [`Error::Reload`] if the command fails. The hook stays pending.
 pub fn run_hook(session: &Session, paths: &WorkingCopyPaths) -> Result<(), Error> {
     let changed = AgentState::load(&paths.state).hook_paths;
     if !changed.is_empty()
@@ -129,7 +142,8 @@ pub fn run_hook(session: &Session, paths: &WorkingCopyPaths) -> Result<(), Error
         let input = changed.join("\n") + "\n";
         let command =
             ShellCommand { input: input.as_bytes(), ..ShellCommand::new(session, "hook", &line) };
-        command.run(|output| output.status.success()).map_err(ReloadError::Hook)?;
+        let result = command.run(|output| output.status.success());
+        result.map_err(|failure| ReloadError::Hook(failure.at_stage(FailureStage::Hook)))?;
     }
     AgentState::update(&paths.state, |record| record.hook_paths.clear())
 }

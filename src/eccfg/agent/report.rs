@@ -1,7 +1,7 @@
-//! What this node reports to the server: its name, its revisions, whether the mail server reads
-//! them or must be started again for that, the error of the last update, and local changes.
+//! Builds this node's report: its name, revisions, mail server status, last failure and drift.
 
 use ecconfigd_api::{NodeReport, ReloadResult, ReportedSubcluster};
+use ecconfigd_base::message::Message;
 use ecconfigd_client::sanitize;
 use ecconfigd_momentum::is_node_name;
 use ecconfigd_worktree::{MergeStrategy, WorkingCopy, WorkingCopyPaths};
@@ -15,11 +15,10 @@ use crate::connection::best_effort::report_status;
 use crate::login::identity::NodeIdentity;
 use crate::session::Session;
 
-/// The report as query parameters. It is empty if this is not the working copy of the node, but one
-/// that a person has made elsewhere.
+/// The report as query parameters. Empty for any working copy other than the node's own.
 pub fn status_parameters(session: &Session, working_copy: &WorkingCopy) -> Result<String, Error> {
     let Some(node) = known_name(session)? else { return Ok(String::new()) };
-    // While new files are on trial, nobody knows yet what this node will have.
+    // During an update it is not yet known which revision the node will end up with.
     if !is_of_node(session, working_copy)? || working_copy.paths.is_updating() {
         return Ok(String::new());
     }
@@ -35,7 +34,7 @@ pub fn status_parameters(session: &Session, working_copy: &WorkingCopy) -> Resul
     let reloads = reload::is_done_here(session)?;
     let has_failed = reloads && record.reload_pending;
     let edits = local_edits(working_copy).unwrap_or_else(|error| {
-        tracing::debug!("local changes are not reported: {error}");
+        tracing::debug!("cannot scan for local changes: {error}");
         None
     });
     let line = |text: String| sanitize(text.as_bytes());
@@ -46,6 +45,7 @@ pub fn status_parameters(session: &Session, working_copy: &WorkingCopy) -> Resul
         reload: Some(if has_failed { ReloadResult::Failed } else { ReloadResult::Ok }),
         no_reload: !reloads,
         error: record.failure.map(line),
+        failure: record.failure_details,
         confirmed: Some(record.confirmed == commits),
         unjudged: record.unchecked == commits,
         restart: pending_restart(paths).map(line),
@@ -59,13 +59,13 @@ pub fn status_parameters(session: &Session, working_copy: &WorkingCopy) -> Resul
     Ok(report.to_query())
 }
 
-/// Whether this is the working copy of the node, and not one that a person has made elsewhere.
+/// Whether this is the node's own working copy, as opposed to one created elsewhere with `--wc`.
 pub fn is_of_node(session: &Session, working_copy: &WorkingCopy) -> Result<bool, Error> {
     let of_node = WorkingCopyPaths::of(&session.layout.working_copy())?;
     Ok(working_copy.paths.tree == of_node.tree)
 }
 
-/// The name by which servers know the node: that of its key, or else the configured one if it is valid.
+/// The name that servers know the node by: the one in its key, or else the configured one if it is valid.
 pub fn known_name(session: &Session) -> Result<Option<String>, Error> {
     match NodeIdentity::load(&session.layout) {
         Ok(Some(identity)) => Ok(Some(identity.name)),
@@ -73,12 +73,12 @@ pub fn known_name(session: &Session) -> Result<Option<String>, Error> {
     }
 }
 
-/// The name of the node, if this machine has a valid one.
+/// The configured node name, if it is valid.
 pub fn node_name(session: &Session) -> Result<Option<String>, Error> {
     configured_name(session).map(|name| Some(name).filter(|name| is_node_name(name)))
 }
 
-/// The name of the node in cluster.boot, or else the short name of the host.
+/// The node name in cluster.boot, or else the short host name.
 pub fn configured_name(session: &Session) -> Result<String, Error> {
     let host = nix::unistd::gethostname().unwrap_or_default();
     let host = host.to_string_lossy();
@@ -87,16 +87,24 @@ pub fn configured_name(session: &Session) -> Result<String, Error> {
     Ok(boot.map_or_else(short_host, |boot| boot.node_name(&host).to_owned()))
 }
 
-/// Records for the next report why the last update failed, or that it did not.
+/// Records the result of an update for the next report.
 pub fn record_failure(paths: &WorkingCopyPaths, error: Option<&Error>) {
+    let details = match error {
+        Some(Error::Rejected { rejection, .. }) => Some(rejection.failure.truncated()),
+        Some(Error::Reload(error)) => Some(error.failure().truncated()),
+        _ => None,
+    };
+    let line = match &details {
+        Some(failure) => Some(format!("{}: {}", failure.summary(), failure.cause())),
+        None => error.map(|error| Message { notes: Vec::new(), ..Message::new(error) }.one_line()),
+    };
     AgentState::update_if_possible(&paths.state, |record| {
-        record.failure = error.map(Error::to_string)
+        (record.failure, record.failure_details) = (line, details.map(Box::new));
     });
 }
 
-/// Forgets why the last update failed and tells the server so, if nothing here is in the way of the newest
-/// revision any more. Otherwise `eccfg nodes` would list the conflict until the next update. If that update
-/// fails for another reason, it reports it.
+/// Clears the last failure and reports that, if nothing blocks the newest revision any more. Otherwise `eccfg nodes`
+/// would show a resolved conflict until the next update.
 ///
 /// # Errors
 /// [`Error::Worktree`] if the working copy cannot be read.
