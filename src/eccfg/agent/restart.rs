@@ -1,5 +1,5 @@
-//! Some changes take effect only when the mail server is started again. An update tells of them, and the node
-//! remembers them until then, for its reports to the server.
+//! Some changes take effect only after a restart of the mail server. An update warns about them, and the node reports
+//! them until the restart.
 
 use std::fs;
 use std::path::Path;
@@ -25,7 +25,7 @@ use crate::validate::{Comparison, may_need_restart};
 /// How many options are listed.
 const LISTED: usize = 5;
 
-/// The variable with the directories in which the mail server looks for files.
+/// Holds the mail server's search path for configuration files.
 const SEARCH_PATH: &str = "EC_CONF_SEARCH_PATH";
 
 /// What an update changes.
@@ -34,29 +34,28 @@ pub struct Change<'a> {
     pub before: &'a [Oid],
     /// See `before`.
     pub after: &'a [Oid],
-    /// The directory of this node, if it is new: the mail server looks for it at its start only.
+    /// This node's directory, if it is new: the mail server looks for it only at startup.
     pub new_directory: Option<&'a str>,
-    /// When the files were exchanged.
+    /// When the files were swapped.
     pub moment: Moment,
 }
 
-/// Why the mail server must be started again. It is stored in the [`AgentState`].
+/// Why the mail server must be restarted. Stored in the [`AgentState`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PendingRestart {
     /// The commits that the mail server was started with, one for each checkout.
     commits: Vec<Id>,
-    /// The options that have changed since then, with their places.
+    /// The options that have changed since then, each with its file and line.
     options: Vec<String>,
-    /// The directory of this node, if it is new since then.
+    /// This node's directory, if it was created since then.
     directory: Option<String>,
-    /// When the files were exchanged.
+    /// When the files were swapped.
     since: Moment,
 }
 
-/// Tells why the mail server must be started again after an update, and remembers it. If that fails, the update is
-/// still what it was.
+/// Warns about and records the changes that need a restart. A failure here does not fail the update.
 pub fn tell_after_update(session: &Session, working_copy: &WorkingCopy, change: &Change<'_>) {
-    let pending = timed("look for changes that need a restart", || {
+    let pending = timed("find changes that need a restart", || {
         PendingRestart::after(session, working_copy, change)
     });
     let pending = match pending {
@@ -65,24 +64,24 @@ pub fn tell_after_update(session: &Session, working_copy: &WorkingCopy, change: 
         Err(error) => return warn_of_failure(session, &error),
     };
     for reason in pending.reasons() {
-        let message = format!("the mail server must be restarted: {reason}");
+        let message = format!("restart the mail server to apply {reason}");
         session.output.warn(&message);
         tell_journal(&message);
     }
     let pending = Some(pending).filter(|pending| !pending.reasons().is_empty());
     if let Err(error) = AgentState::update(&working_copy.paths.state, |it| it.restart = pending) {
-        let message = "whether the mail server must be restarted is not shown by eccfg nodes";
+        let message = "cannot record the pending restart, so `eccfg nodes` will not show it";
         session.output.warn(format_args!("{message}: {error}"));
     }
 }
 
-/// Tells why the mail server would have to be started again after a pull.
+/// Prints the changes that would need a restart after a pull.
 pub fn preview(session: &Session, working_copy: &WorkingCopy, change: &Change<'_>) {
     match PendingRestart::after(session, working_copy, change) {
         Ok(pending) => pending.iter().flat_map(PendingRestart::reasons).for_each(|reason| {
             session
                 .output
-                .info(format_args!("The mail server would have to be restarted: {reason}"));
+                .info(format_args!("The mail server would need a restart to apply {reason}."));
         }),
         Err(error) => warn_of_failure(session, &error),
     }
@@ -90,17 +89,17 @@ pub fn preview(session: &Session, working_copy: &WorkingCopy, change: &Change<'_
 
 fn warn_of_failure(session: &Session, error: &Error) {
     session.output.warn(format_args!(
-        "it is not known whether the mail server must be restarted for this change: {error}"
+        "cannot determine whether this change needs a restart of the mail server: {error}"
     ));
 }
 
-/// Why the mail server must be started again, for a report; `None` if it need not be.
+/// The changes that still need a restart, for the report.
 pub fn pending_restart(paths: &WorkingCopyPaths) -> Option<String> {
     PendingRestart::read(paths).map(|pending| pending.reasons().join(", "))
 }
 
 impl PendingRestart {
-    /// What is remembered, unless the mail server has been started since.
+    /// The stored record, unless the mail server has been restarted since.
     fn read(paths: &WorkingCopyPaths) -> Option<Self> {
         let pending = AgentState::load(&paths.state).restart?;
         if !was_started_after(&pending.since) {
@@ -113,8 +112,7 @@ impl PendingRestart {
         None
     }
 
-    /// What is to be remembered after a change; `None` if the change makes no difference to it, or if this machine
-    /// has no mail server.
+    /// The record to store after a change. `None` if the change does not affect it, or there is no mail server.
     fn after(
         session: &Session,
         working_copy: &WorkingCopy,
@@ -140,7 +138,7 @@ impl PendingRestart {
         Ok(Some(pending))
     }
 
-    /// The options that have changed since the mail server was started. So one that has its old value again is none.
+    /// The options that differ from when the mail server started. An option that was changed back is not listed.
     fn changed_options(
         &self,
         session: &Session,
@@ -149,7 +147,7 @@ impl PendingRestart {
     ) -> Result<Vec<String>, Error> {
         let started_with: Vec<Oid> = self.commits.iter().map(|&id| id.into()).collect();
         let comparison = Comparison::of_commits(working_copy, &started_with, change.after)
-            // The repositories may have been made anew since.
+            // The repositories may have been recreated since.
             .or_else(|_| Comparison::of_commits(working_copy, change.before, change.after))?;
         let needed = comparison.restarts(&searched_directories(session)?)?;
         let text = |needed: &RestartNeeded| {
@@ -159,10 +157,10 @@ impl PendingRestart {
         Ok(needed.iter().map(text).collect())
     }
 
-    /// The reasons for a person. Of many options, only the first are listed.
+    /// One phrase for each reason. A long list of options is truncated.
     fn reasons(&self) -> Vec<String> {
         let directory = self.directory.iter();
-        let directory = directory.map(|name| format!("the directory {name} of this node is new"));
+        let directory = directory.map(|name| format!("the new node directory {name}"));
         let options = self.options.iter().take(LISTED).cloned();
         let more = self.options.len().saturating_sub(LISTED);
         let more = (more > 0).then(|| counted(more, "more option"));
@@ -170,7 +168,7 @@ impl PendingRestart {
     }
 }
 
-/// The directories in which the mail server of this node looks for files.
+/// The directories that this node's mail server searches for files.
 fn searched_directories(session: &Session) -> Result<Vec<String>, Error> {
     let node = node_name(session)?.unwrap_or_default();
     let path = session.variable(SEARCH_PATH)?.unwrap_or_default();
@@ -178,23 +176,22 @@ fn searched_directories(session: &Session) -> Result<Vec<String>, Error> {
     Ok([GLOBAL, "default", &node].into_iter().chain(named).map(str::to_owned).collect())
 }
 
-/// The name of the process.
+/// The mail server's process name.
 const NAME: &str = "ecelerity";
 
-/// The kernel tells the start of a process in hundredths of a second since the machine was booted.
+/// The kernel reports process start times in hundredths of a second since boot.
 const TICKS_PER_SECOND: u64 = 100;
 
-/// A moment on this machine, which does not depend on how its clock is set.
+/// A point in time on this machine that does not depend on the wall clock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Moment {
-    /// The kernel's id of the time since the machine was booted.
+    /// The kernel's boot ID.
     boot: String,
-    /// The ticks since then.
+    /// The ticks since boot.
     ticks: u64,
 }
 
 impl Moment {
-    /// This moment.
     pub fn now() -> Self {
         let time = clock_gettime(ClockId::CLOCK_BOOTTIME).expect("Linux has this clock");
         let time = Duration::from(time);
@@ -203,21 +200,21 @@ impl Moment {
     }
 }
 
-/// Whether a mail server runs that was started after this moment, or in the same hundredth of a second. It may start
-/// further processes at any time, so the oldest counts.
+/// Whether the running mail server started at or after `moment`. It can fork at any time, so its oldest process
+/// counts.
 pub fn was_started_after(moment: &Moment) -> bool {
     let Ok(processes) = fs::read_dir("/proc") else { return false };
     let oldest = processes.flatten().filter_map(|process| start(&process.path())).min();
     oldest.is_some_and(|start| moment.boot != boot() || start >= moment.ticks)
 }
 
-/// When a process of the mail server was started; `None` if it is another program.
+/// The start time of a mail server process. `None` for any other program.
 fn start(process: &Path) -> Option<u64> {
     if fs::read_to_string(process.join("comm")).ok()?.trim_end() != NAME {
         return None;
     }
     let status = fs::read_to_string(process.join("stat")).ok()?;
-    // The second field is the name, in brackets. The start is the 22nd.
+    // The second field is the name, in parentheses. The start time is the 22nd.
     let (_, from_third) = status.rsplit_once(") ")?;
     from_third.split(' ').nth(22 - 3)?.parse().ok()
 }

@@ -1,4 +1,4 @@
-//! Where a node decides to revert to its previous revision. Nothing here does I/O or reads a clock.
+//! Decides when a node reverts to its previous revision. Nothing here does I/O or reads a clock.
 //!
 //! | decision | carried out by |
 //! |---|---|
@@ -6,8 +6,8 @@
 //! | [`RolloutPosition::course`]: the server has withdrawn the revision that the node runs | `heads` |
 //! | [`RejectedRelease::blocks`]: a rejected revision is not installed again | `update` |
 //!
-//! A failed check (`check`) reverts at once. A mail server that was not healthy before the update gets no probation,
-//! because its failure would say nothing about the new files.
+//! A failed check (`check`) reverts immediately. A mail server that was unhealthy before the update gets no probation,
+//! because its failure would prove nothing about the new files.
 
 use std::time::Duration;
 
@@ -16,67 +16,67 @@ use ecconfigd_git::protocol::Id;
 use ecconfigd_worktree::TreeRejection;
 use serde::{Deserialize, Serialize};
 
-/// The time in which the mail server has to become healthy with a new revision.
-pub struct Probation {
+/// The period in which the mail server has to become healthy with a new revision. `F` describes a failure.
+pub struct Probation<F> {
     time_limit: Duration,
-    pauses: Backoff,
-    last_failure: Option<String>,
+    backoff: Backoff,
+    last_failure: Option<F>,
 }
 
-/// What the mail server has done since the files changed. A failure has the command and its output.
-pub enum MailServerSignal {
-    ReloadFailed(String),
-    Unhealthy(String),
+/// The result of the reload or of a health check.
+pub enum MailServerSignal<F> {
+    ReloadFailed(F),
+    Unhealthy(F),
     Healthy,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub enum ProbationVerdict {
+pub enum ProbationVerdict<F> {
     Keep,
-    /// Check its health again after the pause.
+    /// Repeat the health check after the pause.
     Wait {
         pause: Duration,
-        reason: String,
     },
     Revert {
-        reason: String,
+        reason: F,
     },
 }
 
-impl Probation {
+impl<F> Probation<F> {
     pub fn new(time_limit: Duration) -> Self {
-        let pauses = Backoff::new(Duration::from_millis(100), Duration::from_secs(2));
-        Self { time_limit, pauses, last_failure: None }
+        let backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(2));
+        Self { time_limit, backoff, last_failure: None }
     }
 
     /// `elapsed` counts from the end of the reload.
-    pub fn observe(&mut self, signal: MailServerSignal, elapsed: Duration) -> ProbationVerdict {
+    pub fn observe(
+        &mut self,
+        signal: MailServerSignal<F>,
+        elapsed: Duration,
+    ) -> ProbationVerdict<F> {
         let reason = match signal {
             MailServerSignal::Healthy => return ProbationVerdict::Keep,
             MailServerSignal::ReloadFailed(reason) => return ProbationVerdict::Revert { reason },
             MailServerSignal::Unhealthy(reason) => reason,
         };
-        let (pause, earlier) =
-            (self.pauses.next_delay(), self.last_failure.replace(reason.clone()));
+        let pause = self.backoff.next_delay();
         if elapsed + pause < self.time_limit {
-            return ProbationVerdict::Wait { pause, reason };
+            self.last_failure = Some(reason);
+            return ProbationVerdict::Wait { pause };
         }
-        // That the last check was cut short says less than the result before it.
-        let reason = earlier.filter(|_| elapsed >= self.time_limit).unwrap_or(reason);
-        let seconds = self.time_limit.as_secs();
-        ProbationVerdict::Revert {
-            reason: format!("it was not healthy within {seconds} s: {reason}"),
-        }
+        // A check that the deadline interrupted is less informative than the one before it.
+        let earlier = self.last_failure.take().filter(|_| elapsed >= self.time_limit);
+        ProbationVerdict::Revert { reason: earlier.unwrap_or(reason) }
     }
 }
 
 /// How the revision that a node runs relates to the one that the server assigns to it.
 pub struct RolloutPosition {
-    /// Its rollout has stopped, and the server asks nodes to leave it.
+    /// Its rollout has stopped, and nodes must revert it.
     pub is_withdrawn: bool,
-    /// A person has fetched it before the node's turn, perhaps to correct it.
+    /// A user pulled it ahead of the node's wave, perhaps to fix it.
     pub was_fetched_early: bool,
-    /// It is newer than the revision of the node's wave, such as one that was committed here.
+    /// It is newer than the revision of the node's wave, for example after a local commit.
     pub is_ahead_of_wave: bool,
 }
 
@@ -99,7 +99,7 @@ impl RolloutPosition {
     }
 }
 
-/// The last revisions that the check or the mail server has rejected.
+/// The last release that failed on this node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RejectedRelease {
     /// One for each checkout.
@@ -127,15 +127,15 @@ mod tests {
     const LIMIT: Duration = Duration::from_secs(10);
 
     #[test]
-    fn a_failed_reload_reverts_at_once() {
-        let verdict = Probation::new(LIMIT).observe(ReloadFailed("line 1".into()), Duration::ZERO);
-        assert_eq!(verdict, Revert { reason: "line 1".into() });
+    fn failed_reload_reverts_immediately() {
+        let verdict = Probation::new(LIMIT).observe(ReloadFailed("line 1"), Duration::ZERO);
+        assert_eq!(verdict, Revert { reason: "line 1" });
     }
 
     #[test]
     fn a_mail_server_that_becomes_healthy_keeps_the_revision() {
         let mut probation = Probation::new(LIMIT);
-        assert!(matches!(probation.observe(Unhealthy("down".into()), Duration::ZERO), Wait { .. }));
+        assert!(matches!(probation.observe(Unhealthy("down"), Duration::ZERO), Wait { .. }));
         assert_eq!(probation.observe(Healthy, LIMIT), Keep);
     }
 
@@ -143,26 +143,28 @@ mod tests {
     fn an_unhealthy_mail_server_is_checked_with_backoff_and_reverted_within_the_limit() {
         let (mut probation, mut pauses) = (Probation::new(LIMIT), Vec::new());
         let reason = loop {
-            match probation.observe(Unhealthy("down".into()), pauses.iter().sum()) {
-                Wait { pause, .. } => pauses.push(pause),
+            match probation.observe(Unhealthy("down"), pauses.iter().sum()) {
+                Wait { pause } => pauses.push(pause),
                 Revert { reason } => break reason,
                 Keep => panic!("it was never healthy"),
             }
         };
         assert_eq!(pauses, [100, 200, 400, 800, 1600, 2000, 2000, 2000].map(Duration::from_millis));
-        assert_eq!(reason, "it was not healthy within 10 s: down");
+        assert_eq!(reason, "down");
     }
 
     #[test]
-    fn a_check_that_the_deadline_cuts_short_does_not_hide_the_real_failure() {
+    fn check_interrupted_by_the_deadline_does_not_hide_the_real_failure() {
         let mut probation = Probation::new(LIMIT);
-        probation.observe(Unhealthy("cannot bind".into()), Duration::ZERO);
-        let reason = "it was not healthy within 10 s: cannot bind".into();
-        assert_eq!(probation.observe(Unhealthy("timeout".into()), LIMIT), Revert { reason });
+        probation.observe(Unhealthy("cannot bind"), Duration::ZERO);
+        assert_eq!(
+            probation.observe(Unhealthy("timeout"), LIMIT),
+            Revert { reason: "cannot bind" }
+        );
     }
 
     #[test]
-    fn a_withdrawn_revision_is_left_unless_a_person_has_fetched_it() {
+    fn withdrawn_revision_is_reverted_unless_it_was_pulled_early() {
         for (is_withdrawn, was_fetched_early, is_ahead_of_wave, expected) in [
             (true, false, true, RolloutCourse::Revert),
             (true, false, false, RolloutCourse::Revert),
@@ -177,9 +179,9 @@ mod tests {
     }
 
     #[test]
-    fn a_rejected_release_is_tried_again_only_after_a_new_revision_or_a_retry() {
+    fn rejected_release_is_blocked_until_a_new_revision_or_a_retry() {
         let [a, b, c] = [1, 2, 3].map(|byte| Id::from_bytes([byte; 20]));
-        let why = TreeRejection { by: RejectedBy::Check, reason: String::new() };
+        let why = TreeRejection { by: RejectedBy::Check, reason: String::new(), failure: None };
         let rejected = RejectedRelease { commits: vec![a, b], attempts: vec![1, 0], why };
         assert!(rejected.blocks(&[a, b], &[1, 0]) && rejected.blocks(&[a, b], &[0, 0]));
         assert!(rejected.blocks(&[a, b], &[]));

@@ -1,16 +1,18 @@
-//! Runs commands of the mail server.
+//! Runs the mail server's commands through the shell.
 
 use std::fs::File;
 use std::io::{self, Seek, Write};
 use std::os::unix::fs::FileExt;
-use std::os::unix::process::CommandExt;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::sync::mpsc::channel;
 use std::time::Duration;
 use std::{env, thread};
 
+use ecconfigd_api::{FailureStage, NodeFailure};
 use ecconfigd_base::files::check_visible;
+use ecconfigd_base::message::quote;
 use ecconfigd_base::time::timed;
 use nix::fcntl::{FcntlArg, SealFlag, fcntl};
 use nix::sys::signal::{SIGKILL, killpg};
@@ -21,27 +23,25 @@ use crate::Error;
 use crate::login::password::PASSWORD_VARIABLE;
 use crate::session::Session;
 
-/// A command that runs longer than this is killed, with all that it has started and not detached.
+/// A command that runs longer is killed, along with its process group.
 const TIMEOUT: Duration = Duration::from_secs(120);
 /// The socket of the mail server's console.
 const CONSOLE: &str = "/tmp/2025";
-/// The program that asks the mail server's console something.
+/// The client for the mail server's console.
 const CONSOLE_PROGRAM: &str = "ec_console";
-/// What the mail server's console prints if it refuses a configuration. No exit status tells it.
+/// The console prints this when it rejects a configuration. Its exit status does not show that.
 const REFUSAL: &str = "Reconfigure failed";
 
-/// An absolute path: for a name to be searched in the command's `PATH`, this whole process would
-/// have to be copied first.
+/// Absolute, because searching the child's `PATH` would require forking this whole process.
 const SHELL: &str = "/bin/sh";
-/// Detaches a command from the terminal. The command may have been chosen by the service's user and
-/// be started by root, and could otherwise type on root's terminal.
+/// Detaches a command from the terminal. The service user may have chosen a command that root runs, which could
+/// otherwise inject input into root's terminal.
 const SETSID: &str = "/usr/bin/setsid";
 
-/// The command, for `sh`, that has the mail server's console do something. `CONTROL` names its socket where
-/// that is not the usual one.
+/// The shell command that sends `request` to the mail server's console. `CONTROL` overrides the socket.
 pub fn console_command(session: &Session, request: &str) -> Result<String, Error> {
     let socket = session.variable("CONTROL")?.unwrap_or_else(|| CONSOLE.to_owned());
-    // Only a NUL cannot be quoted, which no variable can have.
+    // Quoting fails only for a NUL, which a variable cannot contain.
     let socket = shlex::try_quote(&socket).unwrap_or_default();
     Ok(format!("{CONSOLE_PROGRAM} {socket} {request}"))
 }
@@ -62,7 +62,7 @@ pub fn mail_server_command(
     }
 }
 
-/// Whether a program of the mail server is installed.
+/// Whether one of the mail server's programs is installed.
 pub fn has_program(session: &Session, name: &str) -> bool {
     env::split_paths(&session.search_path()).any(|directory| directory.join(name).exists())
 }
@@ -79,22 +79,48 @@ pub struct ShellCommand<'a> {
     pub time_limit: Duration,
 }
 
-/// A command that did not do what it was called for.
+/// A command that failed, timed out or could not be started.
 #[derive(Debug, thiserror::Error)]
-#[error("{line}: {cause}")]
-pub struct CommandFailure {
-    line: String,
-    pub cause: CommandFailureCause,
+#[error("`{}` {}{}", .0.command, .0.outcome(), quote(&.0.output.join("\n")))]
+pub struct CommandFailure(Box<NodeFailure>);
+
+impl CommandFailure {
+    fn new(command: &str, cause: CommandFailureCause) -> Self {
+        let mut failure = NodeFailure { command: command.to_owned(), ..NodeFailure::default() };
+        match cause {
+            CommandFailureCause::Exited(Output { status, stdout, stderr }) => {
+                (failure.exit_status, failure.signal) = (status.code(), status.signal());
+                for stream in [stdout, stderr] {
+                    let text = String::from_utf8_lossy(&stream);
+                    let lines = text.lines().map(str::trim_end).filter(|line| !line.is_empty());
+                    failure.output.extend(lines.map(str::to_owned));
+                }
+            }
+            CommandFailureCause::TimedOut(limit) => {
+                failure.timeout = Some(limit.as_secs_f64().ceil() as u64);
+            }
+            CommandFailureCause::Io(error) => failure.output.push(error.to_string()),
+        }
+        Self(Box::new(failure))
+    }
+
+    /// Attributes the failure to a step of an update.
+    pub fn at_stage(mut self, stage: FailureStage) -> Box<NodeFailure> {
+        self.0.stage = stage;
+        self.0
+    }
 }
 
-#[derive(Debug, thiserror::Error)]
-pub enum CommandFailureCause {
-    #[error("{}", failure_text(.0))]
-    Ended(Output),
-    #[error("it did not end within {} s", .0.as_secs())]
+enum CommandFailureCause {
+    Exited(Output),
     TimedOut(Duration),
-    #[error(transparent)]
-    Io(#[from] io::Error),
+    Io(io::Error),
+}
+
+impl From<io::Error> for CommandFailureCause {
+    fn from(error: io::Error) -> Self {
+        Self::Io(error)
+    }
 }
 
 impl<'a> ShellCommand<'a> {
@@ -103,14 +129,14 @@ impl<'a> ShellCommand<'a> {
         Self { session, purpose, line, input: b"", variable: None, time_limit: TIMEOUT }
     }
 
-    /// Runs it. It is done when it ends, even if a daemon that it has started still has its output open.
+    /// Returns when the command exits, even if a daemon that it started still has its output open.
     pub fn run(&self, is_success: impl Fn(&Output) -> bool) -> Result<Output, CommandFailure> {
         let cause = match timed(format_args!("{}: {}", self.purpose, self.line), || self.output()) {
             Ok(output) if is_success(&output) => return Ok(output),
-            Ok(output) => CommandFailureCause::Ended(with_sandbox_hint(self.line, output)),
+            Ok(output) => CommandFailureCause::Exited(with_sandbox_hint(self.line, output)),
             Err(cause) => cause,
         };
-        Err(CommandFailure { line: self.line.to_owned(), cause })
+        Err(CommandFailure::new(self.line, cause))
     }
 
     fn output(&self) -> Result<Output, CommandFailureCause> {
@@ -129,7 +155,7 @@ impl<'a> ShellCommand<'a> {
         let waiter = thread::Builder::new().spawn(move || sender.send(child.wait()));
         waiter.inspect_err(|_| _ = killpg(group, SIGKILL))?;
         let Ok(status) = receiver.recv_timeout(self.time_limit) else {
-            // This fails if the command has just ended.
+            // This fails if the command has just exited.
             let _ = killpg(group, SIGKILL);
             return Err(CommandFailureCause::TimedOut(self.time_limit));
         };
@@ -150,7 +176,7 @@ fn with_sandbox_hint(command: &str, mut output: Output) -> Output {
     output
 }
 
-/// A shell in a session of its own, whose process group has the id of the process.
+/// A shell in its own session, so that its process group ID equals its process ID.
 fn detached_shell() -> Command {
     if !Path::new(SETSID).exists() {
         let mut shell = Command::new(SHELL);
@@ -164,33 +190,23 @@ fn detached_shell() -> Command {
     shell
 }
 
-/// Whether a command has done what it was called for, by its exit status and by what it has
-/// printed.
+/// Checks both the exit status and the output.
 pub fn has_succeeded(output: &Output) -> bool {
     output.status.success() && !has_printed(output, REFUSAL)
 }
 
-/// Whether a command has printed these words.
+/// Searches both standard output and standard error.
 pub fn has_printed(output: &Output, words: &str) -> bool {
     let has_words = |text: &Vec<u8>| text.windows(words.len()).any(|part| part == words.as_bytes());
     [&output.stdout, &output.stderr].into_iter().any(has_words)
 }
 
-/// What a failed command has printed, and its exit status.
-fn failure_text(output: &Output) -> String {
-    let text = String::from_utf8_lossy(&[&output.stdout[..], &output.stderr].concat()).into_owned();
-    match text.trim() {
-        "" => format!("it said nothing ({})", output.status),
-        text => format!("{text} ({})", output.status),
-    }
-}
-
-/// A file that has no name and is gone when everybody has closed it. A pipe would have to be read until a daemon that
-/// the command has started closes it, and that daemon would be killed by SIGPIPE when it writes later.
+/// An anonymous in-memory file. A pipe would have to be read until any daemon that the command started closes it, and
+/// that daemon would be killed by SIGPIPE when it writes later.
 struct MemoryFile(File);
 
 impl MemoryFile {
-    /// A file with this content, to be read from its beginning.
+    /// Creates a file with this content, positioned at its start.
     fn new(content: &[u8]) -> io::Result<Self> {
         let flags = MemfdFlags::CLOEXEC | MemfdFlags::ALLOW_SEALING;
         let mut file = File::from(memfd_create("eccfg", flags)?);
@@ -199,16 +215,16 @@ impl MemoryFile {
         Ok(Self(file))
     }
 
-    /// The file as a stream of a program that is about to start.
+    /// The file as a standard stream for a child process.
     fn stream(&self) -> io::Result<Stdio> {
         Ok(self.0.try_clone()?.into())
     }
 
-    /// What was written so far. Whoever writes more gets an error, and no signal.
+    /// Seals the file and returns its content. Later writes fail with an error rather than a signal.
     fn finish(&self) -> io::Result<Vec<u8>> {
         let is_final = SealFlag::F_SEAL_GROW | SealFlag::F_SEAL_SHRINK;
         fcntl(&self.0, FcntlArg::F_ADD_SEALS(is_final))?;
-        // Reading by the file's own position would move that of the writers.
+        // A plain read would move the file offset that the writers share.
         let mut content = vec![0; self.0.metadata()?.len() as usize];
         self.0.read_exact_at(&mut content, 0)?;
         Ok(content)

@@ -1,4 +1,4 @@
-//! What a node remembers between commands, in one file: `.eccfg/conf/state.json`.
+//! The node's persistent state: `.eccfg/conf/state.json`.
 //!
 //! The file is replaced atomically and durably, so a crash leaves the record before or after a change. Commands that
 //! do not lock the working copy change it too, so each change locks the directory and starts from the current record.
@@ -8,6 +8,7 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
+use ecconfigd_api::NodeFailure;
 use ecconfigd_base::files;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_worktree::{RejectedBy, TreeRejection, WorkingCopy};
@@ -22,32 +23,35 @@ const FILE: &str = "state.json";
 /// A new field with a default needs no new number. A record with another number is treated as damaged.
 const FORMAT: u32 = 1;
 
-/// The state of a node. A list of commits has one for each checkout, and says nothing about any other commits.
+/// The state of a node. Each list of commits has one per checkout, and applies only while exactly those are current.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct AgentState {
     format: u32,
-    /// Set before files change and cleared when the mail server has read them, so that the next pull makes up for a
+    /// Set before files change and cleared when the mail server has read them, so that the next pull recovers from a
     /// failed reload or a crash.
     pub reload_pending: bool,
-    /// Whether the warning has been printed that there is no mail server to reload.
+    /// Whether the warning about a missing reload command has been printed.
     pub warned_of_no_reload: bool,
-    /// The changed paths with which `ECCFG_HOOK` has not succeeded yet.
+    /// The changed paths that `ECCFG_HOOK` has yet to process.
     pub hook_paths: Vec<String>,
-    /// The error of the last update.
+    /// The error of the last update, on one line.
     pub failure: Option<String>,
+    /// The details of `failure`, if a command failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failure_details: Option<Box<NodeFailure>>,
     /// Kept until another revision is installed.
     pub rejected: Option<RejectedRelease>,
     /// The commits that the mail server has reloaded and was healthy with.
     pub confirmed: Vec<Id>,
-    /// The commits that were installed without asking the mail server, because it was not healthy before.
+    /// The commits that were installed without confirmation, because the mail server was already unhealthy.
     pub unchecked: Vec<Id>,
-    /// The commits that a person has fetched before the turn of this node.
+    /// The commits that a user pulled ahead of this node's wave.
     pub fetched_early: Vec<Id>,
-    /// The commits that the node has last left because their rollout had stopped.
+    /// The commits that the node last reverted because their rollout had stopped.
     pub withdrawn: Vec<Id>,
     pub restart: Option<PendingRestart>,
-    /// The subcluster, node name and hash of the patch of local changes that the server has got last.
+    /// The subcluster, node name and hash of the last patch of local changes that was uploaded.
     pub saved_edits: Option<String>,
     /// The commits from which the running configuration differed, and the first options that did.
     pub running_differences: Option<(Vec<Id>, String)>,
@@ -67,8 +71,8 @@ pub fn ids(commits: &[Oid]) -> Vec<Id> {
 impl AgentState {
     /// Reads the record in the state directory of a working copy.
     ///
-    /// If it is damaged or unreadable, nothing counts as confirmed and the mail server has to reload. A revision that
-    /// was rejected has to pass the check and the mail server again before it stays.
+    /// If it is damaged or unreadable, nothing counts as confirmed and the mail server has to reload. A rejected
+    /// revision is then tested again.
     pub fn load(directory: &Path) -> Self {
         // Without the lock, another process could convert the marker files between two reads.
         let _lock = lock(directory);
@@ -86,7 +90,7 @@ impl AgentState {
         let read = Self::read(directory);
         let mut record = read.as_ref().map_or_else(|_| Self::after_damage(), Self::clone);
         let markers = record.add_marker_files(directory);
-        // The marker files go before the change is made: after a crash, they would undo it.
+        // Remove the marker files before making the change: after a crash, they would undo it.
         if read.is_err() || !markers.is_empty() {
             record.write(directory)?;
             for marker in markers.iter().map(|name| directory.join(name)) {
@@ -95,14 +99,14 @@ impl AgentState {
         }
         if let Err(error) = read {
             let file = directory.join(FILE);
-            tracing::warn!("{} was damaged ({error}) and has been reset", file.display());
+            tracing::warn!("reset the damaged state file {} ({error})", file.display());
         }
         let before = record.clone();
         change(&mut record);
         if record == before { Ok(()) } else { record.write(directory) }
     }
 
-    /// Does the same with something that a command can do without.
+    /// Like [`Self::update`], for a change that is not essential.
     pub fn update_if_possible(directory: &Path, change: impl FnOnce(&mut Self)) {
         if let Err(error) = Self::update(directory, change) {
             tracing::debug!("{error}");
@@ -135,8 +139,8 @@ impl AgentState {
             .map_err(Error::file(&file))
     }
 
-    /// Adds what eccfg 4.2 keeps in a file each, and returns the names of those files. They count even beside a
-    /// record, because an `eccfg watch` of that version may run on during an upgrade.
+    /// Merges in the marker files of eccfg 4.2 and returns their names. They apply even if a record exists, because an
+    /// `eccfg watch` of that version may keep running during an upgrade.
     fn add_marker_files(&mut self, directory: &Path) -> Vec<&'static str> {
         #[derive(Deserialize)]
         struct Refused {
@@ -148,7 +152,11 @@ impl AgentState {
         fn rejected(text: &str) -> Option<RejectedRelease> {
             let Refused { commits, why, was_live, attempts } = serde_json::from_str(text).ok()?;
             let by = if was_live { RejectedBy::MailServer } else { RejectedBy::Check };
-            Some(RejectedRelease { commits, attempts, why: TreeRejection { by, reason: why } })
+            Some(RejectedRelease {
+                commits,
+                attempts,
+                why: TreeRejection { by, reason: why, failure: None },
+            })
         }
         fn commits(text: &str) -> Vec<Id> {
             text.lines().filter_map(|line| Oid::from_str(line).ok()).map(Id::from).collect()
@@ -167,7 +175,9 @@ impl AgentState {
             self.hook_paths
                 .extend(text.lines().filter(|it| !known.contains(*it)).map(str::to_owned));
         });
-        marker("failure", &mut |text| self.failure = Some(text.to_owned()));
+        marker("failure", &mut |text| {
+            (self.failure, self.failure_details) = (Some(text.to_owned()), None)
+        });
         marker("refused", &mut |text| self.rejected = rejected(text));
         marker("confirmed", &mut |text| self.confirmed = commits(text));
         marker("unjudged", &mut |text| self.unchecked = commits(text));
@@ -228,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn the_format_is_that_of_the_golden_file() {
+    fn format_matches_the_golden_file() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join(FILE), GOLDEN).unwrap();
         AgentState::read(dir.path()).unwrap().write(dir.path()).unwrap();
@@ -239,7 +249,7 @@ mod tests {
     fn every_marker_file_is_converted_even_if_the_first_attempt_is_killed() {
         let dir = tempfile::tempdir().unwrap();
         let expected = AgentState { clean_scan: None, ..serde_json::from_str(GOLDEN).unwrap() };
-        // The second round finds what a crash before their removal leaves: the record and the files.
+        // The second round simulates a crash before their removal, which leaves both the record and the files.
         for _ in 0..2 {
             write_marker_files(dir.path());
             assert_eq!(AgentState::load(dir.path()), expected);
@@ -250,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_record_confirms_nothing_and_asks_for_a_reload() {
+    fn damaged_record_confirms_nothing_and_schedules_a_reload() {
         let dir = tempfile::tempdir().unwrap();
         let newer = GOLDEN.replace("\"format\": 1", "\"format\": 2");
         for text in ["", "{}", "\0\0", &GOLDEN[..GOLDEN.len() / 2], &newer] {
@@ -263,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_half_written_successor_is_ignored_and_replaced() {
+    fn half_written_temporary_file_is_ignored_and_replaced() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join(FILE), GOLDEN).unwrap();
         fs::write(dir.path().join("state.json.new"), "{\"for").unwrap();

@@ -1,13 +1,15 @@
-//! Brings the working copy to the newest revision of a server, for all commands that do so: `eccfg pull`,
-//! `watch` and `rollback`.
+//! Updates the working copy to a server's newest revision. Shared by `eccfg pull`, `watch` and `rollback`.
 
 use std::env;
 use std::path::Path;
 
+use ecconfigd_base::message::Message;
+use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_client::{Remote, SubclusterHead, combine_small_packs};
 use ecconfigd_momentum::{AutoUpdate, ClusterBoot};
 use ecconfigd_worktree::{
-    GLOBAL, MergeStrategy, RejectedBy, UpdateOutcome, UpdatedFiles, WorkingCopy, WorkingCopyLock,
+    GLOBAL, MergeConflict, MergeStrategy, RejectedBy, UpdateOutcome, UpdatedFiles, WorkingCopy,
+    WorkingCopyLock,
 };
 use git2::Oid;
 
@@ -15,6 +17,7 @@ use super::check::Acceptance;
 use super::confirm::{check_health, confirm_present};
 use super::drift::{restore_files, save_edits};
 use super::heads::{ServerRevisions, fetch_upstream, newest_heads};
+use super::rejection::{IncomingRevisions, UpdateRejection};
 use super::restart::{self, Moment};
 use super::revert::RejectedRelease;
 use super::state::{AgentState, checked_out, ids};
@@ -27,38 +30,35 @@ use crate::session::Session;
 /// How to update the working copy. The default is `eccfg pull` without options.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct UpdateMode {
-    /// Whether no person has asked for the update. Then `autoupdate` in cluster.boot decides
-    /// whether it is done, the service account logs in, and nothing is printed if nothing is new.
+    /// Whether the timer or `eccfg watch` started the update. It then obeys `autoupdate` in cluster.boot, logs in as
+    /// the service account, and prints nothing if there is nothing new.
     pub is_automatic: bool,
-    /// Whether to do nothing if another eccfg is changing the working copy, instead of waiting for
-    /// it.
+    /// Whether to skip the update, instead of waiting, if another eccfg has locked the working copy.
     pub gives_way: bool,
-    /// What to do where local and new changes overlap.
+    /// How to resolve conflicts between local and incoming changes.
     pub strategy: MergeStrategy,
-    /// Whether a person wants an older revision than the node has, if no server has a newer one.
+    /// Whether to accept an older revision if no server has the node's current one.
     pub allows_older: bool,
-    /// Whether a person wants a revision to be tried again that the check has refused.
+    /// Whether to retry a revision that this node has rejected.
     pub retries_refused: bool,
 }
 
-/// What an update has done.
+/// The result of a successful update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UpdateResult {
-    /// Nothing, because nothing was new.
     UpToDate,
-    /// The files are those of the newest revision, and the mail server reads them.
+    /// The newest revision is installed, and the mail server has reloaded it.
     Updated,
-    /// Nothing, because cluster.boot does not allow it now, or another eccfg is at work.
+    /// Skipped, because cluster.boot does not allow it now or another eccfg holds the lock.
     Postponed,
 }
 
 /// Updates the working copy to the revisions `heads`, which the server has just reported.
 ///
 /// # Errors
-/// [`Error::Refused`] if a person has to decide something first, such as about a conflict;
-/// [`Error::Older`] if the node would go back; [`Error::Rejected`] if the check
-/// refuses the files or has refused them; [`Error::Reload`] if the mail server does not reload;
-/// another [`Error`] for any other failure.
+/// [`Error::Refused`] if the user has to act first, as on a conflict; [`Error::Older`] if the revisions are older than
+/// the node's; [`Error::Rejected`] if they fail on this node, or failed earlier; [`Error::Reload`] if the mail server
+/// does not reload.
 pub fn update_to(
     session: &Session,
     mode: UpdateMode,
@@ -73,7 +73,6 @@ pub fn update_to(
 
 /// An update of an existing working copy.
 pub struct Update<'a> {
-    /// What the command runs in.
     pub session: &'a Session,
     mode: UpdateMode,
     boot: Option<ClusterBoot>,
@@ -84,7 +83,7 @@ impl<'a> Update<'a> {
     pub fn prepare(session: &'a Session, mode: UpdateMode) -> Result<Option<Self>, Error> {
         let update = Self { session, mode, boot: session.cluster_boot()? };
         if update.mode.is_automatic && update.autoupdate() == AutoUpdate::Never {
-            session.output.info("cluster.boot says autoupdate=false: nothing was done.");
+            session.output.info("Skipped the update: cluster.boot has autoupdate=false.");
             return Ok(None);
         }
         Ok(Some(update))
@@ -94,14 +93,13 @@ impl<'a> Update<'a> {
         self.boot.as_ref().map_or(AutoUpdate::Always, |boot| boot.autoupdate)
     }
 
-    /// Whether the mail server has to read new files.
+    /// Whether cluster.boot allows reloading the mail server.
     fn reloads(&self) -> bool {
         self.boot.as_ref().is_none_or(|boot| boot.reload_config_on_update)
     }
 
-    /// Updates the working copy to `heads`. It is locked only if it is not there yet, and
-    /// `working_copy` is then replaced by the locked one. `may_go_back` tells whether an older revision
-    /// than the node has is taken, too.
+    /// Updates the working copy to `heads`. It is locked only if there is work to do, and `working_copy` is then
+    /// replaced by the locked one.
     pub fn run(
         &self,
         remote: &mut Remote,
@@ -113,7 +111,7 @@ impl<'a> Update<'a> {
         if self.mode.is_automatic
             && let Err(error) = restore_files(self.session, working_copy, self.reloads())
         {
-            self.session.output.warn(format_args!("a local change cannot be undone: {error}"));
+            self.session.output.warn(format_args!("cannot revert an uncommitted change: {error}"));
         }
         let checks_health = self.reloads() && !self.must_confirm(working_copy, &targets)?;
         let result = self.run_for(remote, working_copy, targets, may_go_back).and_then(|result| {
@@ -123,15 +121,15 @@ impl<'a> Update<'a> {
                     UpdateResult::Updated => !is_confirmed(working_copy)?,
                     UpdateResult::Postponed => false,
                 };
-            let has_news = is_due && check_health(self.session, working_copy)?;
-            Ok(if has_news { UpdateResult::Updated } else { result })
+            let has_changed = is_due && check_health(self.session, working_copy)?;
+            Ok(if has_changed { UpdateResult::Updated } else { result })
         });
-        // Only now: a new revision does not wait for this.
+        // Done last, so that it does not delay a new revision.
         if self.mode.is_automatic
             && !result.as_ref().is_err_and(Error::is_of_one_server)
             && let Err(error) = save_edits(self.session, remote, working_copy)
         {
-            tracing::debug!("the local changes were not saved at the server: {error}");
+            tracing::debug!("cannot upload the patch of local changes: {error}");
         }
         result
     }
@@ -152,7 +150,7 @@ impl<'a> Update<'a> {
             return Ok(UpdateResult::UpToDate);
         }
         let heads_before = working_copy.heads()?;
-        // After the exchange of the trees, the current directory has another path.
+        // Swapping the trees changes the path of the current directory.
         let directory = env::current_dir().ok();
         let Some((lock, locked)) = self.session.lock_unless_busy(self.mode.gives_way)? else {
             return Ok(UpdateResult::Postponed);
@@ -168,8 +166,7 @@ impl<'a> Update<'a> {
         result
     }
 
-    /// If another eccfg has updated the working copy since it was first read, it may have got newer
-    /// revisions than `targets`, and the server is asked again.
+    /// Polls again if another eccfg has updated the working copy meanwhile, since `targets` may then be out of date.
     fn newest_targets(
         &self,
         remote: &mut Remote,
@@ -184,7 +181,7 @@ impl<'a> Update<'a> {
         ServerRevisions::new(working_copy, remote.address(), heads)
     }
 
-    /// Does what is needed to bring the locked working copy to `targets`: reload, fetch, check out.
+    /// Reloads, fetches and checks out, as far as needed to reach `targets`.
     fn run_locked(
         &self,
         lock: &WorkingCopyLock,
@@ -197,9 +194,13 @@ impl<'a> Update<'a> {
         let is_at_targets = working_copy.is_at(&targets.commits)?;
         if is_at_targets && !self.is_anything_pending(working_copy) {
             self.print_up_to_date(targets);
-            let is_news = self.must_confirm(working_copy, targets)?
+            let is_newly_confirmed = self.must_confirm(working_copy, targets)?
                 && confirm_present(self.session, working_copy)?;
-            return Ok(if is_news { UpdateResult::Updated } else { UpdateResult::UpToDate });
+            return Ok(if is_newly_confirmed {
+                UpdateResult::Updated
+            } else {
+                UpdateResult::UpToDate
+            });
         }
         working_copy.refuse_conflicts()?;
         if is_at_targets {
@@ -212,8 +213,10 @@ impl<'a> Update<'a> {
             && !self.mode.retries_refused
         {
             self.tell_mail_server(working_copy, self.is_reload_pending(working_copy))?;
-            let revisions = changes::revisions(&targets.heads);
-            return Err(Error::Rejected { revisions, why: rejected.why, is_repeat: true });
+            let incoming =
+                IncomingRevisions::between(working_copy, &working_copy.heads()?, &targets.commits);
+            let rejection = Box::new(UpdateRejection::new(&rejected.why, incoming));
+            return Err(Error::Rejected { rejection, is_repeat: true });
         }
         if self.mode.is_automatic
             && self.autoupdate() == AutoUpdate::IfUnchanged
@@ -221,7 +224,7 @@ impl<'a> Update<'a> {
         {
             self.session
                 .output
-                .info("There are local changes, and cluster.boot says autoupdate=ifunchanged.");
+                .info("Skipped the update: there are uncommitted changes, and cluster.boot has autoupdate=ifunchanged.");
             return Ok(UpdateResult::Postponed);
         }
         let may_go_back = may_go_back || targets.is_withdrawn;
@@ -231,22 +234,23 @@ impl<'a> Update<'a> {
             let commits = checked_out(working_copy)?;
             AgentState::update(&working_copy.paths.state, |record| record.withdrawn = commits)?;
             self.session.output.warn(
-                "the revision of this node was withdrawn, so it goes back: eccfg rollout tells why",
+                "reverting this node's revision because its rollout was stopped\n\
+                 hint: to see why, run `eccfg rollout status`",
             );
         } else {
             warnings.iter().for_each(|warning| self.session.output.warn(warning));
         }
         let result = self.check_out(lock, working_copy, targets, directory)?;
-        // Only now: the mail server need not wait for this.
+        // Done last, so that it does not delay the reload.
         for checkout in &working_copy.checkouts {
             if let Err(error) = combine_small_packs(&checkout.repository) {
-                tracing::debug!("the packs of {} stay as they are: {error}", checkout.subcluster);
+                tracing::debug!("cannot combine the packs of {}: {error}", checkout.subcluster);
             }
         }
         Ok(result)
     }
 
-    /// Changes the files and makes the mail server read them.
+    /// Installs the new files and reloads the mail server.
     fn check_out(
         &self,
         lock: &WorkingCopyLock,
@@ -258,13 +262,14 @@ impl<'a> Update<'a> {
         if self.is_reload_pending(working_copy)
             && let Err(error) = reload::reload(self.session, &working_copy.paths)
         {
-            // The new files may mend that, and a reload that fails after them is told.
-            tracing::debug!("the mail server does not take the earlier files: {error}");
+            // The new files may fix this. If the next reload fails too, that is reported.
+            tracing::debug!("the pending reload of the previous files failed: {error}");
         }
         let was_pending = self.is_reload_pending(working_copy);
         let node = report::node_name(self.session)?.unwrap_or_default();
         let had_directory = working_copy.exists(node.as_bytes());
-        let before: Vec<Oid> = working_copy.heads()?.into_iter().flatten().collect();
+        let heads = working_copy.heads()?;
+        let before: Vec<Oid> = heads.iter().copied().flatten().collect();
         let was_confirmed = is_confirmed(working_copy)?;
         let has_reloaded = self.reloads() && !was_pending;
         let acceptance = Acceptance::prepare(self.session, working_copy, has_reloaded)?;
@@ -286,26 +291,37 @@ impl<'a> Update<'a> {
         match updated {
             UpdateOutcome::Rejected { why, set_aside } => {
                 let (commits, attempts) = (ids(&targets.commits), targets.attempts.clone());
-                let rejected = Some(RejectedRelease { commits, attempts, why: why.clone() });
-                // The mail server gets its earlier files back even if this cannot be written.
+                let mut stored = why.clone();
+                stored.failure = stored.failure.map(|failure| Box::new(failure.truncated()));
+                let rejected = Some(RejectedRelease { commits, attempts, why: stored });
+                // The mail server must reload the previous files even if this cannot be written.
                 let recorded =
                     AgentState::update(&working_copy.paths.state, |it| it.rejected = rejected);
                 if was_read {
                     reload::reload_earlier_files(self.session, &working_copy.paths)?;
                 }
                 changes::print_set_aside(output, &set_aside);
-                let revisions = changes::revisions(&targets.heads);
-                let error = Error::Rejected { revisions, why, is_repeat: false };
-                // The timer does not meet it again.
-                tell_journal(&format!("{error}: {}", error.hints().join("; ")));
+                let incoming = IncomingRevisions::between(working_copy, &heads, &targets.commits);
+                let rejection = Box::new(UpdateRejection::new(&why, incoming));
+                let error = Error::Rejected { rejection, is_repeat: false };
+                // The timer stays silent about a revision that is already rejected, so this may be the only entry.
+                let line = Message::new(&error).one_line();
+                tell_journal(&format!("{line}; {}", error.hints().join("; ")));
                 recorded.and(Err(error))
             }
             UpdateOutcome::Refused(conflicts) => {
                 changes::print_conflicts(output, &conflicts);
-                output.info(changes::BEFORE_CONFLICT);
+                let incoming = IncomingRevisions::between(working_copy, &heads, &targets.commits);
                 Err(Error::refused(
-                    "the working copy is as it was, because local changes overlap with new ones",
-                    [],
+                    format!(
+                        "pull aborted: local edits to {} conflict with {}\nnote: no files were changed",
+                        conflicting_paths(&conflicts),
+                        IncomingRevisions::describe(&incoming)
+                    ),
+                    [
+                        "to resolve the conflicts by hand, run `eccfg pull --manual`",
+                        "to keep one side of each conflict, run `eccfg pull --mine` or `eccfg pull --theirs`",
+                    ],
                 ))
             }
             UpdateOutcome::Updated(updated) => {
@@ -325,13 +341,13 @@ impl<'a> Update<'a> {
                     record.hook_paths.extend(
                         changed.map(|(_, path)| String::from_utf8_lossy(path).into_owned()),
                     );
-                    for (is_so, noted) in [
+                    for (applies, recorded) in [
                         (is_confirmed, &mut record.confirmed),
                         (self.reloads() && !acceptance.asks_mail_server(), &mut record.unchecked),
                         (self.session.skips_waves.get(), &mut record.fetched_early),
                     ] {
-                        if is_so {
-                            noted.clone_from(&commits);
+                        if applies {
+                            recorded.clone_from(&commits);
                         }
                     }
                 })?;
@@ -342,7 +358,7 @@ impl<'a> Update<'a> {
                 let directory = directory.filter(|_| updated.is_new_tree);
                 changes::print_invalidated_directory(output, working_copy, directory);
                 let finished = self.finish(working_copy, &updated, needs_reload);
-                // Only now: the mail server need not wait for this.
+                // Done last, so that it does not delay the reload.
                 if !updated.files.is_empty() {
                     let is_new = !had_directory && working_copy.exists(node.as_bytes());
                     let new_directory = is_new.then_some(&*node);
@@ -355,7 +371,7 @@ impl<'a> Update<'a> {
         }
     }
 
-    /// Makes the mail server reload, unless there are conflict markers in its files.
+    /// Reloads the mail server, unless its files contain conflict markers.
     fn finish(
         &self,
         working_copy: &WorkingCopy,
@@ -364,16 +380,21 @@ impl<'a> Update<'a> {
     ) -> Result<(), Error> {
         if !updated.conflicts.is_empty() {
             changes::print_conflicts(self.session.output, &updated.conflicts);
-            self.session.output.info(changes::IN_CONFLICT);
             return Err(Error::refused(
-                "some files are in conflict, and the mail server was not told to reload",
-                [],
+                format!(
+                    "merge conflict in {}\nnote: the mail server was not reloaded",
+                    conflicting_paths(&updated.conflicts)
+                ),
+                [
+                    "after fixing the conflicts in an editor, run `eccfg resolve --all`",
+                    "to keep one side, run `eccfg resolve --mine --all` or `eccfg resolve --theirs --all`",
+                ],
             ));
         }
         self.tell_mail_server(working_copy, needs_reload)
     }
 
-    /// Makes the mail server reload if it has to, and then calls the hook.
+    /// Reloads the mail server if needed, and then runs the hook.
     fn tell_mail_server(
         &self,
         working_copy: &WorkingCopy,
@@ -386,7 +407,7 @@ impl<'a> Update<'a> {
         reload::run_hook(self.session, &working_copy.paths)
     }
 
-    /// Whether the mail server has to say something about the revisions that this node has: others wait for that.
+    /// Whether a rollout needs the mail server's verdict on the revisions that this node already has.
     fn must_confirm(
         &self,
         working_copy: &WorkingCopy,
@@ -410,12 +431,17 @@ impl<'a> Update<'a> {
         self.reloads() && AgentState::load(&working_copy.paths.state).reload_pending
     }
 
-    /// An automatic update prints nothing if nothing is new: a timer would print it every minute.
+    /// An automatic update stays silent, because the timer would print this every minute.
     fn print_up_to_date(&self, targets: &ServerRevisions) {
         if !self.mode.is_automatic {
             changes::print_revisions(self.session.output, &targets.heads);
         }
     }
+}
+
+fn conflicting_paths(conflicts: &[MergeConflict]) -> String {
+    let paths: Vec<Vec<u8>> = conflicts.iter().map(|conflict| conflict.path().to_vec()).collect();
+    printable_truncated_list(&paths, 3)
 }
 
 fn is_confirmed(working_copy: &WorkingCopy) -> Result<bool, Error> {
@@ -426,7 +452,7 @@ fn is_confirmed(working_copy: &WorkingCopy) -> Result<bool, Error> {
 /// changed since the last one.
 ///
 /// # Errors
-/// As [`Session::working_copy`], and [`Error::Refused`] if the node cannot change over by itself.
+/// As [`Session::working_copy`], and [`Error::Refused`] if the node cannot switch subclusters by itself.
 pub fn working_copy_to_update(session: &Session) -> Result<WorkingCopy, Error> {
     session.recover_update()?;
     let mut working_copy = session.working_copy()?;
@@ -434,10 +460,10 @@ pub fn working_copy_to_update(session: &Session) -> Result<WorkingCopy, Error> {
     Ok(working_copy)
 }
 
-/// Makes the next update bring the files of the subcluster that cluster.boot names.
+/// Points the next update at the subcluster that cluster.boot names.
 ///
 /// # Errors
-/// [`Error::Refused`] if the node cannot change over by itself.
+/// [`Error::Refused`] if the node cannot switch subclusters by itself.
 pub fn follow_cluster_boot(
     session: &Session,
     boot: Option<&ClusterBoot>,
@@ -445,18 +471,19 @@ pub fn follow_cluster_boot(
 ) -> Result<(), Error> {
     let current = &working_copy.checkouts[0].subcluster;
     let Some(boot) = boot.filter(|boot| boot.cluster_name != *current) else { return Ok(()) };
-    // It says nothing about a working copy that a person has made elsewhere.
+    // cluster.boot applies only to the node's own working copy.
     if !report::is_of_node(session, working_copy)? {
         return Ok(());
     }
     if [current, &boot.cluster_name].into_iter().any(|name| name == GLOBAL) {
         return Err(Error::refused(
             format!(
-                "cluster.boot names the subcluster {}, but {} is of {current}",
+                "cluster.boot names subcluster {}, but {} is a working copy of {current}\n\
+                 note: a pull cannot switch to or from global",
                 boot.cluster_name,
                 working_copy.paths.tree.display()
             ),
-            ["move it away and run eccfg bootstrap to change over"],
+            ["to switch, move the working copy away and run `eccfg bootstrap HOST`"],
         ));
     }
     working_copy.move_to(&boot.cluster_name);

@@ -1,5 +1,5 @@
-//! Random delays, so that a thousand nodes do not ask the server at the same moment: after an error, when a server
-//! stops, and between requests to one that does not keep them open. An update begins without delay.
+//! Random delays that keep a thousand nodes from polling at the same moment: after an error, when a server stops, and
+//! between requests to a server that does not support long polls. Updates are never delayed.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ const FIRST_RETRY_DELAY: Duration = Duration::from_secs(5);
 /// The delay between attempts does not grow beyond this.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
 
-/// The growing delays between attempts that fail.
+/// Exponential backoff with jitter.
 #[derive(Default)]
 pub struct RetryDelays {
     failures: u32,
@@ -27,7 +27,7 @@ impl RetryDelays {
         }
     }
 
-    /// Starts again with the shortest delay, because an attempt has succeeded.
+    /// Returns to the shortest delay after a success.
     pub fn reset(&mut self) {
         self.failures = 0;
     }
@@ -45,7 +45,7 @@ pub fn at_least_half(limit: Duration) -> Duration {
 
 /// A random number between 0 and 1.
 fn random_fraction() -> f64 {
-    // If the system had no random numbers, the connection over TLS would have failed before.
+    // Without random numbers, the TLS handshake would already have failed.
     f64::from(getrandom::u32().unwrap_or_default()) / f64::from(u32::MAX)
 }
 
@@ -54,21 +54,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_grow_to_a_minute_and_begin_anew() {
+    fn delays_grow_to_a_minute_and_reset() {
         let mut delays = RetryDelays::default();
-        let mut between = |least: u64, most: u64| {
+        let mut between = |min: u64, max: u64| {
             let delay = delays.next();
-            assert!(delay >= Duration::from_secs(least) && delay <= Duration::from_secs(most));
+            assert!(delay >= Duration::from_secs(min) && delay <= Duration::from_secs(max));
         };
-        for (least, most) in [(0, 5), (5, 10), (10, 20), (20, 40), (30, 60), (30, 60)] {
-            between(least, most);
+        for (min, max) in [(0, 5), (5, 10), (10, 20), (20, 40), (30, 60), (30, 60)] {
+            between(min, max);
         }
         delays.reset();
         assert!(delays.next() <= FIRST_RETRY_DELAY);
     }
 
     #[test]
-    fn no_two_nodes_come_back_together() {
+    fn delays_are_spread_out() {
         let mut delays: Vec<Duration> = (0..100).map(|_| up_to(FIRST_RETRY_DELAY)).collect();
         delays.sort();
         delays.dedup();

@@ -1,8 +1,7 @@
 //! `eccfg watch`: updates the working copy as soon as the server has a new revision.
 //!
-//! The server keeps the request for the newest revision open until there is one. So nothing is done
-//! while nothing changes, and an update is then what `eccfg pull --auto` does. [`jitter`] spreads
-//! the requests of many nodes over time.
+//! It long-polls the server, so it is idle while nothing changes. Each update is the same as `eccfg pull --auto`.
+//! [`jitter`] spreads the requests of many nodes over time.
 
 mod jitter;
 
@@ -28,15 +27,15 @@ use crate::Error;
 use crate::login::LoginAs;
 use crate::session::Session;
 
-/// How long the server may keep a request open. It would allow a little more.
+/// The duration of a long poll, slightly below the server's limit.
 const MAX_WAIT: Duration = Duration::from_secs(290);
-/// The same while other nodes wait for what the mail server makes of a revision: it is asked each time.
+/// The same while a rollout is waiting for this node. The health check runs after each poll.
 const WATCHED_WAIT: Duration = Duration::from_secs(20);
-/// After an update that was postponed or has failed, the next attempt is made after this time.
+/// The delay before retrying a postponed or failed update.
 const UPDATE_RETRY: Duration = Duration::from_secs(60);
-/// How often a server is asked that does not keep requests open.
+/// For a server that does not support long polls.
 const POLL_INTERVAL: Duration = Duration::from_secs(60);
-/// When a server stops, its nodes connect to another one within this time, each at a random moment.
+/// When a server stops, its nodes reconnect at random moments within this time.
 const RECONNECT_SPREAD: Duration = Duration::from_secs(5);
 
 const MODE: UpdateMode = UpdateMode {
@@ -47,7 +46,7 @@ const MODE: UpdateMode = UpdateMode {
     retries_refused: false,
 };
 
-/// Runs until a signal ends the process, or until an error that does not go away by itself.
+/// Runs until a signal arrives or a permanent error occurs.
 pub fn run(session: &Session) -> Result<(), Error> {
     let mut watch = Watch { session, shutdown: Shutdown::listen()?, current_error: None };
     exit_on_replacement(session)?;
@@ -61,22 +60,22 @@ pub fn run(session: &Session) -> Result<(), Error> {
         match error {
             Ok(()) => {}
             Err(error) if is_transient(&error) => watch.print_error_once(&error),
-            // The service manager starts eccfg again, as root, which may repair the cause.
+            // The service manager restarts eccfg as root, which may fix the cause.
             Err(error) => return Err(error),
         }
         thread::sleep(retry_delays.next());
     }
 }
 
-/// Exits if the directory with the working copy is replaced, for example by a late mount. The server would not
-/// report revisions again that this process has installed in the other one.
+/// Exits if the directory that holds the working copy is replaced, for example by a late mount. The server would not
+/// announce the revisions again that this process installed in the old directory.
 fn exit_on_replacement(session: &Session) -> Result<(), Error> {
     let directory = session.layout.etc();
     let cause = "moved, unmounted or covered by a mount while eccfg watch was running";
     let error = Error::file(&directory)(io::Error::other(cause));
-    let (message, code) = (format!("eccfg: {error}"), error.exit_code());
+    let (message, code) = (error.to_string(), error.exit_code());
     let exit = move || {
-        print::stderr_line(message);
+        print::error(message);
         process::exit(code.into());
     };
     match files::on_replacement(directory.clone(), exit) {
@@ -86,7 +85,7 @@ fn exit_on_replacement(session: &Session) -> Result<(), Error> {
     }
 }
 
-/// Whether another attempt may succeed although nobody does anything.
+/// Whether a retry may succeed without intervention.
 fn is_transient(error: &Error) -> bool {
     use client::Error::{Authentication, Local, UnknownNode};
     !matches!(
@@ -101,11 +100,11 @@ fn is_transient(error: &Error) -> bool {
 struct Watch<'a> {
     session: &'a Session,
     shutdown: Shutdown,
-    /// The error that was printed last, until the server answers again.
+    /// The last error printed, until the server responds again.
     current_error: Option<String>,
 }
 
-/// What the server has reported.
+/// The server's last response.
 #[derive(Default)]
 struct ServerState {
     heads: Vec<SubclusterHead>,
@@ -115,7 +114,7 @@ struct ServerState {
 }
 
 impl Watch<'_> {
-    /// Connects to the first server that can serve this node, and asks it until that fails.
+    /// Connects to the first server that can serve this node, and polls it until that fails.
     fn follow_server(&mut self, retry_delays: &mut RetryDelays) -> Result<Infallible, Error> {
         self.session.recover_update()?;
         let servers = self.session.servers(Some(&self.session.working_copy()?))?;
@@ -132,8 +131,7 @@ impl Watch<'_> {
         }
     }
 
-    /// Asks for the newest revisions once, and updates the working copy to them. Returns how long
-    /// to wait before the next request.
+    /// Polls once and updates the working copy. Returns the delay before the next poll.
     fn poll_and_update(
         &mut self,
         remote: &mut Remote,
@@ -159,7 +157,7 @@ impl Watch<'_> {
             }
             HeadsAnswer::Heads { heads, etag } if etag.is_none() || etag != state.etag => {
                 (state.heads, state.etag) = (heads, etag);
-                // Without an ETag the server cannot wait for a newer answer.
+                // Without an ETag there can be no long poll.
                 match state.etag {
                     None => at_least_half(POLL_INTERVAL),
                     Some(_) => Duration::ZERO,
@@ -172,27 +170,25 @@ impl Watch<'_> {
         Ok(delay)
     }
 
-    /// Asks all servers once more, as each has an older revision than this node: if that is meant, the
-    /// node goes back.
+    /// Called when every server has an older revision than this node. The node follows if the cluster confirms that.
     fn pull(&self) -> Result<(), Error> {
         let _postponed = self.shutdown.postpone();
         pull(self.session, MODE)
     }
 
-    /// Updates the working copy. Returns whether that has to be tried again.
+    /// Updates the working copy. Returns whether the update has to be retried.
     fn update(&self, remote: &mut Remote, heads: &[SubclusterHead]) -> Result<bool, Error> {
         let _postponed = self.shutdown.postpone();
         match update_to(self.session, MODE, remote, heads.to_vec()) {
             Ok(result) => Ok(result == UpdateResult::Postponed),
-            // A person has to decide, or the mail server has to recover. Both may happen at any
-            // time.
+            // The user has to act, or the mail server has to recover. Either can happen at any time.
             Err(error @ (Error::Refused { .. } | Error::Worktree(_) | Error::Reload(_)))
                 if is_transient(&error) =>
             {
                 self.session.output.error(error.with_hints());
                 Ok(true)
             }
-            // Nothing is due until there is a newer revision.
+            // There is nothing to retry until a newer revision arrives.
             Err(error @ Error::Rejected { is_repeat, .. }) => {
                 if !is_repeat {
                     self.session.output.error(error.with_hints());
@@ -203,7 +199,7 @@ impl Watch<'_> {
         }
     }
 
-    /// Prints an error when it begins, and not again with every attempt.
+    /// Does not repeat the same error on every retry.
     fn print_error_once(&mut self, error: &Error) {
         let error = error.with_hints();
         if self.current_error.as_ref() != Some(&error) {
@@ -214,18 +210,17 @@ impl Watch<'_> {
 
     fn print_recovery(&mut self, remote: &Remote) {
         if self.current_error.take().is_some() {
-            self.session.output.info(format_args!("{} answers again.", remote.address()));
+            self.session.output.info(format_args!("Reconnected to {}.", remote.address()));
         }
     }
 }
 
-/// Waits for the signals on a thread of its own, and then exits the process with success.
+/// Waits for SIGTERM or SIGINT on a separate thread, and then exits with status 0.
 pub struct Shutdown(Arc<Mutex<()>>);
 
 impl Shutdown {
-    /// Starts to wait for the signals.
     pub fn listen() -> Result<Self, Error> {
-        let failed = |error| Error::refused(format!("cannot listen for signals: {error}"), []);
+        let failed = |error| Error::refused(format!("cannot install signal handlers: {error}"), []);
         let busy = Arc::new(Mutex::new(()));
         let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build();
         let runtime = runtime.map_err(failed)?;

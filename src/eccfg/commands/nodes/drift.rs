@@ -1,23 +1,25 @@
-//! `eccfg drift`: shows where nodes are not as their revisions say.
+//! `eccfg drift`: shows how nodes differ from their revisions.
 
 use std::collections::HashMap;
 
 use ecconfigd_api::NodeStatus;
+use ecconfigd_base::message::shorten;
 use ecconfigd_client as client;
 use ecconfigd_client::Remote;
 use ecconfigd_momentum::{GLOBAL, IncludeTarget};
 use ecconfigd_validation::{EDITS_FILE, RUNNING_FILE, drifted_options};
 
+use super::table::WIDTH;
 use super::{count_nodes, keep_wanted, warn_of_silent_members};
 use crate::Error;
 use crate::login::LoginAs;
 use crate::output::patch::foreign_patch;
 use crate::session::Session;
 
-/// Shows the drift of all nodes, of those of a subcluster, or of one.
+/// Shows the drift of all nodes, of one subcluster, or of one node.
 ///
 /// # Errors
-/// [`Error::Refused`] if there is any.
+/// [`Error::Refused`] if there is drift.
 pub fn drift(session: &Session, wanted: Option<&str>) -> Result<(), Error> {
     let (mut remote, subclusters) = session.connect_to_any(LoginAs::Reader)?;
     let mut list = remote.nodes(None)?;
@@ -35,45 +37,37 @@ pub fn drift(session: &Session, wanted: Option<&str>) -> Result<(), Error> {
         let global = all.iter().find(|other| other.node == row.node && other.subcluster == GLOBAL);
         let mut text = String::new();
         if let Some(paths) = &row.uncommitted {
-            text += &format!(
-                "{}: uncommitted changes: {paths}\n{}",
-                row.node,
-                or_why_not(files.edits(row))?
-            );
+            let heading = shorten(&format!("{}: uncommitted changes: {paths}", row.node), WIDTH);
+            text += &format!("{heading}\n{}", or_why_not(files.edits(row))?);
         }
         if let Some(options) = &row.drift {
-            text += &format!(
-                "{}: running options: {options}\n{}",
-                row.node,
-                or_why_not(files.options(row, global))?
-            );
+            let heading =
+                shorten(&format!("{}: changed running options: {options}", row.node), WIDTH);
+            text += &format!("{heading}\n{}", or_why_not(files.options(row, global))?);
         }
         session.output.print_bytes(&foreign_patch(&text, session.output.colours))?;
     }
     warn_of_silent_members(session, &list.silent);
     if !rows.is_empty() {
-        return Err(Error::refused(
-            format!("there is drift on {} of {total} nodes", rows.len()),
-            [],
-        ));
+        return Err(Error::refused(format!("found drift on {} of {total} nodes", rows.len()), []));
     }
-    session.output.info("No drift has been reported. Nodes look for it every five minutes.");
+    session.output.info("No drift reported. Nodes check for drift every five minutes.");
     Ok(())
 }
 
-/// One node whose files cannot be had does not hide the others.
+/// Replaces an unavailable diff with an explanation, so that it does not hide the other nodes.
 fn or_why_not(lines: Result<Option<String>, client::Error>) -> Result<String, Error> {
     match lines {
         Ok(Some(lines)) => Ok(lines),
-        Ok(None) => Ok("The node has not saved the lines at the server yet.\n".to_owned()),
+        Ok(None) => Ok("The node has not uploaded the diff yet.\n".to_owned()),
         Err(client::Error::UnknownNode(_)) => {
-            Ok("Name your account with --username to see the lines.\n".to_owned())
+            Ok("To see the diff, log in with --username.\n".to_owned())
         }
         Err(error) => Err(error.into()),
     }
 }
 
-/// The files at a server. Most nodes have the same ones, which are asked for once.
+/// Caches files read from the server, since most nodes share them.
 struct ServerFiles {
     remote: Remote,
     known: HashMap<(String, Option<String>), Option<IncludeTarget>>,
