@@ -5,13 +5,13 @@ use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_settings::{SETTINGS_FILE, SettingsProblem};
 
-/// Why a request is denied. A reason for rejecting a push is one line, because it is sent in git's `ng` line. Paths are
-/// relative to the repository.
+/// Why a request is denied. Keep the first line short: for a push, it becomes git's `ng` reason, and the hints go to
+/// the side-band. Paths are relative to the repository.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[expect(missing_docs, reason = "the message of each variant documents it")]
 pub enum PolicyRejection {
     /// `pushed` is the pushed commit, or `None` if the server created the commit.
-    #[error("changes to {} require approval; to propose them, {}", .path.escape_debug(), how_to_propose(.pushed))]
+    #[error("changes to {} require approval\nhint: to propose them, {}", .path.escape_debug(), how_to_propose(.pushed))]
     NeedsApproval { path: String, pushed: Option<Id> },
     #[error("{account} is not allowed to change {} ({SETTINGS_FILE} restricts {pattern} to {})", .path.escape_debug(), .writers.join(", "))]
     NotAWriter { account: String, path: String, pattern: String, writers: Vec<String> },
@@ -57,7 +57,7 @@ pub enum PolicyRejection {
     RunningOnly,
     #[error("only node {node} can write to {node}/, because it has its own key")]
     DirectoryOfOtherNode { node: String },
-    #[error("node {node} can only write to {node}/, not to {path}")]
+    #[error("node {node} can only write to {node}/, not to {}", .path.escape_debug())]
     OutsideOwnDirectory { node: String, path: String },
     #[error(
         "the key of node {node} is valid only for subclusters {own} and {GLOBAL}\n\

@@ -54,7 +54,7 @@ pub use objects::{Blob, DirEntry, EntryKind, PathContent, ResolvedRevision, is_t
 pub use prepare::{ImportedHistory, NewFiles, PreparedChange, SavedFile, is_from_templates};
 pub use proposals::Review;
 pub use push_rules::{
-    Judgement, OthersRevisions, Pusher, Verdict, is_ordinary_ref, judge, refuse_entry,
+    Judgement, OthersRevisions, Pusher, Verdict, is_ordinary_ref, refuse_entry, validate_push,
 };
 pub use refs::{Head, RUNNING, RefValue, Snapshot};
 pub use repair::{

@@ -146,7 +146,7 @@ impl Judge<'_> {
         }
         if name.starts_with(APPROVALS) {
             return refused(
-                "approvals/ is reserved for the server; to approve a proposal, run `eccfg approve NAME`",
+                "approvals/ is reserved for the server\nhint: to approve a proposal, run `eccfg approve NAME`",
             );
         }
         if command.new.is_zero() {
@@ -164,7 +164,9 @@ impl Judge<'_> {
             return refused("reserved or ambiguous ref name");
         }
         if name.strip_prefix(PROPOSALS).is_some_and(|name| !is_proposal_name(name)) {
-            return refused("invalid proposal name; use only letters, digits, '.', '-' and '_'");
+            return refused(
+                "invalid proposal name\nhint: use only letters, digits, '.', '-' and '_'",
+            );
         }
         if [APPROVALS, PROPOSALS].iter().any(|prefix| prefix.strip_suffix('/') == Some(name)) {
             return refused("branch name is reserved for proposals");
