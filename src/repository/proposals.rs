@@ -1,10 +1,10 @@
-//! Proposals: changes of the live configuration that wait for the approval of other administrators.
+//! Proposals: changes to the live configuration that await approval by other administrators.
 //!
 //! [`ecconfigd_policy::approval`] decides which changes need approval.
 //!
-//! The branch `proposals/NAME` has the commit of a proposal. `approvals/NAME/proposed-by/ACCOUNT` and
-//! `approvals/NAME/approved-by/ACCOUNT`, which only the server writes, have the commit that an account has pushed or
-//! approved. As references they are replicated, compared and swapped, and backed up like everything else.
+//! A proposal is the branch `proposals/NAME`. `approvals/NAME/proposed-by/ACCOUNT` and
+//! `approvals/NAME/approved-by/ACCOUNT`, which only the server writes, point to the commit that an account pushed or
+//! approved. Because they are refs, they are replicated, updated atomically and backed up like everything else.
 
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_policy::approval::{ChangeProposal, PROPOSALS};
@@ -15,17 +15,15 @@ use crate::browse::authors::author_name;
 use crate::push_rules::changed_between;
 use crate::{Error, RefValue, Snapshot, Subcluster, browse};
 
-/// The beginning of the branches that only the server writes.
+/// The prefix of the branches that only the server writes.
 pub(crate) const APPROVALS: &str = "refs/heads/approvals/";
 
 const PROPOSED_BY: &str = "proposed-by/";
 const APPROVED_BY: &str = "approved-by/";
-/// Maximum number of characters in the name of a proposal.
 const MAX_NAME: usize = 100;
-/// Not every name of an account is one of a branch.
+/// Account names may contain characters that are invalid in a ref name.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
 
-/// Whether a proposal can have this name.
 pub(crate) fn is_proposal_name(name: &str) -> bool {
     name.len() <= MAX_NAME
         && name.starts_with(|c: char| c.is_ascii_alphanumeric())
@@ -33,7 +31,7 @@ pub(crate) fn is_proposal_name(name: &str) -> bool {
 }
 
 impl Snapshot {
-    /// All proposals, by their names.
+    /// All proposals, sorted by name.
     pub fn proposals(&self) -> impl Iterator<Item = ChangeProposal> {
         self.below(PROPOSALS.to_owned()).filter_map(|(name, _)| self.proposal(name))
     }
@@ -54,7 +52,7 @@ impl Snapshot {
         Some(ChangeProposal { name: name.to_owned(), commit, proposed_by, approved_by })
     }
 
-    /// What has to change together with this command of an account, if it pushes or deletes a proposal.
+    /// The updates to the approval records that must accompany a command that pushes or deletes a proposal.
     pub fn proposal_records(&self, command: &RefCommand, account: &str) -> Vec<RefCommand> {
         let name = command.name.strip_prefix(PROPOSALS).filter(|name| is_proposal_name(name));
         let Some(name) = name.filter(|_| command.old != command.new) else { return Vec::new() };
@@ -67,7 +65,7 @@ impl Snapshot {
             .collect()
     }
 
-    /// The command that records that an account approves a proposal as it is now.
+    /// The command that records an account's approval of the proposal's current tip.
     pub fn approval(&self, proposal: &ChangeProposal, account: &str) -> RefCommand {
         self.record(&proposal.name, APPROVED_BY, account, proposal.commit)
     }
@@ -77,28 +75,28 @@ impl Snapshot {
         RefCommand { old: self.get(&name).map_or(Id::ZERO, |record| record.target), new, name }
     }
 
-    /// The references whose names begin so, each with the rest of its name.
-    fn below(&self, beginning: String) -> impl Iterator<Item = (&str, &RefValue)> {
-        let rest = &self.refs()[self.refs().partition_point(|it| it.name < beginning)..];
-        rest.iter().map_while(move |it| Some((it.name.strip_prefix(&beginning)?, it)))
+    /// The refs whose names start with `prefix`, each with the rest of its name.
+    fn below(&self, prefix: String) -> impl Iterator<Item = (&str, &RefValue)> {
+        let rest = &self.refs()[self.refs().partition_point(|it| it.name < prefix)..];
+        rest.iter().map_while(move |it| Some((it.name.strip_prefix(&prefix)?, it)))
     }
 }
 
-/// Maximum number of characters of a message that are shown.
+/// Maximum length of the commit message shown, in characters.
 const MAX_MESSAGE: usize = 1_000;
 
-/// What a proposal is about.
+/// A summary of a proposal for reviewers.
 pub struct Review {
-    /// The author that its newest commit names.
+    /// The author of its tip.
     pub author: String,
-    /// The beginning of the message of that commit.
+    /// The commit message of its tip, truncated.
     pub message: String,
     /// The files that it changes.
     pub paths: Vec<String>,
 }
 
-/// The revision from which a proposal has branched off; zero if there is none. A commit that has only been merged does
-/// not count: nobody has approved its files, and they would be missing from what is shown.
+/// The revision that a proposal branched from, or zero if there is none. A merge base that is not itself a revision
+/// does not count, because its files were never approved and would be missing from the diff.
 pub(crate) fn base_of(
     subcluster: &Subcluster,
     repository: &Repository,
@@ -114,7 +112,7 @@ pub(crate) fn base_of(
     }
 }
 
-/// What a proposal changes in the live configuration of this snapshot. Blocks.
+/// Summarizes how a proposal differs from the live configuration in this snapshot. Blocks.
 ///
 /// # Errors
 /// If the repository cannot be read.
@@ -135,7 +133,7 @@ pub fn review(
     })
 }
 
-/// The same line by line, and whether that is all of it: nobody must approve what was left out unawares. Blocks.
+/// The proposal's diff, and whether it is complete. Reviewers must know if part of it is omitted. Blocks.
 ///
 /// # Errors
 /// If the repository cannot be read.

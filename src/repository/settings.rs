@@ -1,4 +1,4 @@
-//! Reads the settings that apply from the history of `global`.
+//! Loads the active settings from the history of `global`.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,15 +14,14 @@ use parking_lot::Mutex;
 
 use crate::{BOOT, Error, Store};
 
-/// The settings that were read last, with the commit of `global` that they were read for.
+/// The most recently loaded settings, keyed by the commit of `global`.
 #[derive(Default)]
 pub(crate) struct SettingsCache(Mutex<Option<(Id, Arc<ActiveSettings>)>>);
 
-/// The settings that apply now. They are read once for each revision of `global`, and a problem with them is logged
-/// once. Blocks.
+/// Returns the active settings. They are loaded once per revision of `global`, and a problem is logged once. Blocks.
 ///
 /// # Errors
-/// If `global` cannot be read. What the settings forbid must not be allowed because of that.
+/// If `global` cannot be read. Callers must then fail closed.
 pub fn active_settings(store: &Store) -> Result<Arc<ActiveSettings>, Error> {
     let global = match store.get(GLOBAL) {
         Err(Error::NoSubcluster(_)) => return Ok(Arc::default()),
@@ -44,7 +43,7 @@ pub fn active_settings(store: &Store) -> Result<Arc<ActiveSettings>, Error> {
     Ok(active)
 }
 
-/// Like [`active_settings`], for a command outside of the server. `repositories` is the directory of all subclusters.
+/// Like [`active_settings`], for a command that runs outside the server process.
 ///
 /// # Errors
 /// If `global` cannot be read.

@@ -1,4 +1,4 @@
-//! What a person is told of the checks.
+//! Formats validation results for the user.
 
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_momentum::config::{Position, decode};
@@ -7,28 +7,27 @@ use ecconfigd_validation::{FileDiagnostic, Report, human};
 use super::site_files::SiteFiles;
 use crate::{Error, Subcluster};
 
-/// Maximum number of mistakes that are shown. The others are counted.
+/// Maximum number of diagnostics shown. The rest are only counted.
 const MAX_SHOWN: usize = 10;
-/// Maximum number of bytes of the text that shows them.
+/// Maximum size of the rendered diagnostics, in bytes.
 pub const MAX_FINDINGS: usize = 8 << 10;
-/// Maximum number of characters of a message in a sentence.
+/// Maximum length of a diagnostic's message in the summary, in characters.
 const MAX_SENTENCE: usize = 200;
 
-/// What the checks have found in a change of the live configuration.
+/// The result of validating a change to the live configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Findings {
-    /// Each mistake with its line and a caret, for terminals.
+    /// Each diagnostic with its source line and a caret, for terminals.
     pub text: String,
-    /// The worst mistake in one sentence, and how many more there are; empty if there are none.
+    /// The most severe diagnostic and the number of others, on one line. Empty if there are none.
     pub summary: String,
-    /// Whether one of them is an error, for which the change is refused.
+    /// Whether there is an error, which rejects the change.
     pub has_errors: bool,
-    /// Whether the errors are in the settings file, so that `force-invalid` does not override them.
+    /// Whether the errors are in the settings file, in which case `force-invalid` cannot override them.
     pub is_fatal: bool,
 }
 
 impl Findings {
-    /// Describes what a report says of these files.
     pub(super) fn new(report: &Report, files: &SiteFiles<'_>) -> Self {
         let mut found: Vec<&FileDiagnostic> = report.diagnostics.iter().collect();
         found.iter().for_each(|found| METRICS.validation.count(found.diagnostic.severity.into()));
@@ -47,16 +46,16 @@ impl Findings {
         Self { text, summary, has_errors: report.has_errors(), is_fatal: false }
     }
 
-    /// The checks could not be done, for a reason that is not the change's.
+    /// Validation could not run, for a reason unrelated to the change.
     pub(crate) fn unchecked(subcluster: &Subcluster, error: &Error) -> Self {
         let name = subcluster.name();
-        tracing::error!(subcluster = %name, "a change of {name} goes live without checks: {error}");
-        let text =
-            "warning: the files could not be checked; the server's log says why\n".to_owned();
+        tracing::error!(subcluster = %name, "cannot validate a change to subcluster {name}, so it is accepted without validation: {error}");
+        let text = "warning: the files could not be validated; see the server's log for details\n"
+            .to_owned();
         Self { text, ..Self::default() }
     }
 
-    /// Adds what a change breaks in another subcluster, which does not refuse it.
+    /// Adds the problems that the change causes in another subcluster. They do not reject the change.
     pub(super) fn add_of(&mut self, subcluster: &str, other: Self) {
         if other.summary.is_empty() {
             return;
@@ -68,13 +67,12 @@ impl Findings {
         }
     }
 
-    /// Whether there is no room for more.
     pub(super) fn is_full(&self) -> bool {
         self.text.len() >= MAX_FINDINGS / 2
     }
 }
 
-/// The whole lines that fit, without what would move the cursor of a terminal.
+/// Truncates the text at a line boundary and replaces control characters.
 fn cut(text: String) -> String {
     let text = text.replace(|c: char| c.is_control() && c != '\n', " ");
     let mut end = 0;
@@ -87,7 +85,7 @@ fn cut(text: String) -> String {
     text
 }
 
-/// A mistake in one sentence: `default/ecelerity.conf, line 2: ...`.
+/// Formats a diagnostic on one line: `default/ecelerity.conf, line 2: ...`.
 fn sentence(FileDiagnostic { file, diagnostic }: &FileDiagnostic, files: &SiteFiles<'_>) -> String {
     let bytes = files.content(file).unwrap_or_default();
     let Position { line, .. } = Position::of(diagnostic.span.start, &decode(&bytes).0);

@@ -1,4 +1,4 @@
-//! What is judged when the live configuration of a subcluster changes.
+//! Validates a change to a subcluster's live configuration.
 
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
@@ -12,18 +12,17 @@ use crate::push_rules::changed_paths;
 use crate::settings::settings_at;
 use crate::{Error, Store, Subcluster};
 
-/// Maximum number of revisions among which an earlier one with the same files is looked for.
+/// Maximum number of revisions to search for one with an identical tree.
 const MAX_EARLIER: usize = 1_000;
 
-/// Maximum number of changed files that are judged without all others.
+/// Maximum number of changed files that are validated in isolation.
 const MAX_ALONE: usize = 20;
 
-/// A change of the live configuration of a subcluster.
 pub(crate) struct LiveChange<'a> {
     pub(crate) store: &'a Store,
     pub(crate) settings: &'a Settings,
     pub(crate) subcluster: &'a Subcluster,
-    /// Has the objects of the old revision and of the new one.
+    /// Contains the objects of both revisions.
     pub(crate) repository: &'a Repository,
     /// Zero before the first revision.
     pub(crate) old: Id,
@@ -31,8 +30,8 @@ pub(crate) struct LiveChange<'a> {
 }
 
 impl LiveChange<'_> {
-    /// The errors of the settings file, if the change makes it invalid or edits an invalid one. Other files of `global`
-    /// may change beside an invalid one, as long as the same earlier version applies.
+    /// Returns the errors in the settings file, if the change breaks it or edits it without fixing it. Other files in
+    /// `global` may change while it is invalid, as long as the fallback version stays the same.
     ///
     /// # Errors
     /// If the history cannot be read.
@@ -65,7 +64,7 @@ impl LiveChange<'_> {
         Ok(Some(Findings { is_fatal: true, ..Findings::new(&Report::from(error), &files) }))
     }
 
-    /// Checks the new files, and what the change breaks elsewhere.
+    /// Validates the new files and their effect on other files.
     ///
     /// # Errors
     /// If a file cannot be read.
@@ -77,17 +76,19 @@ impl LiveChange<'_> {
             return Ok(Findings::default());
         }
         let mut findings = match is_global {
-            false => with_global(self.store, |global| self.judge(old, new, global))?,
+            false => with_global(self.store, |global| self.check_subcluster(old, new, global))?,
             true => self.judge_global(old, new)?,
         };
         if findings.has_errors && self.is_rollback(new)? {
             findings.has_errors = false;
-            findings.text.push_str("These files were live before, so they may be so again.\n");
+            findings.text.push_str(
+                "note: the errors are ignored because this change restores an earlier revision\n",
+            );
         }
         Ok(findings)
     }
 
-    /// Whether a file that is checked changes, or one goes to which others may refer.
+    /// Whether the change modifies a file that is validated, or deletes a file that others may refer to.
     fn concerns_checks(
         &self,
         old: RevisionTree<'_>,
@@ -104,7 +105,7 @@ impl LiveChange<'_> {
         Ok(paths.iter().any(concerns))
     }
 
-    fn judge(
+    fn check_subcluster(
         &self,
         old: RevisionTree<'_>,
         new: RevisionTree<'_>,
@@ -124,8 +125,8 @@ impl LiveChange<'_> {
         Ok(Findings::new(&judge(&before, &after, policy), &files))
     }
 
-    /// Judges the changed files without all others, if these have nothing to do with the change. Most changes are
-    /// so small, and the others may be thousands.
+    /// Validates only the changed files, if the change cannot affect any others. Most changes qualify, and there may be
+    /// thousands of other files.
     fn judge_alone(
         &self,
         old: RevisionTree<'_>,
@@ -150,8 +151,8 @@ impl LiveChange<'_> {
         Ok(Some(Findings::new(&compare(&before, &after, policy)?, &after)))
     }
 
-    /// Judges new files of `global`, by the rules that were there before, and then what they break in other
-    /// subclusters: that is told, as its administrators may be others.
+    /// Validates a change to `global` under the previous settings. Problems that it causes in other subclusters are
+    /// only reported, because those may have different administrators.
     fn judge_global(
         &self,
         old: RevisionTree<'_>,
@@ -182,7 +183,7 @@ impl LiveChange<'_> {
         Ok(findings)
     }
 
-    /// Whether all files are as in an earlier revision. That was live before, and may be needed again at once.
+    /// Whether the tree is identical to an earlier revision. Such a rollback may be urgent and must not be blocked.
     fn is_rollback(&self, new: RevisionTree<'_>) -> Result<bool, Error> {
         let newest = self.subcluster.snapshot().head.map_or(0, |head| head.revision);
         let earlier = (1..=newest).rev().take(MAX_EARLIER);
@@ -195,7 +196,7 @@ impl LiveChange<'_> {
     }
 }
 
-/// What a change of the files brings.
+/// The diagnostics that the change introduces.
 fn compare(
     before: &SiteFiles<'_>,
     after: &SiteFiles<'_>,

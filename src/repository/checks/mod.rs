@@ -1,13 +1,13 @@
-//! The checks of the configuration (`validation`), for changes of the live branch.
+//! Runs the configuration checks (`validation`) on changes to the live branch.
 //!
-//! | file | what it knows |
+//! | file | purpose |
 //! |---|---|
-//! | `site_files` | the files of a revision together with those of `global` |
-//! | `live_change` | what is judged when the live configuration changes |
-//! | `whole_subcluster` | the same apart from pushes: new subclusters, changes by hand, `ecconfigd check` |
-//! | `findings` | what the person is told of it |
+//! | `site_files` | the files of a revision, combined with `global` |
+//! | `live_change` | validates a change to the live configuration |
+//! | `whole_subcluster` | validation outside a push: new subclusters, manual ref updates, `ecconfigd check` |
+//! | `findings` | formats the results |
 //!
-//! This file has what the checks remember between changes.
+//! This file contains the caches.
 
 mod findings;
 mod live_change;
@@ -29,7 +29,7 @@ use self::site_files::{RevisionTree, SiteFiles};
 use crate::Error;
 use crate::settings::SettingsCache;
 
-/// What the checks remember between changes.
+/// Validation results that are reused across changes.
 #[derive(Default)]
 pub(crate) struct CheckCaches {
     examined_files: ExaminedFiles,
@@ -37,19 +37,18 @@ pub(crate) struct CheckCaches {
     pub(crate) settings: SettingsCache,
 }
 
-/// Maximum number of bytes that `ExaminedFiles` takes.
+/// Size limit of the cache of per-file results, in bytes.
 pub const MAX_EXAMINED_BYTES: usize = 8 << 20;
-/// What an entry takes beside the result.
+/// The memory overhead of a cache entry, in bytes.
 const OVERHEAD: usize = 300;
 
-/// The format of a file and the object with its content. Together they always lead to the same result.
+/// The format and the blob, which together determine the result.
 type FileKey = (Format, Oid);
 
-/// What has been found in files, by their content. Most files of a change are those of the revision before, and many
-/// subclusters have the same ones.
+/// Caches per-file results by content. A change leaves most files untouched, and many subclusters share files.
 pub(crate) struct ExaminedFiles {
     kept: BoundedCache<FileKey, Arc<Examined>>,
-    /// Held while a file is examined, so that only one takes that much memory.
+    /// Held while a file is parsed, to limit peak memory use.
     one_at_a_time: Mutex<()>,
 }
 
@@ -60,7 +59,6 @@ impl Default for ExaminedFiles {
 }
 
 impl ExaminedFiles {
-    /// What has been found in the file with this content.
     fn get(
         &self,
         format: Format,
@@ -84,19 +82,18 @@ impl ExaminedFiles {
     }
 }
 
-/// Maximum number of bytes that the files of `LastSite` take.
+/// Size limit of the cache of the last validated revision, in bytes.
 pub const MAX_SITE_BYTES: usize = 6 << 20;
 
-/// The directories of the subcluster and of `global`. Together they always have the same files.
+/// The root trees of the subcluster and of `global`.
 type SiteKey = [Option<Oid>; 2];
 
-/// The files that were judged last, with what is known of them. Before a change, a subcluster mostly has those of the
-/// change before it.
+/// Caches the last validated revision, which is usually the base of the next change.
 #[derive(Default)]
 pub(crate) struct LastSite(Mutex<Option<(SiteKey, Arc<Site>)>>);
 
 impl LastSite {
-    /// The files of these revisions. If they are not those that were judged last, `list` lists them.
+    /// Returns the site for these revisions, calling `list` on a cache miss.
     fn get<'a>(
         &self,
         revisions: [Option<RevisionTree<'_>>; 2],
@@ -109,15 +106,15 @@ impl LastSite {
         }
     }
 
-    /// Reads the files of these revisions, and keeps what is known of them if it is not too much.
+    /// Reads the site for these revisions, and caches it unless it is too large.
     fn read(
         &self,
         revisions: [Option<RevisionTree<'_>>; 2],
         files: &SiteFiles<'_>,
     ) -> Result<Arc<Site>, Error> {
         let site = Arc::new(Site::read(files)?);
-        let kept = (files.size() <= MAX_SITE_BYTES).then(|| (key_of(revisions), site.clone()));
-        *self.0.lock() = kept;
+        let cached = (files.size() <= MAX_SITE_BYTES).then(|| (key_of(revisions), site.clone()));
+        *self.0.lock() = cached;
         Ok(site)
     }
 }

@@ -1,4 +1,4 @@
-//! The files of a subcluster at one revision, together with those of `global`: as a node has them.
+//! A subcluster's files at one revision, combined with `global` as in a node's working copy.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -14,12 +14,12 @@ use super::ExaminedFiles;
 use crate::push_rules::MAX_DEPTH;
 use crate::{Error, Store};
 
-/// Maximum number of files that are looked at together.
+/// Maximum number of files in a subcluster and `global` combined.
 const MAX_FILES: usize = 50_000;
 /// The mode of a symbolic link in a tree.
 const LINK: i32 = 0o120000;
 
-/// The directory with all files of a subcluster at one revision.
+/// The root tree of a revision.
 #[derive(Clone, Copy)]
 pub(super) struct RevisionTree<'a> {
     pub(super) repository: &'a Repository,
@@ -28,7 +28,7 @@ pub(super) struct RevisionTree<'a> {
 }
 
 impl<'a> RevisionTree<'a> {
-    /// The revision with this commit; none is the zero id.
+    /// A zero `commit` means that there is no revision yet.
     pub(super) fn of(repository: &'a Repository, commit: Id) -> Result<Self, Error> {
         let tree = match commit.is_zero() {
             true => None,
@@ -38,7 +38,7 @@ impl<'a> RevisionTree<'a> {
     }
 }
 
-/// Calls `work` with the newest files of `global`, if there are any.
+/// Calls `work` with the latest revision of `global`, if there is one.
 pub(super) fn with_global<T>(
     store: &Store,
     work: impl FnOnce(Option<RevisionTree<'_>>) -> Result<T, Error>,
@@ -54,18 +54,18 @@ pub(super) fn with_global<T>(
 pub(super) struct SiteFiles<'a> {
     files: BTreeMap<String, File<'a>>,
     examined: &'a ExaminedFiles,
-    /// How many bytes the results take that were asked for.
+    /// The total size of the results requested so far, in bytes.
     size: Cell<usize>,
 }
 
 struct File<'a> {
     repository: &'a Repository,
-    /// `None` for a symbolic link, whose target is checked where it stands.
+    /// `None` for a symlink. Its target is validated at its own path.
     blob: Option<Oid>,
 }
 
 impl<'a> SiteFiles<'a> {
-    /// Lists the files. Those of `global` are below the directory of this name.
+    /// Lists the files, with the files from `global` under `global/`.
     ///
     /// # Errors
     /// If a directory cannot be read, or there are too many files.
@@ -83,7 +83,7 @@ impl<'a> SiteFiles<'a> {
         Ok(site)
     }
 
-    /// These files alone; `None` if one of them is not there, or is no regular file.
+    /// Lists only these paths. Returns `None` if any of them is missing or is not a regular file.
     pub(super) fn only(
         RevisionTree { repository, tree }: RevisionTree<'a>,
         paths: &[String],
@@ -120,7 +120,9 @@ impl<'a> SiteFiles<'a> {
                 continue;
             }
             if self.files.len() == MAX_FILES {
-                return Err(Error::BadRef(format!("there are more than {MAX_FILES} files")));
+                return Err(Error::BadRef(format!(
+                    "too many files to validate (limit {MAX_FILES})"
+                )));
             }
             let blob = (entry.filemode_raw() != LINK).then(|| entry.id());
             self.files.insert(path, File { repository, blob });
@@ -128,14 +130,13 @@ impl<'a> SiteFiles<'a> {
         Ok(())
     }
 
-    /// How many bytes the files take, with what is known of them.
+    /// The estimated memory use of the file list and its results, in bytes.
     pub(super) fn size(&self) -> usize {
-        /// What a path takes in the maps.
+        /// The memory overhead of a path in the maps.
         const PATH: usize = 300;
         self.size.get() + self.files.len() * PATH
     }
 
-    /// The content of a file.
     pub(super) fn content(&self, path: &str) -> Option<Vec<u8>> {
         let File { repository, blob } = self.files.get(path)?;
         Some(repository.find_blob((*blob)?).ok()?.content().to_owned())

@@ -1,5 +1,4 @@
-//! What the checks say of a subcluster apart from pushes: of one that is about to be made, of references that
-//! somebody has moved by hand, and of all files that are live.
+//! Validation outside a push: of a new subcluster, of a manual ref update, and of the entire live configuration.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -17,27 +16,27 @@ use crate::refs::snapshot::ref_on_disk;
 use crate::settings::settings_at;
 use crate::{BOOT, Error, PreparedChange, Store, SubclusterName, active_settings};
 
-/// What is wrong in a subcluster, with the files that the report names.
+/// The diagnostics for an entire subcluster, with the content of the files that they refer to.
 #[derive(Debug, Default)]
 pub struct WholeReport {
-    /// What there is to say.
+    /// The diagnostics.
     pub report: Report,
-    /// Why the files were not checked by the newest settings.
+    /// Why the latest settings could not be used.
     pub settings_problem: Option<SettingsProblem>,
     contents: BTreeMap<String, Vec<u8>>,
 }
 
 impl WholeReport {
-    /// The content of a file that the report names.
+    /// The content of a file that a diagnostic refers to.
     pub fn content(&self, path: &str) -> Option<Vec<u8>> {
         self.contents.get(path).cloned()
     }
 
-    /// Judges the live files of a subcluster, all as if they were new. `repositories` is the directory of all
-    /// subclusters, which a server may be using. Blocks.
+    /// Validates all live files of a subcluster as if they were new. Safe while a server is using the `repositories`
+    /// directory. Blocks.
     ///
     /// # Errors
-    /// [`Error::NoSubcluster`] if there is none of this name, others if a file cannot be read.
+    /// [`Error::NoSubcluster`] if it does not exist, or another error if a file cannot be read.
     pub fn of(repositories: &Path, name: &SubclusterName) -> Result<Self, Error> {
         let open = |name: &str| match libgit2::open(&repositories.join(name)) {
             Err(error) if error.code() == ErrorCode::NotFound => {
@@ -59,12 +58,12 @@ impl WholeReport {
     }
 }
 
-/// The live files on the disk.
+/// The tree of `boot` as it is on disk.
 fn live(repository: &Repository) -> Result<RevisionTree<'_>, Error> {
     RevisionTree::of(repository, ref_on_disk(repository, BOOT)?)
 }
 
-/// Judges the files of a subcluster that is about to be made. Blocks.
+/// Validates the files of a subcluster before it is created. Blocks.
 ///
 /// # Errors
 /// If a file cannot be read.
@@ -90,14 +89,14 @@ pub fn check_new(
     })
 }
 
-/// Judges a change of the live configuration that has been made already. Blocks.
+/// Validates a change to the live configuration after it has been applied. Blocks.
 ///
 /// # Errors
 /// If the subcluster or a file cannot be read.
 pub fn check_made(store: &Store, name: &str, old: Id, new: Id) -> Result<Findings, Error> {
     let (subcluster, active) = (store.get(name)?, active_settings(store)?);
     subcluster.read(|repository| {
-        // Whoever moves references by hand may have removed what they led to.
+        // After a manual ref update, the old commit may have been pruned.
         let old = if repository.find_commit(old.into()).is_ok() { old } else { Id::ZERO };
         LiveChange {
             store,

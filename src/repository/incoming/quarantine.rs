@@ -1,5 +1,5 @@
-//! Quarantines: a pushed pack waits here until its change is applied. Readers do not see it, and it
-//! is deleted if the change is refused.
+//! A pushed pack stays in quarantine until its change is applied. Readers cannot see it, and it is deleted if the
+//! change is rejected.
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufWriter, Read};
@@ -22,7 +22,6 @@ use crate::subclusters::handles::ReadLease;
 use crate::subclusters::store::UNFINISHED_PREFIX;
 use crate::{Error, InlinePack, PackLimits, ReceiveOptions, Subcluster};
 
-/// The number of bytes that are passed to the indexer at a time.
 const WRITE_BUFFER: usize = 64 << 10;
 
 /// A pack that has been received and indexed, but not published in a repository. Dropping it
@@ -31,22 +30,21 @@ pub struct Quarantine {
     location: Location,
     /// `None` if no pack was sent, or one without objects.
     pack: Option<PushedPack>,
-    /// `None` if the content of the files is on the disk.
+    /// `None` if the files need no sync.
     content: Option<Arc<ContentSync>>,
-    /// The directory of objects in which the pack has been published.
+    /// The object directory that the pack was published to.
     published_in: Mutex<Option<PathBuf>>,
-    /// Keeps the packs of the repository from being removed: deltas of this pack may refer to their
-    /// objects.
+    /// Prevents the repository's packs from being removed, because they may contain this pack's delta bases.
     _packs: Option<ReadLease>,
 }
 
-/// Where the pack and its index lie.
+/// Where the pack and its index are stored.
 enum Location {
     /// In the directory `pack` of an incoming directory, which is deleted with the quarantine.
     Incoming(TempDir),
-    /// At this path with the extensions `pack` and `idx`. Others need the files too.
+    /// At this path, with the extensions `pack` and `idx`. The files are shared and must not be moved.
     Shared(PathBuf),
-    /// In memory. The objects are there too if the pack has to be judged here.
+    /// In memory, with the unpacked objects if this server has to validate the pack.
     Memory(InlinePack, Vec<UnpackedObject>),
 }
 
@@ -59,15 +57,14 @@ impl Quarantine {
         Self { location, pack, content, published_in: Mutex::default(), _packs: None }
     }
 
-    /// A pack that is stored in the inbox.
     pub(super) fn stored_in_inbox(stem: PathBuf, pack: PushedPack) -> Self {
         Self::new(Location::Shared(stem), Some(pack), None)
     }
 
-    /// The pack that came in an entry of the log.
+    /// Wraps a pack that was embedded in a log entry.
     ///
     /// # Errors
-    /// If the pack is damaged or does not have this name.
+    /// If the pack is corrupt or has a different name.
     pub fn from_inline(pack: &InlinePack, name: &str) -> Result<Self, Error> {
         pack.check(name)?;
         Ok(Self::in_memory(pack.clone(), Vec::new()))
@@ -86,7 +83,7 @@ impl Quarantine {
         }
     }
 
-    /// Replaces the description of the pushed part, which another member knows.
+    /// Sets which part of the pack was pushed, as reported by the member that received the push.
     pub(super) fn with_pushed_part(mut self, pushed: PushedPack) -> Self {
         self.pack = Some(pushed);
         self
@@ -103,7 +100,7 @@ impl Quarantine {
         }
     }
 
-    /// The file of the pack with this extension, `pack` or `idx`.
+    /// `extension` is `pack` or `idx`.
     pub(crate) fn file(&self, extension: &str) -> PathBuf {
         self.stem().with_added_extension(extension)
     }
@@ -116,14 +113,13 @@ impl Quarantine {
         Self::receive(subcluster, input, &ReceiveOptions::TRUSTED)
     }
 
-    /// Receives a pack and indexes it. If the pack is thin, it is completed with objects of the
-    /// repository. Memory use does not grow with the pack: the content of files is processed in
-    /// pieces, and policy checks the connections between objects, because libgit2's `verify` would
-    /// hold each object in memory.
+    /// Receives and indexes a pack, completing a thin pack with delta bases from the repository. File content is
+    /// streamed, so memory use does not grow with the pack. Connectivity is left to the push rules, because libgit2's
+    /// `verify` would load every object into memory.
     ///
     /// # Errors
-    /// [`Error::BadPack`] if the pack is invalid or exceeds a limit, [`Error::Cancelled`] if the
-    /// client does not wait any more, others if the pack cannot be written.
+    /// [`Error::BadPack`] if the pack is invalid or exceeds a limit, [`Error::Cancelled`] if the client disconnects, or
+    /// another error if the pack cannot be written.
     pub fn receive(
         subcluster: &Subcluster,
         mut input: impl BufRead,
@@ -145,7 +141,7 @@ impl Quarantine {
         })
     }
 
-    /// Receives a complete pack, for a subcluster that may not exist yet.
+    /// Receives a self-contained pack, for a subcluster that may not exist yet.
     pub(crate) fn receive_standalone(
         repositories: &Path,
         input: impl BufRead,
@@ -190,11 +186,10 @@ impl Quarantine {
         self.pack.as_ref()
     }
 
-    /// A repository without references that has the objects of the quarantine and those of the
-    /// subcluster.
+    /// A repository without refs that contains both the quarantined objects and the subcluster's.
     pub(crate) fn repository(&self, subcluster: &Subcluster) -> Result<Repository, Error> {
         let odb = Odb::new()?;
-        // These come first: libgit2 would look for each of them on the disk before it takes it.
+        // Write these before adding the disk backends, or libgit2 would first look for each of them on disk.
         if let Location::Memory(_, objects) = &self.location {
             odb.add_new_mempack_backend(MEMORY_PRIORITY)?;
             objects.iter().try_for_each(|it| odb.write(it.kind, &it.content).map(drop))?;
@@ -206,7 +201,7 @@ impl Quarantine {
         Ok(Repository::from_odb(odb)?)
     }
 
-    /// A repository with the objects of the quarantine alone.
+    /// A repository that contains only the quarantined objects.
     pub(crate) fn standalone_repository(&self) -> Result<Repository, Error> {
         let odb = Odb::new()?;
         if let Location::Incoming(dir) = &self.location {
@@ -215,19 +210,17 @@ impl Quarantine {
         Ok(Repository::from_odb(odb)?)
     }
 
-    /// Begins to sync the content of the pack and its index in the background.
+    /// Starts syncing the pack and its index in the background.
     pub fn start_sync(&self) {
         self.content.iter().for_each(|content| content.start());
     }
 
-    /// Returns when the content of the pack and its index is on the disk. Their names in the
-    /// quarantine never are.
+    /// Waits until the content of the pack and its index is durable. Their directory entries are not synced.
     pub(crate) fn sync(&self) -> io::Result<()> {
         self.content.as_ref().map_or(Ok(()), |content| content.wait())
     }
 
-    /// Publishes the pack in a repository, whose objects lie in the directory `objects`, durably.
-    /// Doing this a second time changes nothing.
+    /// Durably publishes the pack to the object directory `objects`. Idempotent.
     pub(crate) fn publish(&self, objects: &Path) -> Result<(), Error> {
         if self.pack().is_none() {
             return Ok(());
@@ -240,13 +233,13 @@ impl Quarantine {
         Ok(PackFiles::sync_names(objects)?)
     }
 
-    /// Notes that the repository has got the objects with another pack.
+    /// Records that the objects were published as part of another pack.
     pub(crate) fn set_published(&self, objects: PathBuf) {
         *self.published_in.lock() = Some(objects);
     }
 
-    /// Publishes the pack without waiting for the disk. The published files stay when the
-    /// quarantine is dropped. Returns false if there was nothing to do.
+    /// Publishes the pack without syncing it. The published files outlive the quarantine. Returns false if there was
+    /// nothing to do.
     pub(crate) fn publish_early(&self, objects: &Path) -> Result<bool, Error> {
         let Some(pack) = self.pack() else { return Ok(false) };
         let mut published_in = self.published_in.lock();
@@ -264,9 +257,9 @@ impl Quarantine {
     }
 }
 
-/// Whether a small pack could be written to this directory. If not, a push must meet that error before it is committed.
+/// Whether a small pack could be written to this directory. If not, the push must fail before it is committed.
 fn has_room(objects: &Path) -> bool {
-    /// Blocks and inodes for a pack, its index, a reference and its logs.
+    /// Blocks and inodes for a pack, its index, a ref and its reflogs.
     const NEEDED: u64 = 64;
     [objects, &objects.join("pack")].iter().all(|dir| access(*dir, AccessFlags::W_OK).is_ok())
         && statvfs(objects).is_ok_and(|disk| {
@@ -278,7 +271,7 @@ fn has_room(objects: &Path) -> bool {
 /// Adds the objects in a directory to an object database.
 pub(crate) fn add_objects(odb: &Odb<'_>, dir: &Path) -> Result<(), Error> {
     let dir = dir.to_str().ok_or_else(|| {
-        Error::Git(git2::Error::from_str("the path of the repositories must be valid UTF-8"))
+        Error::Git(git2::Error::from_str("the repository path is not valid UTF-8"))
     })?;
     Ok(odb.add_disk_alternate(dir)?)
 }
@@ -299,7 +292,7 @@ fn index_pack(
     Ok(PushedPack { pack: indexer.commit()?, objects: objects.len() as u32, length })
 }
 
-/// Converts an error of libgit2 about the pack. Messages with paths are not for clients.
+/// Converts a libgit2 error about the pack, except if it contains a path, which clients must not see.
 fn damaged_pack(error: git2::Error) -> Error {
     match error.class() {
         ErrorClass::Indexer
@@ -310,7 +303,7 @@ fn damaged_pack(error: git2::Error) -> Error {
             // Compares text: libgit2 has no code for "the message names a local path".
             if !error.message().contains('/') =>
         {
-            Error::BadPack(format!("the pack is damaged: {}", error.message()))
+            Error::BadPack(format!("corrupt pack: {}", error.message()))
         }
         _ => error.into(),
     }

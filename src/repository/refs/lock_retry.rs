@@ -1,17 +1,15 @@
-//! Waiting for locks that other programs hold for a moment, such as `git gc` and `git pack-refs`.
+//! Waits for locks that other processes, such as `git gc` and `git pack-refs`, hold briefly.
 
 use std::thread;
 use std::time::{Duration, Instant};
 
 use git2::{Error, ErrorCode, Repository};
 
-/// How long to wait for a lock: as long as git waits for `packed-refs` (`core.packedRefsTimeout` in
-/// git-config(1)).
+/// Matches git's default for `core.packedRefsTimeout` (git-config(1)).
 const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
-/// The time between two attempts.
 const RETRY_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Repeats the attempt while it fails because of a lock, until the timeout. Blocks.
+/// Retries `attempt` while it fails on a lock, until the timeout. Blocks.
 pub(crate) fn retry_while_locked<T>(
     mut attempt: impl FnMut() -> Result<T, Error>,
 ) -> Result<T, Error> {
@@ -26,7 +24,7 @@ pub(crate) fn retry_while_locked<T>(
     }
 }
 
-/// Waits until no program holds the lock of `packed-refs`, or until the timeout. Blocks.
+/// Waits until `packed-refs` is unlocked, or until the timeout. Blocks.
 pub(crate) fn wait_for_packed_refs(repository: &Repository) {
     let lock = repository.path().join("packed-refs.lock");
     let deadline = Instant::now() + LOCK_TIMEOUT;
@@ -42,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_locked_is_tried_again_and_what_fails_otherwise_is_not() {
+    fn only_lock_errors_are_retried() {
         for (code, expected) in [(ErrorCode::Locked, 4), (ErrorCode::NotFound, 1)] {
             let mut tries = 0;
             let result = retry_while_locked(|| {

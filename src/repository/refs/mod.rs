@@ -1,7 +1,6 @@
-//! References: their names, values, logs and locks, and the revisions that the branch `boot`
-//! numbers.
+//! Refs: their names, values, reflogs and locks, and the revision numbers of `boot`.
 //!
-//! Readers see a [`Snapshot`] of all references, which is replaced as a whole after each change.
+//! Readers see a [`Snapshot`] of all refs, which is replaced atomically after each change.
 
 pub(super) mod lock_retry;
 pub(super) mod ref_log;

@@ -1,7 +1,7 @@
-//! The logs of references (`logs` in gitrepository-layout(5)), which `git reflog` shows.
+//! Reflogs (`logs` in gitrepository-layout(5)).
 //!
-//! They are written here and not by libgit2, which would sync each of them with its directory. They
-//! are not synced: a loss of power may take the last lines.
+//! They are written here because libgit2 would sync each one and its directory. Without the sync, a power loss can
+//! drop the last entries.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
@@ -14,18 +14,18 @@ use git2::{Config, ConfigLevel, Oid, Repository, Signature};
 
 use crate::{Error, FILE_MODE, RefUpdate};
 
-/// The length of an object id in a line.
+/// The length of a hexadecimal object ID.
 const DIGITS: usize = Id::HEX_LEN;
 /// Most lines are shorter than this, in bytes.
 const USUAL_LINE: usize = 512;
 
-/// Appends an update that has been made to the log of the reference, if the repository keeps one.
+/// Appends a completed update to the ref's reflog, if reflogs are enabled.
 pub(crate) fn append_update(repository: &Repository, update: &RefUpdate, who: &Signature<'_>) {
     if update.new.is_zero() || update.new == update.old {
         return;
     }
-    // The old value of a damaged reference may be the id of no object, which `git fsck` would
-    // report as an error in the log. Values that are in the log have been checked before.
+    // A corrupt ref may have pointed to a missing object, which `git fsck` would report in the reflog. Values that
+    // are already in the reflog need no lookup.
     let is_there = update.old.is_zero()
         || newest_value(&repository.path().join("logs").join(&update.name)) == Some(update.old)
         || repository.odb().is_ok_and(|odb| odb.exists(update.old.into()));
@@ -37,16 +37,13 @@ pub(crate) fn append_update(repository: &Repository, update: &RefUpdate, who: &S
         if (log.is_file() || is_log_enabled(repository, name))
             && let Err(error) = append(&log, &line(update, who))
         {
-            tracing::warn!(
-                "a change of {name} cannot be written to its log {}: {error}",
-                log.display()
-            );
+            tracing::warn!("cannot append to the reflog of {name} ({}): {error}", log.display());
         }
     }
 }
 
-/// The values that a reference has had according to its log, oldest first; none if there is no log.
-/// Invalid lines are ignored: the log may have been copied while a line was written.
+/// The values in a ref's reflog, oldest first. Invalid lines are skipped, because the file may have been copied in the
+/// middle of a write.
 pub(crate) fn past_values(repository: &Repository, name: &str) -> Vec<Oid> {
     let log = fs::read(repository.path().join("logs").join(name)).unwrap_or_default();
     let mut values: Vec<Oid> = log.split(|&byte| byte == b'\n').flat_map(ids).flatten().collect();
@@ -55,7 +52,7 @@ pub(crate) fn past_values(repository: &Repository, name: &str) -> Vec<Oid> {
     values
 }
 
-/// The value that the last line of a log tells of, if the line is complete and of usual length.
+/// The new value in the last reflog entry, unless that line is incomplete or unusually long.
 fn newest_value(log: &Path) -> Option<Id> {
     let file = File::open(log).ok()?;
     let length = file.metadata().ok()?.len();
@@ -67,8 +64,7 @@ fn newest_value(log: &Path) -> Option<Id> {
     ids(&lines[start + 1..])[1].map(Id::from)
 }
 
-/// Removes the lines from the log of a reference that contain ids of missing objects: `git fsck`
-/// reports them as errors.
+/// Removes the reflog entries that refer to missing objects, which `git fsck` reports as errors.
 pub(crate) fn remove_missing(repository: &Repository, name: &str) -> Result<(), Error> {
     let odb = repository.odb()?;
     for name in [name, "HEAD"] {
@@ -79,21 +75,20 @@ pub(crate) fn remove_missing(repository: &Repository, name: &str) -> Result<(), 
     Ok(())
 }
 
-/// The lines of a log whose objects all exist.
+/// The reflog entries whose objects all exist.
 pub(crate) fn filtered(log: &[u8], is_there: impl Fn(Oid) -> bool) -> Vec<u8> {
     let is_known = |id: &Option<Oid>| id.is_some_and(|id| id.is_zero() || is_there(id));
     let lines = log.split_inclusive(|&byte| byte == b'\n');
     lines.filter(|line| ids(line).iter().all(is_known)).collect::<Vec<_>>().concat()
 }
 
-/// The old and the new value in a line of a log.
+/// The old and new values in a reflog entry.
 fn ids(line: &[u8]) -> [Option<Oid>; 2] {
     let id = |bytes: Option<&[u8]>| Oid::from_str(std::str::from_utf8(bytes?).ok()?).ok();
     [id(line.get(..DIGITS)), id(line.get(DIGITS + 1..2 * DIGITS + 1))]
 }
 
-/// Whether the repository keeps a log for this reference (`core.logAllRefUpdates` in
-/// git-config(1)).
+/// Whether `core.logAllRefUpdates` (git-config(1)) enables a reflog for this ref.
 fn is_log_enabled(repository: &Repository, name: &str) -> bool {
     let config = repository.config().and_then(|config| config.open_level(ConfigLevel::Local));
     let value = config.and_then(|config| config.get_string("core.logAllRefUpdates"));
@@ -120,10 +115,10 @@ fn append(log: &Path, line: &[u8]) -> io::Result<()> {
     let open = || File::options().append(true).create(true).open(log);
     let mut file = match open() {
         Err(e) if e.kind() == ErrorKind::NotFound => {
-            fs::create_dir_all(log.parent().expect("a log lies in a directory"))?;
+            fs::create_dir_all(log.parent().expect("a reflog has a parent directory"))?;
             open()?
         }
-        // All references below this name have been removed, but git leaves their directories.
+        // git leaves the directories behind when it deletes the refs below this name.
         Err(e) if e.kind() == ErrorKind::IsADirectory => {
             remove_empty(log)?;
             open()?

@@ -1,21 +1,19 @@
-//! The names that references may have, and the branches with a special meaning.
+//! Rules for ref names, and the branches that have a special meaning.
 
 use crate::BOOT;
 
-/// The saved running configurations of the nodes. The branch only moves forward and cannot be
-/// deleted.
+/// The branch that stores the nodes' running configurations. It accepts only fast-forwards and cannot be deleted.
 pub const RUNNING: &str = "refs/heads/running";
 
-/// Whether the reference only moves forward and cannot be deleted.
+/// Whether the ref accepts only fast-forwards and cannot be deleted.
 pub(crate) fn is_protected(name: &str) -> bool {
     name == BOOT || name == RUNNING
 }
 
-/// Maximum length of a component of a name, in bytes. It is the name of a file, to which git adds
-/// `.lock`.
+/// Maximum length of a name component, in bytes: `NAME_MAX` minus git's `.lock` suffix.
 const MAX_COMPONENT: usize = 250;
 
-/// Whether this is the name of a branch or a tag: the server keeps no other references.
+/// Whether the ref is a branch or a tag. The server stores no other refs.
 pub(crate) fn is_allowed(name: &str) -> bool {
     name.starts_with("refs/heads/") || name.starts_with("refs/tags/")
 }
@@ -25,10 +23,9 @@ pub(crate) fn is_valid(name: &str) -> bool {
     name.split('/').all(|part| part.len() <= MAX_COMPONENT) && git2::Reference::is_valid_name(name)
 }
 
-/// Whether git would take the name for something else, or something else for the name. git looks
-/// for a short name among tags first, then among branches, and then among remote branches
-/// (gitrevisions(7)): with a tag `boot`, `git log boot` would show the history of the tag and not
-/// that of the live configuration.
+/// Whether the name is reserved or would be ambiguous. git resolves a short name to a tag first, then a branch, then a
+/// remote-tracking branch (gitrevisions(7)). With a tag named `boot`, `git log boot` would show the tag's history
+/// instead of the live configuration's.
 pub(crate) fn is_misleading(name: &str) -> bool {
     let (is_tag, short) = match (name.strip_prefix("refs/tags/"), name.strip_prefix("refs/heads/"))
     {
@@ -44,13 +41,13 @@ pub(crate) fn is_misleading(name: &str) -> bool {
     let is_kept = is("boot") || is("running");
     let hides_branch = match is_tag {
         true => is_kept && is_alone,
-        // A branch below `running/` would prevent the branch `running`, which the first node
-        // creates when it saves its configuration. The branch `boot` always exists.
+        // A branch under `running/` would conflict with `running`, which is created only when the first node saves its
+        // configuration. `boot` always exists.
         false => {
             is_kept && is_alone && !matches!(name, BOOT | RUNNING) || is("running") && !is_alone
         }
     };
-    // Clones give the fetched branches names that begin with this word.
+    // Clones use this prefix for remote-tracking branches.
     let hides_remote = is("origin");
     let is_place = is("refs") || is("heads") || is("tags") || is("remotes");
     let is_head = is_alone && (is("HEAD") || first.ends_with("_HEAD") || first == "@");
@@ -66,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_that_git_would_take_for_something_else_are_known() {
+    fn ambiguous_names_are_detected() {
         for bad in [
             "refs/tags/boot",
             "refs/tags/running",
@@ -94,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn names_that_people_give_are_good() {
+    fn ordinary_names_are_not_ambiguous() {
         for good in [
             BOOT,
             RUNNING,

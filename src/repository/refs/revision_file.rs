@@ -1,8 +1,7 @@
-//! The revisions of a subcluster in a file, so that a start need not walk the history.
+//! An on-disk index of a subcluster's revisions, which saves walking the history at startup.
 //!
-//! Each record consists of the id of a commit (20 bytes) and a CRC-32 of all ids up to it. The file
-//! is not synced: after a crash, damaged records are detected by their checksum and read from the
-//! history again.
+//! Each record is a commit ID (20 bytes) and a running CRC-32 of all IDs so far. The file is not synced. After a crash,
+//! corrupt records fail their checksum and are rebuilt from the history.
 
 use std::fs::File;
 use std::io;
@@ -17,10 +16,9 @@ use crate::segments;
 const ID: usize = 20;
 const RECORD: usize = ID + 4;
 
-/// The file with the state of its checksum.
 pub(super) struct RevisionFile {
     path: PathBuf,
-    /// The number of ids that the checksum covers, and the checksum.
+    /// The number of IDs covered, and their running checksum.
     checksum: (usize, Crc),
 }
 
@@ -31,28 +29,26 @@ impl std::fmt::Debug for RevisionFile {
 }
 
 impl RevisionFile {
-    /// Reads the file in `dir`. Returns the commits up to the first damaged record; none if there
-    /// is no file.
+    /// Returns the commits up to the first corrupt record, or none if the file does not exist.
     pub(crate) fn load(dir: &Path) -> (Self, Vec<Oid>) {
         let path = dir.join("revisions");
         let bytes = std::fs::read(&path).unwrap_or_default();
         let (records, _) = bytes.as_chunks::<RECORD>();
         let mut ids = Vec::with_capacity(records.len() * ID);
         records.iter().for_each(|record| ids.extend_from_slice(&record[..ID]));
-        // One checksum over all ids takes a fraction of the time of one after each.
+        // One checksum over all IDs is much faster than one per record.
         let mut checksum = (records.len(), Crc::new());
         checksum.1.update(&ids);
         if records.last().is_some_and(|last| last[ID..] != checksum.1.sum().to_be_bytes()) {
             ids.truncate(count_intact(records) * ID);
-            // The whole file is written again.
+            // Rewrite the entire file on the next save.
             checksum = (0, Crc::new());
         }
         let commit = |id| Oid::from_bytes(id).expect("the slice has the length of an id");
         (Self { path, checksum }, ids.chunks_exact(ID).map(commit).collect())
     }
 
-    /// Writes the commits after the first `kept` ones. If that fails, the next start reads them
-    /// from the history.
+    /// Writes the commits after the first `kept`. On failure, the next startup rebuilds them from the history.
     pub(super) fn save(&mut self, commits: &[Oid], kept: usize) {
         if kept == commits.len() && kept == self.checksum.0 {
             return;
@@ -69,7 +65,7 @@ impl RevisionFile {
         }
         self.checksum.0 = commits.len();
         if let Err(error) = self.write(&records, from * RECORD) {
-            tracing::debug!("{} could not be written: {error}", self.path.display());
+            tracing::debug!("cannot write {}: {error}", self.path.display());
             self.checksum = (0, Crc::new());
         }
     }
@@ -78,7 +74,7 @@ impl RevisionFile {
         let open = || File::options().create(true).truncate(false).write(true).open(&self.path);
         let file = match open() {
             Err(e) if e.kind() == io::ErrorKind::NotFound => {
-                let dir = self.path.parent().expect("a file lies in a directory");
+                let dir = self.path.parent().expect("a file has a parent directory");
                 segments::make_dir(dir)?;
                 open()?
             }
@@ -92,7 +88,7 @@ impl RevisionFile {
     }
 }
 
-/// The number of records before the first damaged one.
+/// The number of records before the first corrupt one.
 fn count_intact(records: &[[u8; RECORD]]) -> usize {
     let mut checksum = Crc::new();
     let is_intact = |record: &&[u8; RECORD]| {
@@ -111,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_saved_is_loaded_and_what_is_damaged_is_cut_off() {
+    fn load_returns_saved_records_up_to_the_first_corrupt_one() {
         let dir = tempfile::tempdir().unwrap();
         let (mut file, none) = RevisionFile::load(dir.path());
         assert!(none.is_empty());

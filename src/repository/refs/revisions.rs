@@ -1,5 +1,4 @@
-//! Revision numbers: the commits of the branch `boot` along first parents, counted from the first
-//! commit.
+//! Revision numbers, which count the first-parent history of `boot` from its root commit.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -10,8 +9,7 @@ use git2::{Oid, Repository};
 use super::revision_file::RevisionFile;
 use crate::{Error, Head};
 
-/// The number of revisions that are searched without the table of positions. Most requests are for
-/// one of the newest revisions.
+/// This many recent revisions are searched before the position map is used. Most requests are for one of them.
 const LINEAR_SEARCH_LEN: usize = 16;
 
 /// The commits of the live configuration in order. Revision `n` is at index `n - 1`.
@@ -31,9 +29,8 @@ impl Revisions {
         Self { commits, positions: OnceLock::new(), file: Some(file) }
     }
 
-    /// Makes `tip` the newest revision. Reads as many commits as are new along first parents.
-    /// Returns the number of revisions whose number now stands for another commit, which happens if
-    /// a merge has the old head as its second parent.
+    /// Makes `tip` the newest revision, reading only the new first-parent commits. Returns how many revision numbers
+    /// now refer to a different commit, which happens if a merge has the old head as its second parent.
     pub(crate) fn move_to(&mut self, repository: &Repository, tip: Oid) -> Result<usize, Error> {
         let mut new = Vec::new();
         let mut next = Some(tip);
@@ -74,13 +71,11 @@ impl Revisions {
         self.commits
     }
 
-    /// The newest revision.
     pub(crate) fn head(&self) -> Option<Head> {
         let commit = *self.commits.last()?;
         Some(Head { commit: commit.into(), revision: self.commits.len() as u64 })
     }
 
-    /// The commit of a revision.
     pub(crate) fn commit(&self, revision: u64) -> Option<Oid> {
         let index = usize::try_from(revision.checked_sub(1)?).ok()?;
         self.commits.get(index).copied()

@@ -1,4 +1,4 @@
-//! What readers see of a repository: a snapshot that never changes and is replaced as a whole.
+//! Immutable snapshots of a repository's refs.
 
 use ecconfigd_git::protocol::{Advertised, Id};
 use git2::{ErrorCode, ObjectType, Oid, Repository};
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::ref_names;
 use crate::{BOOT, Error, Overrides, RUNNING, SubclusterName};
 
-/// All references at one moment, sorted by name, with the newest revision and the overrides.
+/// All refs at one point in time, sorted by name, with the newest revision and the overrides.
 #[derive(Debug, Default)]
 pub struct Snapshot {
     refs: Vec<RefValue>,
@@ -17,19 +17,19 @@ pub struct Snapshot {
     pub overrides: Overrides,
 }
 
-/// A reference with its value.
+/// A ref and its target.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RefValue {
     /// The full name, such as `refs/heads/boot`.
     pub name: String,
-    /// The object that the reference points to.
+    /// The object that the ref points to.
     pub target: Id,
-    /// The object that an annotated tag finally points to.
+    /// The peeled target, if the ref points to an annotated tag.
     pub peeled: Option<Id>,
 }
 
 impl RefValue {
-    /// Reads which object `target` finally points to.
+    /// Peels `target` if it is an annotated tag.
     pub(crate) fn read(repository: &Repository, name: String, target: Id) -> Result<Self, Error> {
         let (_, kind) = repository.odb()?.read_header(target.into())?;
         let peeled = match kind {
@@ -49,13 +49,12 @@ impl Snapshot {
         Self { refs, head, overrides }
     }
 
-    /// A copy of the snapshot with other overrides.
+    /// A copy with different overrides.
     pub(crate) fn with(&self, overrides: Overrides) -> Self {
         Self { refs: self.refs.clone(), head: self.head, overrides }
     }
 
-    /// Reads all branches and tags of a repository. A reference to a missing object is left out, as
-    /// git does.
+    /// Reads all branches and tags. Like git, it skips refs that point to missing objects.
     ///
     /// # Errors
     /// If the branch `boot` points to a missing object, or `boot` or `running` cannot be read.
@@ -63,15 +62,14 @@ impl Snapshot {
         repository: &Repository,
         subcluster: &SubclusterName,
     ) -> Result<Vec<RefValue>, Error> {
-        // libgit2 ignores references that it cannot read. Without this check, a damaged branch
-        // would look like one that does not exist yet.
-        for kept in [BOOT, RUNNING] {
-            ref_on_disk(repository, kept)?;
+        // libgit2 skips refs that it cannot read, so a corrupt branch would look as if it did not exist.
+        for protected in [BOOT, RUNNING] {
+            ref_on_disk(repository, protected)?;
         }
         let mut refs = Vec::new();
         for reference in repository.references()? {
             let reference = reference?;
-            // This server creates neither symbolic references nor names that are not UTF-8.
+            // This server never creates symbolic refs or non-UTF-8 names.
             let (Ok(name), Some(target)) = (reference.name(), reference.target()) else { continue };
             if !ref_names::is_allowed(name) {
                 continue;
@@ -82,19 +80,19 @@ impl Snapshot {
                 Err(error) => tracing::warn!(
                     %subcluster,
                     reference = name,
-                    "{name} of subcluster {subcluster} points to a missing object and is not served: {error}",
+                    "ignoring {name} in subcluster {subcluster}, which points to a missing object: {error}",
                 ),
             }
         }
         Ok(refs)
     }
 
-    /// All references, sorted by name.
+    /// All refs, sorted by name.
     pub fn refs(&self) -> &[RefValue] {
         &self.refs
     }
 
-    /// The reference with this full name.
+    /// Looks up a ref by its full name.
     pub fn get(&self, name: &str) -> Option<&RefValue> {
         self.refs
             .binary_search_by(|reference| reference.name.as_str().cmp(name))
@@ -102,7 +100,7 @@ impl Snapshot {
             .map(|index| &self.refs[index])
     }
 
-    /// The branch with this short name.
+    /// Looks up a branch by its short name.
     pub fn branch(&self, name: &str) -> Option<&RefValue> {
         self.refs
             .binary_search_by(|reference| reference.name.bytes().cmp(full_name(name)))
@@ -110,12 +108,12 @@ impl Snapshot {
             .map(|index| &self.refs[index])
     }
 
-    /// The objects that the references finally point to.
+    /// The peeled targets of all refs.
     pub(crate) fn commits(&self) -> impl Iterator<Item = Oid> {
         self.refs.iter().map(|reference| reference.peeled.unwrap_or(reference.target).into())
     }
 
-    /// The references in the form of an advertisement to git clients.
+    /// The refs to advertise to git clients.
     pub fn advertised(&self) -> impl Iterator<Item = Advertised<'_>> + Clone {
         self.refs.iter().map(|reference| Advertised {
             name: &reference.name,
@@ -130,7 +128,7 @@ fn full_name(branch: &str) -> impl Iterator<Item = u8> {
     "refs/heads/".bytes().chain(branch.bytes())
 }
 
-/// The value of a reference on the disk, or zero if it does not exist.
+/// The value of a ref on disk, or zero if it does not exist.
 pub(crate) fn ref_on_disk(repository: &Repository, name: &str) -> Result<Id, Error> {
     match repository.find_reference(name) {
         Ok(reference) => Ok(reference.target().map_or(Id::ZERO, Id::from)),
@@ -144,7 +142,6 @@ pub(crate) fn ref_on_disk(repository: &Repository, name: &str) -> Result<Id, Err
 pub struct Head {
     /// The commit of the revision.
     pub commit: Id,
-    /// The revision number that users see: the number of commits from the first one to this one,
-    /// counted along first parents.
+    /// The revision number that users see: the length of the commit's first-parent history.
     pub revision: u64,
 }
