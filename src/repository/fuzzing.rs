@@ -1,4 +1,4 @@
-//! The fuzz targets of this folder: see [`crate::fuzzing`].
+//! This crate's fuzz targets: see [`crate::fuzzing`].
 
 use std::io::Write as _;
 
@@ -25,15 +25,15 @@ const INTAKE: ReceiveOptions<'static> = ReceiveOptions {
     should_continue: &|| true,
 };
 
-/// A pushed pack. A pack that is accepted is copied as it is.
+/// Fuzzes the pack checker, which must copy an accepted pack unchanged.
 pub fn pack_copy(data: &[u8]) {
     let mut copied = Vec::new();
     let copy = CheckedPack::new(data, &INTAKE).and_then(|copy| copy.copy_to(&mut copied));
     assert!(copy.is_err() || copied == data);
 }
 
-/// The objects of a pushed pack, to the end of libgit2's indexer: checksums keep a fuzzer from getting
-/// there with bytes of a pack. Each object in `data` begins with two bytes, its type and its length.
+/// Fuzzes libgit2's indexer with well-formed packs, because random bytes would never pass the checksums. Each object in
+/// `data` begins with a type byte and a length byte.
 pub fn pack_objects(mut data: &[u8]) {
     let (mut entries, mut objects) = (Vec::new(), 0u32);
     while let [first, length, rest @ ..] = data {
@@ -47,9 +47,9 @@ pub fn pack_objects(mut data: &[u8]) {
     let copy =
         CheckedPack::new(&pack[..], &INTAKE).and_then(|copy| copy.copy_to(&mut std::io::sink()));
     if copy.is_ok() {
-        let dir = tempfile::tempdir().expect("a temporary directory can be made");
+        let dir = tempfile::tempdir().expect("cannot create a temporary directory");
         let received = Quarantine::receive_standalone(dir.path(), &pack[..]);
-        let odb = git2::Odb::new().expect("an empty database can be made");
+        let odb = git2::Odb::new().expect("cannot create an object database");
         if let Some((in_memory, _)) = memory_index::index(&pack, &odb) {
             assert!(merge(&[in_memory.indexed(), in_memory.indexed()]).is_some());
             if let Ok(Some(of_libgit2)) = received.and_then(|it| InlinePack::of(&it)) {
@@ -59,8 +59,8 @@ pub fn pack_objects(mut data: &[u8]) {
     }
 }
 
-/// Appends an object. The low three bits of `first` are its type; a delta's base is at a distance
-/// that the other bits choose, or is the object without content of some type.
+/// Appends an entry. The low three bits of `first` are its type. For a delta, the other bits select the base: an
+/// offset, or an empty object of some type.
 fn entry(entries: &mut Vec<u8>, first: u8, content: &[u8], before: usize) {
     const OFS_DELTA: u8 = 6;
     const REF_DELTA: u8 = 7;
@@ -69,7 +69,7 @@ fn entry(entries: &mut Vec<u8>, first: u8, content: &[u8], before: usize) {
     entries.extend([0x80 | kind << 4 | (length & 15) as u8, (length >> 4) as u8]);
     match kind {
         OFS_DELTA => {
-            // Two bytes, of which the first one counts from 1.
+            // A two-byte offset, in which the first byte is biased by one.
             let distance = before.saturating_sub(usize::from(first >> 3) * 16).clamp(128, 16511);
             entries.extend([0x80 | ((distance >> 7) - 1) as u8, (distance & 127) as u8]);
         }

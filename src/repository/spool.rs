@@ -1,5 +1,4 @@
-//! Spooled content on its way in or out: in memory if it is small, otherwise in an unnamed file,
-//! which is deleted with its last user.
+//! Buffers request and response bodies: in memory if they are small, otherwise in an unnamed temporary file.
 
 use std::fs::File;
 use std::io::{self, IoSliceMut, Read, Write};
@@ -32,7 +31,7 @@ impl SpoolWriter {
         Self(SpooledTempFile::new_in(IN_MEMORY, dir), 0)
     }
 
-    /// Whether `more` bytes will be kept in memory too, so that writing them cannot block.
+    /// Whether writing `more` bytes stays in memory and therefore cannot block.
     pub fn stays_in_memory(&self, more: usize) -> bool {
         !self.0.is_rolled() && more <= IN_MEMORY / 4
     }
@@ -45,7 +44,7 @@ impl SpoolWriter {
         }
     }
 
-    /// Ends the content.
+    /// Finishes writing.
     ///
     /// # Errors
     /// If the length of the file cannot be read.
@@ -86,8 +85,8 @@ impl Spool {
         self.len() == 0
     }
 
-    /// Reads as [`Spool::read_at`] does, if the system has all those bytes in memory (`RWF_NOWAIT` in readv(2)). Never
-    /// blocks. Some file systems cannot tell, and then the answer is always `None`.
+    /// Like [`Spool::read_at`], but only if all the bytes are in the page cache (`RWF_NOWAIT` in readv(2)). Never
+    /// blocks. Always returns `None` on file systems that do not support the flag.
     pub fn read_cached_at(&self, offset: u64, most: usize) -> Option<Bytes> {
         let Self::File(file, length) = self else { return self.read_at(offset, most).ok() };
         let left = usize::try_from(length.saturating_sub(offset)).unwrap_or(most);
@@ -97,7 +96,7 @@ impl Spool {
         (read == piece.len()).then(|| piece.into())
     }
 
-    /// Reads up to `most` bytes from `offset`; none at the end. Blocks if the content is in a file.
+    /// Reads up to `most` bytes at `offset`, or none at the end. Blocks if the content is in a file.
     ///
     /// # Errors
     /// If the file cannot be read.
@@ -147,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn small_and_large_content_reads_back_the_same() {
+    fn small_and_large_content_round_trips() {
         let dir = tempfile::tempdir().unwrap();
         for length in [0, 10, IN_MEMORY + 10] {
             let content: Vec<u8> = (0..length).map(|n| (n % 251) as u8).collect();
@@ -167,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_that_does_not_wait_gives_all_that_is_asked_for_or_nothing() {
+    fn nonblocking_read_returns_everything_or_nothing() {
         let mut file = tempfile::tempfile().unwrap();
         file.write_all(b"012345").unwrap();
         let spool = Spool::File(file.into(), 10);

@@ -1,4 +1,4 @@
-//! Applies changes: publishes the pack, moves the references, and shows the result to readers.
+//! Applies a change: publishes the pack, updates the refs, and publishes a new snapshot.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -17,29 +17,25 @@ use crate::{Author, Error, Head, Quarantine, RefTransaction, RefUpdate};
 /// The result of a change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Applied {
-    /// The subcluster had the requested state already, and nothing was changed.
+    /// Whether the subcluster was already in the requested state.
     pub unchanged: bool,
-    /// The number of revisions whose number now stands for another commit. It is above zero only
-    /// after a merge that has the old head as its second parent.
+    /// How many revision numbers now refer to a different commit. This is nonzero only after a merge that has the old
+    /// head as its second parent.
     pub renumbered: usize,
-    /// The newest revision of the live configuration after this change, without later changes.
+    /// The newest revision immediately after this change.
     pub head: Option<Head>,
 }
 
 impl SubclusterWriter<'_> {
-    /// Applies a change: either all of its references move, or none. When this returns, readers see
-    /// the change, also those that read the repository with git. It is on the disk after
-    /// [`Store::sync`](crate::Store::sync); until then the replicated log has it, and
-    /// applies it again after a loss of power.
+    /// Updates all of the change's refs or none. When this returns, the change is visible to readers, including git
+    /// itself. It is durable after [`Store::sync`](crate::Store::sync). Until then, the replicated log replays it after
+    /// a power loss.
     ///
-    /// The steps are: lock the references, compare their old values, publish the pack, write the
-    /// new values. Whoever loses a race has published nothing.
-    ///
-    /// After [`Self::publish_early`] the pack is published already.
+    /// It locks the refs, compares their old values, publishes the pack and writes the new values, in that order, so
+    /// the loser of a race publishes nothing. After [`Self::publish_early`], the pack is already published.
     ///
     /// # Errors
-    /// [`Error::Stale`] if a reference does not have its expected old value; others if the change
-    /// cannot be written.
+    /// [`Error::Stale`] if a ref does not have its expected old value, or another error if the write fails.
     pub(crate) fn apply(
         &self,
         change: &RefTransaction,
@@ -52,12 +48,12 @@ impl SubclusterWriter<'_> {
         if let Some(applied) = self.take_early_result(&change.updates) {
             return Ok(applied);
         }
-        // The change is on the disk: it must not be reported as failed, whatever happens from here
-        // on.
+        // The refs are written, so the change must not be reported as failed from here on.
         Ok(self.publish_change(&change.updates, quarantine).unwrap_or_else(|error| {
             tracing::error!(
                 subcluster = %self.name(),
-                "a change of subcluster {} is on the disk, but readers do not see it yet: {error}; run `systemctl reload ecconfigd`",
+                "a change to subcluster {} was written but is not visible to clients: {error}; run \
+                 `systemctl reload ecconfigd`",
                 self.name(),
             );
             Applied::default()
@@ -74,7 +70,7 @@ impl SubclusterWriter<'_> {
         let updates = &change.updates[..];
         let transaction = self.lock_and_compare(repository, updates)?;
         self.publish_pack(quarantine)?;
-        // A transaction of libgit2 does not check that the object of a reference exists.
+        // A libgit2 transaction does not check that a ref's target exists.
         self.read(|repository| {
             let odb = repository.odb()?;
             for update in updates.iter().filter(|update| !update.new.is_zero()) {
@@ -87,21 +83,21 @@ impl SubclusterWriter<'_> {
         written
     }
 
-    /// Publishes a change to readers and notes it for fetches.
+    /// Publishes a change to readers and queues its segment.
     pub(crate) fn publish_change(
         &self,
         updates: &[RefUpdate],
         quarantine: Option<&Quarantine>,
     ) -> Result<Applied, Error> {
-        let kept: Vec<Oid> = self.snapshot().commits().collect();
-        self.segments.note_change(updates, &kept, quarantine);
-        // Not before the change is noted: work that is due already may begin at once, and would miss it.
+        let tips: Vec<Oid> = self.snapshot().commits().collect();
+        self.segments.note_change(updates, &tips, quarantine);
+        // Schedule this last: overdue maintenance may start immediately and would miss the change.
         self.needs_upkeep();
         self.publish_updates(updates)
     }
 
-    /// Locks the references and compares their values. If a reference was changed by hand, readers
-    /// get its value on the disk from now on: clients could never push to it otherwise.
+    /// Locks the refs and compares their values. If a ref was updated manually, this publishes its on-disk value,
+    /// because clients could otherwise never push to it.
     fn lock_and_compare<'r>(
         &self,
         repository: &'r Repository,
@@ -110,8 +106,9 @@ impl SubclusterWriter<'_> {
         let result = write_refs::lock_and_compare(repository, updates);
         if let Err(Error::Stale { name }) = &result {
             let had_early_change = self.discard_early_change();
-            let shown = self.snapshot().get(name).map_or(Id::ZERO, |reference| reference.target);
-            if had_early_change || ref_on_disk(repository, name)? != shown {
+            let published =
+                self.snapshot().get(name).map_or(Id::ZERO, |reference| reference.target);
+            if had_early_change || ref_on_disk(repository, name)? != published {
                 self.publish_refs_on_disk(repository)?;
             }
         }
@@ -126,10 +123,10 @@ impl SubclusterWriter<'_> {
         author: &Author,
     ) -> Result<(), Error> {
         let updates = &change.updates;
-        // A single reference changes with one rename. Several references need a journal entry, with
-        // which the next start completes them after a crash.
+        // One ref is updated by an atomic rename. Several need an intent record, so that the next startup can complete
+        // the update after a crash.
         let several = updates.len() > 1;
-        // If the disk becomes full half-way, rolling back needs free space too.
+        // Rolling back needs free space too, in case the disk fills up partway through.
         let reserve =
             several.then(|| DiskReserve::allocate(self.path(), updates.len())).transpose()?;
         if several {
@@ -140,20 +137,18 @@ impl SubclusterWriter<'_> {
         if result.is_err() {
             drop(reserve);
             if !self.roll_back(repository, updates, author) {
-                // Readers must see the values on the disk: no client could change them otherwise.
+                // Publish the on-disk values, or no client could ever update these refs.
                 self.publish_refs_on_disk(repository)?;
             }
         }
         if several && let Err(error) = journal::clear(self.path()) {
-            tracing::error!(subcluster = %self.name(), "the journal entry of a finished change cannot be removed: {error}");
+            tracing::error!(subcluster = %self.name(), "cannot remove the intent record of a completed ref update: {error}");
         }
         result
     }
 
-    /// Sets references back after a failed change: libgit2 writes the references of a transaction
-    /// one after the other, and leaves those that were written before one fails
-    /// (`git_transaction_commit` in its transaction.c). Returns whether all references have their
-    /// old values again.
+    /// Rolls back a failed update, and returns whether all refs have their old values again. libgit2 writes the refs of
+    /// a transaction one by one and does not undo them on failure (`git_transaction_commit` in transaction.c).
     fn roll_back(&self, repository: &Repository, updates: &[RefUpdate], author: &Author) -> bool {
         let mut all_back = true;
         for update in updates.iter().map(RefUpdate::reversed) {
@@ -169,7 +164,8 @@ impl SubclusterWriter<'_> {
                 let name = self.name();
                 tracing::error!(
                     subcluster = %name,
-                    "{} of subcluster {name} could not be set back after a failed change: {error}; set it to {} by hand",
+                    "cannot roll back {} in subcluster {name} after a failed update: {error}; reset it to \
+                     {} manually",
                     update.name,
                     update.new,
                 );
@@ -179,16 +175,14 @@ impl SubclusterWriter<'_> {
     }
 }
 
-/// Maximum space that writing one reference takes, in bytes: a file, a line of its log, and the
-/// growth of both directories, each one block of the file system.
+/// The most space that a ref update needs, in bytes: one block each for the ref, its reflog and their two directories.
 const BYTES_PER_REFERENCE: u64 = 4 * 4096;
 
-/// Space on the disk that no other process can use. It is released when this is dropped or the
-/// process ends.
+/// Reserved disk space, which is released on drop or when the process exits.
 struct DiskReserve(#[expect(dead_code, reason = "held, not used")] File);
 
 impl DiskReserve {
-    /// Reserves space for this number of references. Fails if the disk does not have it.
+    /// Reserves space for this many ref updates.
     fn allocate(dir: &Path, references: usize) -> io::Result<Self> {
         let mut file = tempfile::tempfile_in(dir)?;
         io::copy(&mut io::repeat(0).take(references as u64 * BYTES_PER_REFERENCE), &mut file)?;

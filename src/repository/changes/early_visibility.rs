@@ -1,5 +1,5 @@
-//! Early visibility: readers see a change before it is on the disk of this server. The replicated
-//! log has the change by then, and applies it again if this server loses it.
+//! Early visibility: readers see a change before this server has written it to disk. This is safe because the change is
+//! already in the replicated log, which replays it after a crash.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,14 +11,14 @@ use crate::refs::snapshot::RefValue;
 use crate::subclusters::SubclusterWriter;
 use crate::{Applied, Error, Quarantine, RefTransaction, RefUpdate, Subcluster};
 
-/// The change that readers see although it is not on the disk yet.
+/// A change that is visible to readers but not yet on disk.
 pub(crate) struct EarlyChange {
     updates: Vec<RefUpdate>,
     applied: Applied,
 }
 
 impl Subcluster {
-    /// The references as readers see them, without the change that is not on the disk yet.
+    /// The published refs, excluding a change that is not yet on disk.
     pub fn refs_on_disk(&self) -> BTreeMap<String, Id> {
         // The lock is held while the snapshot is read, so that no change is published in between.
         let early = self.early_change();
@@ -36,11 +36,10 @@ impl Subcluster {
 }
 
 impl SubclusterWriter<'_> {
-    /// Publishes a change to readers that [`Self::apply`] writes to the disk right
-    /// afterwards.
+    /// Publishes a change to readers. [`Self::apply`] must write it to disk next.
     ///
     /// # Errors
-    /// [`Error::Stale`] if readers see other old values than the change expects.
+    /// [`Error::Stale`] if the published refs do not have the expected old values.
     pub(crate) fn publish_early(
         &self,
         change: &RefTransaction,
@@ -49,8 +48,9 @@ impl SubclusterWriter<'_> {
         self.check_not_in_conflict()?;
         let (snapshot, updates) = (self.snapshot(), &change.updates);
         write_refs::check_name_conflicts(updates, &snapshot)?;
-        let shown = |name: &str| snapshot.get(name).map_or(Id::ZERO, |reference| reference.target);
-        if let Some(other) = updates.iter().find(|update| shown(&update.name) != update.old) {
+        let published =
+            |name: &str| snapshot.get(name).map_or(Id::ZERO, |reference| reference.target);
+        if let Some(other) = updates.iter().find(|update| published(&update.name) != update.old) {
             return Err(Error::Stale { name: other.name.clone() });
         }
         self.publish_pack(quarantine)?;
@@ -59,18 +59,17 @@ impl SubclusterWriter<'_> {
         Ok(applied)
     }
 
-    /// The result of these updates, if they were published early. They are on the disk by now.
+    /// The result of these updates, if they were published early. Call this once they are on disk.
     pub(super) fn take_early_result(&self, updates: &[RefUpdate]) -> Option<Applied> {
         self.early_change().take_if(|early| early.updates == updates).map(|early| early.applied)
     }
 
-    /// Makes the next snapshot one of the references on the disk. Returns whether a change had been
-    /// published early.
+    /// Makes the next snapshot reflect only the refs on disk. Returns whether there was an early change.
     pub(crate) fn discard_early_change(&self) -> bool {
         self.early_change().take().is_some()
     }
 
-    /// Adds the change that was published early to the references on the disk.
+    /// Applies the early change, if any, to refs that were read from disk.
     pub(crate) fn with_early_change(
         &self,
         repository: &Repository,
@@ -83,7 +82,6 @@ impl SubclusterWriter<'_> {
     }
 }
 
-/// The references after these updates.
 pub(crate) fn apply_updates(
     repository: &Repository,
     mut refs: Vec<RefValue>,

@@ -1,6 +1,5 @@
-//! The journal of a repository: one entry for a change of several references, from before the first
-//! of them is written until after the last one. The next start completes a change that was
-//! interrupted.
+//! The intent record of a multi-ref update. It exists from before the first ref is written until after the last, so
+//! that the next startup can complete an interrupted update.
 
 use std::path::Path;
 use std::{fs, io};
@@ -13,7 +12,7 @@ use super::write_refs::{commit_refs, lock_and_compare};
 use crate::refs::snapshot::ref_on_disk;
 use crate::{Author, Error, FILE_MODE, RefTransaction, RefUpdate, Subcluster};
 
-/// The name of the journal in the repository.
+/// The file name in the repository directory.
 pub(crate) const FILE: &str = "ecconfigd-entry.json";
 
 /// The change that is being written.
@@ -25,13 +24,13 @@ pub(crate) struct JournalEntry {
     pub(crate) author: Author,
 }
 
-/// Writes the entry durably.
+/// Writes the record durably.
 pub(crate) fn write(repository: &Path, entry: &JournalEntry) -> Result<(), Error> {
-    let content = serde_json::to_vec(entry).expect("a journal entry is text and numbers");
+    let content = serde_json::to_vec(entry).expect("an intent record always serializes");
     Ok(files::replace(&repository.join(FILE), &content, FILE_MODE, None)?)
 }
 
-/// The entry of a change that was interrupted, if there is one.
+/// Reads the record of an interrupted update, if there is one.
 pub(crate) fn read(repository: &Path) -> Result<Option<JournalEntry>, Error> {
     match fs::read(repository.join(FILE)) {
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -40,12 +39,12 @@ pub(crate) fn read(repository: &Path) -> Result<Option<JournalEntry>, Error> {
     }
 }
 
-/// Removes the entry of a change that is complete.
+/// Removes the record once the update is complete.
 pub(super) fn clear(repository: &Path) -> io::Result<()> {
     files::remove_durably(&repository.join(FILE))
 }
 
-/// Completes a change of several references that was interrupted by a crash.
+/// Completes a multi-ref update that a crash interrupted.
 pub(crate) fn complete_interrupted(
     subcluster: &Subcluster,
     repository: &Repository,
@@ -53,7 +52,7 @@ pub(crate) fn complete_interrupted(
     let Some(JournalEntry { mut change, author }) = read(subcluster.path())? else {
         return Ok(());
     };
-    // References that have their new value already are done.
+    // Skip the refs that were already written.
     change.updates.retain(|update| {
         ref_on_disk(repository, &update.name).map_or(true, |now| now != update.new)
     });
@@ -74,29 +73,29 @@ fn complete(
         Ok(_) if !are_targets_present(repository, updates)? => tracing::warn!(
             subcluster = %name,
             account,
-            "an interrupted change of several references of subcluster {name} is given up: its objects are missing, as in a copy that was made while it was being written",
+            "discarded an interrupted ref update in subcluster {name} because its objects are missing; the \
+             repository may have been copied during a push",
         ),
         Ok(transaction) => {
             commit_refs(repository, transaction, updates, author)?;
             tracing::warn!(
                 subcluster = %name,
                 account,
-                "a change of several references of subcluster {name}, which was interrupted when the server stopped, has been completed",
+                "completed a ref update in subcluster {name} that was interrupted when the server stopped",
             );
         }
-        // An administrator has changed the reference since then, and that change counts.
+        // An administrator has updated the ref since, which takes precedence.
         Err(Error::Stale { name: reference }) => tracing::warn!(
             subcluster = %name,
             account,
             reference,
-            "a change of several references of subcluster {name}, which was interrupted when the server stopped, is given up: {reference} has been changed since",
+            "discarded an interrupted ref update in subcluster {name} because {reference} has changed since",
         ),
         Err(error) => return Err(error),
     }
     Ok(())
 }
 
-/// Whether the objects exist to which the references are to point.
 fn are_targets_present(repository: &Repository, updates: &[RefUpdate]) -> Result<bool, Error> {
     let odb = repository.odb()?;
     Ok(updates.iter().all(|update| update.new.is_zero() || odb.exists(update.new.into())))

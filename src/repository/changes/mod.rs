@@ -1,8 +1,7 @@
-//! How a committed change is applied to a repository.
+//! Applies committed changes to a repository.
 //!
-//! References move only in `write_refs`, which compares their old values under the lock that writes the
-//! new ones, and does not wait for the disk (`unsynced`). Overrides, which administrators set beside the
-//! content, are applied in `overrides`.
+//! Refs are updated only in `write_refs`, which compares their old values under the lock that it writes the new ones
+//! with. Syncing is deferred (`unsynced`). `overrides` applies the per-subcluster state that administrators set.
 
 mod apply;
 pub(super) mod early_visibility;
@@ -20,13 +19,13 @@ use crate::{Author, Error};
 
 pub use apply::Applied;
 
-/// This server as the author of a change that it makes now.
+/// The author for a change that this server initiates now.
 pub fn server_author() -> Author {
     let from = nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned();
     Author { who: Author::SERVER.to_owned(), from, when: unix_now() }
 }
 
-/// An author in the form that git uses in commits and reference logs.
+/// Converts an author to the ident used in commits and reflogs.
 pub(crate) fn signature(author: &Author) -> Result<Signature<'static>, Error> {
     let address = format!("{}@{}", author.who, author.from);
     Ok(Signature::new(&author.who, &address, &Time::new(author.when, 0))?)

@@ -1,4 +1,4 @@
-//! Hands each kind of change to the code that applies it.
+//! Dispatches each kind of change.
 
 use std::fs;
 
@@ -6,11 +6,10 @@ use crate::objects::pack_list;
 use crate::{Applied, Error, Operation, Overrides, Quarantine, RefUpdate, Store, SubclusterChange};
 
 impl Store {
-    /// Applies a change. When this returns, readers see it. It is on the disk after [`Store::sync`].
+    /// Applies a change. It is visible to readers on return, and durable after [`Store::sync`].
     ///
     /// # Errors
-    /// [`Error::Stale`] if a reference does not have its expected old value, others if the change
-    /// cannot be applied.
+    /// [`Error::Stale`] if a ref does not have its expected old value, or another error if the write fails.
     pub fn apply(
         &self,
         entry: &SubclusterChange,
@@ -24,8 +23,8 @@ impl Store {
         }
     }
 
-    /// Publishes a change to readers before [`Store::apply`] writes it to the disk. The replicated
-    /// log must have the change. Returns `None` if the operation cannot be published early.
+    /// Publishes a change to readers before [`Store::apply`] writes it to disk. The change must already be in the
+    /// replicated log. Returns `None` if this kind of operation cannot be published early.
     ///
     /// # Errors
     /// Like [`Store::apply`].
@@ -47,15 +46,14 @@ impl Store {
     /// # Errors
     /// If they cannot be written.
     pub fn set_overrides(&self, name: &str, overrides: &Overrides) -> Result<(), Error> {
-        self.get(name)?.writer().change_overrides(|kept| *kept = overrides.clone()).map(drop)
+        self.get(name)?.writer().change_overrides(|current| *current = overrides.clone()).map(drop)
     }
 
     /// Syncs everything that [`Store::apply`] has written so far. Blocks.
     ///
     /// # Errors
-    /// If the disk fails. What was written may be lost then although it can still be read, and a
-    /// second attempt would not tell (fsync(2)): the caller must apply the changes again after a
-    /// restart.
+    /// If the sync fails. The data may then be lost even though it can still be read, and a retry would falsely succeed
+    /// (fsync(2)). The caller must restart and replay the changes.
     pub fn sync(&self) -> Result<(), Error> {
         Ok(self
             .opened_subclusters()
@@ -63,9 +61,9 @@ impl Store {
             .try_for_each(|subcluster| subcluster.unsynced_files.sync())?)
     }
 
-    /// Has the next checkpoint sync what the server may have written for these updates before it was killed: they will
-    /// be found applied, and not written again. Returns whether a loss of power has left a pack without its content,
-    /// which is told once. No change replaces that pack if it was a batch. Blocks.
+    /// Marks the files that these updates may have written before a crash as unsynced, because replay will find them
+    /// applied and not rewrite them. The first call returns whether a power loss left a pack empty or truncated. Replay
+    /// does not replace such a pack if it was a batch. Blocks.
     ///
     /// # Errors
     /// If the packs cannot be listed.

@@ -1,5 +1,4 @@
-//! Overrides: what administrators have set for a subcluster beside its content. They are kept in a
-//! file of the repository.
+//! Overrides: per-subcluster state that administrators set, stored in a file in the repository directory.
 
 use std::path::Path;
 use std::{fs, io};
@@ -9,7 +8,7 @@ use ecconfigd_base::files;
 use crate::subclusters::SubclusterWriter;
 use crate::{Applied, Error, FILE_MODE, Overrides};
 
-/// The name of the file in the repository.
+/// The file name in the repository directory.
 pub(crate) const FILE: &str = "ecconfigd-orders.json";
 
 pub(crate) fn read(repository: &Path) -> Result<Overrides, Error> {
@@ -26,12 +25,12 @@ pub(crate) fn write(repository: &Path, overrides: &Overrides) -> Result<(), Erro
     if *overrides == Overrides::default() {
         return Ok(files::remove_durably(&file)?);
     }
-    let content = serde_json::to_vec(overrides).expect("overrides are text and numbers");
+    let content = serde_json::to_vec(overrides).expect("overrides always serialize");
     Ok(files::replace(&file, &content, FILE_MODE, None)?)
 }
 
 impl SubclusterWriter<'_> {
-    /// Changes the overrides. When this returns, they are on the disk and readers see them.
+    /// Updates the overrides. They are durable and visible to readers on return.
     pub(crate) fn change_overrides(
         &self,
         change: impl FnOnce(&mut Overrides),

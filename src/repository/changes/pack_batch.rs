@@ -1,4 +1,4 @@
-//! Publishes the packs of changes. Those of several changes that are about to be applied become one file.
+//! Publishes the packs of changes, merging a batch of them into one file.
 
 use std::collections::HashSet;
 
@@ -13,7 +13,7 @@ use crate::{Error, InlinePack, Quarantine, Subcluster};
 pub(crate) struct BatchedPacks(Mutex<HashSet<String>>);
 
 impl BatchedPacks {
-    /// Has each of them published again by itself: a repair may have removed the batch.
+    /// Forgets the batch, which a repair may have removed, so that each pack is published separately.
     pub(crate) fn clear(&self) {
         self.names().clear();
     }
@@ -24,18 +24,18 @@ impl BatchedPacks {
 }
 
 impl Subcluster {
-    /// Whether [`Subcluster::publish_batch`] has published the pack of this name.
+    /// Whether [`Subcluster::publish_batch`] has published this pack.
     pub fn is_batched(&self, pack: &str) -> bool {
         self.batched_packs.names().contains(pack)
     }
 
-    /// Publishes the objects of committed changes as one pack, without waiting for the disk. Blocks.
+    /// Publishes the objects of several committed changes as one pack, without syncing it. Blocks.
     ///
     /// # Errors
     /// If a pack is damaged, or the new one cannot be written.
     pub fn publish_batch(&self, packs: &[InlinePack]) -> Result<(), Error> {
         let packs: Vec<_> = packs.iter().map(InlinePack::indexed).collect();
-        let damaged = || Error::BadPack("a pack in the log is damaged".into());
+        let damaged = || Error::BadPack("a pack in the raft log is corrupt".into());
         let merged = merge(&packs).ok_or_else(damaged)?;
         let _one_at_a_time = self.writer();
         merged.publish(&self.objects(), |_| Ok(()))?;
@@ -46,7 +46,7 @@ impl Subcluster {
 }
 
 impl SubclusterWriter<'_> {
-    /// Publishes the pack of a change unless that has been done.
+    /// Publishes the pack of a change, unless it is already published.
     pub(super) fn publish_pack(&self, quarantine: Option<&Quarantine>) -> Result<(), Error> {
         let Some((quarantine, name)) = quarantine.and_then(|it| Some((it, it.pack()?))) else {
             return Ok(());

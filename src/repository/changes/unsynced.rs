@@ -1,5 +1,5 @@
-//! Changes are written without waiting for the disk, since the replicated log has them. This module
-//! knows which files must be synced before the log may forget them.
+//! Changes are written without syncing, because they are already in the replicated log. This module tracks the files
+//! that must be synced before those log entries can be purged.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -28,8 +28,8 @@ impl UnsyncedFiles {
         !self.is_replaying.swap(true, Ordering::Relaxed)
     }
 
-    /// Notes the references that a change has written, or tried to. Before that, a checkpoint would sync the old files
-    /// and forget them.
+    /// Records the refs that a change wrote or tried to write. Call this after the write, or a concurrent checkpoint
+    /// could sync the old files and clear the record.
     pub(super) fn note_refs(&self, updates: &[RefUpdate]) {
         let mut paths = self.paths.lock();
         for update in updates {
@@ -42,7 +42,6 @@ impl UnsyncedFiles {
         }
     }
 
-    /// Notes a pack that has been published.
     pub(crate) fn note_pack(&self, pack: &str) {
         let directory = self.repository.join("objects/pack");
         let files = ["pack", "idx"].map(|ending| directory.join(format!("pack-{pack}.{ending}")));
@@ -53,7 +52,7 @@ impl UnsyncedFiles {
         let paths = std::mem::take(&mut *self.paths.lock());
         paths.iter().try_for_each(|path| match File::open(path) {
             Ok(file) => file.sync_all(),
-            // The reference was deleted since or never written, or the pack was replaced by another one.
+            // The ref was deleted or never written, or the pack was repacked.
             Err(error)
                 if matches!(
                     error.kind(),

@@ -1,4 +1,4 @@
-//! Writes references through libgit2.
+//! Updates refs through libgit2.
 
 use std::path::Path;
 
@@ -11,8 +11,7 @@ use crate::refs::snapshot::ref_on_disk;
 use crate::refs::{lock_retry, ref_log};
 use crate::{Author, Error, RefUpdate, Snapshot};
 
-/// Checks that no reference has the name of a directory that another reference needs: each
-/// reference is a file.
+/// Rejects directory/file conflicts between ref names, such as `a` and `a/b`.
 pub(super) fn check_name_conflicts(
     updates: &[RefUpdate],
     snapshot: &Snapshot,
@@ -25,8 +24,8 @@ pub(super) fn check_name_conflicts(
     Ok(check_ref_names(updates, first_from)?)
 }
 
-/// Locks the references and compares their values on the disk with the old values of the updates.
-/// The locks are held until the transaction is committed or dropped.
+/// Locks the refs and checks that they have the expected old values on disk. The locks are held until the transaction
+/// is committed or dropped.
 ///
 /// # Errors
 /// [`Error::Stale`] if a value differs, [`Error::Locked`] if another program holds a lock.
@@ -45,7 +44,7 @@ pub(crate) fn lock_and_compare<'r>(
     Ok(transaction)
 }
 
-/// Replaces messages of libgit2 that contain paths: clients must not see them.
+/// Replaces libgit2's lock error, which contains a path that clients must not see.
 fn lock_error(error: git2::Error, name: &str) -> Error {
     match error.code() {
         ErrorCode::Locked => Error::Locked(name.to_owned()),
@@ -53,8 +52,7 @@ fn lock_error(error: git2::Error, name: &str) -> Error {
     }
 }
 
-/// Writes the new values of locked references and their logs. When this returns, the values are on
-/// the disk. If it fails, some of the references may have been written.
+/// Writes the locked refs and their reflogs. On failure, some of the refs may already have been written.
 pub(crate) fn commit_refs(
     repository: &Repository,
     mut transaction: Transaction<'_>,
@@ -62,14 +60,13 @@ pub(crate) fn commit_refs(
     author: &Author,
 ) -> Result<(), Error> {
     let who = signature(author)?;
-    // libgit2 locks `packed-refs` to remove a reference from it, and does not wait for the lock.
+    // To delete a ref, libgit2 locks `packed-refs`, and fails instead of waiting if it is already locked.
     if updates.iter().any(|update| update.new.is_zero()) {
         lock_retry::wait_for_packed_refs(repository);
     }
     for update in updates {
         if update.new.is_zero() {
-            // A transaction leaves the log of a removed reference, which would prevent a new
-            // reference whose name is a directory of this one, or the other way round.
+            // A transaction leaves the reflog behind, which could cause a directory/file conflict with a later ref.
             repository.reflog_delete(&update.name)?;
             transaction.remove(&update.name)?;
         } else {
@@ -81,7 +78,7 @@ pub(crate) fn commit_refs(
     Ok(())
 }
 
-/// Syncs the removal of references: libgit2 syncs only what it writes.
+/// Makes ref deletions durable. libgit2 syncs only the files that it writes.
 ///
 /// # Errors
 /// If a directory cannot be synced.
@@ -92,7 +89,7 @@ pub(crate) fn sync_deletions(repository: &Repository, updates: &[RefUpdate]) -> 
         if let Some(dir) = above.find(|dir| dir.is_dir()) {
             sync_dir(&dir)?;
         }
-        // The reference may have been removed from `packed-refs`.
+        // The ref may have been removed from `packed-refs`.
         sync_dir(repository.path())?;
     }
     Ok(())

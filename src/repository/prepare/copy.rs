@@ -1,4 +1,4 @@
-//! New subclusters with the history of another one.
+//! Creates a subcluster from the history of another.
 
 use std::io::BufReader;
 use std::path::Path;
@@ -11,9 +11,8 @@ use crate::{
     Error, Origin, PreparedChange, Quarantine, RUNNING, RefUpdate, RefValue, Store, Subcluster,
 };
 
-/// Prepares a new subcluster with all branches and tags of `source` except `running`, which
-/// holds configurations of nodes that do not belong to the new subcluster, and proposals. A large pack is
-/// spooled into `spool_dir`.
+/// Prepares a new subcluster with the branches and tags of `source`. Proposals are left out, and so is `running`,
+/// because its nodes do not belong to the new subcluster. A large pack is spooled to `spool_dir`.
 ///
 /// # Errors
 /// If `source` has no revision, is in CONFLICT or cannot be read.
@@ -25,8 +24,7 @@ pub fn copy(store: &Store, source: &Subcluster, spool_dir: &Path) -> Result<Prep
     })
 }
 
-/// Prepares a subcluster that was deleted to be made again, with everything that it had. A large
-/// pack is spooled into `spool_dir`.
+/// Prepares to recreate a deleted subcluster with all its refs. A large pack is spooled to `spool_dir`.
 ///
 /// # Errors
 /// If `removed` cannot be read.
@@ -42,16 +40,16 @@ fn prepare_with_refs(
     store: &Store,
     source: &Subcluster,
     spool_dir: &Path,
-    is_kept: impl Fn(&RefValue) -> bool,
+    include: impl Fn(&RefValue) -> bool,
 ) -> Result<PreparedChange, Error> {
     let snapshot = source.snapshot();
-    let kept = snapshot.refs().iter().filter(|reference| is_kept(reference));
+    let included = snapshot.refs().iter().filter(|reference| include(reference));
     let created = |reference: &RefValue| RefUpdate {
         name: reference.name.clone(),
         old: Id::ZERO,
         new: reference.target,
     };
-    let updates: Vec<RefUpdate> = kept.map(created).collect();
+    let updates: Vec<RefUpdate> = included.map(created).collect();
     let wants = updates.iter().map(|update| update.new).collect();
     let clone = FetchRequest { wants, done: true, ..FetchRequest::default() };
     let pack = loop {
@@ -60,7 +58,7 @@ fn prepare_with_refs(
             answer => break answer?.pack,
         }
     };
-    let pack = pack.expect("a request that is done is answered with a pack");
+    let pack = pack.expect("a fetch with `done` always returns a pack");
     let quarantine = Quarantine::receive_standalone(store.dir(), BufReader::new(pack.reader()))?;
     let mut prepared = PreparedChange::new(updates, quarantine);
     prepared.change.origin = Some(Origin::CopiedFrom(source.name().to_string()));

@@ -1,4 +1,4 @@
-//! Commits that the server makes for somebody who has no working copy.
+//! Creates commits for users who have no working copy.
 
 use std::path::Path;
 
@@ -13,16 +13,16 @@ use crate::{Author, BOOT, Error, Quarantine, Subcluster, browse};
 /// The files of a new revision.
 #[derive(Clone, Copy)]
 pub enum NewFiles<'a> {
-    /// The file at this path, which is there, has this text.
+    /// Replaces the content of an existing file: its path and the new text.
     Edited(&'a str, &'a str),
-    /// All are as in this revision.
+    /// Restores the tree of this revision.
     AsIn(u64),
 }
 
-/// Prepares a commit upon the revision `parent`. Blocks.
+/// Prepares a commit on top of revision `parent`. Blocks.
 ///
 /// # Errors
-/// [`Error::BadRef`] if it would change nothing, others if an object cannot be read or written.
+/// [`Error::BadRef`] if it would change nothing, or another error if an object cannot be read or written.
 pub fn commit(
     subcluster: &Subcluster,
     parent: u64,
@@ -44,7 +44,7 @@ pub fn commit(
         }
     };
     if tree == before.id() {
-        return Err(Error::BadRef("this would change no file".into()));
+        return Err(Error::BadRef("no changes to commit".into()));
     }
     let who = signature(author)?;
     let commit =

@@ -24,12 +24,12 @@ const DEFAULT_FILES: &[(&str, &[u8])] = &[
     template!("ecelerity.conf"),
 ];
 
-/// The end of the message of such a revision.
+/// The commit message suffix by which [`is_from_templates`] recognizes existing revisions. Do not reword it.
 const FROM_TEMPLATES: &str = ", from the templates\n";
-/// The same for an empty one.
+/// Like [`FROM_TEMPLATES`], for an empty first revision.
 const WITHOUT_FILES: &str = ", without files\n";
 
-/// Whether this is a first revision that a server has made.
+/// Whether this is a first revision that a server generated.
 pub fn is_from_templates(commit: &Commit<'_>) -> bool {
     let ends_with = |end: &&str| commit.message_bytes().ends_with(end.as_bytes());
     commit.parent_count() == 0 && [FROM_TEMPLATES, WITHOUT_FILES].iter().any(ends_with)
@@ -95,8 +95,8 @@ fn first_revision(
         root = tree.write()?;
     }
     let who = signature(author)?;
-    let end = if files.is_empty() { WITHOUT_FILES } else { FROM_TEMPLATES };
-    let message = format!("The first configuration of subcluster {name}{end}");
+    let suffix = if files.is_empty() { WITHOUT_FILES } else { FROM_TEMPLATES };
+    let message = format!("Initial configuration of subcluster {name}{suffix}");
     let tree = repository.find_tree(root)?;
     Ok(repository.commit(None, &who, &who, &message, &tree, &[])?)
 }

@@ -1,4 +1,4 @@
-//! A history that a command on this host has converted from Subversion.
+//! Imports a history that a local command converted from Subversion.
 
 use std::fs::File;
 use std::io::BufReader;
@@ -12,23 +12,23 @@ use crate::{
     SubclusterChange,
 };
 
-/// What is to be imported.
+/// An import request.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct ImportedHistory {
-    /// The subcluster, which is created if there is none.
+    /// The subcluster, which is created if it does not exist.
     pub subcluster: String,
-    /// The file on this host that has the new objects.
+    /// The path of a local pack that contains the new objects.
     pub pack: PathBuf,
-    /// The references that change.
+    /// The ref updates.
     pub updates: Vec<RefUpdate>,
-    /// Who imports it.
+    /// The user who runs the import.
     pub author: Author,
 }
 
-/// Prepares one change for all of an import. The configuration itself is not judged: it is live already.
+/// Prepares an import as a single change. The configuration is not validated, because it is already live.
 ///
 /// # Errors
-/// If the pack cannot be read, or has what no push may have.
+/// If the pack cannot be read or violates the push rules.
 pub fn import(
     store: &Store,
     history: ImportedHistory,
@@ -36,8 +36,8 @@ pub fn import(
     let pack = BufReader::new(File::open(&history.pack)?);
     let quarantine = Quarantine::receive_standalone(store.dir(), pack)?;
     let operation = match store.get(&history.subcluster) {
-        Ok(there) => {
-            check_imported(&quarantine.repository(&there)?, &there.snapshot(), &history)?;
+        Ok(existing) => {
+            check_imported(&quarantine.repository(&existing)?, &existing.snapshot(), &history)?;
             Operation::Move
         }
         Err(Error::NoSubcluster(_)) => {

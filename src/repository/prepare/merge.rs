@@ -1,4 +1,4 @@
-//! The revision that an approved proposal becomes.
+//! Turns an approved proposal into a revision.
 
 use std::path::Path;
 
@@ -12,12 +12,12 @@ use crate::proposals::base_of;
 use crate::push_rules::changed_between;
 use crate::{Author, BOOT, Error, Quarantine, Snapshot, Subcluster};
 
-/// Prepares one revision with the files of a proposal, upon the newest one of this snapshot: the commit of the
-/// proposal if that follows directly, and else a merge, whose objects are in the quarantine. Blocks.
+/// Prepares one revision on top of the snapshot's head: the proposal's tip if its first parent is the head, otherwise a
+/// quarantined merge commit. Blocks.
 ///
 /// # Errors
-/// [`Error::BadRef`] if others have changed the same files meanwhile, others if an object cannot be read or
-/// written.
+/// [`Error::BadRef`] if the same files have changed since the proposal was created, or another error if an object
+/// cannot be read or written.
 pub fn merge(
     subcluster: &Subcluster,
     snapshot: &Snapshot,
@@ -35,7 +35,7 @@ pub fn merge(
     let base = base_of(subcluster, &repository, snapshot, proposed.id())?;
     let tree = repository.find_tree(merged_tree(&repository, base, head, proposal)?)?;
     let message = String::from_utf8_lossy(proposed.message_bytes());
-    let message = format!("{}\n\nMerge of the proposal {}.\n", message.trim_end(), proposal.name);
+    let message = format!("{}\n\nMerges proposal {}.\n", message.trim_end(), proposal.name);
     let parents = [&repository.find_commit(head)?, &proposed];
     let merge = repository.commit(
         None,
@@ -51,17 +51,18 @@ pub fn merge(
     ))
 }
 
-/// Lines are never merged: each file goes live as somebody has seen it.
+/// Merges whole files, never lines, so that every file goes live exactly as it was reviewed.
 fn merged_tree(
     repository: &Repository,
     base: Oid,
     head: Oid,
     proposal: &ChangeProposal,
 ) -> Result<Oid, Error> {
-    let outdated = |what: &str| {
+    let outdated = |changed: &str| {
+        let name = &proposal.name;
         Error::BadRef(format!(
-            "{what} has been changed since the proposal {} was made: reject it, and have its author pull and propose it again",
-            proposal.name
+            "proposal {name} is out of date: {changed} has changed since it was created\n\
+             hint: run `eccfg reject {name}`, then ask its author to pull and propose the change again"
         ))
     };
     if base.is_zero() {

@@ -1,5 +1,5 @@
-//! Changes that this server prepares itself, without a push. Each yields quarantined objects and reference updates,
-//! which then take the same path through the log as a push.
+//! Changes that the server creates without a push. Each yields quarantined objects and ref updates, which then take
+//! the same path through the log as a push.
 
 mod copy;
 mod edit;
@@ -23,7 +23,7 @@ use crate::{Quarantine, RefTransaction, RefUpdate};
 
 /// A change that is ready to be proposed.
 pub struct PreparedChange {
-    /// The references that the change moves.
+    /// The ref updates.
     pub change: RefTransaction,
     /// The new objects.
     pub quarantine: Quarantine,

@@ -1,4 +1,4 @@
-//! The new objects of a commit that this server makes itself: they are in memory until a pack is made of them.
+//! Holds the objects of a server-created commit in memory until they are packed.
 
 use std::collections::HashSet;
 use std::io::BufReader;
@@ -11,16 +11,16 @@ use crate::fetch::answer;
 use crate::fetch::selection::{Selection, Wants};
 use crate::{Error, Quarantine, Snapshot, Subcluster};
 
-/// Higher than that of the backends on disk, so that libgit2 writes to memory.
+/// Higher than the priority of the disk backends, so that libgit2 writes to memory.
 pub(crate) const MEMORY_PRIORITY: i32 = 1000;
 
-/// Keeps all objects that are written through this handle in memory. The handle must not be a shared one.
+/// Redirects this handle's object writes to memory. Do not use it on a pooled handle.
 pub(super) fn in_memory(repository: Repository) -> Result<Repository, Error> {
     repository.odb()?.add_new_mempack_backend(MEMORY_PRIORITY)?;
     Ok(repository)
 }
 
-/// Quarantines the objects that `commit` has and `parent` lacks, as if they had been pushed.
+/// Quarantines the objects that are reachable from `commit` but not from `parent`, as if they had been pushed.
 pub(super) fn quarantine(
     subcluster: &Subcluster,
     repository: &Repository,
@@ -44,7 +44,7 @@ pub(super) fn quarantine(
     Quarantine::receive_trusted(subcluster, BufReader::new(pack.reader()))
 }
 
-/// The mode with which a file is written again, from that of its entry in a tree.
+/// Converts the raw mode of a tree entry for a file or symlink.
 pub(super) fn blob_mode(raw: i32) -> FileMode {
     let special = [FileMode::BlobExecutable, FileMode::Link];
     special.into_iter().find(|it| i32::from(*it) == raw).unwrap_or(FileMode::Blob)

@@ -1,4 +1,4 @@
-//! Copies the files of one subcluster over those of another.
+//! Copies the files of one subcluster into another.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -12,13 +12,11 @@ use crate::incoming::quarantine::add_objects;
 use crate::push_rules::MAX_DEPTH;
 use crate::{Author, BOOT, Error, Head, PreparedChange, RefUpdate, Subcluster};
 
-/// Prepares a commit that copies the files of the newest revision of `source` over those of
-/// this subcluster. Files that only this subcluster has stay. Returns `None` if the copy would
-/// change nothing. A large pack is spooled into `spool_dir`.
+/// Prepares a commit that copies the newest files of `source` into `subcluster`, keeping files that exist only there.
+/// Returns `None` if nothing would change. A large pack is spooled to `spool_dir`.
 ///
 /// # Errors
-/// If `source` has no revision, one of both is in CONFLICT, or an object cannot be read or
-/// written.
+/// If `source` has no revision, either subcluster is in CONFLICT, or an object cannot be read or written.
 pub fn overlay(
     subcluster: &Subcluster,
     source: &Subcluster,
@@ -47,8 +45,8 @@ fn message(source: &Subcluster, from: Head, onto: &Subcluster) -> String {
     let (source, onto, Head { commit, revision }) = (source.name(), onto.name(), from);
     format!(
         "Copy revision {revision} of {source} over {onto}\n\n\
-         Files of {source} (commit {commit}) replace those of the same names;\n\
-         what only {onto} has stays.\n"
+         Files from {source} (commit {commit}) replace files with the same path.\n\
+         Files that exist only in {onto} are unchanged.\n"
     )
 }
 
@@ -76,7 +74,7 @@ fn write_commit(
     Ok(Some(repository.commit(None, &who, &who, message, &tree, &parents)?))
 }
 
-/// Merges directories. Each pair is merged once: a few directories may stand for very many files.
+/// Merges trees. Each pair is merged once, because a few shared trees can expand to a huge number of files.
 struct TreeOverlay<'a> {
     repository: &'a Repository,
     merged: HashMap<(Oid, Oid), Oid>,
@@ -91,7 +89,9 @@ impl TreeOverlay<'_> {
             return Ok(merged);
         }
         let Some(depth) = depth.checked_sub(1) else {
-            return Err(Error::BadRef(format!("directories lie more than {MAX_DEPTH} deep")));
+            return Err(Error::BadRef(format!(
+                "directories are nested more than {MAX_DEPTH} levels deep"
+            )));
         };
         let base = self.repository.find_tree(lower)?;
         let mut tree = self.repository.treebuilder(Some(&base))?;

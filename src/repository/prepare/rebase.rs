@@ -1,4 +1,4 @@
-//! Puts a pushed commit on top of the revisions that came while it was on its way.
+//! Rebases a pushed commit onto revisions that were committed concurrently.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -11,11 +11,11 @@ use super::new_objects;
 use crate::push_rules::changed_between;
 use crate::{BOOT, Error, Quarantine, Subcluster};
 
-/// Maximum number of revisions that a commit is moved over.
+/// Maximum number of revisions to rebase across.
 const MAX_REVISIONS: usize = 1_000;
 
-/// Prepares the same change upon the newest revision. The command must have been judged. `None` unless it brings
-/// one plain commit, upon an older revision, whose files nobody else has changed. Blocks.
+/// Rebases a validated push onto the newest revision. Returns `None` unless the push is a single plain commit on an
+/// older revision and no later revision touches its files. Blocks.
 ///
 /// # Errors
 /// If an object cannot be read or written.
@@ -82,7 +82,7 @@ fn rebased_tree(
     Ok(Some(update.create_updated(repository, &head.tree()?)?))
 }
 
-/// The files that any later revision has changed, also back: a push that comes twice must not undo its own rollback.
+/// The paths that any later revision touched, even if reverted since. A retried push must not undo its own revert.
 fn touched_since(
     repository: &Repository,
     base: Oid,

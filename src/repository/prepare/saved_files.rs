@@ -1,4 +1,4 @@
-//! Commits files that nodes save on the branch `running`: many with one commit, upon whatever the newest one is.
+//! Commits the files that nodes save to the `running` branch, batching many into one commit.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -11,22 +11,22 @@ use super::new_objects;
 use crate::changes::signature;
 use crate::{Author, Error, PreparedChange, RUNNING, RefUpdate, Subcluster};
 
-/// A file as a node has it.
+/// A file uploaded by a node.
 pub struct SavedFile {
     /// The name of the node.
     pub node: String,
-    /// The path in the branch, which begins with the directory of the node.
+    /// The path on the branch, starting with the node's directory.
     pub path: String,
     /// The content.
     pub content: Vec<u8>,
 }
 
-/// Prepares a commit that brings these files to the branch `running`. Returns `None` if they are there already.
-/// A large pack is spooled into `spool_dir`.
+/// Prepares a commit that adds these files to the `running` branch. Returns `None` if they are unchanged. A large pack
+/// is spooled to `spool_dir`.
 ///
 /// # Errors
-/// [`Error::InConflict`] if the subcluster is in CONFLICT, [`Error::BadRef`] if a file is to be where a directory
-/// is, others if an object cannot be read or written.
+/// [`Error::InConflict`] if the subcluster is in CONFLICT, [`Error::BadRef`] if a file would replace a directory, or
+/// another error if an object cannot be read or written.
 pub fn saved_files(
     subcluster: &Subcluster,
     files: &[Arc<SavedFile>],
@@ -60,7 +60,7 @@ fn write_commit(
     }
     let base = without_node_files(repository, &before, files)?;
     let tree = update.create_updated(repository, &base).map_err(|error| {
-        Error::BadRef(format!("a file cannot be saved where a directory is: {}", error.message()))
+        Error::BadRef(format!("cannot replace a directory with a file: {}", error.message()))
     })?;
     if tree == before.id() {
         return Ok(None);
@@ -70,8 +70,8 @@ fn write_commit(
     Ok(Some(repository.commit(None, &who, &who, &message(files), &tree, &parents)?))
 }
 
-/// Removes files that are where these nodes need their directories. An imported history may have a
-/// running configuration in the file `NODE`.
+/// Removes files that conflict with these nodes' directories. An imported history may store a running configuration in
+/// the file `NODE`.
 fn without_node_files<'r>(
     repository: &'r Repository,
     tree: &Tree<'r>,

@@ -11,14 +11,13 @@ use super::store::{Slot, UNFINISHED_PREFIX};
 use crate::changes::write_refs;
 use crate::{Applied, Author, Error, Quarantine, RefTransaction, Store, SubclusterName};
 
-/// Files above this size in bytes are stored without deltas: the search for deltas would hold
-/// several of them in memory.
+/// Larger files are not deltified, because the delta search would hold several of them in memory.
 const BIG_FILE_THRESHOLD: i64 = 16 << 20;
-/// Maximum memory for the results of one search for deltas, in bytes.
+/// Size limit of the delta cache during a repack, in bytes.
 const DELTA_CACHE_SIZE: i64 = 16 << 20;
 
 impl Store {
-    /// Creates a subcluster. After a crash, it exists completely or not at all.
+    /// Creates a subcluster atomically, even across a crash.
     pub(crate) fn create(
         &self,
         name: &str,
@@ -47,8 +46,8 @@ impl Store {
         Ok(Applied { head, ..Applied::default() })
     }
 
-    /// Whether a subcluster or a file has this name. A directory that is no repository is listed as
-    /// an unreadable subcluster from now on, for administrators to look at.
+    /// Whether a subcluster or a file already has this name. A directory that is not a repository is registered as an
+    /// unreadable subcluster, so that administrators notice it.
     pub fn is_taken(&self, name: &SubclusterName) -> bool {
         if self.path(name).symlink_metadata().is_err() {
             return self.slots().contains_key(name);
@@ -61,7 +60,7 @@ impl Store {
     }
 }
 
-/// Creates a bare repository with these references in the empty directory `path`, durably.
+/// Durably creates a bare repository with these refs in the empty directory `path`.
 fn create_repository(
     path: &Path,
     name: &SubclusterName,
@@ -76,12 +75,11 @@ fn create_repository(
     }
     let transaction = write_refs::lock_and_compare(&repository, &change.updates)?;
     write_refs::commit_refs(&repository, transaction, &change.updates, author)?;
-    // libgit2 does not sync HEAD and the configuration, without which git cannot open the
-    // repository.
+    // libgit2 does not sync `HEAD` and `config`, which git needs to open the repository.
     Ok(sync_tree(path)?)
 }
 
-/// Creates the files of the repository with this name, or those that are missing.
+/// Initializes a repository, or recreates its missing files.
 pub(crate) fn create_files(path: &Path, name: &str) -> Result<(), Error> {
     let mut options = RepositoryInitOptions::new();
     options.bare(true).external_template(false).initial_head("boot");
@@ -90,8 +88,8 @@ pub(crate) fn create_files(path: &Path, name: &str) -> Result<(), Error> {
     config.set_bool("core.logAllRefUpdates", true)?;
     config.set_i64("core.bigFileThreshold", BIG_FILE_THRESHOLD)?;
     config.set_i64("pack.deltaCacheSize", DELTA_CACHE_SIZE)?;
-    // The purge of the package deletes only repositories with this setting and their own name, and
-    // no copies (packaging/lib/made).
+    // Purging the package deletes a repository only if this setting matches its name, which spares copies. See the
+    // purge script in packaging/lib.
     config.set_str("ecconfigd.repository", name)?;
     Ok(())
 }

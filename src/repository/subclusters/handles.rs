@@ -1,4 +1,4 @@
-//! A pool of open handles of a repository: opening one takes longer the more packs there are.
+//! A pool of repository handles. Opening one gets slower as the number of packs grows.
 
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
@@ -10,10 +10,8 @@ use parking_lot::Mutex;
 
 use crate::Error;
 
-/// Maximum number of idle handles.
 const MAX_IDLE: usize = 8;
 
-/// The handles of one repository.
 pub(crate) struct Handles {
     path: PathBuf,
     open: fn(&Path) -> Result<Repository, git2::Error>,
@@ -25,7 +23,7 @@ struct Idle {
     current: Generation,
 }
 
-/// The handles that were opened between two removals of packs.
+/// The handles opened between two repacks.
 struct Generation {
     number: u64,
     in_use: Sender<Infallible>,
@@ -61,7 +59,6 @@ impl Generation {
 }
 
 impl Handles {
-    /// `open` opens another handle.
     pub(crate) fn new(path: PathBuf, open: fn(&Path) -> Result<Repository, git2::Error>) -> Self {
         let idle = Idle { handles: Vec::new(), current: Generation::new(0) };
         Self { path, open, idle: Mutex::new(idle) }
@@ -76,14 +73,13 @@ impl Handles {
         let (repository, lease) = match idle {
             Some(handle) => handle,
             None => {
-                // The lease must be taken before the handle reads which packs there are.
+                // Take the lease before the handle lists the packs.
                 let lease = self.lease();
                 ((self.open)(&self.path).map_err(Error::from)?, lease)
             }
         };
         let result = work(&repository);
-        // A handle that has met such an error may hold removed files open. Opening a new one is
-        // cheap in comparison.
+        // After such an error, the handle may refer to deleted files, so discard it.
         if result.as_ref().err().is_none_or(|error| !error.is_broken()) {
             let mut idle = self.idle.lock();
             if idle.handles.len() < MAX_IDLE && lease.generation == idle.current.number {

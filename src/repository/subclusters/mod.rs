@@ -1,8 +1,7 @@
-//! The subclusters of this server, and the open repository of each.
+//! This server's subclusters and their open repositories.
 //!
-//! [`Store`] knows which subclusters there are, creates new ones and hands out the open ones. A
-//! [`Subcluster`] holds what its readers see in memory and lends handles of its repository. In the
-//! background, `upkeep` keeps answers to fetches fast.
+//! [`Store`] lists, creates and opens subclusters. A [`Subcluster`] holds the snapshot for its readers and a pool of
+//! repository handles. `maintenance` builds segments and repacks in the background to keep fetches fast.
 
 pub(super) mod create;
 pub(super) mod handles;
