@@ -1,4 +1,4 @@
-//! Checks of a repository that an administrator or another member asks for.
+//! Connectivity checks, run at the request of an administrator or another member.
 
 use git2::{Commit, ErrorCode, ObjectType, Odb, Oid, Repository, Tree, TreeEntry};
 
@@ -7,13 +7,13 @@ use crate::refs::ref_names;
 use crate::refs::snapshot::ref_on_disk;
 use crate::{BOOT, Error, RUNNING, Subcluster};
 
-/// Checks that all references lead to commits with a complete history, and that the directories
-/// and files of the newest revisions exist. Then reads the references again.
+/// Checks that every ref points to a commit with a complete history, and that the trees and blobs of each tip exist.
+/// Then reloads the refs.
 ///
 /// # Errors
-/// [`Error::Corrupt`] with what is wrong, in words for clients.
+/// [`Error::Corrupt`] with a description for clients.
 pub fn check(subcluster: &Subcluster) -> Result<(), Error> {
-    // A new handle and not a shared one, which may remember objects that no longer exist.
+    // A pooled handle may have cached objects that no longer exist.
     let check = Check { repository: &Repository::open_bare(subcluster.path())? };
     check.kept_branches(subcluster)?;
     let tips = check.tips()?;
@@ -22,7 +22,7 @@ pub fn check(subcluster: &Subcluster) -> Result<(), Error> {
     subcluster.reread()
 }
 
-/// Checks that the whole history of these references exists, with all directories and files.
+/// Checks that every object reachable from these refs exists.
 pub(super) fn history_of(
     repository: &Repository,
     refs: impl Iterator<Item = (String, Oid)>,
@@ -33,7 +33,8 @@ pub(super) fn history_of(
         let tip = check.tip(&name, id)?;
         let mut walk = repository.revwalk()?;
         walk.set_sorting(tree_walk::PARENTS_FIRST)?;
-        let broken = |error| missing(error, || format!("the history of {name} has a gap"));
+        let broken =
+            |error| missing(error, || format!("a commit is missing from the history of {name}"));
         walk.push(tip.commit.id()).map_err(broken)?;
         for commit in walk {
             let commit = repository.find_commit(commit.map_err(broken)?).map_err(broken)?;
@@ -53,14 +54,14 @@ struct Tip<'a> {
 }
 
 impl<'a> Check<'a> {
-    /// Checks that the branches which readers see still exist on the disk.
+    /// Checks that the published protected branches still exist on disk.
     fn kept_branches(&self, subcluster: &Subcluster) -> Result<(), Error> {
         let snapshot = subcluster.snapshot();
         for name in [BOOT, RUNNING] {
             let on_disk = ref_on_disk(self.repository, name)
-                .map_err(|_| Error::Corrupt(format!("{name} cannot be read")))?;
+                .map_err(|_| Error::Corrupt(format!("cannot read {name}")))?;
             if on_disk.is_zero() && snapshot.get(name).is_some() {
-                return Err(Error::Corrupt(format!("{name} is gone")));
+                return Err(Error::Corrupt(format!("{name} is missing")));
             }
         }
         Ok(())
@@ -80,8 +81,9 @@ impl<'a> Check<'a> {
     }
 
     fn tip(&self, name: &str, target: Oid) -> Result<Tip<'a>, Error> {
-        let no_commit =
-            |_| Error::Corrupt(format!("{name} leads to {target}, which is no commit here"));
+        let no_commit = |_| {
+            Error::Corrupt(format!("{name} points to {target}, which is missing or not a commit"))
+        };
         let object = self.repository.find_object(target, None).map_err(no_commit)?;
         let commit = object.peel_to_commit().map_err(no_commit)?;
         Ok(Tip { name: name.to_owned(), commit })
@@ -90,11 +92,12 @@ impl<'a> Check<'a> {
     fn history(&self, tips: &[Tip<'_>]) -> Result<(), Error> {
         let mut walk = self.repository.revwalk()?;
         for tip in tips {
-            let broken =
-                |error| missing(error, || format!("the history of {} has a gap", tip.name));
+            let broken = |error| {
+                missing(error, || format!("a commit is missing from the history of {}", tip.name))
+            };
             walk.push(tip.commit.id()).map_err(broken)?;
         }
-        let broken = |error| missing(error, || "the history has a gap".into());
+        let broken = |error| missing(error, || "a commit is missing from the history".into());
         walk.try_for_each(|commit| commit.map(drop).map_err(broken))
     }
 
@@ -107,7 +110,7 @@ impl<'a> Check<'a> {
         let mut files = Files { odb: self.repository.odb()?, tip };
         let walked = tree_walk::walk_new(self.repository, tree, &[], seen, &mut files);
         walked.map_err(|error| match error {
-            Error::Git(e) => missing(e, || format!("a directory of {tip} is missing")),
+            Error::Git(e) => missing(e, || format!("a tree is missing from {tip}")),
             error => error,
         })
     }
@@ -128,7 +131,7 @@ impl TreeVisitor for Files<'_> {
             Some(ObjectType::Blob) if !self.odb.exists(entry.id()) => {
                 let path = String::from_utf8_lossy(path);
                 Err(Error::Corrupt(format!(
-                    "\"{}\" of {} is missing",
+                    "\"{}\" is missing from {}",
                     path.escape_default(),
                     self.tip
                 )))
@@ -138,9 +141,9 @@ impl TreeVisitor for Files<'_> {
     }
 }
 
-fn missing(error: git2::Error, what: impl FnOnce() -> String) -> Error {
+fn missing(error: git2::Error, describe: impl FnOnce() -> String) -> Error {
     match error.code() {
-        ErrorCode::NotFound => Error::Corrupt(what()),
+        ErrorCode::NotFound => Error::Corrupt(describe()),
         _ => error.into(),
     }
 }

@@ -1,7 +1,7 @@
-//! Finds damaged files of a repository and moves them away: the files that git needs to open the
-//! repository and to find its references, packs and loose objects.
+//! Finds corrupt files in a repository and moves them aside: refs, packs, loose objects, and the files that git needs
+//! to open it.
 //!
-//! The right content is restored from another member ([`super::offline`]).
+//! Their content is then restored from another member ([`super::offline`]).
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, ErrorKind, Read};
@@ -15,41 +15,38 @@ use crate::BOOT;
 use crate::changes::journal;
 use crate::changes::overrides;
 
-/// The directory in the repository to which damaged files are moved. Of several files with the same
-/// name, the last one is kept.
+/// The directory in the repository that corrupt files are moved to. A newer file replaces one with the same name.
 const DAMAGED_DIR: &str = "ecconfigd-damaged";
-/// Maximum size of the file of a reference, in bytes.
+/// Maximum size of a loose ref, in bytes.
 const MAX_REF_FILE: u64 = 4096;
-/// The length of the hash at the end of packs, of their indexes, and of other files beside them, in
-/// bytes.
+/// The length of the trailing checksum of a pack, an index or a related file, in bytes.
 const HASH_LEN: u64 = 20;
 const EXTENSIONS_WITH_HASH: [&str; 5] = ["pack", "idx", "rev", "bitmap", "mtimes"];
 
-/// The settings that this server writes into the configuration of a repository, in addition to
-/// those of git.
+/// The boolean and numeric settings that this server writes to a repository's `config`.
 const CONFIG_WORDS: [&str; 2] = ["core.filemode", "core.logallrefupdates"];
 const CONFIG_NUMBERS: [&str; 2] = ["core.bigfilethreshold", "pack.deltacachesize"];
 
-/// Tells whether a file is intact.
+/// Returns whether a file is intact.
 type FileCheck = fn(&Path) -> bool;
 
-/// The damaged files of a repository, except its objects.
+/// Finds corrupt files other than objects.
 pub(crate) fn files(repository: &Path) -> io::Result<Vec<PathBuf>> {
-    let whole: [(&str, FileCheck); 5] = [
+    let checks: [(&str, FileCheck); 5] = [
         ("HEAD", is_head),
         ("config", is_config),
         ("packed-refs", is_packed_refs),
         (journal::FILE, |path| journal::read(parent_of(path)).is_ok()),
         (overrides::FILE, |path| overrides::read(parent_of(path)).is_ok()),
     ];
-    let whole = whole.map(|(name, is_intact)| (repository.join(name), is_intact));
-    let damaged = whole.into_iter().filter(|(path, is_intact)| path.exists() && !is_intact(path));
+    let checks = checks.map(|(name, is_intact)| (repository.join(name), is_intact));
+    let damaged = checks.into_iter().filter(|(path, is_intact)| path.exists() && !is_intact(path));
     let mut damaged: Vec<PathBuf> = damaged.map(|(path, _)| path).collect();
     check_references(&repository.join("refs"), &mut damaged)?;
     Ok(damaged)
 }
 
-/// The damaged packs and loose objects of a repository. Reads all of them.
+/// Finds corrupt packs and loose objects by reading all of them.
 pub(crate) fn objects(repository: &Path) -> io::Result<Vec<PathBuf>> {
     let objects = repository.join("objects");
     let mut damaged = Vec::new();
@@ -64,7 +61,7 @@ pub(crate) fn objects(repository: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(damaged)
 }
 
-/// Moves these files away, and returns their names in the repository.
+/// Moves these files aside, and returns their paths relative to the repository.
 pub(super) fn move_all_away(repository: &Path, damaged: &[PathBuf]) -> io::Result<Vec<String>> {
     for path in damaged {
         move_away(repository, path)?;
@@ -82,17 +79,15 @@ pub(super) fn move_all_away(repository: &Path, damaged: &[PathBuf]) -> io::Resul
 }
 
 fn parent_of(path: &Path) -> &Path {
-    path.parent().expect("a file lies in a directory")
+    path.parent().expect("a file has a parent directory")
 }
 
-/// Whether HEAD points to `boot`, as this server writes it: clones check out the branch that it
-/// points to.
+/// Whether `HEAD` points to `boot`. Clones check out the branch that it points to.
 fn is_head(path: &Path) -> bool {
     read_ref(path).is_some_and(|text| text == format!("ref: {BOOT}"))
 }
 
-/// Whether the configuration can be read, with the values that this server and git have written.
-/// git refuses to open a repository with an invalid value.
+/// Whether `config` parses and its known settings are valid. git refuses to open a repository otherwise.
 fn is_config(path: &Path) -> bool {
     let Ok(config) = Config::open(path) else { return false };
     let version = config.get_i32("core.repositoryformatversion");
@@ -102,7 +97,6 @@ fn is_config(path: &Path) -> bool {
         && CONFIG_NUMBERS.iter().all(|name| is_readable_or_absent(config.get_i64(name)))
 }
 
-/// Whether a value can be read or does not exist.
 fn is_readable_or_absent<T>(value: Result<T, git2::Error>) -> bool {
     value.err().is_none_or(|error| error.code() == git2::ErrorCode::NotFound)
 }
@@ -114,7 +108,7 @@ fn is_packed_refs(path: &Path) -> bool {
         line.strip_prefix('^').is_some_and(is_id)
             || line.split_once(' ').is_some_and(|(id, name)| is_id(id) && name.starts_with("refs/"))
     };
-    // git refuses the file if it has any other comment, although libgit2 reads it.
+    // git rejects the file if it has any other comment, although libgit2 accepts it.
     let header = usize::from(text.starts_with("# pack-refs with: "));
     text.lines().skip(header).all(is_line) && (text.is_empty() || text.ends_with('\n'))
 }
@@ -123,17 +117,16 @@ fn check_references(dir: &Path, damaged: &mut Vec<PathBuf>) -> io::Result<()> {
     for below in entries(dir, |kind| kind.is_dir())? {
         check_references(&below, damaged)?;
     }
-    // git does not allow references whose names end with `.lock`.
+    // Ref names cannot end in `.lock`.
     let is_lock = |path: &PathBuf| path.extension().is_some_and(|ending| ending == "lock");
     let is_ref = |text: &String| is_id(text) || text.starts_with("ref: refs/");
     let files = entries(dir, |kind| !kind.is_dir())?.into_iter();
-    // A file that has been removed in the meantime is not damaged.
+    // A file that was removed concurrently is not corrupt.
     let wrong = |path: &PathBuf| path.exists() && read_ref(path).filter(is_ref).is_none();
     damaged.extend(files.filter(|path| !is_lock(path) && wrong(path)));
     Ok(())
 }
 
-/// Reads the content of a reference's file.
 fn read_ref(path: &Path) -> Option<String> {
     let mut text = String::new();
     File::open(path).ok()?.take(MAX_REF_FILE).read_to_string(&mut text).ok()?;
@@ -144,8 +137,8 @@ fn is_id(text: &str) -> bool {
     text.len() == 2 * HASH_LEN as usize && text.bytes().all(|digit| digit.is_ascii_hexdigit())
 }
 
-/// Whether the file should end with a hash of its content, but does not. A file that has been
-/// removed in the meantime, as by a consolidation, is not damaged.
+/// Whether the file should end with a checksum of its content but does not. A file that was removed concurrently, for
+/// example by a repack, is not corrupt.
 pub(crate) fn is_damaged(path: &Path) -> io::Result<bool> {
     let name = path.file_name().unwrap_or_default();
     let ending = path.extension().and_then(|ending| ending.to_str()).unwrap_or_default();
@@ -159,9 +152,9 @@ pub(crate) fn is_damaged(path: &Path) -> io::Result<bool> {
         return Ok(path.exists());
     }
     match is_trailing_hash_correct(path) {
-        Ok(does) => Ok(!does),
+        Ok(is_correct) => Ok(!is_correct),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
-        // The disk cannot read the file any more.
+        // A media error.
         Err(error) if error.raw_os_error() == Some(nix::libc::EIO) => Ok(true),
         Err(error) => Err(error),
     }
@@ -202,7 +195,7 @@ fn check_loose(objects: &Path, damaged: &mut Vec<PathBuf>) -> io::Result<()> {
                 Some(odb) => odb,
                 none => none.insert(loose_objects(objects).map_err(io::Error::other)?),
             };
-            // libgit2 compares the content with the id.
+            // libgit2 verifies the content against the ID.
             if odb.read(id).is_err() && path.exists() {
                 damaged.push(path);
             }
@@ -211,15 +204,16 @@ fn check_loose(objects: &Path, damaged: &mut Vec<PathBuf>) -> io::Result<()> {
     Ok(())
 }
 
-/// The objects in this directory. The repository is not opened, as it may be too damaged for that.
+/// Opens the object directory on its own, because the repository may be too corrupt to open.
 fn loose_objects(objects: &Path) -> Result<Odb<'static>, git2::Error> {
     let odb = Odb::new()?;
-    let path = objects.to_str().ok_or_else(|| git2::Error::from_str("the path is no UTF-8"))?;
+    let path =
+        objects.to_str().ok_or_else(|| git2::Error::from_str("the path is not valid UTF-8"))?;
     odb.add_disk_alternate(path)?;
     Ok(odb)
 }
 
-fn entries(dir: &Path, is_meant: fn(&fs::FileType) -> bool) -> io::Result<Vec<PathBuf>> {
+fn entries(dir: &Path, include: fn(&fs::FileType) -> bool) -> io::Result<Vec<PathBuf>> {
     let entries = match fs::read_dir(dir) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
         entries => entries?,
@@ -227,7 +221,7 @@ fn entries(dir: &Path, is_meant: fn(&fs::FileType) -> bool) -> io::Result<Vec<Pa
     let mut found = Vec::new();
     for entry in entries {
         let entry = entry?;
-        if is_meant(&entry.file_type()?) {
+        if include(&entry.file_type()?) {
             found.push(entry.path());
         }
     }
@@ -264,7 +258,7 @@ mod tests {
     use crate::subclusters::create::create_files;
 
     #[test]
-    fn a_head_that_names_anything_but_what_clones_check_out_is_damaged() {
+    fn head_that_does_not_point_to_boot_is_corrupt() {
         let dir = tempfile::tempdir().unwrap();
         create_files(dir.path(), "default").unwrap();
         let path = dir.path().join("HEAD");
@@ -277,11 +271,11 @@ mod tests {
     }
 
     #[test]
-    fn a_configuration_that_git_cannot_read_is_damaged() {
+    fn config_that_git_cannot_read_is_corrupt() {
         let dir = tempfile::tempdir().unwrap();
         create_files(dir.path(), "default").unwrap();
         let path = dir.path().join("config");
-        let whole = fs::read_to_string(&path).unwrap();
+        let original = fs::read_to_string(&path).unwrap();
         assert!(is_config(&path));
         for (from, to) in [
             ("true\n\tbigFileThreshold", "true?\tbigFileThreshold"),
@@ -290,14 +284,14 @@ mod tests {
             ("[core]", "[cnre]"),
             ("bigFileThreshold = 1", "bigFileThreshold = q"),
         ] {
-            assert!(whole.contains(from), "{from} in {whole}");
-            fs::write(&path, whole.replacen(from, to, 1)).unwrap();
+            assert!(original.contains(from), "{from} in {original}");
+            fs::write(&path, original.replacen(from, to, 1)).unwrap();
             assert!(!is_config(&path), "{to}");
         }
     }
 
     #[test]
-    fn packed_references_with_a_damaged_header_are_damaged() {
+    fn packed_refs_with_an_invalid_header_is_corrupt() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let is_valid = |header: &str| {
             fs::write(&file, format!("{header}{} refs/heads/boot\n", "1".repeat(40))).unwrap();

@@ -1,5 +1,4 @@
-//! Damaged repositories: how damage is found, what this server repairs alone, and what it repairs
-//! with the objects and references of another member.
+//! Detects corrupt repositories and repairs them, either locally or with the objects and refs of another member.
 //!
 //! Backups read the files of a repository through [`RepositoryFiles`].
 

@@ -1,8 +1,7 @@
-//! References to missing objects, as in a repository that was restored from a copy.
+//! Recovers from refs that point to missing objects.
 //!
-//! If the files of a repository were copied while changes came in, the copy may have references
-//! that are newer than its packs. The server then starts with the newest intact revision, and logs
-//! which ones are missing.
+//! A repository that was copied during a push may have refs that are newer than its packs. The server then starts at
+//! the newest intact revision and logs the missing commits.
 
 use ecconfigd_base::events;
 use git2::{ErrorCode, Oid, Repository};
@@ -15,20 +14,19 @@ use crate::refs::{ref_log, ref_names};
 use crate::server_author;
 use crate::{BOOT, Error, RefUpdate, Subcluster, segments};
 
-/// Maximum number of missing values that are logged for a reference.
+/// Maximum number of missing values logged per ref.
 const MAX_LOGGED_VALUES: usize = 10;
 
-/// A reference that has been set back to an older value.
+/// A ref that was reset to an older value.
 pub(crate) struct RestoredRef {
     pub(crate) name: String,
     to: Oid,
-    /// The newer values of the reference whose objects are missing, oldest first.
+    /// The ref's newer values, whose objects are missing, oldest first.
     missing: Vec<Oid>,
 }
 
-/// Sets references whose objects are missing back to their newest intact value, if one is
-/// known. Does nothing if a pack is damaged or cannot be read: the objects in it may still be
-/// recovered.
+/// Resets each ref whose objects are missing to its newest intact value, if one is known. Does nothing if a pack is
+/// corrupt or unreadable, because its objects may still be recoverable.
 pub(crate) fn restore_dangling_refs(
     subcluster: &Subcluster,
     repository: &Repository,
@@ -73,7 +71,7 @@ fn dangling_refs(
     Ok(dangling)
 }
 
-/// Checks that the revisions of this history can be counted.
+/// Checks that the first-parent history is complete.
 fn check_history(
     subcluster: &Subcluster,
     repository: &Repository,
@@ -97,15 +95,15 @@ fn newest_intact(
         false => Vec::new(),
     };
     let newest = |values: &[Oid]| {
-        let place = values.iter().rposition(|&id| id != now && is_intact(repository, id))?;
-        let mut missing = values[place + 1..].to_vec();
+        let index = values.iter().rposition(|&id| id != now && is_intact(repository, id))?;
+        let mut missing = values[index + 1..].to_vec();
         if missing.last() != Some(&now) {
             missing.push(now);
         }
-        Some((values[place], missing))
+        Some((values[index], missing))
     };
     let newest = match (newest(&logged), newest(&numbered)) {
-        // The log and the file of revisions may have been copied at different moments.
+        // The reflog and the revision index may have been copied at different times.
         (Some(logged), Some(numbered)) => {
             match repository.graph_descendant_of(numbered.0, logged.0)? {
                 true => Some(numbered),
@@ -117,24 +115,27 @@ fn newest_intact(
     Ok(newest.map(|(to, missing)| RestoredRef { name, to, missing }))
 }
 
-/// Logs which values are missing. The revisions must have been counted before.
+/// Logs the missing commits. The revisions must already be loaded.
 pub(crate) fn log_restored_refs(subcluster: &Subcluster, all: &[RestoredRef]) {
     for RestoredRef { name: reference, to, missing } in all {
         let name = subcluster.name();
         let number = subcluster.revision_number(*to).map(|number| format!("revision {number}, "));
         let newest = missing.iter().rev().take(MAX_LOGGED_VALUES).map(Oid::to_string);
-        let mut told: Vec<String> = newest.collect();
+        let mut listed: Vec<String> = newest.collect();
         if missing.len() > MAX_LOGGED_VALUES {
-            told.push(format!("and {} before them", missing.len() - MAX_LOGGED_VALUES));
+            listed.push(format!("and {} older", missing.len() - MAX_LOGGED_VALUES));
         }
         tracing::warn!(
             message_id = events::REVISIONS_MISSING,
             subcluster = %name,
             reference,
             commit = %to,
-            "subcluster {name} lacks its newest revisions, as a copy does that was made while changes came in: {reference} is set back to {}commit {to}, the newest that is whole; what it lacks, newest first: {}; a member of a cluster gets them from the others, else commit again what they changed",
+            "subcluster {name} is missing its newest revisions, possibly because it was copied during a \
+             push: reset {reference} to {}commit {to}, the newest intact one (missing, newest first: {}); a \
+             cluster member fetches them from the other members, but on a standalone server you must commit \
+             those changes again",
             number.unwrap_or_default(),
-            told.join(", "),
+            listed.join(", "),
         );
     }
 }

@@ -1,6 +1,5 @@
-//! Repairs a damaged repository while it is offline, for a caller that knows its right state:
-//! damaged files are moved away, objects come from another member, and references and overrides are
-//! written again.
+//! Repairs a corrupt repository while it is offline, given its correct state. Corrupt files are moved aside, objects
+//! are fetched from another member, and the refs and overrides are rewritten.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -20,17 +19,16 @@ use crate::subclusters::create::create_files;
 use crate::subclusters::store::Slot;
 use crate::{Error, Overrides, Quarantine, Ref, RefUpdate, Store, SubclusterName};
 
-/// The references that were wrong before a repair.
+/// The refs that a repair corrected.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct RepairedRefs {
-    /// References whose objects were missing.
+    /// Refs whose objects were missing.
     pub lost: Vec<String>,
-    /// References that had been changed by hand.
+    /// Refs that had been updated manually.
     pub by_hand: Vec<String>,
 }
 
-/// Whether a repository is intact and has exactly these references and overrides. Reads the
-/// whole repository and changes nothing.
+/// Whether a repository is intact and has exactly these refs and overrides. Reads all of it and changes nothing.
 ///
 /// # Errors
 /// If a file cannot be read.
@@ -60,22 +58,22 @@ pub fn take_offline(store: &Store, name: &str) -> Result<(), Error> {
     Ok(())
 }
 
-/// Moves the damaged files of a repository away, and creates those that are missing; if
-/// necessary, the whole repository. Returns the names of the damaged files.
+/// Moves corrupt files aside and recreates missing ones, or the entire repository if necessary. Returns the names of
+/// the affected files.
 ///
 /// # Errors
 /// If a file cannot be read, moved or created.
 pub fn isolate_damaged_files(store: &Store, name: &str) -> Result<Vec<String>, Error> {
     let path = path_of(store, name)?;
     let mut damaged = match fs::symlink_metadata(&path) {
-        // A broken symbolic link may lead to a disk that is not mounted.
+        // A dangling symlink may point to an unmounted disk.
         Ok(_) if !path.is_dir() => {
             return Err(io::Error::from(io::ErrorKind::NotADirectory).into());
         }
         Ok(_) => Vec::new(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             fs::create_dir(&path)?;
-            vec!["all of it".to_owned()]
+            vec!["the entire repository".to_owned()]
         }
         Err(error) => return Err(error.into()),
     };
@@ -85,8 +83,7 @@ pub fn isolate_damaged_files(store: &Store, name: &str) -> Result<Vec<String>, E
     Ok(damaged)
 }
 
-/// Describes what is missing in the history of these references. `None` if the history is
-/// complete. Reads all of it.
+/// Walks the entire history of these refs and describes the first missing object, if any.
 ///
 /// # Errors
 /// If the repository cannot be opened.
@@ -109,11 +106,10 @@ pub fn import_pack_offline(store: &Store, name: &str, pack: impl BufRead) -> Res
     quarantine.publish(&path_of(store, name)?.join("objects"))
 }
 
-/// Gives a repository exactly these references and overrides, and serves it again. It must have
-/// all objects.
+/// Sets exactly these refs and overrides, and resumes serving the repository. All objects must be present.
 ///
 /// # Errors
-/// If a reference cannot be written, or the repository cannot be read afterwards.
+/// If a ref cannot be written, or the repository is unreadable afterwards.
 pub fn bring_online(
     store: &Store,
     name: &str,
@@ -129,8 +125,7 @@ pub fn bring_online(
         set_refs(&libgit2::open(&path)?, refs)?
     };
     if let Some(known) = &known {
-        // The start of this server had set these references back because their objects were
-        // missing.
+        // These refs were reset at startup because their objects were missing.
         let restored_refs = known.take_restored_refs();
         moved.lost.extend(moved.by_hand.extract_if(.., |name| restored_refs.contains(name)));
     }
@@ -147,7 +142,7 @@ fn path_of(store: &Store, name: &str) -> Result<std::path::PathBuf, Error> {
     Ok(store.path(&name))
 }
 
-/// The files and directories without which git does not open a repository, if they are missing.
+/// Which of the files and directories that git needs to open a repository are missing.
 fn missing_files(path: &Path) -> Vec<String> {
     let needed = ["HEAD", "config", "objects", "objects/pack", "refs", "refs/heads", "refs/tags"];
     let missing = needed.iter().filter(|name| !path.join(name).exists());
@@ -163,13 +158,12 @@ fn create_missing_files(path: &Path) -> Result<Vec<String>, Error> {
         }
         create_files(path, &path.file_name().unwrap_or_default().to_string_lossy())?;
         sync_tree(path)?;
-        sync_dir(path.parent().expect("repositories lie in a directory"))?;
+        sync_dir(path.parent().expect("a repository has a parent directory"))?;
     }
     Ok(missing)
 }
 
-/// All branches and tags of a repository and the references `names`, with their values on the disk,
-/// sorted by name.
+/// The on-disk values of all branches and tags and of the refs in `names`, sorted by name.
 fn refs_on_disk(repository: &Repository, names: &[Ref]) -> Result<Vec<Ref>, Error> {
     let mut names: BTreeSet<String> = names.iter().map(|(name, _)| name.clone()).collect();
     for reference in repository.references()? {

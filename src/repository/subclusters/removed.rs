@@ -1,4 +1,4 @@
-//! Deleted subclusters. Their repositories are kept for a while, so that they can be brought back.
+//! Deleted subclusters, whose repositories are retained for a while so that they can be restored.
 
 use std::fs::{self, DirBuilder};
 use std::io::{self, ErrorKind};
@@ -11,30 +11,29 @@ use ecconfigd_base::time::{format_utc, unix_now};
 
 use crate::{Error, Store, Subcluster, SubclusterName};
 
-/// How many days the repository of a deleted subcluster is kept.
+/// How many days the repository of a deleted subcluster is retained.
 pub const DAYS_KEPT: u64 = 30;
 
-/// The directory of the deleted repositories ([`ecconfigd_base::layout::Layout::removed`]), beside that of the
-/// others. Each is in a directory of its own there, whose name begins with the time of the deletion.
+/// The directory for deleted repositories ([`ecconfigd_base::layout::Layout::removed`]), a sibling of the repositories
+/// directory. Each deletion gets a subdirectory named after its time.
 const DIR: &str = "removed";
-/// The same where the repositories lie on another disk than the directory above them.
+/// Used instead, inside the repositories directory, if that is a separate file system.
 const DIR_ON_THE_SAME_DISK: &str = ".removed";
 
 impl Store {
-    /// Takes a subcluster out of service and keeps its repository for [`DAYS_KEPT`]. Does nothing if
-    /// there is none.
+    /// Stops serving a subcluster and retains its repository for [`DAYS_KEPT`] days. Does nothing if it does not exist.
     ///
     /// # Errors
     /// If the repository cannot be moved.
     pub fn remove(&self, name: &str) -> Result<(), Error> {
         let Some(name) = SubclusterName::new(name) else { return Ok(()) };
         let _one_at_a_time = self.lock_list();
-        // Whatever else has this name is somebody's own.
+        // Any other file with this name is not ours to move.
         if !self.slots().contains_key(&name) {
             return Ok(());
         }
         let known = self.last_opened(name.as_str());
-        // Whoever writes into the repository finishes first.
+        // Wait for a write in progress.
         let _writer = known.as_ref().map(|known| known.writer());
         if self.path(&name).symlink_metadata().is_ok() {
             move_away(self, &name)?;
@@ -43,22 +42,22 @@ impl Store {
         Ok(())
     }
 
-    /// Opens the repository that the last deleted subcluster of this name had.
+    /// Opens the most recently deleted repository with this name.
     ///
     /// # Errors
-    /// [`Error::NotFound`] if none is kept, [`Error::Unreadable`] if it cannot be read.
+    /// [`Error::NotFound`] if none is retained, [`Error::Unreadable`] if it cannot be read.
     pub fn open_removed(&self, name: &SubclusterName) -> Result<Subcluster, Error> {
-        let mut kept = removals(self);
-        kept.retain(|removal| removal.join(name.as_str()).is_dir());
+        let mut candidates = removals(self);
+        candidates.retain(|removal| removal.join(name.as_str()).is_dir());
         let newest =
-            kept.into_iter().max_by_key(|removal| removal.file_name().map(ToOwned::to_owned));
+            candidates.into_iter().max_by_key(|removal| removal.file_name().map(ToOwned::to_owned));
         let newest = newest.ok_or_else(|| {
-            Error::NotFound(format!("no deleted subcluster {name} is kept on this server"))
+            Error::NotFound(format!("this server has no copy of a deleted subcluster \"{name}\""))
         })?;
         self.open_at(name, newest.join(name.as_str()))
     }
 
-    /// Deletes the repositories that have been kept for long enough.
+    /// Deletes the repositories whose retention period has expired.
     pub(super) fn delete_expired(&self) {
         const LIMIT: Duration = Duration::from_secs(DAYS_KEPT * 24 * 60 * 60);
         let is_expired = |removal: &PathBuf| {
@@ -68,7 +67,7 @@ impl Store {
         for removal in removals(self).into_iter().filter(is_expired) {
             if let Err(error) = fs::remove_dir_all(&removal) {
                 tracing::warn!(
-                    "{} has what was deleted {DAYS_KEPT} days ago, and cannot be removed: {error}",
+                    "cannot remove {}, which contains a subcluster deleted over {DAYS_KEPT} days ago: {error}",
                     removal.display(),
                 );
             }
@@ -83,11 +82,12 @@ fn move_away(store: &Store, name: &SubclusterName) -> io::Result<()> {
         Err(error) if error.kind() == ErrorKind::CrossesDevices => {
             move_into(&store.path(name), &on_the_same_disk)?;
         }
-        // Later changes must not wait until somebody has unmounted it.
+        // Do not fail, or later changes would be blocked until it is unmounted.
         Err(error) if error.kind() == ErrorKind::ResourceBusy => {
             tracing::error!(
                 subcluster = %name,
-                "the repository of the deleted subcluster {name} is a mount point and stays where it is: unmount it and remove the directory",
+                "cannot move the repository of deleted subcluster {name} because it is a mount point; \
+                 unmount it and remove the directory",
             );
         }
         moved => moved?,
@@ -95,7 +95,7 @@ fn move_away(store: &Store, name: &SubclusterName) -> io::Result<()> {
     sync_dir(store.dir())
 }
 
-/// The directories with the repositories of deleted subclusters, one for each deletion.
+/// The directories of deleted repositories, one per deletion.
 fn removals(store: &Store) -> Vec<PathBuf> {
     let entries = places(store).into_iter().filter_map(|place| fs::read_dir(place).ok());
     entries.flatten().flatten().map(|entry| entry.path()).collect()
@@ -105,7 +105,7 @@ fn places(store: &Store) -> [PathBuf; 2] {
     [store.dir().with_file_name(DIR), store.dir().join(DIR_ON_THE_SAME_DISK)]
 }
 
-/// A name in this directory that nothing has yet: several subclusters may be deleted within a second.
+/// Returns an unused path in this directory. Several subclusters may be deleted within one second.
 fn new_directory(place: &Path, time: &str) -> PathBuf {
     let mut directory = place.join(time);
     let mut number = 1;
@@ -122,7 +122,7 @@ fn move_into(repository: &Path, removal: &Path) -> io::Result<()> {
     let name = repository.file_name().expect("a repository has a name");
     let moved = fs::rename(repository, removal.join(name));
     if moved.is_err() {
-        // Unless there is something else in it.
+        // This fails harmlessly if the directory is not empty.
         let _ = fs::remove_dir(removal);
     }
     moved?;
@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_name_can_be_deleted_again_at_once() {
+    fn same_name_can_be_deleted_repeatedly() {
         let dir = tempfile::tempdir().unwrap();
         let repositories = dir.path().join("repo");
         for count in 1..=3 {
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_deleted_is_kept_for_a_month() {
+    fn deleted_repository_is_retained_for_30_days() {
         let dir = tempfile::tempdir().unwrap();
         let repositories = dir.path().join("repo");
         for name in ["west", "east"] {

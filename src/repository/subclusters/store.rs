@@ -14,15 +14,14 @@ use super::upkeep::Upkeep;
 use crate::checks::CheckCaches;
 use crate::{Error, Snapshot, Subcluster, SubclusterName, SuspectedDamage};
 
-/// The names of unfinished directories begin with this. The next start removes them.
+/// The name prefix of temporary directories, which are removed at startup.
 pub(crate) const UNFINISHED_PREFIX: &str = ".new-";
 
 /// The repositories below one directory.
 pub struct Store {
     dir: PathBuf,
-    /// Held while repositories are created, listed or opened. Opening a repository removes what a
-    /// killed server left in it, which must not be the files of a request that has opened it a
-    /// moment before.
+    /// Held while repositories are created, listed or opened. Opening one removes crash leftovers, and must not remove
+    /// the files of a concurrent request that has just opened it.
     listing: Mutex<()>,
     subclusters: RwLock<BTreeMap<SubclusterName, Slot>>,
     listed: Arc<Notify>,
@@ -37,8 +36,8 @@ pub struct Store {
 pub(crate) enum Slot {
     /// The subcluster is served.
     Open(Arc<Subcluster>),
-    /// The repository could not be read, which has been logged. Each request tries again. If it was
-    /// open before, the same [`Subcluster`] is used again, because a push to it may be in progress.
+    /// The repository is unreadable, which has been logged. Each request retries. If it was open before, the same
+    /// [`Subcluster`] is reused, because a push to it may be in progress.
     Unreadable(Option<Arc<Subcluster>>),
     /// The repository is being repaired, and offline until [`crate::repair::bring_online`].
     Repairing(Option<Arc<Subcluster>>),
@@ -61,8 +60,7 @@ impl Slot {
 }
 
 impl Store {
-    /// Opens every repository below `dir`. A repository that cannot be read does not prevent others
-    /// from being served.
+    /// Opens every repository in `dir`. An unreadable repository does not prevent the others from being served.
     ///
     /// # Errors
     /// If `dir` cannot be read or cleaned up.
@@ -70,8 +68,7 @@ impl Store {
         Self::open_as(dir, false)
     }
 
-    /// Like [`Store::open`], for a member of a cluster, which repairs damaged repositories with the
-    /// help of other members.
+    /// Like [`Store::open`], for a cluster member, which repairs corrupt repositories from other members.
     ///
     /// # Errors
     /// Like [`Store::open`].
@@ -95,7 +92,7 @@ impl Store {
         Ok(store)
     }
 
-    /// Looks for new and removed repositories, and reads all references again.
+    /// Detects added and removed repositories, and reloads all refs.
     ///
     /// # Errors
     /// If the directory cannot be read.
@@ -113,8 +110,7 @@ impl Store {
         Ok(())
     }
 
-    /// The subcluster with this name, without reading files. `None` if the repository must be
-    /// opened.
+    /// Looks up a subcluster without I/O. Returns `None` if its repository has to be opened first.
     pub fn get_if_open(&self, name: &str) -> Option<Result<Arc<Subcluster>, Error>> {
         match self.slots().get(name) {
             Some(slot) => slot.open().cloned().map(Ok),
@@ -122,11 +118,10 @@ impl Store {
         }
     }
 
-    /// The subcluster with this name. Tries to open a repository that could not be read before,
-    /// which blocks.
+    /// Looks up a subcluster. If its repository was unreadable, this blocks while it tries to open it again.
     ///
     /// # Errors
-    /// [`Error::NoSubcluster`] if there is none, [`Error::Unreadable`] if it cannot be read.
+    /// [`Error::NoSubcluster`] if it does not exist, [`Error::Unreadable`] if it cannot be read.
     pub fn get(&self, name: &str) -> Result<Arc<Subcluster>, Error> {
         if let Some(opened) = self.get_if_open(name) {
             return opened;
@@ -137,14 +132,14 @@ impl Store {
         }
         let name = SubclusterName::new(name).ok_or_else(|| Error::NoSubcluster(name.to_owned()))?;
         if let Some(Slot::Repairing(_)) = self.slots().get(&name) {
-            let source = Error::Corrupt("it is being repaired".into()).into();
+            let source = Error::Corrupt("repair in progress".into()).into();
             return Err(Error::Unreadable { name: name.to_string(), source });
         }
         let subcluster = match self.last_opened(name.as_str()) {
             Some(known) => known.reread().map(|()| known)?,
             None => Arc::new(self.open_subcluster(&name)?),
         };
-        tracing::info!(subcluster = %name, "the repository of subcluster {name} can be read again");
+        tracing::info!(subcluster = %name, "the repository of subcluster {name} is readable again");
         self.slots_mut().insert(name, Slot::Open(subcluster.clone()));
         Ok(subcluster)
     }
@@ -161,7 +156,7 @@ impl Store {
         open.map(|(name, subcluster)| (name.clone(), subcluster.snapshot())).collect()
     }
 
-    /// All subclusters that have been opened, also those that cannot be read at the moment.
+    /// All subclusters that have been opened, including any that are currently unreadable.
     pub(crate) fn opened_subclusters(&self) -> Vec<Arc<Subcluster>> {
         self.slots().values().filter_map(Slot::last_opened).collect()
     }
@@ -177,7 +172,7 @@ impl Store {
         self.slots().values().filter(|slot| slot.open().is_none()).count()
     }
 
-    /// Opens a repository again as it is, which could not be repaired. Blocks.
+    /// Reopens a repository unchanged after a failed repair. Blocks.
     pub fn reopen(&self, name: &str) {
         let _one_at_a_time = self.lock_list();
         if let Some(name) = SubclusterName::new(name) {
@@ -200,7 +195,7 @@ impl Store {
         self.open_at(name, self.path(name))
     }
 
-    /// Opens a repository that may lie elsewhere than those that are served.
+    /// Opens a repository that may be outside the repositories directory.
     pub(super) fn open_at(
         &self,
         name: &SubclusterName,
@@ -233,8 +228,8 @@ impl Store {
                 warn_if_repository(&entry.path());
                 continue;
             };
-            // A broken symbolic link may lead to a disk that is not mounted, and a repository may
-            // have been replaced by a file: both are listed as unreadable. Other files are ignored.
+            // A dangling symlink may point to an unmounted disk, and a repository may have been replaced by a file.
+            // List both as unreadable, and ignore other files.
             let is_link = entry.file_type()?.is_symlink();
             if entry.path().is_dir() || is_link || self.slots().contains_key(&name) {
                 names.push(name);
@@ -262,7 +257,7 @@ impl Store {
         &self.dir
     }
 
-    /// The subclusters that should be checked for damage.
+    /// The subclusters that should be checked for corruption.
     pub fn suspected_damage(&self) -> &SuspectedDamage {
         &self.suspected_damage
     }
@@ -280,8 +275,7 @@ impl Store {
         &self,
     ) -> parking_lot::RwLockWriteGuard<'_, BTreeMap<SubclusterName, Slot>> {
         let slots = self.subclusters.write();
-        // Waiting tasks are woken while the lock is held, and read the list after it has been
-        // released.
+        // Waiters wake up now, but can read the list only after the lock is released.
         self.listed.notify_waiters();
         slots
     }
@@ -289,28 +283,28 @@ impl Store {
     fn log_unreadable(&self, name: &SubclusterName, error: &Error) {
         let cause = std::error::Error::source(error).map(|e| format!(": {e}")).unwrap_or_default();
         let advice = match error {
-            _ if self.is_repaired_by_members => {
-                "this one is fixed with what the other members have"
-            }
+            _ if self.is_repaired_by_members => "it will be repaired from the other members",
             Error::Unreadable { source, .. } if matches!(**source, Error::Subversion) => {
-                "move this one away and run `systemctl restart ecconfigd`, which makes a new global and default; `ecconfigd import-svn` then brings its history over"
+                "move it away and run `systemctl restart ecconfigd`, which recreates global and default, \
+                 then import its history with `ecconfigd import-svn DIRECTORY`"
             }
-            _ => "repair this one and run `systemctl reload ecconfigd`",
+            _ => "repair it and run `systemctl reload ecconfigd`",
         };
         tracing::error!(
             message_id = events::REPOSITORY_UNREADABLE,
             subcluster = %name,
-            "{error}{cause}; the others are served, {advice}",
+            "{error}{cause} (other subclusters are not affected); {advice}",
         );
     }
 }
 
-/// Tells of a repository that is not served because of its name. The server's own directories are hidden.
+/// Warns about a repository that is ignored because of its name. Dot directories belong to the server.
 fn warn_if_repository(path: &Path) {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     if !name.starts_with('.') && path.join("HEAD").exists() {
         tracing::warn!(
-            "the repository {} is not served, for \"{}\" is no name of a subcluster: give it one of small letters, digits, - and _, and run `systemctl reload ecconfigd`",
+            "ignoring repository {}: \"{}\" is not a valid subcluster name; rename it using only lowercase \
+             letters, digits, - and _, then run `systemctl reload ecconfigd`",
             path.display(),
             name.escape_debug(),
         );

@@ -33,12 +33,11 @@ pub struct Subcluster {
     name: SubclusterName,
     path: PathBuf,
     pub(crate) handles: Handles,
-    /// Handles that do not wait for the disk when they write references.
+    /// Handles that write refs without syncing.
     ref_handles: Handles,
     snapshot: ArcSwap<Snapshot>,
     published: Arc<Notify>,
     revisions: RwLock<Revisions>,
-    /// The segments from which fetches are answered.
     pub(crate) segments: Segments,
     upkeep: Arc<Upkeep>,
     suspected_damage: Arc<SuspectedDamage>,
@@ -46,13 +45,12 @@ pub struct Subcluster {
     pub(crate) unsynced_files: UnsyncedFiles,
     pub(crate) batched_packs: BatchedPacks,
     early_change: Mutex<Option<EarlyChange>>,
-    /// References that the start has set back because their objects were missing. Other members may
-    /// have the objects.
+    /// Refs that were reset at startup because their objects were missing. Other members may still have them.
     restored_refs: Mutex<Vec<String>>,
 }
 
 impl Subcluster {
-    /// Opens the repository at `path`, completes an interrupted change, and reads the references.
+    /// Opens the repository at `path`, completes any interrupted update, and reads the refs.
     pub(crate) fn open(
         name: SubclusterName,
         path: PathBuf,
@@ -95,14 +93,14 @@ impl Subcluster {
         self.read(|repository| journal::complete_interrupted(self, repository))?;
         let restored_refs =
             self.read(|repository| newest_intact::restore_dangling_refs(self, repository))?;
-        // Nobody else has this subcluster yet, and its handle is as good as a new one.
+        // The subcluster is not shared yet, so its handle cannot be stale.
         self.read(|repository| self.writer().publish_refs_on_disk(repository))?;
         newest_intact::log_restored_refs(self, &restored_refs);
         *self.restored_refs.lock() = restored_refs.into_iter().map(|it| it.name).collect();
         Ok(())
     }
 
-    /// Reads all references again, which may have been changed by hand.
+    /// Reloads all refs, which may have been updated manually.
     ///
     /// # Errors
     /// [`Error::Unreadable`] if the repository cannot be read.
@@ -135,19 +133,18 @@ impl Subcluster {
 
     /// The newest revision. Fails if the repository is empty.
     pub(crate) fn head(&self) -> Result<Head, Error> {
-        let empty = || Error::BadRef(format!("subcluster {} has no revision yet", self.name));
+        let empty = || Error::BadRef(format!("subcluster {} has no revisions yet", self.name));
         self.snapshot().head.ok_or_else(empty)
     }
 
-    /// Whether all references have the new values of these updates.
+    /// Whether every ref already has its new value.
     pub(super) fn has_values(&self, updates: &[RefUpdate]) -> bool {
         let snapshot = self.snapshot();
         let value = |name: &str| snapshot.get(name).map_or(Id::ZERO, |reference| reference.target);
         updates.iter().all(|update| value(&update.name) == update.new)
     }
 
-    /// Whether all these updates have been applied, even if others followed: a reference has its
-    /// new value, or has that value in its history. Blocks.
+    /// Whether all these updates have been applied: each new value is the ref's tip or an ancestor of it. Blocks.
     ///
     /// # Errors
     /// If the history cannot be read.
@@ -155,14 +152,14 @@ impl Subcluster {
         let snapshot = self.snapshot();
         let value = |name: &str| snapshot.get(name).map_or(Id::ZERO, |reference| reference.target);
         self.read(|repository| {
-            let is_above = |one: Id, other: Id| -> Result<bool, Error> {
+            let is_descendant = |one: Id, other: Id| -> Result<bool, Error> {
                 let are_commits = [one, other].map(|id| repository.find_commit(id.into()).is_ok());
                 let both = are_commits == [true, true];
                 Ok(both && repository.graph_descendant_of(one.into(), other.into())?)
             };
             for RefUpdate { name, old, new } in updates {
                 let now = value(name);
-                if now != *new && !(is_above(now, *new)? && is_above(*new, *old)?) {
+                if now != *new && !(is_descendant(now, *new)? && is_descendant(*new, *old)?) {
                     return Ok(false);
                 }
             }
@@ -170,10 +167,10 @@ impl Subcluster {
         })
     }
 
-    /// Whether somebody has moved one of these references by hand since they were read. Blocks.
+    /// Whether any of these refs was updated manually since it was loaded. Blocks.
     ///
     /// # Errors
-    /// If the references cannot be read.
+    /// If the refs cannot be read.
     pub fn is_changed_by_hand(&self, updates: &[RefUpdate]) -> Result<bool, Error> {
         let writer = self.writer();
         let snapshot = self.snapshot();
@@ -188,7 +185,6 @@ impl Subcluster {
         })
     }
 
-    /// The commit with this revision number.
     pub(crate) fn revision_commit(&self, revision: u64) -> Option<Oid> {
         self.revisions.read().commit(revision)
     }
@@ -203,19 +199,17 @@ impl Subcluster {
         self.revisions.read().number(commit)
     }
 
-    /// Schedules the upkeep of this repository.
     pub(crate) fn needs_upkeep(&self) {
         self.upkeep.schedule(&self.name, 0);
     }
 
-    /// Notes a pack that has been published without waiting for the disk.
+    /// Records a pack that was published without syncing.
     pub(crate) fn note_pack(&self, name: &str) {
         self.unsynced_files.note_pack(name);
         self.upkeep.schedule(&self.name, 1);
     }
 
-    /// Calls `work` with a handle of the repository. Blocks while files are read. Errors that
-    /// indicate damage are reported for repair.
+    /// Calls `work` with a pooled handle. Blocks. Errors that suggest corruption are reported for repair.
     pub(crate) fn read<T>(
         &self,
         work: impl FnOnce(&Repository) -> Result<T, Error>,
@@ -223,7 +217,7 @@ impl Subcluster {
         self.handles.with(work).map_err(|error| self.suspected_damage.report(&self.name, error))
     }
 
-    /// Closes all handles. Each keeps every pack open that it has read, also one that has been removed.
+    /// Closes all handles. A handle keeps every pack that it has read open, even after the pack is deleted.
     pub(crate) fn renew_handles(&self) -> [OldReaders; 2] {
         [self.handles.renew(), self.ref_handles.renew()]
     }
@@ -256,16 +250,15 @@ impl Subcluster {
         self.early_change.lock()
     }
 
-    /// Takes the list of references that the start has set back, for the repair that sets them
-    /// forward again.
+    /// Takes the list of refs that were reset at startup, for the repair that restores them.
     pub(crate) fn take_restored_refs(&self) -> Vec<String> {
         std::mem::take(&mut *self.restored_refs.lock())
     }
 }
 
-/// The exclusive right to change a subcluster's references and overrides, and to publish them to readers.
+/// Exclusive access for updating a subcluster's refs and overrides and publishing them to readers.
 ///
-/// The lock protects no data of its own: after a panic, the next writer compares the references with those on disk.
+/// The lock protects no data of its own: after a panic, the next writer compares the refs with their values on disk.
 pub(crate) struct SubclusterWriter<'a> {
     subcluster: &'a Subcluster,
     _lock: MutexGuard<'a, ()>,
@@ -280,7 +273,7 @@ impl Deref for SubclusterWriter<'_> {
 }
 
 impl SubclusterWriter<'_> {
-    /// Publishes all references as they are on the disk.
+    /// Reloads the refs from disk and publishes them.
     pub(crate) fn publish_refs_on_disk(&self, repository: &Repository) -> Result<(), Error> {
         let refs =
             self.with_early_change(repository, Snapshot::read_refs(repository, &self.name)?)?;
@@ -304,7 +297,8 @@ impl SubclusterWriter<'_> {
             message_id = events::CONFLICT,
             subcluster = %name,
             account,
-            "subcluster {name} is in CONFLICT, as {account} has ordered: updates and commits are refused until an administrator runs `eccfg subcluster resolve {name}`",
+            "subcluster {name} is in CONFLICT (set by {account}) and rejects pulls and commits; run `eccfg \
+             subcluster resolve {name}`",
         );
     }
 
@@ -314,7 +308,7 @@ impl SubclusterWriter<'_> {
         self.published.notify_waiters();
     }
 
-    /// Publishes the references after these updates.
+    /// Publishes a snapshot that includes these updates.
     pub(crate) fn publish_updates(&self, updates: &[RefUpdate]) -> Result<Applied, Error> {
         self.read(|repository| {
             let refs = apply_updates(repository, self.snapshot().refs().to_vec(), updates)?;
@@ -330,7 +324,7 @@ impl SubclusterWriter<'_> {
         })
     }
 
-    /// Calls `work` with a handle whose references are not synced when they are written.
+    /// Calls `work` with a handle that writes refs without syncing.
     pub(crate) fn write_refs<T>(
         &self,
         work: impl FnOnce(&Repository) -> Result<T, Error>,

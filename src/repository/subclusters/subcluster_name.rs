@@ -1,10 +1,10 @@
-//! Names of subclusters.
+//! Subcluster names.
 
 use std::borrow::Borrow;
 use std::fmt;
 
-/// The name of a subcluster: a lower-case letter, followed by lower-case letters, digits, `-` and
-/// `_`, and at most 64 bytes in total. It is the name of a directory and a part of URLs.
+/// A lowercase letter followed by lowercase letters, digits, `-` and `_`, at most 64 bytes in total. The name is used
+/// as a directory name and in URLs.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SubclusterName(String);
 
@@ -13,9 +13,9 @@ impl SubclusterName {
 
     /// Returns `None` if `text` is not a valid name.
     pub fn new(text: &str) -> Option<Self> {
-        let starts_well = text.starts_with(|c: char| c.is_ascii_lowercase());
+        let starts_with_letter = text.starts_with(|c: char| c.is_ascii_lowercase());
         let allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-_".contains(c);
-        (starts_well && text.len() <= Self::MAX_LEN && text.chars().all(allowed))
+        (starts_with_letter && text.len() <= Self::MAX_LEN && text.chars().all(allowed))
             .then(|| Self(text.to_owned()))
     }
 
@@ -25,7 +25,7 @@ impl SubclusterName {
     }
 }
 
-/// Allows looking up any text in a map of names.
+/// Allows map lookups by `&str`.
 impl Borrow<str> for SubclusterName {
     fn borrow(&self) -> &str {
         &self.0
@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_one_lower_case_word() {
+    fn name_must_be_one_lowercase_word() {
         for good in ["default", "global", "west2", "us-east", "a_b"] {
             assert!(SubclusterName::new(good).is_some(), "{good}");
         }

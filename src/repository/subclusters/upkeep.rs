@@ -1,5 +1,4 @@
-//! Background work on repositories: building the segments of accepted changes and base packs, and
-//! consolidating packs.
+//! Background maintenance: builds segments and base packs, and repacks.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -13,15 +12,14 @@ use parking_lot::{Condvar, Mutex};
 use crate::objects::consolidate::{self, Consolidated};
 use crate::{Error, Store, Subcluster, SubclusterName};
 
-/// The delay after a change, so that its client and those who fetch it are answered first. Changes
-/// within this time are handled together.
+/// The delay after a change, which gives its push and the resulting fetches priority and batches nearby changes.
 const CHANGE_DELAY: Duration = Duration::from_millis(100);
-/// After so many new packs there is no delay: each of them makes every push slower.
+/// Skip the delay after this many new packs, because each one slows down every push.
 const MAX_NEW_PACKS: usize = 16;
 /// A repository is quiet if it has not changed for this time.
 const QUIET_PERIOD: Duration = Duration::from_secs(5);
 
-/// How often deleted subclusters are looked at if nothing else is to be done.
+/// How often to delete expired repositories when there is no other work.
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The subclusters with pending work.
@@ -35,19 +33,19 @@ pub(crate) struct Upkeep {
 struct Due {
     at: Instant,
     is_quiet: bool,
-    /// The number of packs that have come since the last work.
+    /// The number of packs added since the last run.
     new_packs: usize,
 }
 
 impl Upkeep {
-    /// Schedules work for a subcluster that has got so many packs.
+    /// Schedules maintenance for a subcluster that has gained `packs` packs.
     pub(super) fn schedule(&self, name: &SubclusterName, packs: usize) {
         let mut all = self.due.lock();
         let before = all.get(name).copied();
         let new_packs = before.map_or(0, |due| due.new_packs) + packs;
         let delay = if new_packs < MAX_NEW_PACKS { CHANGE_DELAY } else { Duration::ZERO };
         let at = Instant::now() + delay;
-        // Repeated pushes must not postpone the work for ever.
+        // Repeated pushes must not postpone the work indefinitely.
         let sooner = before.map(|due| due.at).filter(|before| *before <= at);
         all.insert(name.clone(), Due { at: sooner.unwrap_or(at), is_quiet: false, new_packs });
         if sooner.is_none() {
@@ -55,15 +53,13 @@ impl Upkeep {
         }
     }
 
-    /// Schedules work for the time when the repository is quiet, unless other work is scheduled
-    /// before.
+    /// Schedules maintenance for when the repository is quiet, unless it is already scheduled.
     fn schedule_when_quiet(&self, name: SubclusterName) {
         let due = Due { at: Instant::now() + QUIET_PERIOD, is_quiet: true, new_packs: 0 };
         self.due.lock().entry(name).or_insert(due);
     }
 
-    /// Waits for the next subcluster with work, and tells whether it is quiet. `None` if there is nothing to
-    /// do for a day.
+    /// Waits for the next subcluster that is due, and returns whether it is quiet. Returns `None` after an idle day.
     fn next(&self) -> Option<(SubclusterName, bool)> {
         let mut all = self.due.lock();
         let mut waited = false;
@@ -88,8 +84,7 @@ impl Upkeep {
 }
 
 impl Store {
-    /// Starts the thread for background work, which ends with the process. Large packs are spooled
-    /// into `spool_dir`.
+    /// Starts the maintenance thread, which runs until the process exits. Large packs are spooled to `spool_dir`.
     ///
     /// # Errors
     /// If the thread cannot be started.
@@ -118,9 +113,9 @@ fn run_upkeep(store: &Store, subcluster: &Subcluster, is_quiet: bool, spool_dir:
     match done {
         Ok(Consolidated::Done) => {}
         Ok(Consolidated::Later) => store.upkeep.schedule_when_quiet(name.clone()),
-        // Readers and writers of the repository meet the same error and report it with more detail.
+        // Readers and writers hit the same error and report it in more detail.
         Err(error) => {
-            tracing::debug!(subcluster = %name, "its packs cannot be consolidated: {error}")
+            tracing::debug!(subcluster = %name, "cannot repack: {error}")
         }
     }
 }
@@ -152,10 +147,10 @@ mod tests {
     use super::*;
     use crate::RefUpdate;
 
-    /// Work that is already due starts as soon as it is scheduled. If the change were noted after that, its
-    /// segment would not be built until the next change.
+    /// Overdue work starts as soon as it is scheduled. If the change were recorded after that, its segment would not be
+    /// built until the next change.
     #[test]
-    fn a_change_is_noted_before_its_upkeep_is_scheduled() {
+    fn change_is_recorded_before_maintenance_is_scheduled() {
         let dir = tempfile::tempdir().unwrap();
         git2::Repository::init_bare(dir.path()).unwrap();
         let upkeep = Arc::new(Upkeep::default());
@@ -166,12 +161,12 @@ mod tests {
         let update = RefUpdate { name: "refs/heads/topic".into(), old: Id::ZERO, new };
 
         thread::scope(|scope| {
-            // This stops the publishing thread at the point where it schedules the upkeep.
+            // Block the publishing thread at the point where it schedules maintenance.
             let schedule = upkeep.due.lock();
             scope.spawn(|| subcluster.writer().publish_change(&[update], None).is_ok());
             let deadline = Instant::now() + Duration::from_secs(30);
             while subcluster.segments.pending_count() == 0 {
-                assert!(Instant::now() < deadline, "the upkeep was scheduled first");
+                assert!(Instant::now() < deadline, "maintenance was scheduled first");
                 thread::sleep(Duration::from_millis(1));
             }
             assert!(schedule.is_empty());
