@@ -1,10 +1,8 @@
-//! Consolidation: many packs become one, because libgit2 looks for each object in one pack after
-//! the other.
+//! Repacks many packs into one, because libgit2 searches them one by one for each object.
 //!
-//! No object can be lost: the new pack has every object of the old ones, is on the disk and has
-//! been compared with them before the first old pack is removed. `git gc` may run at the same time.
-//! Objects that no reference reaches stay, as somebody may be about to push a reference to them;
-//! only git removes such objects.
+//! No object can be lost: the new pack is synced and verified to contain every object of the old packs before any of
+//! them is removed. `git gc` may run concurrently. Unreachable objects are kept, because a push may be about to refer
+//! to them. Only git prunes them.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -19,26 +17,23 @@ use super::pack_list::{self, PackFile};
 use super::tree_walk::{self, Seen, TreeVisitor};
 use crate::{Error, Subcluster, segments};
 
-/// Packs of up to so many bytes together are merged in memory. Among larger ones deltas are searched, which makes
-/// them smaller and takes far longer.
+/// Packs up to this total size are merged in memory. Larger sets get a delta search, which produces a smaller pack but
+/// takes much longer.
 const MAX_MERGED_BYTES: u64 = 2 << 20;
-/// With more packs than this, deltas are searched even if the repository is not quiet.
+/// Above this many packs, run the delta search even if the repository is busy.
 const MAX_PACKS_WHEN_BUSY: usize = 40;
-/// How long to wait for readers of the old packs. If they have not finished by then, the old packs
-/// stay until the next consolidation.
+/// How long to wait for readers of the old packs. On timeout, the old packs stay until the next repack.
 const READER_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The result of a consolidation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Consolidated {
     /// Nothing is left to do.
     Done,
-    /// The consolidation must be repeated when the repository is quiet.
+    /// Run again when the repository is quiet.
     Later,
 }
 
-/// Reduces the number of packs. `is_quiet` tells that the repository has not changed for a
-/// while.
+/// Reduces the number of packs. `is_quiet` means that the repository has not changed recently.
 pub(crate) fn consolidate(subcluster: &Subcluster, is_quiet: bool) -> Result<Consolidated, Error> {
     let packs = pack_list::list(&subcluster.objects())?;
     let all = pack_list::choose(packs.clone());
@@ -47,7 +42,7 @@ pub(crate) fn consolidate(subcluster: &Subcluster, is_quiet: bool) -> Result<Con
     }
     let small = mergeable(&all);
     let is_urgent = is_quiet || packs.len() - small.len() > MAX_PACKS_WHEN_BUSY;
-    // Damage that is met in `read` is reported for repair.
+    // Go through `read` so that corruption is reported for repair.
     let merged =
         |old: &[PackFile]| subcluster.read(|_| write_merged_pack(&subcluster.objects(), old));
     if small.len() == all.len() {
@@ -76,36 +71,36 @@ fn replace_packs(
         return Ok(Consolidated::Later);
     }
     old.iter().filter(|pack| *pack != new).try_for_each(PackFile::remove)?;
-    tracing::debug!(subcluster = %subcluster.name(), "{} packs have been consolidated into one", old.len());
+    tracing::debug!(subcluster = %subcluster.name(), "repacked {} packs into one", old.len());
     Ok(Consolidated::Done)
 }
 
 /// As many of these packs as can be merged in memory.
 fn mergeable(packs: &[PackFile]) -> Vec<PackFile> {
-    let mut room = MAX_MERGED_BYTES;
-    let fits = |pack: &&PackFile| room.checked_sub(pack.bytes()).map(|left| room = left).is_some();
+    let mut budget = MAX_MERGED_BYTES;
+    let fits =
+        |pack: &&PackFile| budget.checked_sub(pack.bytes()).map(|left| budget = left).is_some();
     packs.iter().filter(fits).cloned().collect()
 }
 
-/// Writes one pack with the entries of all these packs, durably.
+/// Durably writes one pack with the entries of all these packs, copied unchanged.
 fn write_merged_pack(objects: &Path, old: &[PackFile]) -> Result<PackFile, Error> {
     let packs = old.iter().map(PackFile::read).collect::<Result<Vec<_>, _>>()?;
-    let new = merge(&packs).ok_or_else(|| {
-        git2::Error::new(ErrorCode::Invalid, ErrorClass::Odb, "a pack is damaged")
-    })?;
+    let new = merge(&packs)
+        .ok_or_else(|| git2::Error::new(ErrorCode::Invalid, ErrorClass::Odb, "corrupt pack"))?;
     new.publish(objects, File::sync_all)?;
     PackFiles::sync_names(objects)?;
     let new = PackFile::at(objects.join(format!("pack/pack-{}", new.name())))?;
     let found: HashMap<Oid, u64> = new.index()?.0.into_iter().collect();
     for pack in old {
         if !pack.index()?.0.iter().all(|(id, _)| found.contains_key(id)) {
-            return Err(git2::Error::from_str("a new pack lacks objects").into());
+            return Err(git2::Error::from_str("the new pack is missing objects").into());
         }
     }
     Ok(new)
 }
 
-/// Writes one pack with the objects of all these packs and new deltas, durably.
+/// Durably writes one pack with the objects of all these packs, computing new deltas.
 fn write_joined_pack(
     repository: &Repository,
     objects: &Path,
@@ -121,25 +116,24 @@ fn write_joined_pack(
         builder.insert_object(*id, name.as_deref())?;
     }
     // Readers must not see the pack before it is complete.
-    let apart = repository.path().join(segments::DIR);
-    segments::make_dir(&apart)?;
-    let dir = tempfile::Builder::new().prefix(segments::UNFINISHED_PREFIX).tempdir_in(apart)?;
+    let cache_dir = repository.path().join(segments::DIR);
+    segments::make_dir(&cache_dir)?;
+    let dir = tempfile::Builder::new().prefix(segments::UNFINISHED_PREFIX).tempdir_in(cache_dir)?;
     builder.write(dir.path(), 0o440)?;
     let name = builder.name().ok().flatten().map(str::to_owned);
-    let name = name.ok_or_else(|| git2::Error::from_str("a pack has no name"))?;
+    let name = name.ok_or_else(|| git2::Error::from_str("the new pack has no name"))?;
     let stem = format!("pack-{name}");
     let new = PackFile::at(dir.path().join(&stem))?;
     let found = new.index()?.0.iter().filter(|(id, _)| wanted.contains_key(id)).count();
     if found != wanted.len() {
-        return Err(git2::Error::from_str("a new pack lacks objects").into());
+        return Err(git2::Error::from_str("the new pack is missing objects").into());
     }
     PackFiles::new(dir.path().join(&stem), &name).publish_by_move(objects)?;
     PackFiles::sync_names(objects)?;
     Ok(PackFile::at(objects.join("pack").join(stem))?)
 }
 
-/// Finds the names that files and directories have in the commits among these objects. libgit2
-/// searches for deltas among objects with the same name.
+/// Finds the file name of each tree and blob. libgit2 uses it as a hint for choosing delta bases.
 fn find_names(
     repository: &Repository,
     wanted: &mut HashMap<Oid, Option<String>>,

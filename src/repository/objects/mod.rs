@@ -1,7 +1,6 @@
-//! The objects of a repository: files at a revision, walks through directories and histories, and
-//! the packs that hold the objects.
+//! Object access: files at a revision, tree and history walks, and the packs that store the objects.
 //!
-//! Many small packs are consolidated into few in the background (`consolidate`).
+//! Small packs are combined in the background (`repack`).
 
 pub(super) mod consolidate;
 pub(super) mod pack_list;

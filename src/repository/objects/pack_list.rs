@@ -1,4 +1,4 @@
-//! The packs of a repository, and the choice of those that should be consolidated.
+//! Lists a repository's packs and chooses which to repack.
 
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -6,12 +6,11 @@ use std::{fs, io};
 
 use ecconfigd_git::pack_format::{IndexedPack, PackIndex};
 
-/// Maximum number of packs. With more of them, looking up an object is slow.
+/// Repack above this many packs, because object lookups become slow.
 const MAX_PACKS: usize = 12;
-/// Maximum number of packs that are not consolidated.
+/// Maximum number of packs that a repack leaves untouched.
 const MAX_KEPT_PACKS: usize = 3;
-/// Packs with such a file are never consolidated: an administrator keeps them (`keep`), they hold
-/// unreachable objects (`mtimes`), or objects that can be fetched again (`promisor`).
+/// Kept packs (`keep`), cruft packs (`mtimes`) and promisor packs are never repacked.
 const EXCLUDED_EXTENSIONS: [&str; 3] = ["keep", "mtimes", "promisor"];
 
 /// A pack and its index.
@@ -28,8 +27,7 @@ impl PackFile {
         Ok(Self { stem, objects })
     }
 
-    /// Whether pack and index end with the hash of the pack. After a loss of power, files may be
-    /// empty; git ignores such packs.
+    /// Whether the pack and its index have the same pack checksum. A power loss can leave them empty.
     fn is_intact(&self) -> io::Result<bool> {
         let hash = |ending: &str, from_end: u64| -> io::Result<[u8; 20]> {
             let file = fs::File::open(self.stem.with_added_extension(ending))?;
@@ -51,7 +49,7 @@ impl PackFile {
         PackIndex::read(&self.stem.with_added_extension("idx"))
     }
 
-    /// The length of the pack in bytes, or the greatest one if it is not known.
+    /// The size of the pack in bytes, or `u64::MAX` if it is unknown.
     pub(super) fn bytes(&self) -> u64 {
         fs::metadata(self.stem.with_added_extension("pack")).map_or(u64::MAX, |file| file.len())
     }
@@ -71,7 +69,7 @@ impl PackFile {
         ["pack", "idx"].iter().all(|ending| self.stem.with_added_extension(ending).is_file())
     }
 
-    /// Removes the pack. The index goes last: an index without a pack is removed at the next start.
+    /// Removes the pack, then its index. An orphaned index is cleaned up at startup.
     pub(crate) fn remove(&self) -> io::Result<()> {
         for ending in ["pack", "rev", "bitmap", "idx"] {
             match fs::remove_file(self.stem.with_added_extension(ending)) {
@@ -83,7 +81,7 @@ impl PackFile {
     }
 }
 
-/// The packs that may be consolidated. None if the repository has a multi-pack-index.
+/// The packs that may be repacked. Empty if the repository has a multi-pack-index.
 pub(crate) fn list(objects: &Path) -> io::Result<Vec<PackFile>> {
     let dir = objects.join("pack");
     if dir.join("multi-pack-index").exists() {
@@ -106,7 +104,7 @@ pub(crate) fn list(objects: &Path) -> io::Result<Vec<PackFile>> {
     Ok(packs)
 }
 
-/// Whether every pack can be read and has its content.
+/// Whether no pack is empty, truncated or missing its index.
 pub(crate) fn are_all_intact(objects: &Path) -> io::Result<bool> {
     for entry in fs::read_dir(objects.join("pack"))? {
         let path = entry?.path();
@@ -119,8 +117,8 @@ pub(crate) fn are_all_intact(objects: &Path) -> io::Result<bool> {
     Ok(true)
 }
 
-/// Chooses the packs that should become one. Each pack that stays has at least twice as many
-/// objects as the smaller ones together, so that an object is rewritten only when its pack doubles.
+/// Chooses the packs to combine, like `git repack --geometric=2`. Each remaining pack has at least twice as many
+/// objects as the smaller ones combined, so an object is rewritten only when its pack doubles.
 pub(super) fn choose(mut packs: Vec<PackFile>) -> Vec<PackFile> {
     if packs.len() <= MAX_PACKS {
         return Vec::new();
@@ -146,19 +144,19 @@ mod tests {
     }
 
     #[test]
-    fn few_packs_stay() {
+    fn few_packs_are_not_repacked() {
         assert_eq!(choose(packs(&[5; MAX_PACKS])), []);
     }
 
     #[test]
-    fn large_packs_stay_until_the_small_ones_have_gathered() {
+    fn large_packs_are_not_repacked_with_small_ones() {
         let many = [[5; MAX_PACKS].as_slice(), &[100_000, 1000, 40]].concat();
         let joined: Vec<u32> = choose(packs(&many)).iter().map(|pack| pack.objects).collect();
         assert_eq!(joined, [[5; MAX_PACKS].as_slice(), &[40]].concat());
     }
 
     #[test]
-    fn packs_that_lost_their_content_are_left_alone() {
+    fn zeroed_and_empty_packs_are_skipped() {
         let dir = tempfile::tempdir().unwrap();
         let repository = git2::Repository::init_bare(dir.path()).unwrap();
         let mut stems = Vec::new();

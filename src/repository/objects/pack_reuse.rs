@@ -1,5 +1,5 @@
-//! Copies objects out of the packs of a repository as they are stored, as git does. libgit2 would unpack each of them,
-//! search its delta again, and compress it.
+//! Reuses pack entries as they are stored, like git. libgit2 would inflate each object, search for a delta and compress
+//! it again.
 
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
@@ -15,9 +15,8 @@ use git2::Oid;
 
 use super::pack_list::{self, PackFile};
 
-/// Maximum number of packs that are open at once.
+/// Maximum number of packs open at the same time.
 const MAX_PACKS: usize = 16;
-/// The number of bytes that are copied at a time.
 const CHUNK: usize = 64 << 10;
 
 /// Entries that can be copied.
@@ -25,7 +24,7 @@ const CHUNK: usize = 64 << 10;
 pub(crate) struct StoredEntries {
     packs: Vec<File>,
     entries: HashMap<Oid, StoredEntry>,
-    /// Their ids in the order of the packs.
+    /// Their IDs in pack order.
     order: Vec<Oid>,
 }
 
@@ -37,7 +36,7 @@ struct StoredEntry {
 }
 
 impl StoredEntries {
-    /// Finds those of the wanted objects that are stored whole, or as a delta to another of them.
+    /// Finds the wanted objects that are stored undeltified, or as a delta against another wanted object.
     pub(crate) fn find(objects: &Path, wanted: &HashSet<Oid>) -> io::Result<Self> {
         let mut packs = pack_list::list(objects)?;
         // The largest packs have the best deltas.
@@ -48,7 +47,7 @@ impl StoredEntries {
         Ok(found)
     }
 
-    /// The first pack that has an object counts. So a base is never from a later pack, and deltas form no circle.
+    /// The first pack with an object wins, so a delta base never comes from a later pack and there are no cycles.
     fn add(&mut self, pack: &PackFile, left: &mut HashSet<Oid>) -> io::Result<()> {
         let (file, index_bytes) = pack.open()?;
         let index = verified(&index_bytes).and_then(PackIndex::parse).ok_or_else(damaged)?;
@@ -78,7 +77,7 @@ impl StoredEntries {
         self.entries.contains_key(id)
     }
 
-    /// Writes all entries, each after its base: some clients need that. If it fails, the output is unusable.
+    /// Writes each entry after its delta base, as some clients require. On failure, the output is unusable.
     pub(crate) fn copy(&self, mut write: impl FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
         let (mut written, mut buffer) = (HashSet::new(), vec![0; CHUNK]);
         for &id in &self.order {
@@ -112,5 +111,5 @@ impl StoredEntry {
 }
 
 fn damaged() -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, "a pack is damaged")
+    io::Error::new(io::ErrorKind::InvalidData, "corrupt pack")
 }

@@ -1,4 +1,4 @@
-//! Walks through all objects that can be reached from some of them.
+//! Walks all objects that are reachable from a set of tips.
 
 use std::collections::HashSet;
 
@@ -6,17 +6,16 @@ use git2::{ErrorCode, ObjectType, Oid, Repository};
 
 use crate::Error;
 
-/// How the content of files is checked. All other objects are read in any case, and compared with
-/// their ids.
+/// How blobs are checked. All other objects are always read and verified against their IDs.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BlobCheck {
     /// The object must exist.
     Exists,
-    /// The object is read and compared with its id.
+    /// The object is read and verified against its ID.
     Read,
 }
 
-/// Calls `found` once for each object that `tips` reach.
+/// Calls `found` once for each object that is reachable from `tips`.
 ///
 /// # Errors
 /// [`Error::Corrupt`] at the first object that is missing or damaged.
@@ -47,9 +46,9 @@ pub(crate) fn walk(
             }
             ObjectType::Tree => {
                 let tree = repository.find_tree(id).map_err(missing)?;
-                // A commit in a directory is a submodule, whose objects are in another repository.
-                let here = tree.iter().filter(|entry| entry.kind() != Some(ObjectType::Commit));
-                todo.extend(here.map(|entry| (entry.id(), entry.kind())));
+                // A commit in a tree is a submodule, whose objects are in another repository.
+                let local = tree.iter().filter(|entry| entry.kind() != Some(ObjectType::Commit));
+                todo.extend(local.map(|entry| (entry.id(), entry.kind())));
             }
             ObjectType::Tag => {
                 let tag = repository.find_tag(id).map_err(missing)?;
@@ -66,10 +65,10 @@ pub(crate) fn walk(
 fn missing(error: git2::Error, id: Oid) -> Error {
     match error.code() {
         ErrorCode::NotFound => missing_object(id),
-        _ => Error::Corrupt(format!("the object {id} cannot be read: {}", error.message())),
+        _ => Error::Corrupt(format!("cannot read object {id}: {}", error.message())),
     }
 }
 
 fn missing_object(id: Oid) -> Error {
-    Error::Corrupt(format!("the object {id} is missing"))
+    Error::Corrupt(format!("object {id} is missing"))
 }

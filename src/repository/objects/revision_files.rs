@@ -1,4 +1,4 @@
-//! Reading files and directories at a revision.
+//! Reads files and directories at a revision.
 
 use std::io::Write;
 use std::path::Path;
@@ -8,7 +8,7 @@ use git2::{ErrorCode, ObjectType, Oid, Repository, Tree};
 
 use crate::{BOOT, Error, Spool, SpoolWriter, Subcluster};
 
-/// Minimum number of digits of an abbreviated commit id. Fewer digits are a revision number.
+/// Minimum length of an abbreviated commit ID. Anything shorter is a revision number.
 const MIN_ID_DIGITS: usize = 7;
 
 /// A revision of a branch.
@@ -18,18 +18,17 @@ pub struct ResolvedRevision {
     pub commit: Id,
     /// The revision number, if the branch is the live configuration.
     pub revision: Option<u64>,
-    /// The time of the commit, in seconds since 1970.
+    /// The commit time, as a Unix timestamp.
     pub time: i64,
     tree: Oid,
 }
 
-/// What a path in a revision leads to.
+/// The content at a path in a revision.
 #[derive(Debug)]
 pub enum PathContent {
     /// A file, or a symbolic link, whose content is its target.
     File(Blob),
-    /// A file that is larger than the requested limit: its object and its size in bytes.
-    /// [`Subcluster::spool_file`] reads it.
+    /// The blob ID and size of a file that exceeds the requested limit. Read it with [`Subcluster::spool_file`].
     Large(Id, u64),
     /// A directory.
     Directory(Vec<DirEntry>),
@@ -38,7 +37,7 @@ pub enum PathContent {
 /// The content of a file.
 #[derive(Debug)]
 pub struct Blob {
-    /// The object of the file.
+    /// The blob ID.
     pub id: Id,
     /// The content.
     pub content: Vec<u8>,
@@ -53,7 +52,7 @@ pub struct DirEntry {
     pub kind: EntryKind,
     /// The size of a file, in bytes.
     pub size: Option<u64>,
-    /// The object of the entry.
+    /// The object ID.
     pub id: Id,
 }
 
@@ -71,11 +70,10 @@ pub enum EntryKind {
 }
 
 impl Subcluster {
-    /// Finds a revision of a branch: the newest one, or the one with the number or commit id
-    /// `revision`.
+    /// Resolves a revision number or commit ID on a branch. `None` means the tip.
     ///
     /// # Errors
-    /// [`Error::NotFound`] if there is no such branch or revision.
+    /// [`Error::NotFound`] if the branch or revision does not exist.
     pub fn resolve_revision(
         &self,
         branch: &str,
@@ -106,8 +104,7 @@ impl Subcluster {
         })
     }
 
-    /// Reads what `path` leads to in the revision `at`. A file of more than `most` bytes is not
-    /// read. The empty path is the root directory.
+    /// Reads `path` at revision `at`, unless it is a file larger than `most` bytes. The empty path is the root.
     ///
     /// # Errors
     /// [`Error::NotFound`] if the path does not exist.
@@ -124,7 +121,7 @@ impl Subcluster {
             }
             let entry = root.get_path(path.as_ref()).map_err(|e| match e.code() {
                 ErrorCode::NotFound => Error::NotFound(format!(
-                    "there is no file \"{}\" at this revision",
+                    "\"{}\" does not exist at this revision",
                     path.escape_default()
                 )),
                 _ => e.into(),
@@ -146,7 +143,7 @@ impl Subcluster {
         })
     }
 
-    /// Spools a file into `spool_dir`, and tells whether it is text.
+    /// Spools a file to `spool_dir`, and returns whether it is text.
     ///
     /// # Errors
     /// If the object cannot be read or written.
@@ -185,8 +182,7 @@ fn find_commit(
     if text.len() < MIN_ID_DIGITS || !text.bytes().all(|digit| digit.is_ascii_hexdigit()) {
         return Err(unknown());
     }
-    // git's own lookup is not used: it would prefer a branch whose name consists of such
-    // digits.
+    // Avoid revparse, which would prefer a branch with the same name as the abbreviated ID.
     let commit = repository.find_commit_by_prefix(text).map_err(|_| unknown())?.id();
     match commit == tip || repository.graph_descendant_of(tip, commit)? {
         true => Ok(commit),

@@ -1,4 +1,4 @@
-//! Walks through the directories of a revision that differ from those of other revisions.
+//! Walks the parts of a tree that differ from other trees.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -7,38 +7,37 @@ use git2::{ObjectType, Oid, Repository, Sort, Tree, TreeEntry};
 
 use crate::Error;
 
-/// A visitor of new directories and files.
+/// Visits new trees and blobs.
 pub(crate) trait TreeVisitor {
     /// Visits a directory before its entries. `path` does not end with a slash, and is empty for
     /// the root.
     fn tree(&mut self, tree: &Tree<'_>, path: &[u8]) -> Result<(), Error>;
-    /// Notes a directory that has been visited at another place, with everything below it.
+    /// Called for a tree that was already visited at another path. Its entries are skipped.
     fn tree_again(&mut self) {}
-    /// Visits an entry that is no directory, with its full path.
+    /// Visits an entry that is not a tree, with its full path.
     fn file(&mut self, entry: &TreeEntry<'_>, path: &[u8]) -> Result<(), Error>;
-    /// Whether a file is visited although its content has been seen, because its name or its mode matters.
+    /// Whether to visit a file even if its blob has been seen, because its name or mode matters.
     fn is_special(&self, _entry: &TreeEntry<'_>) -> bool {
         false
     }
-    /// Directories and files at this depth and below are not visited. The root has the depth 0.
+    /// Entries at this depth or deeper are skipped. The root has depth 0.
     fn depth_limit(&self) -> u16 {
         u16::MAX
     }
 }
 
-/// The objects that have been visited, each with whether it was a directory, and at which depth if that
-/// is limited: higher up, more of a directory is visited.
+/// The visited objects, keyed by ID and whether they are trees. With a depth limit, the value is the depth of the
+/// visit, because a tree that recurs closer to the root must be visited again.
 pub(crate) type Seen = HashMap<(Oid, bool), u16>;
 
 /// The order in which commits must be walked; see [`walk_new`].
 pub(crate) const PARENTS_FIRST: Sort = Sort::TOPOLOGICAL.union(Sort::REVERSE);
 
-/// Visits what is new in `tree`, compared with the same paths in each of `bases`. Each object is
-/// visited once for each `seen`. The cost grows with what is new and not with the size of the tree.
+/// Visits the entries of `tree` that differ from the same paths in every one of `bases`, and that are not in `seen`.
+/// The cost depends on the size of the change, not the size of the tree.
 ///
-/// A directory in `seen` counts as visited with everything below it. Therefore everything in
-/// `bases` must be known or have been visited before: of several commits, parents come first.
-/// Otherwise a commit that reverts another one would hide new objects.
+/// A tree in `seen` is skipped with all its entries, so everything in `bases` must be known or already visited. Walk
+/// parents before their children, or a revert commit would hide new objects.
 pub(crate) fn walk_new(
     repository: &Repository,
     tree: Oid,
@@ -49,8 +48,8 @@ pub(crate) fn walk_new(
     Walk { repository, seen, visit }.tree(tree, bases, &mut Vec::new(), 0)
 }
 
-/// The entries of a directory without those at its beginning and its end that another one has too. With one change
-/// among thousands of files, that spares the search for each name.
+/// The entries of a tree, without the prefix and suffix that it shares with `other`. For one change among thousands of
+/// files, this avoids a lookup per name.
 pub(crate) fn entries_apart<'t>(
     tree: &'t Tree<'_>,
     other: Option<&Tree<'_>>,
@@ -115,14 +114,14 @@ impl<V: TreeVisitor> Walk<'_, V> {
         path: &mut Vec<u8>,
         depth: u16,
     ) -> Result<(), Error> {
-        let there: Vec<TreeEntry<'_>> =
+        let previous: Vec<TreeEntry<'_>> =
             bases.iter().filter_map(|base| base.get_name_bytes(entry.name_bytes())).collect();
         // The same object with another type is another entry, and an invalid one.
         let is_same_kind = |old: &TreeEntry<'_>| {
             old.filemode_raw() == entry.filemode_raw()
                 || old.kind() == entry.kind() && !self.visit.is_special(entry)
         };
-        if there.iter().any(|old| old.id() == entry.id() && is_same_kind(old)) {
+        if previous.iter().any(|old| old.id() == entry.id() && is_same_kind(old)) {
             return Ok(());
         }
         let length = path.len();
@@ -132,7 +131,7 @@ impl<V: TreeVisitor> Walk<'_, V> {
         path.extend_from_slice(entry.name_bytes());
         if entry.kind() == Some(ObjectType::Tree) {
             let is_tree = |old: &&TreeEntry<'_>| old.kind() == Some(ObjectType::Tree);
-            let bases: Vec<Oid> = there.iter().filter(is_tree).map(TreeEntry::id).collect();
+            let bases: Vec<Oid> = previous.iter().filter(is_tree).map(TreeEntry::id).collect();
             self.tree(entry.id(), &bases, path, depth)?;
         } else if depth < self.visit.depth_limit()
             && (self.is_new((entry.id(), false), depth) || self.visit.is_special(entry))

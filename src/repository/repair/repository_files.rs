@@ -1,4 +1,4 @@
-//! Reads the files of a repository, for backups and checks, while a server may be changing it.
+//! Reads a repository's files for backups and checks, while a server may be changing them.
 
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -19,12 +19,10 @@ use crate::refs::snapshot::ref_on_disk;
 use crate::refs::{ref_log, ref_names};
 use crate::{BOOT, Error, Head, RUNNING, SubclusterName};
 
-/// Maximum number of times that the references are read, until two readings are equal and no change
-/// of several references is being written.
+/// Maximum number of attempts to read the same refs twice in a row with no multi-ref update in progress.
 const MAX_READINGS: u32 = 50;
-/// The time between two readings.
 const READING_INTERVAL: Duration = Duration::from_millis(5);
-/// The files of a repository that are neither objects nor references.
+/// The files that are neither objects nor refs.
 const PLAIN_FILES: [&str; 4] = ["HEAD", "config", "description", overrides::FILE];
 /// The extensions of a pack and the files that belong to it.
 const PACK_EXTENSIONS: [&str; 6] = ["pack", "idx", "rev", "keep", "promisor", "mtimes"];
@@ -40,8 +38,8 @@ pub enum FileKind {
     Other,
 }
 
-/// The type of a file, by its name in the repository. `None` if a copy of the repository does not
-/// need the file. References are copied as `packed-refs`.
+/// Classifies a file by its path in the repository. Returns `None` if a copy does not need it. Refs are copied as
+/// `packed-refs`.
 pub fn file_kind(file: &str) -> Option<FileKind> {
     let parts: Vec<&str> = file.split('/').collect();
     match parts[..] {
@@ -69,7 +67,7 @@ fn is_hex(text: &str, digits: usize) -> bool {
     text.len() == digits && text.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b))
 }
 
-/// The ids of the objects in a pack, from the content of its index. `None` if the index is damaged.
+/// The object IDs in a pack index, or `None` if the index is corrupt.
 pub fn pack_ids(index: &[u8]) -> Option<Vec<Id>> {
     Some(PackIndex::parse(index)?.0.into_iter().map(|(id, _)| id.into()).collect())
 }
@@ -79,14 +77,13 @@ pub struct RepositoryFiles {
     path: PathBuf,
 }
 
-/// The references of a repository at one moment.
+/// A repository's refs at one point in time.
 pub struct RepositoryState {
-    /// All references whose objects exist.
+    /// The refs whose targets exist.
     pub refs: Vec<Ref>,
-    /// References whose objects are missing. The server does not show them either.
+    /// The refs whose targets are missing. The server does not advertise them either.
     pub dangling: Vec<Ref>,
-    /// The name and content of the journal, if a killed server left a change of several references:
-    /// the next start completes it.
+    /// The name and content of the intent record, if a crash interrupted a multi-ref update. Startup completes it.
     pub journal: Option<(&'static str, Vec<u8>)>,
 }
 
@@ -124,15 +121,15 @@ impl RepositoryFiles {
         &self.path
     }
 
-    /// A new handle, which does not remember packs that no longer exist.
+    /// Opens a new handle, which has no stale list of packs.
     fn handle(&self) -> Result<Repository, Error> {
         Ok(Repository::open_bare(&self.path)?)
     }
 
-    /// Reads the references. A change of several references is contained completely or not at all.
+    /// Reads a consistent set of refs, which never includes only part of a multi-ref update.
     ///
     /// # Errors
-    /// [`Error::Corrupt`] if `boot` or `running` is damaged, others if a reference cannot be read.
+    /// [`Error::Corrupt`] if `boot` or `running` is corrupt, or another error if a ref cannot be read.
     pub fn read_state(&self) -> Result<RepositoryState, Error> {
         let mut last = None;
         for _ in 0..MAX_READINGS {
@@ -144,7 +141,7 @@ impl RepositoryFiles {
             last = Some(refs);
             thread::sleep(READING_INTERVAL);
         }
-        // The journal still exists after the last reading: a killed server left it.
+        // An intent record that persists this long was left by a crash.
         let journal = self.journal()?;
         let refs = self.refs()?;
         self.state_of(refs, journal.map(|content| (journal::FILE, content)))
@@ -161,7 +158,7 @@ impl RepositoryFiles {
             refs.into_iter().partition(|(_, id)| odb.exists((*id).into()));
         match dangling.iter().find(|(name, _)| ref_names::is_protected(name)) {
             Some((name, id)) => {
-                Err(Error::Corrupt(format!("{name} leads to {id}, which is not there")))
+                Err(Error::Corrupt(format!("{name} points to missing object {id}")))
             }
             None => Ok(RepositoryState { refs, dangling, journal }),
         }
@@ -169,12 +166,12 @@ impl RepositoryFiles {
 
     fn refs(&self) -> Result<Vec<Ref>, Error> {
         let repository = self.handle()?;
-        // libgit2 ignores references that it cannot read.
-        for kept in [BOOT, RUNNING] {
-            let log = self.path.join("logs").join(kept);
-            let is_gone = ref_on_disk(&repository, kept)?.is_zero();
-            if is_gone && fs::metadata(log).is_ok_and(|log| log.len() > 0) {
-                return Err(Error::Corrupt(format!("{kept} is gone")));
+        // libgit2 skips refs that it cannot read.
+        for protected in [BOOT, RUNNING] {
+            let log = self.path.join("logs").join(protected);
+            let is_missing = ref_on_disk(&repository, protected)?.is_zero();
+            if is_missing && fs::metadata(log).is_ok_and(|log| log.len() > 0) {
+                return Err(Error::Corrupt(format!("{protected} is missing")));
             }
         }
         let mut refs = Vec::new();
@@ -192,7 +189,7 @@ impl RepositoryFiles {
         Ok(read(&self.path.join(journal::FILE))?)
     }
 
-    /// The files that are neither objects nor references, with their content.
+    /// The names and contents of the files that are neither objects nor refs.
     ///
     /// # Errors
     /// If a file cannot be read.
@@ -205,7 +202,7 @@ impl RepositoryFiles {
         Ok(files)
     }
 
-    /// The names of all files with objects. Their content never changes, but they may be removed.
+    /// The names of all packs and loose objects. These files are immutable, but may be removed at any time.
     ///
     /// # Errors
     /// If a directory cannot be read.
@@ -223,7 +220,7 @@ impl RepositoryFiles {
         Ok(files)
     }
 
-    /// The logs of references, without the lines for which `is_there` does not know an object.
+    /// The reflogs, without the entries that refer to an object for which `is_there` returns false.
     ///
     /// # Errors
     /// If a log cannot be read.
@@ -245,8 +242,8 @@ impl RepositoryFiles {
         Ok(logs)
     }
 
-    /// Reads all objects that the references reach, and returns their number. `is_there` tells
-    /// whether an object is also where the caller needs it.
+    /// Reads all objects reachable from `refs` and returns their count. `is_there` checks that the caller's copy also
+    /// has each object.
     ///
     /// # Errors
     /// [`Error::Corrupt`] at the first object that is missing or damaged.
@@ -257,13 +254,15 @@ impl RepositoryFiles {
             count += 1;
             match is_there(id.into()) {
                 true => Ok(()),
-                false => Err(Error::Corrupt(format!("the object {id} is kept elsewhere"))),
+                false => {
+                    Err(Error::Corrupt(format!("object {id} is stored outside the repository")))
+                }
             }
         })?;
         Ok(count)
     }
 
-    /// The newest revision of these references.
+    /// The newest revision, according to `refs`.
     ///
     /// # Errors
     /// If the history cannot be read.
@@ -275,7 +274,7 @@ impl RepositoryFiles {
     }
 }
 
-/// The names in a directory, without those that are not UTF-8. None if there is no such directory.
+/// The UTF-8 file names in a directory. Empty if the directory does not exist.
 fn names(dir: &Path) -> io::Result<Vec<String>> {
     let entries = match fs::read_dir(dir) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),

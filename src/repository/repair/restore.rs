@@ -1,4 +1,4 @@
-//! Brings a repository to the state of another member.
+//! Syncs a repository to the state of another member.
 
 use std::collections::BTreeSet;
 use std::io::BufRead;
@@ -13,11 +13,10 @@ use crate::{
     Subcluster, SubclusterChange, server_author,
 };
 
-/// The full name of a reference, and its value.
+/// A full ref name and its value.
 pub type Ref = (String, Id);
 
-/// The ids that a fetch for `refs` can use as haves, and those that are missing: commits and
-/// tags. A subcluster that does not exist is created without references.
+/// The haves and wants for fetching `refs`. A subcluster that does not exist is created empty.
 ///
 /// # Errors
 /// If the repository cannot be read or created.
@@ -54,7 +53,7 @@ pub fn has_objects_for(store: &Store, name: &str, updates: &[RefUpdate]) -> Resu
     })
 }
 
-/// Imports objects that no reference points to yet.
+/// Imports objects that are not yet reachable from any ref.
 ///
 /// # Errors
 /// If the pack is invalid or cannot be written.
@@ -64,10 +63,10 @@ pub fn import_pack(store: &Store, name: &str, pack: impl BufRead) -> Result<(), 
     quarantine.publish(&subcluster.objects())
 }
 
-/// Gives a subcluster exactly these references and overrides, whatever it had before.
+/// Replaces all of a subcluster's refs and overrides.
 ///
 /// # Errors
-/// If a reference cannot be written.
+/// If a ref cannot be written.
 pub fn restore(
     store: &Store,
     name: &str,
@@ -85,7 +84,7 @@ pub fn restore(
             write_refs::sync_deletions(repository, &updates)
         })?;
     }
-    subcluster.writer().change_overrides(|kept| *kept = overrides.clone())?;
+    subcluster.writer().change_overrides(|current| *current = overrides.clone())?;
     subcluster.reread()
 }
 
@@ -111,18 +110,17 @@ fn published_refs_on_disk(
     names.into_iter().map(value).collect()
 }
 
-/// The updates that lead from `now` to `then`. References to be removed come first if their names
-/// would be in the way of new ones.
-pub(super) fn differences(now: &[Ref], then: &[Ref]) -> Vec<RefUpdate> {
+/// The updates that turn `current` into `target`, sorted by name.
+pub(super) fn differences(current: &[Ref], target: &[Ref]) -> Vec<RefUpdate> {
     let value = |refs: &[Ref], name: &str| {
         refs.iter().find(|(other, _)| other == name).map_or(Id::ZERO, |(_, id)| *id)
     };
-    let names = now.iter().chain(then).map(|(name, _)| name);
+    let names = current.iter().chain(target).map(|(name, _)| name);
     let names: BTreeSet<&String> = names.collect();
     let update = |name: &String| RefUpdate {
         name: name.clone(),
-        old: value(now, name),
-        new: value(then, name),
+        old: value(current, name),
+        new: value(target, name),
     };
     names.into_iter().map(update).filter(|update| update.old != update.new).collect()
 }

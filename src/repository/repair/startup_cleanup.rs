@@ -1,4 +1,4 @@
-//! Removes what a killed server left in a repository.
+//! Removes the files that a crash left in a repository.
 
 use std::path::Path;
 use std::time::Duration;
@@ -10,8 +10,8 @@ use super::damage::remove_if_there;
 use crate::changes::{journal, overrides};
 use crate::segments;
 
-/// Removes quarantines, locks and unfinished files. Only the one server of these repositories may
-/// call this, and only before it serves requests: then nothing can be in use.
+/// Removes quarantines, lock files and temporary files. Only the server that owns the repository may call this, and
+/// only before serving it, when none of them can be in use.
 pub(crate) fn clean_up(repository: &Path) -> io::Result<()> {
     let objects = repository.join("objects");
     remove_abandoned(&objects, INCOMING_PREFIX, &objects, Duration::ZERO)?;
@@ -29,7 +29,7 @@ pub(crate) fn clean_up(repository: &Path) -> io::Result<()> {
     remove_locks(&repository.join("refs"))
 }
 
-/// A consolidated pack is removed before its index.
+/// A repack removes each pack before its index, so a crash can orphan the index.
 fn remove_lone_indexes(packs: &Path) -> io::Result<()> {
     for entry in fs::read_dir(packs)? {
         let path = entry?.path();
@@ -49,7 +49,7 @@ fn remove_locks(dir: &Path) -> io::Result<()> {
         if entry.file_type()?.is_dir() {
             remove_locks(&path)?;
         } else if path.extension().is_some_and(|ending| ending == "lock") {
-            // git does not allow references whose names end with `.lock`.
+            // Ref names cannot end in `.lock`.
             remove_if_there(&path)?;
         }
     }

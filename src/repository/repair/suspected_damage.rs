@@ -1,5 +1,5 @@
-//! Subclusters whose objects could not be read. A disk may lose data without an error: the first
-//! reader of an object notices it, because libgit2 compares the content with the id.
+//! Tracks subclusters with unreadable objects. Silent disk corruption is detected on the first read, because libgit2
+//! verifies each object against its ID.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 
 use crate::{Error, SubclusterName};
 
-/// The subclusters that should be checked for damage.
+/// The subclusters that should be checked for corruption.
 #[derive(Default)]
 pub struct SuspectedDamage {
     names: Mutex<BTreeSet<SubclusterName>>,
@@ -20,12 +20,12 @@ pub struct SuspectedDamage {
 }
 
 impl SuspectedDamage {
-    /// Announces that a task checks and repairs the reported subclusters from now on.
+    /// Declares that a task now checks and repairs reported subclusters.
     pub fn enable_repair(&self) {
         self.can_repair.store(true, Ordering::Relaxed);
     }
 
-    /// Waits until a subcluster has been reported, and takes all that have been.
+    /// Waits for a report, then takes all reported subclusters.
     pub async fn wait(&self) -> BTreeSet<SubclusterName> {
         loop {
             let names = std::mem::take(&mut *self.names.lock());
@@ -36,21 +36,20 @@ impl SuspectedDamage {
         }
     }
 
-    /// Reports an error that a reader met. If the repository will be repaired, the returned error
-    /// tells the client to try again.
+    /// Reports a read error. If the repository will be repaired, the returned error asks the client to retry.
     pub(crate) fn report(&self, name: &SubclusterName, error: Error) -> Error {
         let Error::Git(cause) = &error else { return error };
-        let is_of_objects = matches!(
+        let is_object_error = matches!(
             cause.class(),
             ErrorClass::Odb | ErrorClass::Zlib | ErrorClass::Object | ErrorClass::Indexer
         );
-        if !is_of_objects || !self.can_repair.load(Ordering::Relaxed) {
+        if !is_object_error || !self.can_repair.load(Ordering::Relaxed) {
             return error;
         }
         if self.names.lock().insert(name.clone()) {
             tracing::warn!(
                 subcluster = %name,
-                "an object of subcluster {name} cannot be read, and its repository is being checked for damage: {error}",
+                "cannot read an object in subcluster {name}, checking its repository for corruption: {error}",
             );
         }
         self.reported.notify_one();

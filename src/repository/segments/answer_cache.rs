@@ -1,4 +1,4 @@
-//! A cache of finished packs, which all clients with the same request share.
+//! Caches finished packs, so that clients with the same request share one.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -11,15 +11,13 @@ use tokio::sync::RwLock;
 use super::objects::sorted;
 use crate::{Error, Spool};
 
-/// Maximum number of cached packs, and their total size in bytes. Small packs are cached in memory,
-/// others in unnamed files.
+/// The limits on the number of cached packs and their total size. Large packs are held in unnamed files.
 const MAX_ANSWERS: usize = 24;
 const MAX_BYTES: u64 = 64 << 20;
 
-/// The key of a pack: equal requests have equal keys.
+/// Identical requests have the same key.
 pub(super) type Key = [u8; 20];
 
-/// The key of a pack of this kind for these sets of objects.
 pub(super) fn key(lists: &[&[Oid]], kind: &str) -> Key {
     let mut hash = Sha1::new();
     hash.update(kind);
@@ -31,8 +29,7 @@ pub(super) fn key(lists: &[&[Oid]], kind: &str) -> Key {
     hash.finalize().into()
 }
 
-/// The cached packs of a repository. They consist of immutable objects, so that none ever becomes
-/// invalid.
+/// A repository's cached packs. Objects are immutable, so entries never need invalidation.
 #[derive(Default)]
 pub(super) struct AnswerCache {
     entries: Mutex<Entries>,
@@ -57,7 +54,7 @@ struct CachedAnswer {
 pub struct AnswerInProgress(Arc<RwLock<Option<Spool>>>);
 
 impl AnswerInProgress {
-    /// Returns when the pack is finished or has failed.
+    /// Waits until the build succeeds or fails.
     pub async fn finished(self) {
         drop(self.0.read().await);
     }
@@ -69,11 +66,11 @@ impl AnswerInProgress {
 }
 
 impl AnswerCache {
-    /// Returns the cached pack, or builds it with `make`.
+    /// Returns the cached pack, or builds it. Failures are not cached.
     ///
     /// # Errors
-    /// [`Error::InProgress`] if another request is building the pack: the caller should wait for it
-    /// without blocking others, and ask again. If building fails, the next request tries again.
+    /// [`Error::InProgress`] if another request is building the pack. The caller should wait without blocking other
+    /// requests, then retry.
     pub(super) fn get(
         &self,
         key: Key,
@@ -115,8 +112,7 @@ impl Entries {
         slot.answer.clone()
     }
 
-    /// Records the size of a finished pack, and removes the packs that were not used for the
-    /// longest time. Clients to which these are being sent keep them.
+    /// Records the size of a finished pack and evicts the least recently used. Transfers in progress are unaffected.
     fn finish(&mut self, key: Key, length: u64) {
         if let Some(slot) = self.slots.get_mut(&key) {
             slot.length = length;
@@ -145,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn what_many_ask_at_once_is_made_once() {
+    fn concurrent_requests_build_the_pack_once() {
         let (answers, made, start) = (AnswerCache::default(), AtomicUsize::new(0), Barrier::new(8));
         thread::scope(|scope| {
             for _ in 0..8 {
@@ -169,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_is_not_kept_and_what_was_used_long_ago_is_dropped() {
+    fn failures_are_not_cached_and_old_entries_are_evicted() {
         let answers = AnswerCache::default();
         let failed = answers.get([0; 20], || Err(Error::NotFound("gone".into())));
         assert!(failed.is_err());
@@ -177,7 +173,7 @@ mod tests {
             answers.get([number; 20], || Ok(spool(number))).unwrap();
         }
         answers.get([0; 20], || Ok(spool(99))).unwrap();
-        let kept = answers.get([1; 20], || Err(Error::NotFound("dropped".into())));
-        assert!(kept.is_err(), "one more than are kept had been made");
+        let evicted = answers.get([1; 20], || Err(Error::NotFound("evicted".into())));
+        assert!(evicted.is_err(), "the least recently used pack was not evicted");
     }
 }

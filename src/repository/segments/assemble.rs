@@ -1,7 +1,7 @@
-//! Assembles the pack for a client from segments, by joining packs (gitformat-pack(5)).
+//! Assembles a client's pack by concatenating segments (gitformat-pack(5)).
 //!
-//! Entries can be moved: a delta refers to its base by id or by distance, and neither changes. Only
-//! the number of objects in the header and the hash at the end are new.
+//! Entries are relocatable, because a delta refers to its base by ID or by relative offset. Only the object count in
+//! the header and the trailing checksum change.
 
 use std::collections::HashSet;
 use std::fs::File;
@@ -38,7 +38,7 @@ impl Segments {
         let built =
             (!rest.is_empty()).then(|| Objects::of(rest).build(query.repository, query.spool_dir));
         let built = built.transpose()?;
-        // It needs no other part, and those may have deltas to its objects.
+        // This part goes first: it is self-contained, and the others may use its objects as delta bases.
         parts.splice(..0, built.as_ref().map(PackPart::Built));
         let tags = query.tags_sent(&sent);
         let entries = tags
@@ -52,7 +52,7 @@ impl Segments {
             Err(Failed::Io(error)) => Err(error.into()),
             Err(Failed::Damaged(index)) => match parts[index] {
                 PackPart::Segment(segment) => Err(self.damaged(segment)),
-                _ => Err(io::Error::other("a built pack is damaged").into()),
+                _ => Err(io::Error::other("the generated pack is corrupt").into()),
             },
         }
     }
@@ -69,16 +69,15 @@ fn tag_entry(repository: &Repository, tag: Oid) -> Result<Vec<u8>, Error> {
 
 const HEAD: usize = 12;
 const HASH: usize = 20;
-/// The number of bytes that are copied at a time.
 const CHUNK: usize = 64 << 10;
 
 /// A part of a joined pack.
 pub(super) enum PackPart<'a> {
     /// The pack of a segment.
     Segment(&'a Segment),
-    /// A pack that was built for this answer.
+    /// A pack that was built for this request.
     Built(&'a Spool),
-    /// Entries of the packs of the repository.
+    /// Entries reused from the repository's packs.
     Stored(&'a StoredEntries),
     /// A single entry.
     Entry(&'a [u8]),
@@ -86,7 +85,7 @@ pub(super) enum PackPart<'a> {
 
 /// Why packs could not be joined.
 pub(super) enum Failed {
-    /// The part with this number is damaged or missing.
+    /// The part at this index is corrupt or missing.
     Damaged(usize),
     Io(io::Error),
 }
@@ -97,8 +96,7 @@ impl From<io::Error> for Failed {
     }
 }
 
-/// Writes the parts as one pack. Each part is checked with its own hash; if this fails, the output
-/// is unusable.
+/// Writes the parts as one pack, verifying the checksum of each. On failure, the output is unusable.
 pub(super) fn join(
     parts: &[PackPart<'_>],
     objects: usize,
@@ -125,13 +123,13 @@ pub(super) fn join(
 }
 
 fn head(objects: usize) -> [u8; HEAD] {
-    let objects = u32::try_from(objects).expect("no repository has so many objects");
+    let objects = u32::try_from(objects).expect("the object count fits in 32 bits");
     let mut head = *b"PACK\0\0\0\x02\0\0\0\0";
     head[8..].copy_from_slice(&objects.to_be_bytes());
     head
 }
 
-/// Copies the entries of a pack, without its header and hash.
+/// Copies the entries of a pack, without its header and trailer.
 fn copy<W: Write>(
     mut pack: impl Read,
     length: u64,

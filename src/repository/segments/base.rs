@@ -1,4 +1,4 @@
-//! Base packs: the first segment in the answer to every clone.
+//! Base packs: the first segment of every clone.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -12,12 +12,12 @@ use super::segment_file::Segment;
 use super::{MAX_SEGMENTS_PER_CLONE, SegmentQuery, Segments};
 use crate::{Error, Spool};
 
-/// Maximum number of segments that are joined into a base before its deltas are searched again:
-/// otherwise the deltas of a file that changes often form one long chain.
+/// Maximum number of segments joined into a base before its deltas are recomputed. Without a limit, a frequently
+/// changed file would form one long delta chain.
 const MAX_JOINED_SEGMENTS: u32 = 500;
 
 impl Segments {
-    /// Answers a clone for which no base fits: builds a new base and keeps it.
+    /// Serves a clone that has no suitable base by building and storing a new one.
     pub(super) fn answer_with_new_base<N>(
         &self,
         query: &SegmentQuery<'_, N>,
@@ -48,8 +48,7 @@ impl Segments {
         self.store.state().requested_base.is_some()
     }
 
-    /// Builds a new base if one is requested. Returns `false` if this must be repeated when the
-    /// repository is quiet.
+    /// Builds a new base if one was requested. Returns `false` if this must be retried when the repository is quiet.
     pub(crate) fn renew_base(
         &self,
         repository: &Repository,

@@ -1,18 +1,14 @@
-//! Segments: packs that are kept so that fetches need neither walk through histories nor search for
-//! deltas.
+//! Segments: stored packs that let fetches skip both the history walk and the delta search.
 //!
-//! A segment file is a pack followed by a table of its content (`table`). The pack has all objects
-//! that some commits (its *tips*) reach and others (its *bases*) do not. Its deltas refer only to
-//! its own objects and to those that the bases reach. A segment without bases is a *base pack*
-//! (`base`). The others are accepted changes (`pending`): as they were pushed if the pack has
-//! exactly the right objects (`pushed`), otherwise built once. As both ends are commit ids, a
-//! segment stays valid whatever happens to the references or packs of the repository.
+//! A segment file is a pack followed by a table of contents (`table`). The pack contains the objects that are reachable
+//! from the segment's *tips* but not from its *bases*. It may be thin: its delta bases are in the pack or reachable
+//! from the bases. A segment without bases is a *base pack* (`base`). Every other segment is an accepted change
+//! (`pending`), which reuses the pushed pack if that has exactly the right objects (`pushed`) and is otherwise built
+//! once. Tips and bases are commit IDs, so a segment stays valid regardless of ref updates and repacks.
 //!
-//! The pack for a client is assembled from segments (`plan`, `assemble`) or, if none fit,
-//! built from the repository. In both cases it is made once for all clients with the same request
-//! (`answer_cache`). Segments are a cache (`segment_store`): they lie in a directory of the
-//! repository, are never synced, are checked with their hashes when they are used, and are built
-//! again if they are missing or damaged.
+//! A client's pack is assembled from segments (`plan`, `assemble`) or, failing that, built from the repository. Either
+//! way, clients with the same request share it (`pack_cache`). Segments are only a cache (`segment_store`). They are
+//! never synced, are verified on use, and are rebuilt if they are missing or corrupt.
 
 mod answer_cache;
 mod assemble;
@@ -42,12 +38,11 @@ pub(super) use self::segment_file::{UNFINISHED_PREFIX, make_dir};
 use self::segment_store::SegmentStore;
 use super::{Error, Spool};
 
-/// The directory in a repository for files that can be built again.
+/// The directory in a repository for files that can be rebuilt.
 pub(super) const DIR: &str = "ecconfigd-cache";
-/// Maximum number of segments in the answer to a clone. With more of them, a new base is built in
-/// the background.
+/// A clone that needs more segments than this triggers a new base, which is built in the background.
 const MAX_SEGMENTS_PER_CLONE: usize = 24;
-/// Maximum number of times that an answer is planned again because a segment was damaged.
+/// Maximum number of times that a pack is replanned because a segment was corrupt.
 const MAX_TRIES: usize = 8;
 
 /// The segments of one repository, and the packs that were assembled from them.
@@ -61,7 +56,7 @@ impl Segments {
         Self { store: SegmentStore::new(repository.join(DIR)), answers: AnswerCache::default() }
     }
 
-    /// Reads the directory again, which may have been changed by hand.
+    /// Rescans the directory, which may have been changed manually.
     pub(super) fn reread(&self) {
         self.store.reread();
     }
@@ -70,8 +65,8 @@ impl Segments {
     /// `build`.
     ///
     /// # Errors
-    /// [`Error::InProgress`] if another request is building the same pack: the caller should wait
-    /// for it and ask again. Others if an object cannot be read.
+    /// [`Error::InProgress`] if another request is building the same pack, in which case the caller should wait and
+    /// retry. Other errors if an object cannot be read.
     pub(super) fn answer<N: Fn(Oid) -> Option<u64>>(
         &self,
         query: &SegmentQuery<'_, N>,
@@ -87,8 +82,7 @@ impl Segments {
                 if mem::replace(&mut has_built_pending, true) {
                     break;
                 }
-                // Changes between the wants and the haves of the client may not have their segments
-                // yet.
+                // Changes between the client's haves and wants may not have segments yet.
                 self.build_pending_now(query.repository, query.spool_dir)?;
                 continue;
             };
@@ -100,7 +94,7 @@ impl Segments {
         let common = range.useful_common();
         if common.is_empty() {
             match self.answer_with_new_base(query, &range.tips()) {
-                // If there is not enough space for a new base, there may be enough for the answer.
+                // Even if the disk is too full for a new base, the response may still fit.
                 Err(error) if !matches!(error, Error::InProgress(_)) => {}
                 answer => return answer,
             }
