@@ -173,7 +173,8 @@ impl TreeEditor<'_> {
         let is_blocked = || !file.is_symlink() && file.is_dir() && fs::remove_dir(&file).is_err();
         match blocking_parent.or_else(|| is_blocked().then_some(path)) {
             None => Ok(()),
-            Err(Error::Blocked { => XX => Err(Error::Blocked {
+            Some(other) => Err(Error::Blocked {
+                tree: self.working_copy.paths.tree.clone(),
                 path: checkout.tree_path(path),
                 by: checkout.tree_path(other),
             }),

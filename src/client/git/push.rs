@@ -275,21 +275,23 @@ fn read_report(
 impl BranchUpdate<'_> {
     /// Fails if the server rejected the update.
     fn check(&self, report: &ServerReport, address: &Address) -> Result<(), Error> {
-        let report = &report.report;
-        if let Err(why) = &report.unpack {
-            return Err(ServerRefusalKind::Unpack.failure_of(address, why));
+        let ServerReport { report, hints, .. } = report;
+        if let Err(reason) = &report.unpack {
+            let rejection = ServerRefusalKind::Unpack.by(address, reason).with_server_hints(hints);
+            return Err(ConnectionError::Reported(rejection).into());
         }
         let refused = report.results.iter().find_map(|result| result.refused.as_deref());
         let Some(Problem { code, detail, .. }) = refused.map(Problem::from_git_reason) else {
             return if report.results.is_empty() { Err(not_an_ecconfigd(address)) } else { Ok(()) };
         };
         let kind = ServerRefusalKind::Commit { subcluster: self.subcluster.to_owned() };
+        let rejection = kind.by(address, detail).with_server_hints(hints);
         Err(match code {
             ErrorCode::Stale => self.stale(),
-            ErrorCode::ApprovalRequired => Error::NeedsApproval(kind.by(address, detail)),
-            ErrorCode::SubclusterInConflict => Error::Conflict(kind.by(address, detail)),
-            ErrorCode::OutcomeUnknown => kind.failure_of(address, detail),
-            _ => Error::Rejected(kind.by(address, detail)),
+            ErrorCode::ApprovalRequired => Error::NeedsApproval(rejection),
+            ErrorCode::SubclusterInConflict => Error::Conflict(rejection),
+            ErrorCode::OutcomeUnknown => ConnectionError::Reported(rejection).into(),
+            _ => Error::Rejected(rejection),
         })
     }
 
