@@ -180,11 +180,16 @@ fn the_reference_of_settings_is_up_to_date() {
 }
 
 #[test]
-fn the_index_lists_every_page() {
-    let index = include_str!("../docs/index.md");
-    for page in pages().iter().filter_map(|page| page.strip_prefix("docs").ok()) {
-        let link = format!("]({})", page.display());
-        assert!(page == "index.md" || index.contains(&link), "docs/index.md lacks {link}");
+fn the_index_and_the_book_list_every_page_in_the_same_order() {
+    let links = |text: &'static str, prefix: &str| -> Vec<&str> {
+        let rows = text.lines().filter_map(|line| line.strip_prefix(prefix));
+        rows.filter_map(|row| row.split_once("](")?.1.split(')').next()).collect()
+    };
+    let index = links(include_str!("../docs/index.md"), "| [");
+    assert_eq!(index, links(include_str!("../docs/SUMMARY.md"), "- ["));
+    for page in pages().iter().filter_map(|page| page.strip_prefix("docs").ok()?.to_str()) {
+        let is_listed = index.contains(&page) || ["index.md", "SUMMARY.md"].contains(&page);
+        assert!(is_listed, "docs/index.md lacks {page}");
     }
 }
 

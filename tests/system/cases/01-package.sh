@@ -67,6 +67,7 @@ documented=$(sed 's/^-\([rwx-]*\)/-\1 root\/root/' <<'END_OF_LIST' | sort -k 3
 -rw-r--r-- /usr/share/doc/ecconfigd/logging.md
 -rw-r--r-- /usr/share/doc/ecconfigd/monitoring.md
 -rw-r--r-- /usr/share/doc/ecconfigd/troubleshooting.md
+-rw-r--r-- /usr/share/doc/ecconfigd/nodes.md
 -rw-r--r-- /usr/share/doc/ecconfigd/notifications.md
 -rw-r--r-- /usr/share/doc/ecconfigd/overrides.md
 -rw-r--r-- /usr/share/doc/ecconfigd/performance.md
