@@ -1,24 +1,22 @@
-//! Replacing a pair so that key and certificate belong together at every moment.
+//! Replaces a pair so that the key and certificate match at every moment.
 //!
-//! Two files cannot be replaced in one step. So `server.key` has two keys for a moment, the old and
-//! the new one, and the certificate beside it belongs to one of them, whichever certificate it is.
-//! The old key comes first, because programs that use OpenSSL read no further.
+//! Two files cannot be replaced atomically, so `server.key` briefly holds both the old and the new key, and either
+//! certificate matches one of them. The old key comes first, because OpenSSL reads only the first key.
 
 use super::error::Error;
 use super::files::PairFiles;
 use super::key::PrivateKey;
 use super::leaf::LeafCertificate;
 
-/// One atomic replacement of a file with this text.
+/// An atomic replacement of one file's content.
 #[derive(Debug, PartialEq)]
 enum Step {
     Key(String),
     Certificate(String),
 }
 
-/// Replaces the pair by `key` and its `certificate` in PEM. If the process is killed at any point,
-/// a whole pair is left if there was one; if there was none, a key that the next run uses. The
-/// caller has the lock.
+/// Replaces the pair with `key` and its PEM `certificate`. A crash at any point leaves a valid pair if there was one
+/// before, and otherwise a key that the next run reuses. The caller must hold the lock.
 ///
 /// # Errors
 /// If the files cannot be read or written.
@@ -33,8 +31,7 @@ pub(super) fn exchange(
     Ok(())
 }
 
-/// The steps that replace the content of the files, whatever it is, by `key` and `certificate`
-/// alone.
+/// The steps that lead from the files' current content to just `key` and `certificate`.
 fn steps(files: &PairFiles, key: &PrivateKey, certificate: &str) -> Result<Vec<Step>, Error> {
     let present = match files.keys() {
         Err(Error::NoKey(_)) => Vec::new(),
@@ -90,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_killed_after_any_step_leaves_a_whole_pair_and_the_next_one_mends_it() {
+    fn crash_after_any_step_leaves_a_valid_pair_that_the_next_run_cleans_up() {
         for survived in 0..=3 {
             let prefix = tempfile::tempdir().unwrap();
             let (files, _) = with_pair(prefix.path());
@@ -113,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn while_two_keys_stand_there_the_first_is_the_one_in_use() {
+    fn key_in_use_comes_first_while_there_are_two() {
         let prefix = tempfile::tempdir().unwrap();
         let (files, old) = with_pair(prefix.path());
         let (new, certificate) = pair();
@@ -122,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn with_the_same_key_only_the_certificate_is_written() {
+    fn only_the_certificate_is_written_if_the_key_is_unchanged() {
         let prefix = tempfile::tempdir().unwrap();
         let (files, key) = with_pair(prefix.path());
         let written = vec![Step::Certificate("new".into())];
@@ -130,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn at_first_the_key_is_written_before_the_certificate() {
+    fn first_run_writes_the_key_before_the_certificate() {
         let prefix = tempfile::tempdir().unwrap();
         let files = PairFiles::new(prefix.path(), None);
         let (key, certificate) = pair();
@@ -140,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_killed_run_left_half_written_is_no_obstacle() {
+    fn partial_files_from_a_killed_run_are_replaced() {
         let prefix = tempfile::tempdir().unwrap();
         let (files, _) = with_pair(prefix.path());
         for name in ["server.key.new", "server.crt.new"] {
@@ -152,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_linked_key_is_used_for_oneself_and_refused_for_another_account() {
+    fn symlinked_key_is_rejected_only_when_writing_for_another_user() {
         let prefix = tempfile::tempdir().unwrap();
         let (mut files, key) = with_pair(prefix.path());
         let elsewhere = prefix.path().join("elsewhere");
@@ -162,7 +159,7 @@ mod tests {
         let written = vec![Step::Certificate("new".into())];
         assert_eq!(steps(&files, &key, "new").unwrap(), written);
         files.owner = Some(Owner::of(&fs::metadata(prefix.path()).unwrap()));
-        let refused = steps(&files, &key, "new").unwrap_err();
-        assert!(matches!(refused, Error::Link(_)));
+        let error = steps(&files, &key, "new").unwrap_err();
+        assert!(matches!(error, Error::Link(_)));
     }
 }

@@ -1,4 +1,4 @@
-//! The two files of a pair on disk.
+//! The key and certificate files on disk.
 
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{self, ErrorKind, Read};
@@ -13,7 +13,7 @@ use rustls::pki_types::pem::PemObject;
 use super::error::Error;
 use super::key::PrivateKey;
 
-/// Only the owner may read the key, and everybody the certificate, whatever the umask is.
+/// These modes apply regardless of the umask.
 const KEY_MODE: u32 = 0o600;
 const CERTIFICATE_MODE: u32 = 0o644;
 const DIRECTORY_MODE: u32 = 0o755;
@@ -24,7 +24,7 @@ pub(super) struct PairFiles {
     directory: PathBuf,
     pub(super) key: PathBuf,
     pub(super) certificate: PathBuf,
-    /// The owner of files that are written; `None` keeps the present one.
+    /// The owner of written files. `None` keeps the current owner.
     pub(super) owner: Option<Owner>,
 }
 
@@ -41,7 +41,7 @@ impl PairFiles {
     /// The certificates in `server.crt`, at least one.
     ///
     /// # Errors
-    /// If the file cannot be read, or has no certificate.
+    /// If the file cannot be read or contains no certificate.
     pub(super) fn chain(&self) -> Result<Vec<CertificateDer<'static>>, Error> {
         let path = || self.certificate.clone();
         let text = fs::read(&self.certificate).map_err(|e| not_read(path(), e))?;
@@ -56,7 +56,7 @@ impl PairFiles {
     /// The keys in `server.key`, in order, at least one.
     ///
     /// # Errors
-    /// If the file cannot be read, or has no key.
+    /// If the file cannot be read or contains no key.
     pub(super) fn keys(&self) -> Result<Vec<PrivateKey>, Error> {
         let text = self.key_text().map_err(|e| not_read(self.key.clone(), e))?;
         match PrivateKey::all_in(&String::from_utf8_lossy(&text)) {
@@ -65,9 +65,8 @@ impl PairFiles {
         }
     }
 
-    /// An operator may use a link to a key in another place. But where root writes for another
-    /// account, that account could use a link to make root read a key that the account must not
-    /// have.
+    /// An operator may symlink the key from elsewhere. But when root writes on behalf of another user, that user could
+    /// use a link to trick root into reading someone else's key.
     fn key_text(&self) -> io::Result<Vec<u8>> {
         let flags = self.owner.map_or(0, |_| O_NOFOLLOW);
         let mut file = OpenOptions::new().read(true).custom_flags(flags).open(&self.key)?;
@@ -75,7 +74,7 @@ impl PairFiles {
         file.read_to_end(&mut text).map(|_| text)
     }
 
-    /// Whether the key file has the wanted owner and a safe mode.
+    /// Whether the key file has the requested owner and a safe mode.
     pub(super) fn key_is_owned(&self) -> bool {
         self.owner.is_none_or(|owner| {
             fs::symlink_metadata(&self.key)
@@ -83,7 +82,7 @@ impl PairFiles {
         })
     }
 
-    /// Makes the directory, and those above it, if they are missing.
+    /// Creates the directory and any missing parents.
     ///
     /// # Errors
     /// [`Error::Write`].
@@ -96,7 +95,7 @@ impl PairFiles {
         })
     }
 
-    /// Locks the pair against other programs until the result is dropped.
+    /// Locks the pair against other processes until the returned file is dropped.
     ///
     /// # Errors
     /// [`Error::Write`] if the directory cannot be opened.
@@ -106,7 +105,7 @@ impl PairFiles {
             .map_err(|e| Error::Write(self.directory.clone(), e))
     }
 
-    /// Replaces `server.key` atomically; it is on disk when this returns. The caller has the lock.
+    /// Replaces `server.key` atomically and durably. The caller must hold the lock.
     ///
     /// # Errors
     /// [`Error::Write`].
@@ -114,7 +113,7 @@ impl PairFiles {
         replace(&self.key, pem, KEY_MODE, self.owner).map_err(|e| Error::Write(self.key.clone(), e))
     }
 
-    /// Replaces `server.crt` atomically; it is on disk when this returns. The caller has the lock.
+    /// Replaces `server.crt` atomically and durably. The caller must hold the lock.
     ///
     /// # Errors
     /// [`Error::Write`].
@@ -124,8 +123,8 @@ impl PairFiles {
     }
 }
 
-/// Makes a directory. The mode is set afterwards, as the umask removes bits from the mode at
-/// creation, and on the open directory, as a link may have been put in its place.
+/// Sets the mode after creation so that the umask does not apply, and through a descriptor in case the directory has
+/// been replaced with a link.
 fn create_directory(path: &Path, owner: Option<Owner>) -> io::Result<()> {
     fs::create_dir(path)?;
     let directory =

@@ -10,22 +10,22 @@ use rustls::sign::SigningKey;
 
 const BEGIN: &str = "-----BEGIN ";
 
-/// A private key and the text that it was read from. A key is written back as it was read, so that
-/// an operator's RSA key stays in the form that other programs expect.
+/// A private key with its original PEM text. Keys are written back unchanged, so that an operator's RSA key stays in
+/// the format that other programs expect.
 pub(super) struct PrivateKey {
     pem: String,
     der: PrivateKeyDer<'static>,
 }
 
 impl PrivateKey {
-    /// Makes an ECDSA P-256 key.
+    /// Generates an ECDSA P-256 key.
     ///
     /// # Errors
-    /// If the system gives no random numbers.
+    /// If no randomness is available.
     pub(super) fn generate() -> Result<PrivateKey, rcgen::Error> {
         // Not rcgen's default, which changes between versions: packaging/lib/made recognizes our keys by their type.
-        let made = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
-        Ok(PrivateKey { pem: made.serialize_pem(), der: made.into() })
+        let generated = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
+        Ok(PrivateKey { pem: generated.serialize_pem(), der: generated.into() })
     }
 
     /// All private keys in a PEM text, in order. Other blocks (`EC PARAMETERS`, certificates),
@@ -46,20 +46,20 @@ impl PrivateKey {
         Some(PrivateKey { pem, der })
     }
 
-    /// The key as a PEM block that ends in a line feed.
+    /// The key as a PEM block with a trailing newline.
     pub(super) fn pem(&self) -> &str {
         &self.pem
     }
 
-    /// The key in the form that signs certificates.
+    /// The key in the form needed to sign certificates.
     ///
     /// # Errors
-    /// If no certificate can be signed with a key of this kind.
+    /// If this type of key cannot sign certificates.
     pub(super) fn issuer(&self) -> Result<rcgen::KeyPair, rcgen::Error> {
         rcgen::KeyPair::try_from(&self.der)
     }
 
-    /// The key in the form that handshakes need; `None` if TLS does not support its kind.
+    /// The key in the form needed for handshakes, or `None` if TLS does not support its type.
     pub(super) fn signer(&self) -> Option<Arc<dyn SigningKey>> {
         any_supported_type(&self.der).ok()
     }
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn encrypted_and_damaged_keys_are_no_keys() {
+    fn encrypted_and_damaged_keys_are_skipped() {
         let key = PrivateKey::generate().unwrap();
         let encrypted = key.pem().replace("PRIVATE KEY", "ENCRYPTED PRIVATE KEY");
         assert_eq!(PrivateKey::all_in(&encrypted), []);
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_not_printed() {
+    fn debug_output_omits_the_key() {
         assert_eq!(format!("{:?}", PrivateKey::generate().unwrap()), "Key(secret)");
     }
 }

@@ -1,4 +1,4 @@
-//! The content of a server's own certificate, which is the first of its chain.
+//! Parses the leaf certificate, which is the first in a server's chain.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -18,24 +18,23 @@ use super::self_signed::ORGANIZATION;
 
 const DAY_SECONDS: i64 = 24 * 60 * 60;
 
-/// SHA-256 of a certificate in DER, shown as `SHA256:AB:CD:…`, like by `openssl x509 -fingerprint
-/// -sha256`.
+/// The SHA-256 hash of a DER certificate, displayed as `SHA256:AB:CD:…` like `openssl x509 -fingerprint -sha256`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Fingerprint([u8; 32]);
 
-/// A text that is no [`Fingerprint`].
+/// The text is not a valid [`Fingerprint`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{0:?} is no SHA-256 fingerprint; write SHA256: and 64 hexadecimal digits, with colons or without"
+    "invalid fingerprint {0:?}\nnote: expected SHA256: followed by 64 hexadecimal digits, with or without colons"
 )]
 pub struct FingerprintError(String);
 
 const PREFIX: &str = "SHA256:";
-/// Maximum number of characters of a malformed text in the error message.
+/// Maximum number of characters of invalid input to quote in the error.
 const MAX_SHOWN: usize = 120;
 
 impl Fingerprint {
-    /// The fingerprint of a certificate.
+    /// Hashes the certificate's DER encoding.
     pub fn of(certificate: &CertificateDer<'_>) -> Fingerprint {
         Fingerprint(Sha256::digest(certificate).into())
     }
@@ -44,8 +43,8 @@ impl Fingerprint {
 impl FromStr for Fingerprint {
     type Err = FingerprintError;
 
-    /// Reads 64 hexadecimal digits of either case, with or without colons, `SHA256:` in front of
-    /// them or what `openssl x509 -fingerprint -sha256` writes there.
+    /// Accepts 64 hexadecimal digits in either case, with or without colons, optionally prefixed with `SHA256:` or the
+    /// label that `openssl x509 -fingerprint -sha256` prints.
     fn from_str(text: &str) -> Result<Self, FingerprintError> {
         let bad = || FingerprintError(text.chars().take(MAX_SHOWN).collect());
         let text = text.trim();
@@ -74,12 +73,12 @@ impl fmt::Display for Fingerprint {
     }
 }
 
-/// The content of a certificate that this program uses.
+/// The certificate fields that this crate needs.
 #[derive(Debug)]
 pub(super) struct LeafCertificate {
     pub(super) fingerprint: Fingerprint,
     pub(super) names: Names,
-    /// Whether this program made it.
+    /// Whether it is self-signed and carries [`ORGANIZATION`].
     pub(super) ours: bool,
     not_before: ASN1Time,
     not_after: ASN1Time,
@@ -88,10 +87,7 @@ pub(super) struct LeafCertificate {
 }
 
 impl LeafCertificate {
-    /// Reads a certificate.
-    ///
-    /// # Errors
-    /// What is wrong with the certificate.
+    /// The error describes what is wrong with the certificate.
     pub(super) fn parse(certificate: &CertificateDer<'_>) -> Result<LeafCertificate, String> {
         let (_, x509) = X509Certificate::from_der(certificate).map_err(|e| e.to_string())?;
         Ok(LeafCertificate {
@@ -118,7 +114,7 @@ impl LeafCertificate {
         (self.not_after.timestamp() - now).div_euclid(DAY_SECONDS)
     }
 
-    /// The day of expiry in UTC, as `2027-01-31`.
+    /// The expiry date in UTC, such as `2027-01-31`.
     pub(super) fn last_day(&self) -> String {
         self.not_after.to_datetime().date().to_string()
     }
@@ -170,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_put_into_a_certificate_is_read_back() {
+    fn issued_certificate_round_trips() {
         let names = Names::of_machine("mgr.example.com").unwrap();
         let key = PrivateKey::generate().unwrap();
         let now = SystemTime::UNIX_EPOCH + Duration::from_secs(1_800_000_000);
@@ -185,13 +181,13 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_without_our_mark_is_not_ours() {
-        let made = rcgen::generate_simple_self_signed(["mgr".to_owned()]).unwrap();
-        assert!(!leaf(&made.cert.pem()).ours);
+    fn certificate_without_our_marker_is_not_ours() {
+        let generated = rcgen::generate_simple_self_signed(["mgr".to_owned()]).unwrap();
+        assert!(!leaf(&generated.cert.pem()).ours);
     }
 
     #[test]
-    fn a_certificate_with_our_mark_that_another_one_signed_is_not_ours() {
+    fn ca_signed_certificate_with_our_marker_is_not_ours() {
         let mut params = rcgen::CertificateParams::new(["mgr".to_owned()]).unwrap();
         let authority = rcgen::Issuer::new(params.clone(), rcgen::KeyPair::generate().unwrap());
         params.distinguished_name.push(rcgen::DnType::OrganizationName, ORGANIZATION);
@@ -216,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fingerprint_is_read_however_it_was_copied() {
+    fn fingerprint_parses_in_all_common_formats() {
         let fingerprint = Fingerprint::of(&CertificateDer::from(b"".as_slice()));
         let shown = fingerprint.to_string();
         let bare = shown["SHA256:".len()..].replace(':', "");
@@ -232,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fingerprint_is_shown_as_openssl_does() {
+    fn fingerprint_displays_like_openssl() {
         let shown = Fingerprint::of(&CertificateDer::from(b"".as_slice())).to_string();
         assert!(shown.starts_with("SHA256:E3:B0:C4:42:98:FC"));
         assert_eq!(shown.len(), "SHA256".len() + 32 * 3);

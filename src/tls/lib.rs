@@ -1,13 +1,11 @@
 //! Certificates and TLS.
 //!
-//! For servers, this makes and renews the pair `PREFIX/server.key` and `PREFIX/server.crt`, and
-//! shows it in handshakes; it can be exchanged while connections are open. For clients, it decides
-//! which servers are accepted.
+//! For servers, this crate creates and renews the pair `PREFIX/server.key` and `PREFIX/server.crt` and presents it in
+//! handshakes. The pair can be replaced while connections are open. For clients, it decides which servers to accept.
 //!
-//! A pair is *ours* if its certificate is self-signed and has our mark ([`ORGANIZATION`]).
+//! A pair is *ours* if its certificate is self-signed and carries our marker ([`ORGANIZATION`]).
 //!
-//! Invariant: only a pair that is ours is renewed or overwritten without being asked. Any other
-//! belongs to the operator.
+//! Invariant: only our own pairs are renewed or overwritten automatically. Any other pair belongs to the operator.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 

@@ -1,5 +1,4 @@
-//! TLS between the members of a cluster. Both sides show their certificates, and each recognises
-//! the other by its key alone.
+//! Mutual TLS between cluster members. Each side identifies the other by its key only.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -22,25 +21,23 @@ use super::error::Error;
 use super::server::{ServerTls, ShownCertificate};
 use super::trust::trust_key_showing;
 
-/// The name of the protocol between members (ALPN, RFC 7301): HTTP/2 with other addresses than for
-/// clients.
+/// The ALPN name (RFC 7301) of the protocol between members: HTTP/2, with routes that clients cannot reach.
 pub const MEMBER_PROTOCOL: &[u8] = b"ecconfigd-member/1";
 
-/// The keys of the members.
+/// A set of keys that may connect.
 pub trait KnownKeys: Debug + Send + Sync {
-    /// Whether this is one of them.
+    /// Whether the key is in the set.
     fn knows(&self, key: &KeyId) -> bool;
 }
 
 impl ServerTls {
-    /// The configuration for connections from members. Clients whose key is not among the `known`
-    /// ones are refused.
+    /// The configuration for connections from members. Rejects clients whose key is not `known`.
     ///
     /// # Errors
     /// [`Error::Tls`] if TLS cannot be set up.
     pub fn for_members(&self, known: Arc<dyn KnownKeys>) -> Result<ServerConfig, Error> {
         let mut config = config_for_keys(known, usize::MAX, self.shown.clone(), MEMBER_PROTOCOL)?;
-        // A server that is no longer a member must not be able to connect with an old ticket.
+        // A removed member must not be able to resume a session with an old ticket.
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
         Ok(config)
@@ -56,10 +53,10 @@ impl ServerTls {
         Ok(config)
     }
 
-    /// The key of the certificate that is shown.
+    /// The key of the current certificate.
     ///
     /// # Errors
-    /// [`Error::Presented`] if it cannot be read.
+    /// [`Error::Presented`] if the certificate cannot be parsed.
     pub fn key(&self) -> Result<KeyId, Error> {
         KeyId::of(&self.shown.current().cert[0])
     }
@@ -79,8 +76,8 @@ impl ResolvesClientCert for ShownCertificate {
     }
 }
 
-/// Accepts clients of one protocol that prove to have one of these keys. Their certificates may take so many bytes:
-/// they stay in memory for as long as the connection.
+/// Accepts clients of one protocol that prove they hold a known key. `max_bytes` limits their certificate chain, which
+/// stays in memory for the life of the connection.
 pub(super) fn config_for_keys(
     known: Arc<dyn KnownKeys>,
     max_bytes: usize,
@@ -97,8 +94,7 @@ pub(super) fn config_for_keys(
     Ok(config)
 }
 
-/// Accepts clients that prove to have a known key. The names and dates of their certificates do not
-/// matter.
+/// Accepts clients that prove they hold a known key, regardless of their certificates' names and dates.
 #[derive(Debug)]
 struct KeyVerifier {
     known: Arc<dyn KnownKeys>,

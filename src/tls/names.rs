@@ -1,4 +1,4 @@
-//! The names and addresses of this machine in its certificate.
+//! The host names and addresses in this machine's certificate.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -12,8 +12,7 @@ use super::error::Error;
 /// Maximum length of the common name of a certificate (RFC 5280, ub-common-name).
 const COMMON_NAME_MAX: usize = 64;
 
-/// The names and addresses by which clients may reach a server, and for which its certificate is
-/// valid.
+/// The host names and addresses that a server's certificate is valid for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Names {
     /// The name for the certificate's subject.
@@ -23,8 +22,7 @@ pub struct Names {
 }
 
 impl Names {
-    /// The names of this machine under the host name `host`: that name, its short
-    /// form, `localhost`, and all addresses but link-local ones.
+    /// `host`, its short form, `localhost`, and all of this machine's addresses except link-local ones.
     ///
     /// # Errors
     /// [`Error::HostName`] if `host` is neither a host name nor an IP address.
@@ -32,13 +30,13 @@ impl Names {
         Names::new(host, machine_addresses())
     }
 
-    /// The names of this machine under the host name that it has now.
+    /// Like [`Names::of_machine`], for the current host name.
     ///
     /// # Errors
-    /// None that is known: `localhost` is a name.
+    /// None in practice, because it falls back to `localhost`.
     pub fn of_this_machine() -> Result<Names, Error> {
         let host = gethostname().unwrap_or_default();
-        // A name that no certificate can have is none by which clients could reach the machine.
+        // Clients cannot use a name that is invalid in a certificate anyway.
         Names::of_machine(&host.to_string_lossy()).or_else(|_| Names::of_machine("localhost"))
     }
 
@@ -59,15 +57,14 @@ impl Names {
         Ok(names)
     }
 
-    /// The names that a certificate has.
+    /// Uses exactly these names.
     pub(super) fn given(common: String, alternatives: impl IntoIterator<Item = String>) -> Names {
         let alternatives = alternatives.into_iter().collect();
         Names { common, alternatives }
     }
 
-    /// Adds the names that this machine has now: it may have been a template's when the certificate was
-    /// made. None is removed, as a name or an address of the service may be on another machine for the
-    /// moment.
+    /// Adds this machine's current names, since the certificate may have been created on a VM template. Never removes
+    /// any, because a service name or address may be on another machine temporarily.
     ///
     /// # Errors
     /// [`Error::HostName`].
@@ -77,7 +74,7 @@ impl Names {
         Ok(self)
     }
 
-    /// The first of these names that `others` lacks.
+    /// The first host name that `others` lacks.
     pub(super) fn missing_in(&self, others: &Names) -> Option<&str> {
         let names = self.alternatives.iter().filter(|name| name.parse::<IpAddr>().is_err());
         names.map(String::as_str).find(|name| !others.alternatives.iter().any(|it| it == name))
@@ -92,8 +89,7 @@ impl Names {
     }
 }
 
-/// Leaves out link-local addresses, which mean nothing without an interface and are the same on
-/// every link.
+/// Excludes link-local addresses, which are ambiguous without an interface.
 fn is_reachable(address: &IpAddr) -> bool {
     match address {
         IpAddr::V4(v4) => !v4.is_link_local(),
@@ -101,11 +97,11 @@ fn is_reachable(address: &IpAddr) -> bool {
     }
 }
 
-/// The addresses of this machine. If they cannot be listed, the certificate is made for the names
-/// only.
+/// This machine's addresses, or none if they cannot be listed.
 fn machine_addresses() -> Vec<IpAddr> {
     let interfaces = getifaddrs().inspect_err(|error| {
-        tracing::warn!(%error, "the addresses of this machine cannot be listed, so its certificate is valid for its names only: clients that connect by address will refuse it");
+        tracing::warn!(%error, "cannot list this machine's IP addresses, so the certificate covers only its host names; \
+             clients that connect by address will reject it");
     });
     let addresses = interfaces.into_iter().flatten().filter_map(|i| i.address);
     addresses.filter_map(|address| ip_address(&address)).collect()
@@ -126,14 +122,14 @@ mod tests {
     }
 
     #[test]
-    fn a_full_name_brings_its_short_form_and_the_loopback() {
+    fn full_name_adds_short_name_and_loopback() {
         let names = names("Mgr.Example.com.", &[]);
         assert_eq!(names.common, "mgr.example.com");
         assert_eq!(names.alternatives, ["mgr.example.com", "mgr", "localhost", "127.0.0.1", "::1"]);
     }
 
     #[test]
-    fn link_local_addresses_are_left_out_and_nothing_stands_twice() {
+    fn link_local_and_duplicate_addresses_are_omitted() {
         let names = names(
             "localhost",
             &["127.0.0.1", "169.254.1.1", "fe80::1", "10.0.0.1", "2001:db8::1", "10.0.0.1"],
@@ -145,27 +141,27 @@ mod tests {
     }
 
     #[test]
-    fn an_address_may_stand_for_the_host_name() {
+    fn host_may_be_an_ip_address() {
         assert_eq!(names("10.1.2.3", &[]).common, "10.1.2.3");
         assert_eq!(names("10.1.2.3", &[]).alternatives[..2], ["10.1.2.3", "localhost"]);
     }
 
     #[test]
-    fn a_name_too_long_for_the_subject_is_there_by_its_short_form() {
+    fn subject_uses_the_short_form_of_a_long_name() {
         let long = format!("mgr.{}.example", "x".repeat(60));
         assert_eq!(names(&long, &[]).common, "mgr");
         assert_eq!(names(&long, &[]).alternatives[0], long);
     }
 
     #[test]
-    fn what_is_no_host_name_is_refused() {
+    fn invalid_host_names_are_rejected() {
         for host in ["", ".", "two words", "*.example.com", "a..b", "-", "mgr\0", "münchen"] {
             assert!(matches!(Names::new(host, []), Err(Error::HostName(_))), "{host:?}");
         }
     }
 
     #[test]
-    fn refreshing_keeps_what_was_there() {
+    fn refreshing_keeps_existing_names() {
         let old = Names::given("mgr".into(), ["mgr".into(), "192.0.2.77".into()]);
         let new = old.refreshed().unwrap();
         assert_eq!(new.alternatives[..2], ["mgr", "192.0.2.77"]);

@@ -1,7 +1,7 @@
-//! TLS between nodes and servers: a node shows a certificate of its own, and is known by the key alone.
+//! Client authentication for nodes. A node presents its own certificate and is identified by its key only.
 //!
-//! Only clients that ask for [`NODE_PROTOCOL`] are asked for a certificate. Browsers would bother people with
-//! the question, and git and curl may be configured to show a certificate that is for somebody else.
+//! Only clients that negotiate [`NODE_PROTOCOL`] are asked for a certificate. Browsers would show a prompt, and git and
+//! curl may be configured with a certificate meant for another server.
 
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -21,13 +21,13 @@ use super::names::Names;
 use super::self_signed::issue;
 use super::trust::KeyId;
 
-/// The name of the protocol for nodes with a key (ALPN, RFC 7301): HTTP/1.1 with the addresses for clients.
+/// The ALPN name (RFC 7301) for nodes with a key: HTTP/1.1, with the same routes as for other clients.
 pub const NODE_PROTOCOL: &[u8] = b"ecconfigd-node/1";
 
-/// What the certificate of every node is called: it tells nothing of the node.
+/// The same for every node, so that the certificate reveals nothing about it.
 const COMMON_NAME: &str = "eccfg";
 
-/// Maximum number of bytes of the certificates that a node shows: ours have 400.
+/// Maximum size of a node's certificate chain. Ours are about 400 bytes.
 const MAX_CERTIFICATE: usize = 4 << 10;
 
 /// The private key of a node.
@@ -35,15 +35,15 @@ const MAX_CERTIFICATE: usize = 4 << 10;
 pub struct NodePrivateKey(PrivateKey);
 
 impl NodePrivateKey {
-    /// Makes a new key.
+    /// Generates a new key.
     ///
     /// # Errors
-    /// If the system gives no random numbers.
+    /// If no randomness is available.
     pub fn generate() -> Result<Self, Error> {
         PrivateKey::generate().map(Self).map_err(no_certificate)
     }
 
-    /// The first private key in a text in PEM.
+    /// Parses the first private key in a PEM text.
     pub fn from_pem(text: &str) -> Option<Self> {
         PrivateKey::all_in(text).into_iter().next().map(Self)
     }
@@ -53,11 +53,11 @@ impl NodePrivateKey {
         self.0.pem()
     }
 
-    /// Has connections with these settings show the key, to servers that know keys of nodes. Others speak
-    /// HTTP/1.1 with a client that they do not know.
+    /// Configures a client to present this key to servers that support node keys. Older servers fall back to plain
+    /// HTTP/1.1 without a client certificate.
     ///
     /// # Errors
-    /// If no certificate can be made with the key.
+    /// If the key cannot sign a certificate.
     pub fn show_in(&self, config: &mut ClientConfig) -> Result<(), Error> {
         let signer = self
             .0
@@ -70,10 +70,10 @@ impl NodePrivateKey {
         Ok(())
     }
 
-    /// The id of the key.
+    /// The hash of the public key, which servers register.
     ///
     /// # Errors
-    /// If no certificate can be made with the key.
+    /// If the key cannot sign a certificate.
     pub fn id(&self) -> Result<KeyId, Error> {
         KeyId::of(&self.certificate()?)
     }
@@ -87,10 +87,10 @@ impl NodePrivateKey {
 }
 
 fn no_certificate(error: rcgen::Error) -> Error {
-    Error::Issue("the key of this node".into(), error)
+    Error::Issue("this node's key".into(), error)
 }
 
-/// Any key will do: it only has to be proved. Who has it is looked up for each request.
+/// The handshake only proves possession of the key. The node is looked up for each request.
 #[derive(Debug)]
 struct AnyKey;
 
@@ -100,13 +100,13 @@ impl KnownKeys for AnyKey {
     }
 }
 
-/// The server's settings for connections of nodes with a key.
+/// The server configuration for nodes that present a key.
 ///
 /// # Errors
-/// [`Error::Tls`] if the system gives no random numbers for the keys of tickets.
+/// [`Error::Tls`] if no randomness is available for the ticket keys.
 pub(super) fn server_config(shown: Arc<dyn ResolvesServerCert>) -> Result<ServerConfig, Error> {
     let mut config = config_for_keys(Arc::new(AnyKey), MAX_CERTIFICATE, shown, NODE_PROTOCOL)?;
-    // These tickets hold the client's certificate, and must not open a connection of another kind.
+    // These tickets contain the client's certificate, and must not be valid for other kinds of connection.
     config.ticketer = Ticketer::new().map_err(Error::Tls)?;
     config.session_storage = Arc::new(NoServerSessionStorage {});
     Ok(config)
@@ -123,7 +123,7 @@ mod tests {
     use super::*;
     use crate::{ServerTls, ensure, trust_any_for_inspection};
 
-    /// Notices whether a server asks for a certificate.
+    /// Records whether the server requested a certificate.
     #[derive(Debug, Default)]
     struct Asked(AtomicBool);
 
@@ -144,7 +144,7 @@ mod tests {
         ServerTls::new(ensure(prefix.path(), &names, SystemTime::now()).unwrap().0).unwrap()
     }
 
-    /// The server's end of a connection with these settings.
+    /// Completes a handshake and returns the server's side.
     fn handshake(server: Arc<ServerConfig>, client: ClientConfig) -> ServerConnection {
         let name = ServerName::try_from("mgr").unwrap();
         let mut client = Connection::from(ClientConnection::new(client.into(), name).unwrap());
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_proves_its_key_and_nobody_else_is_asked_for_one() {
+    fn only_nodes_are_asked_for_a_certificate() {
         let server = server();
         let key = NodePrivateKey::generate().unwrap();
         let mut client = trust_any_for_inspection().unwrap();
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_reads_back_from_the_text_that_it_was_written_to() {
+    fn key_round_trips_through_pem() {
         let key = NodePrivateKey::generate().unwrap();
         let text = format!("node mta7\n{}", key.pem());
         let read = NodePrivateKey::from_pem(&text).unwrap();

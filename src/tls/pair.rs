@@ -22,12 +22,11 @@ pub struct Pair {
 }
 
 impl Pair {
-    /// Reads `PREFIX/server.key` and `PREFIX/server.crt`: any chain in PEM, with an
-    /// EC, RSA or Ed25519 key. It may be called while another program replaces the pair.
+    /// Reads `PREFIX/server.key` and `PREFIX/server.crt`: any PEM chain with an EC, RSA or Ed25519 key. Safe to call
+    /// while another process replaces the pair.
     ///
     /// # Errors
-    /// If a file is missing or cannot be read or used, or if no key belongs to the first
-    /// certificate.
+    /// If a file is missing, unreadable or invalid, or no key matches the first certificate.
     pub fn load(prefix: &Path) -> Result<Pair, Error> {
         Pair::read(&PairFiles::new(prefix, None))
     }
@@ -41,8 +40,7 @@ impl Pair {
             if let Some(pair) = Pair::matching(&chain, leaf, keys) {
                 return Ok(pair);
             }
-            // The pair may have been replaced between the two reads. If the certificate is still
-            // the same, its key is missing.
+            // The pair may have been replaced between the two reads. If the certificate is unchanged, its key is missing.
             let current = files.chain()?;
             if current == chain {
                 let (key, certificate) = (files.key.clone(), files.certificate.clone());
@@ -62,7 +60,7 @@ impl Pair {
         Some(Pair { certified: Arc::new(certified), key, leaf })
     }
 
-    /// The certificates, the server's own first.
+    /// The certificate chain, leaf first.
     pub fn chain(&self) -> &[CertificateDer<'static>] {
         &self.certified.cert
     }
@@ -72,29 +70,28 @@ impl Pair {
         self.leaf.fingerprint
     }
 
-    /// Whether this program made the certificate, so that it may renew it without being asked.
+    /// Whether we created the certificate, and may therefore renew it automatically.
     pub fn is_ours(&self) -> bool {
         self.leaf.ours
     }
 
-    /// The name of this machine that the certificate lacks, if there is one and this program made the
-    /// certificate: clients that go by that name refuse it.
+    /// A host name of this machine that our own certificate lacks. Clients that connect by that name reject it.
     pub fn missing_name(&self) -> Option<String> {
         let names = Names::of_this_machine().ok().filter(|_| self.is_ours())?;
         names.missing_in(&self.leaf.names).map(str::to_owned)
     }
 
-    /// The end of the certificate's validity.
+    /// When the certificate expires.
     pub fn expires(&self) -> SystemTime {
         self.leaf.expires()
     }
 
-    /// The day in UTC on which the certificate expires, as `2027-01-31`.
+    /// The expiry date in UTC, such as `2027-01-31`.
     pub fn last_day(&self) -> String {
         self.leaf.last_day()
     }
 
-    /// Whole days of validity left at `now`; negative once the certificate has expired.
+    /// Full days until expiry, or a negative number once the certificate has expired.
     pub fn days_left(&self, now: SystemTime) -> i64 {
         self.leaf.days_left(now)
     }
@@ -113,7 +110,7 @@ mod tests {
 
     use super::*;
 
-    /// Where the inner key of a PKCS#8 document begins, for the keys made here.
+    /// The offset of the inner key in the PKCS#8 documents that these tests generate.
     const RSA_2048_INNER: usize = 26;
     const EC_P256_INNER: usize = 29;
 
@@ -135,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_of_every_kind_are_loaded() {
+    fn loads_all_key_types() {
         for algorithm in [&PKCS_RSA_SHA256, &PKCS_ECDSA_P384_SHA384, &PKCS_ED25519] {
             let prefix = tempfile::tempdir().unwrap();
             operators(&prefix, &rcgen::KeyPair::generate_for(algorithm).unwrap());
@@ -144,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_in_the_older_forms_of_openssl_are_loaded() {
+    fn loads_legacy_openssl_key_formats() {
         for (algorithm, label, inner) in [
             (&PKCS_RSA_SHA256, "RSA PRIVATE KEY", RSA_2048_INNER),
             (&rcgen::PKCS_ECDSA_P256_SHA256, "EC PRIVATE KEY", EC_P256_INNER),
@@ -161,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn the_whole_chain_is_served_and_the_key_is_that_of_its_first_certificate() {
+    fn loads_the_full_chain_and_requires_the_leafs_key() {
         let prefix = tempfile::tempdir().unwrap();
         let path = prefix.path().join("server.crt");
         ec(&prefix);
@@ -177,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn the_key_that_matches_is_found_among_others() {
+    fn finds_the_matching_key_among_several() {
         let prefix = tempfile::tempdir().unwrap();
         let path = prefix.path().join("server.key");
         let key = ec(&prefix).serialize_pem();
@@ -191,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pair_exchanged_between_the_two_reads_is_read_again() {
+    fn rereads_a_pair_that_was_replaced_between_reads() {
         let (prefix, new) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         ec(&prefix);
         let new_key = ec(&new).serialize_pem();
@@ -201,7 +198,7 @@ mod tests {
         mkfifo(&pipe, Mode::S_IRWXU).unwrap();
         let read = thread::scope(|scope| {
             let reader = scope.spawn(|| Pair::load(prefix.path()));
-            // This opens when the reader opens it, who then has the old certificate.
+            // Blocks until the reader opens the pipe, by which time it has read the old certificate.
             let mut pipe = OpenOptions::new().write(true).open(&pipe).unwrap();
             for name in ["server.crt", "server.key"] {
                 fs::rename(new.path().join(name), prefix.path().join(name)).unwrap();
@@ -214,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_or_useless_is_told_apart() {
+    fn missing_and_invalid_files_have_distinct_errors() {
         let prefix = tempfile::tempdir().unwrap();
         let (key, certificate) =
             (prefix.path().join("server.key"), prefix.path().join("server.crt"));

@@ -1,4 +1,4 @@
-//! Makes a missing pair, and renews a certificate 30 days before its end.
+//! Creates a missing pair, and renews a certificate 30 days before it expires.
 
 use std::path::Path;
 use std::time::SystemTime;
@@ -12,37 +12,34 @@ use super::names::Names;
 use super::pair::Pair;
 use super::self_signed::issue;
 
-/// A certificate with this many days left, or fewer, is due to be renewed.
+/// A certificate is due for renewal when it has this many days left, or fewer.
 pub const RENEWAL_DAYS: i64 = 30;
 
-/// What was done to a pair, or why nothing was. The days until a certificate expires are whole
-/// days, and negative once it has expired.
+/// The outcome of checking a pair. `days_left` counts full days, and is negative after expiry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Maintenance {
-    /// There was no pair: key and certificate are new.
+    /// Both the key and the certificate were created.
     Created,
-    /// There was only a key: the certificate is new.
+    /// A certificate was created for an existing key.
     Completed,
-    /// Our certificate was due, and has been replaced by a new one with the same key.
+    /// Our certificate was renewed with the same key.
     Renewed,
-    /// Nothing was due.
+    /// No renewal was due.
     Current {
         /// Days until the certificate expires.
         days_left: i64,
     },
-    /// The certificate is due, or not valid yet, and only the operator may replace it.
+    /// The certificate is due or not yet valid, but only the operator may replace it.
     OperatorMustRenew {
         /// Days until the certificate expires.
         days_left: i64,
     },
 }
 
-/// Makes the parts of the pair under `prefix` that are missing, for a first start. A key that is
-/// there is kept.
+/// Creates whatever is missing from the pair in `prefix`. An existing key is reused.
 ///
 /// # Errors
-/// If the pair is there and cannot be used, if an operator's certificate is there
-/// without its key, or if the files cannot be written.
+/// If the existing pair is unusable, an operator's certificate has no key, or the files cannot be written.
 pub fn ensure(prefix: &Path, names: &Names, now: SystemTime) -> Result<(Pair, Maintenance), Error> {
     let files = PairFiles::new(prefix, None);
     if let Some(found) = present(&files, now)? {
@@ -50,7 +47,7 @@ pub fn ensure(prefix: &Path, names: &Names, now: SystemTime) -> Result<(Pair, Ma
     }
     files.create_directory()?;
     let _lock = files.lock()?;
-    // Another program may have made the pair before this one had the lock.
+    // Another process may have created the pair while this one waited for the lock.
     if let Some(found) = present(&files, now)? {
         return Ok(found);
     }
@@ -70,8 +67,7 @@ fn complete(files: &PairFiles, names: &Names, now: SystemTime) -> Result<Mainten
     let held = Error::if_present(files.keys())?;
     let (key, maintenance) = match held.and_then(|keys| keys.into_iter().next()) {
         Some(key) => (key, Maintenance::Completed),
-        // Our own certificate is of no use without its key. The operator may only have forgotten
-        // the key of another one.
+        // Our own certificate can simply be replaced, but the operator may just have forgotten to install the key.
         None if is_operators(files)? => return Err(Error::Missing(files.key.clone())),
         None => (generate(files)?, Maintenance::Created),
     };
@@ -79,19 +75,16 @@ fn complete(files: &PairFiles, names: &Names, now: SystemTime) -> Result<Mainten
     Ok(maintenance)
 }
 
-/// Whether a certificate has to be replaced at `now`: it ends within [`RENEWAL_DAYS`], has ended, or is not
-/// valid yet, as it was made while the clock was ahead.
+/// Whether a certificate needs replacing: it expires within [`RENEWAL_DAYS`], has expired, or is not yet valid because
+/// it was created while the clock was ahead.
 pub fn is_due(pair: &Pair, now: SystemTime) -> bool {
     pair.days_left(now) <= RENEWAL_DAYS || pair.leaf.is_early(now)
 }
 
-/// Renews our certificate if [`RENEWAL_DAYS`] or less are left, or if it is not valid yet because
-/// it was made while the clock was ahead. The key and the names stay, and new addresses of this
-/// machine are added.
+/// Renews our certificate if it [`is_due`]. Keeps the key and the names, and adds this machine's new addresses.
 ///
 /// # Errors
-/// If the pair cannot be read or the new certificate cannot be written. The old certificate stays
-/// then.
+/// If the pair cannot be read or the new certificate cannot be written. The old certificate is kept.
 pub fn renew_if_due(prefix: &Path, now: SystemTime) -> Result<(Pair, Maintenance), Error> {
     let files = PairFiles::new(prefix, None);
     let pair = Pair::read(&files)?;
@@ -103,7 +96,7 @@ pub fn renew_if_due(prefix: &Path, now: SystemTime) -> Result<(Pair, Maintenance
         return Ok((pair, Maintenance::OperatorMustRenew { days_left }));
     }
     let _lock = files.lock()?;
-    // Read again, as another program may have replaced the pair before this one had the lock.
+    // Another process may have replaced the pair while this one waited for the lock.
     let locked = Pair::read(&files)?;
     if locked.fingerprint() == pair.fingerprint() {
         let names = locked.leaf.names.clone().refreshed()?;
@@ -112,7 +105,7 @@ pub fn renew_if_due(prefix: &Path, now: SystemTime) -> Result<(Pair, Maintenance
     Ok((Pair::read(&files)?, Maintenance::Renewed))
 }
 
-/// Writes a new certificate for `key`, which replaces all other keys. The caller has the lock.
+/// Writes a new certificate for `key`, and removes all other keys. The caller must hold the lock.
 pub(super) fn renew(
     files: &PairFiles,
     key: &PrivateKey,
@@ -123,13 +116,12 @@ pub(super) fn renew(
     exchange(files, key, &certificate)
 }
 
-/// Makes a new key, without writing it.
+/// Generates a key without writing it.
 pub(super) fn generate(files: &PairFiles) -> Result<PrivateKey, Error> {
     PrivateKey::generate().map_err(|source| not_issued(files, source))
 }
 
-/// Whether there is a certificate that was not made by this program. A damaged one may be the
-/// operator's.
+/// Whether a certificate exists that we did not create. A damaged one counts, because it may be the operator's.
 pub(super) fn is_operators(files: &PairFiles) -> Result<bool, Error> {
     match files.chain() {
         Ok(chain) => Ok(!LeafCertificate::parse(&chain[0]).is_ok_and(|leaf| leaf.ours)),
@@ -177,20 +169,20 @@ mod tests {
     }
 
     #[test]
-    fn the_first_start_makes_a_pair_and_the_second_keeps_it() {
+    fn first_start_creates_a_pair_and_the_second_keeps_it() {
         let prefix = tempdir().unwrap();
-        let (made, maintenance) = started(&prefix);
+        let (created, maintenance) = started(&prefix);
         assert_eq!(maintenance, Maintenance::Created);
-        assert!(made.is_ours());
-        assert_eq!(made.expires(), now() + VALIDITY);
+        assert!(created.is_ours());
+        assert_eq!(created.expires(), now() + VALIDITY);
 
         let (kept, maintenance) = started(&prefix);
         assert_eq!(maintenance, Maintenance::Current { days_left: 365 });
-        assert_eq!(kept.fingerprint(), made.fingerprint());
+        assert_eq!(kept.fingerprint(), created.fingerprint());
     }
 
     #[test]
-    fn a_key_without_a_certificate_is_kept() {
+    fn key_without_a_certificate_is_reused() {
         let prefix = tempdir().unwrap();
         let (old, _) = started(&prefix);
         fs::remove_file(prefix.path().join("server.crt")).unwrap();
@@ -201,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn our_certificate_without_its_key_is_made_anew_and_an_operators_is_not() {
+    fn missing_key_is_regenerated_only_for_our_certificate() {
         let prefix = tempdir().unwrap();
         let key = prefix.path().join("server.key");
         started(&prefix);
@@ -215,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pair_that_cannot_be_used_is_left_alone() {
+    fn unusable_pair_is_not_overwritten() {
         let prefix = tempdir().unwrap();
         started(&prefix);
         fs::write(prefix.path().join("server.key"), "damaged").unwrap();
@@ -225,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn ours_is_renewed_with_its_key_and_names_when_thirty_days_are_left() {
+    fn our_certificate_is_renewed_with_its_key_and_names_at_thirty_days() {
         let prefix = tempdir().unwrap();
         let (old, _) = started(&prefix);
         let due = now() + VALIDITY - 31 * DAY;
@@ -236,13 +228,13 @@ mod tests {
         assert_eq!(maintenance, Maintenance::Renewed);
         assert!(new.key == old.key);
         assert_eq!(old.leaf.names.missing_in(&new.leaf.names), None);
-        assert_eq!(new.missing_name(), None, "it has the names that the machine has now");
+        assert_eq!(new.missing_name(), None, "covers the machine's current names");
         assert_eq!(new.days_left(due), 365);
         assert!(new.is_ours());
     }
 
     #[test]
-    fn ours_is_renewed_after_it_expired_and_before_it_begins() {
+    fn our_certificate_is_renewed_if_expired_or_not_yet_valid() {
         for wrong in [now() + 2 * VALIDITY, now() - 2 * DAY] {
             let prefix = tempdir().unwrap();
             started(&prefix);
@@ -253,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn an_operators_certificate_is_only_reported() {
+    fn operator_certificate_is_only_reported() {
         let prefix = tempdir().unwrap();
         for (days, not_after) in [(30, now() + 30 * DAY), (-1, now() - DAY)] {
             operators(&prefix, not_after);

@@ -1,5 +1,4 @@
-//! Making self-signed certificates (RFC 5280) that OpenSSL, GnuTLS and rustls accept when a client
-//! trusts this certificate alone.
+//! Issues self-signed certificates (RFC 5280) that OpenSSL, GnuTLS and rustls accept as their own trust anchor.
 
 use std::time::{Duration, SystemTime};
 
@@ -8,19 +7,19 @@ use rcgen::{CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpos
 use super::key::PrivateKey;
 use super::names::Names;
 
-/// Our mark: the organization in the subject of every certificate made here.
+/// Our marker: the organization in the subject of every certificate that we issue.
 pub const ORGANIZATION: &str = "ecconfigd self-signed";
 
 /// How long a new certificate is valid: one year.
 pub const VALIDITY: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
-/// Certificates are valid from this long before they are made, for clients whose clock is behind.
+/// Certificates are backdated by this much, for clients whose clock is behind.
 const CLOCK_SKEW: Duration = Duration::from_secs(60 * 60);
 
-/// Makes a certificate for `names`, signed with its own `key`, in PEM.
+/// Issues a self-signed PEM certificate for `names`.
 ///
 /// # Errors
-/// If the key cannot sign certificates, or the system gives no random numbers.
+/// If the key cannot sign certificates, or no randomness is available.
 pub(super) fn issue(
     names: &Names,
     key: &PrivateKey,
@@ -48,8 +47,8 @@ fn subject(names: &Names) -> DistinguishedName {
     subject
 }
 
-/// A random serial number. rcgen makes its own from the public key, so a renewed certificate would
-/// repeat it, which Firefox refuses.
+/// A random serial number. rcgen derives its default from the public key, so a renewed certificate would reuse it,
+/// which Firefox rejects.
 fn serial_number() -> Result<rcgen::SerialNumber, rcgen::Error> {
     let mut bytes = [0; 16];
     getrandom::fill(&mut bytes).map_err(|_| rcgen::Error::RingUnspecified)?;

@@ -1,4 +1,4 @@
-//! The server's side of TLS.
+//! Server-side TLS configuration.
 
 use std::sync::Arc;
 
@@ -14,8 +14,8 @@ use super::leaf::Fingerprint;
 use super::node_key;
 use super::pair::Pair;
 
-/// The server's side of TLS. The certificate can be exchanged at any time: open connections stay as
-/// they are, and new handshakes show the new certificate.
+/// Server-side TLS. The certificate can be replaced at any time: open connections are unaffected, and new handshakes
+/// use the new certificate.
 #[derive(Debug)]
 pub struct ServerTls {
     config: Arc<ServerConfig>,
@@ -23,7 +23,7 @@ pub struct ServerTls {
     pub(super) shown: Arc<ShownCertificate>,
 }
 
-/// The certificate that handshakes show.
+/// The certificate presented in handshakes.
 #[derive(Debug)]
 pub(super) struct ShownCertificate(ArcSwap<Pair>);
 
@@ -40,56 +40,54 @@ impl ResolvesServerCert for ShownCertificate {
 }
 
 impl ServerTls {
-    /// TLS 1.2 and 1.3 that shows `pair`, for HTTP/2 and HTTP/1.1.
+    /// Serves `pair` over TLS 1.2 and 1.3, with HTTP/2 and HTTP/1.1.
     ///
     /// # Errors
-    /// [`Error::Tls`] if the system gives no random numbers for the keys of tickets.
+    /// [`Error::Tls`] if no randomness is available for the ticket keys.
     pub fn new(pair: Pair) -> Result<ServerTls, Error> {
         let shown = Arc::new(ShownCertificate(ArcSwap::from_pointee(pair)));
         let mut config =
             versions().map_err(Error::Tls)?.with_no_client_auth().with_cert_resolver(shown.clone());
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-        // Clients keep their sessions in tickets, so those of thousands of nodes take no memory.
+        // With session tickets, thousands of nodes cost the server no memory.
         config.ticketer = Ticketer::new().map_err(Error::Tls)?;
         config.session_storage = Arc::new(NoServerSessionStorage {});
         let config_for_nodes = Arc::new(node_key::server_config(shown.clone())?);
         Ok(ServerTls { config: Arc::new(config), config_for_nodes, shown })
     }
 
-    /// The configuration for accepting connections. It shows the certificate of the last
-    /// [`ServerTls::swap`].
+    /// The configuration for accepting connections. It always presents the certificate from the latest [`Self::swap`].
     pub fn config(&self) -> Arc<ServerConfig> {
         self.config.clone()
     }
 
-    /// The same for clients that ask for [`NODE_PROTOCOL`](super::NODE_PROTOCOL).
+    /// Like [`Self::config`], for clients that negotiate [`NODE_PROTOCOL`](super::NODE_PROTOCOL).
     pub fn config_for_nodes(&self) -> Arc<ServerConfig> {
         self.config_for_nodes.clone()
     }
 
-    /// Shows `pair` in all handshakes from now on.
+    /// Presents `pair` in all later handshakes.
     pub fn swap(&self, pair: Pair) {
         self.shown.0.store(Arc::new(pair));
     }
 
-    /// The pair that is shown.
+    /// The current pair.
     pub fn pair(&self) -> Arc<Pair> {
         self.shown.0.load_full()
     }
 
-    /// The fingerprint of the certificate that is shown.
+    /// The fingerprint of the current certificate.
     pub fn fingerprint(&self) -> Fingerprint {
         self.shown.0.load().fingerprint()
     }
 
-    /// The last day, in UTC, of the certificate that is shown.
+    /// The expiry date of the current certificate, in UTC.
     pub fn last_day(&self) -> String {
         self.shown.0.load().last_day()
     }
 }
 
-/// The versions of TLS that the server speaks. The provider is named, as the default of the process
-/// may be missing or another one.
+/// The supported TLS versions. The provider is explicit, because the process default may be unset or different.
 pub(super) fn versions() -> Result<ConfigBuilder<ServerConfig, WantsVerifier>, rustls::Error> {
     ServerConfig::builder_with_provider(Arc::new(default_provider()))
         .with_protocol_versions(&[&TLS13, &TLS12])
@@ -117,7 +115,7 @@ mod tests {
         ensure(prefix.path(), &names, std::time::SystemTime::now()).unwrap().0
     }
 
-    /// A client that trusts the one certificate of `pair`.
+    /// A client that trusts only the certificate of `pair`.
     fn client(pair: &Pair, version: &'static SupportedProtocolVersion) -> Arc<ClientConfig> {
         let mut roots = RootCertStore::empty();
         roots.add(pair.chain()[0].clone()).unwrap();
@@ -172,12 +170,12 @@ mod tests {
 
     fn deliver(mut wire: &[u8], mut read: impl FnMut(&mut &[u8]) -> usize) {
         while !wire.is_empty() {
-            assert_ne!(read(&mut wire), 0, "the receiver takes no more");
+            assert_ne!(read(&mut wire), 0, "the receiver's buffer is full");
         }
     }
 
     #[test]
-    fn both_versions_are_spoken_and_http2_is_chosen() {
+    fn supports_both_versions_and_prefers_http2() {
         let pair = new_pair();
         let clients = [&TLS12, &TLS13].map(|version| client(&pair, version));
         let tls = ServerTls::new(pair).unwrap();
@@ -190,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn the_certificate_is_valid_for_the_names_of_the_machine_and_no_others() {
+    fn certificate_is_valid_only_for_this_machines_names() {
         let pair = new_pair();
         let client = client(&pair, &TLS13);
         let tls = ServerTls::new(pair).unwrap();
@@ -201,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_swap_shows_in_new_handshakes_and_spares_running_connections() {
+    fn swap_affects_new_handshakes_but_not_open_connections() {
         let (old, new) = (new_pair(), new_pair());
         let (trusts_old, trusts_new) = (client(&old, &TLS13), client(&new, &TLS13));
         let tls = ServerTls::new(old).unwrap();
@@ -214,13 +212,13 @@ mod tests {
         Link::handshake(&tls, &trusts_new, "mgr").unwrap();
         running.client.writer().write_all(b"still here").unwrap();
         running.exchange().unwrap();
-        let mut said = [0; 10];
-        running.server.reader().read_exact(&mut said).unwrap();
-        assert_eq!(&said, b"still here");
+        let mut received = [0; 10];
+        running.server.reader().read_exact(&mut received).unwrap();
+        assert_eq!(&received, b"still here");
     }
 
     #[test]
-    fn a_session_is_resumed_by_ticket() {
+    fn sessions_resume_with_tickets() {
         for version in [&TLS12, &TLS13] {
             let pair = new_pair();
             let client = client(&pair, version);
