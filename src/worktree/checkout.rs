@@ -1,5 +1,5 @@
-//! One repository of a working copy and the files that are checked out of it: those of the node's
-//! subcluster at the root of the tree, or those of `global` in a directory of that name.
+//! One repository of a working copy and the files checked out from it: the node's subcluster at the root of the tree,
+//! or `global` in the directory of that name.
 
 use std::cell::{Ref, RefCell};
 use std::path::{Path, PathBuf};
@@ -17,21 +17,21 @@ use crate::{Error, disk};
 
 /// The branch that nodes follow.
 pub const BOOT: &str = "boot";
-/// The newest commit of that branch that was fetched.
+/// The latest fetched commit on that branch.
 const UPSTREAM: &str = "refs/remotes/origin/boot";
 
 const SUBCLUSTER_KEY: &str = "eccfg.subcluster";
 const ORIGIN_KEY: &str = "remote.origin.url";
 
-/// A repository and the place of its files in the tree.
+/// A repository and the location of its files in the tree.
 pub struct Checkout {
-    /// The name of the subcluster at the server.
+    /// The subcluster's name on the server.
     pub subcluster: String,
-    /// What the paths of its files in the whole tree begin with: nothing, or `global/`.
+    /// The prefix of its paths in the tree: empty, or `global/`.
     pub prefix: &'static str,
     /// The objects and references.
     pub repository: Repository,
-    /// The index as it was read last, and the generation that it belongs to.
+    /// The cached index, and the generation that it belongs to.
     index: RefCell<Option<(Generation, Index)>>,
 }
 
@@ -44,14 +44,15 @@ impl Checkout {
     ) -> Result<Self, Error> {
         let (directory, prefix) = location(state, is_global);
         let repository = Repository::open_bare(&directory)
-            .map_err(|_| Error::damaged(&directory, "is no repository any more"))?;
+            .map_err(|_| Error::damaged(&directory, "is not a git repository"))?;
         let name = repository.config().and_then(|config| config.get_string(SUBCLUSTER_KEY));
         let name = generation.subcluster(&directory).map_or(name, Ok);
-        let subcluster = name.map_err(|_| Error::damaged(&directory, "names no subcluster"))?;
+        let subcluster =
+            name.map_err(|_| Error::damaged(&directory, "does not name a subcluster"))?;
         Ok(Self { subcluster, prefix, repository, index: RefCell::default() })
     }
 
-    /// Creates the repository anew, for a subcluster of the server at the URL `server`.
+    /// Creates an empty repository, replacing any existing one. `server` is the server's base URL.
     pub(crate) fn create(
         state: &Path,
         subcluster: &str,
@@ -61,7 +62,7 @@ impl Checkout {
         let (directory, prefix) = location(state, is_global);
         remove_tree(&directory)?;
         let repository = create_repository(&directory, subcluster)?;
-        // With these settings, git itself can fetch from the server too.
+        // These settings also let plain git fetch from the server.
         let mut config = repository.config()?;
         config.set_str(SUBCLUSTER_KEY, subcluster)?;
         config.set_str(ORIGIN_KEY, &format!("{server}/config/{subcluster}"))?;
@@ -70,13 +71,12 @@ impl Checkout {
         Ok(Self { subcluster, prefix, repository, index: RefCell::default() })
     }
 
-    /// Removes the lock file of a command that was killed.
+    /// Removes a lock file left by a killed command.
     pub(crate) fn remove_stale_lock(&self) -> Result<(), Error> {
         remove_file(&self.repository.path().join(format!("{UPSTREAM}.lock")))
     }
 
-    /// Keeps what is written into the repository from here on in memory: a command that only shows something
-    /// must not change anything.
+    /// Keeps all objects written from now on in memory, so that read-only commands do not modify the repository.
     ///
     /// # Errors
     /// [`Error::Git`] if the repository cannot be read.
@@ -88,14 +88,14 @@ impl Checkout {
     /// The URL that the repository is fetched from.
     ///
     /// # Errors
-    /// [`Error::Git`] if the repository's settings cannot be read.
+    /// [`Error::Git`] if the repository's configuration cannot be read.
     pub fn origin(&self) -> Result<String, Error> {
         let url = self.repository.config()?.get_string(ORIGIN_KEY)?;
         let server = url.rsplit_once("/config/").map_or(&url[..], |(server, _)| server);
         Ok(format!("{server}/config/{}", self.subcluster))
     }
 
-    /// Writes the name of the subcluster into the repository's settings, from which git fetches.
+    /// Updates the subcluster name and fetch URL in the repository's configuration.
     pub(crate) fn record_subcluster(&self) -> Result<(), Error> {
         let origin = self.origin()?;
         let mut config = self.repository.config()?;
@@ -103,17 +103,17 @@ impl Checkout {
         Ok(config.set_str(ORIGIN_KEY, &origin)?)
     }
 
-    /// The directory of its files in the working copy `tree`.
+    /// This checkout's root directory within `tree`.
     pub(crate) fn root_in(&self, tree: &Path) -> PathBuf {
         tree.join(self.prefix.trim_end_matches('/'))
     }
 
-    /// The directory directly below its root whose files belong to another checkout.
+    /// The top-level directory that belongs to another checkout, if any.
     pub(crate) fn excluded_directory(&self) -> Option<&'static str> {
         (self.prefix.is_empty() && self.subcluster != GLOBAL).then_some(GLOBAL)
     }
 
-    /// The path in the whole tree of a path in this checkout.
+    /// Converts a path in this checkout to a path in the tree.
     pub fn tree_path(&self, path: &[u8]) -> Vec<u8> {
         [self.prefix.as_bytes(), path].concat()
     }
@@ -123,8 +123,7 @@ impl Checkout {
         generation.map(|generation| generation.head(self.repository.path())).transpose()
     }
 
-    /// The current index. It is read again only if its file was changed, because reading it takes
-    /// longer than everything else that is done for one file.
+    /// The current index. It is reread only if the file has changed, because that dominates a single-file update.
     pub(crate) fn index(&self, generation: Option<Generation>) -> Result<Ref<'_, Index>, Error> {
         let mut cached = self.index.borrow_mut();
         let is_current = cached
@@ -141,7 +140,7 @@ impl Checkout {
         Ok(Ref::map(index, |cached| &cached.as_ref().expect("the index has just been read").1))
     }
 
-    /// Replaces the index by a changed one.
+    /// Applies `change` and replaces the index atomically.
     pub(crate) fn change_index(
         &self,
         generation: Option<Generation>,
@@ -151,7 +150,7 @@ impl Checkout {
         generation.change_index(self.repository.path(), change)
     }
 
-    /// The files of a commit; there are none without a commit.
+    /// The files in a commit, or none for `None`.
     ///
     /// # Errors
     /// [`Error::Git`] if the commit cannot be read.
@@ -159,7 +158,6 @@ impl Checkout {
         Ok(read_tree(&self.repository, commit.map(|id| self.tree(id)).transpose()?)?)
     }
 
-    /// The tree of a commit.
     pub(crate) fn tree(&self, commit: Oid) -> Result<Oid, Error> {
         Ok(self.repository.find_commit(commit)?.tree_id())
     }
@@ -181,7 +179,7 @@ impl Checkout {
         }
     }
 
-    /// Records the newest commit of the server in a reference, so that git keeps its objects.
+    /// Records the server's latest commit in a reference, so that git keeps its objects.
     ///
     /// # Errors
     /// [`Error::Git`] if the reference cannot be written.
@@ -193,13 +191,13 @@ impl Checkout {
         Ok(())
     }
 
-    /// The newest commit that the server had when it was last asked.
+    /// The server's latest commit as of the last fetch.
     pub fn upstream(&self) -> Option<Oid> {
         self.repository.refname_to_id(UPSTREAM).ok()
     }
 }
 
-/// The directory of the repository, and the prefix of its files.
+/// The repository's directory and its path prefix.
 fn location(state: &Path, is_global: bool) -> (PathBuf, &'static str) {
     match is_global {
         true => (state.join("global.git"), "global/"),
@@ -207,8 +205,7 @@ fn location(state: &Path, is_global: bool) -> (PathBuf, &'static str) {
     }
 }
 
-/// Creates a repository that keeps every file byte for byte, whatever conversions the user's git is
-/// set up for.
+/// Creates a repository that stores files byte for byte, regardless of the user's git configuration.
 fn create_repository(directory: &Path, subcluster: &str) -> Result<Repository, Error> {
     let mut options = RepositoryInitOptions::new();
     options.bare(true).external_template(false).initial_head(BOOT);
@@ -216,16 +213,15 @@ fn create_repository(directory: &Path, subcluster: &str) -> Result<Repository, E
     let mut config = repository.config()?;
     config.set_str("core.autocrlf", "false")?;
     config.set_str("core.safecrlf", "false")?;
-    // The status time of a file changes whenever a hard link to it is created or removed, which
-    // every update does.
+    // Every update creates and removes hard links, which changes each file's ctime.
     config.set_bool("core.trustctime", false)?;
     let info = directory.join("info");
     std::fs::create_dir_all(&info).map_err(Error::file(&info))?;
-    // Before `.gitattributes`, which the server refuses if it says anything else.
+    // Takes precedence over `.gitattributes`. The server rejects any that would convert files.
     let attributes = info.join("attributes");
     let unconverted = "* -text -ident -filter !working-tree-encoding\n";
     std::fs::write(&attributes, unconverted).map_err(Error::file(&attributes))?;
-    // For git, which is to see the same changes as eccfg.
+    // So that git reports the same changes as eccfg.
     let other_checkout = if subcluster == GLOBAL { String::new() } else { format!("/{GLOBAL}/\n") };
     let exclude = info.join("exclude");
     let ignored = format!("{LEFT_BY_PROGRAMS}{other_checkout}");
@@ -233,7 +229,7 @@ fn create_repository(directory: &Path, subcluster: &str) -> Result<Repository, E
     Ok(repository)
 }
 
-/// The commits of all revisions up to this one, the newest first.
+/// The commits of all revisions up to `newest`, newest first.
 ///
 /// # Errors
 /// If a commit cannot be read.

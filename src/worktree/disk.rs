@@ -1,4 +1,4 @@
-//! Files on disk: where they are, and which version git would take them for.
+//! Looks up files on disk and computes their git versions.
 
 use std::ffi::OsStr;
 use std::fs::{self, File, Metadata, OpenOptions};
@@ -13,17 +13,17 @@ use nix::fcntl::OFlag;
 use crate::Error;
 use crate::tree_files::{EXECUTABLE, FILE, FileVersion, LINK, parent_directories, split_name};
 
-/// The path `path`, as git writes it, below the directory `root`.
+/// Appends a git path to `root`.
 pub fn join(root: &Path, path: &[u8]) -> PathBuf {
     root.join(OsStr::from_bytes(path))
 }
 
-/// The mode that git records for this file; `None` if git cannot keep such a file.
+/// The git mode of a file, or `None` if git cannot track this type of file.
 pub fn git_mode(metadata: &Metadata) -> Option<u32> {
     git_mode_of(metadata.mode())
 }
 
-/// The same for the type and permissions that stat(2) gives.
+/// Like [`git_mode`], for an `st_mode` from stat(2).
 pub fn git_mode_of(mode: u32) -> Option<u32> {
     match mode & libc::S_IFMT {
         libc::S_IFLNK => Some(LINK),
@@ -33,13 +33,13 @@ pub fn git_mode_of(mode: u32) -> Option<u32> {
     }
 }
 
-/// The id that git gives to the content of this file, byte for byte and without any conversion.
+/// The blob ID of a file's exact content, without any conversion.
 pub fn blob_id(path: &Path, mode: u32) -> Result<Oid, Error> {
-    // libgit2 can hash files itself, but fails if somebody writes to the file meanwhile.
+    // libgit2 can hash files itself, but fails if they are written to concurrently.
     Ok(Oid::hash_object(ObjectType::Blob, &content(path, mode)?)?)
 }
 
-/// The version that git would take this file for; `None` if the file is gone or git cannot keep it.
+/// A file's git version, or `None` if it has been deleted or git cannot track it.
 pub fn version(file: &Path, metadata: &Metadata) -> Result<Option<FileVersion>, Error> {
     let Some(mode) = git_mode(metadata) else { return Ok(None) };
     match blob_id(file, mode) {
@@ -49,12 +49,12 @@ pub fn version(file: &Path, metadata: &Metadata) -> Result<Option<FileVersion>, 
     }
 }
 
-/// Writes the content of this file into the repository.
+/// Writes a file's content to the repository.
 pub fn store_blob(repository: &Repository, path: &Path, mode: u32) -> Result<FileVersion, Error> {
     Ok(FileVersion { id: repository.blob(&content(path, mode)?)?, mode })
 }
 
-/// The content of a file of this git mode. That of a link is its target.
+/// A file's content, or a link's target.
 pub fn content(path: &Path, mode: u32) -> Result<Vec<u8>, Error> {
     let content = match mode {
         LINK => fs::read_link(path).map(|target| target.into_os_string().into_encoded_bytes()),
@@ -63,14 +63,12 @@ pub fn content(path: &Path, mode: u32) -> Result<Vec<u8>, Error> {
     content.map_err(Error::file(path))
 }
 
-/// What is at a path of a tree. Symbolic links are never followed: what they lead to is not part of
-/// the tree.
+/// The state of a path in a tree. Symbolic links are never followed, because their targets are not part of the tree.
 #[derive(Debug)]
 pub enum PathState {
-    /// Nothing, and a file can be created there.
+    /// Nothing exists here, and a file can be created.
     Free,
-    /// Nothing, and a file cannot be created there: the first so many bytes of the path name
-    /// something that is no directory.
+    /// A file cannot be created here, because the path prefix of this length is not a directory.
     Blocked(usize),
     /// A file, a link or a directory.
     Occupied(Metadata),
@@ -88,7 +86,7 @@ pub fn path_state(root: &Path, path: &[u8]) -> Result<PathState, Error> {
     Ok(metadata(&join(root, path))?.map_or(PathState::Free, PathState::Occupied))
 }
 
-/// The metadata of what is at a path below `root`; `None` if nothing is.
+/// The metadata at a path below `root`, or `None` if nothing exists there.
 pub fn file_at(root: &Path, path: &[u8]) -> Result<Option<Metadata>, Error> {
     Ok(match path_state(root, path)? {
         PathState::Occupied(metadata) => Some(metadata),
@@ -96,7 +94,7 @@ pub fn file_at(root: &Path, path: &[u8]) -> Result<Option<Metadata>, Error> {
     })
 }
 
-/// The metadata of the file itself, not of what it links to; `None` if there is no such file.
+/// A file's metadata without following links, or `None` if it does not exist.
 pub fn metadata(path: &Path) -> Result<Option<Metadata>, Error> {
     match fs::symlink_metadata(path) {
         Ok(metadata) => Ok(Some(metadata)),
@@ -105,26 +103,25 @@ pub fn metadata(path: &Path) -> Result<Option<Metadata>, Error> {
     }
 }
 
-/// Whether this error means that there is no such file.
+/// Whether the error means that the file does not exist.
 pub fn is_absent(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
 }
 
-/// Keeps the directory of the last file open. Files come sorted, and the system takes longer to follow a whole path
-/// than to link a file or to look at it.
+/// Keeps the previous file's directory open. Files are processed in sorted order, and resolving a full path costs more
+/// than the link or stat itself.
 pub struct LastDirectory<'a> {
     root: &'a Path,
     last: Option<(Vec<u8>, File)>,
 }
 
 impl<'a> LastDirectory<'a> {
-    /// Opens nothing yet.
     pub fn below(root: &'a Path) -> Self {
         Self { root, last: None }
     }
 
-    /// The directory of a file, and the name of the file in it. `None` if it cannot be opened: the whole path will
-    /// tell why.
+    /// A file's open directory and its name there. Returns `None` if the directory cannot be opened, in which case the
+    /// caller should retry with the full path to get the error.
     pub fn of<'p>(&mut self, path: &'p [u8]) -> Option<(&File, &'p [u8])> {
         let (directory, name) = split_name(path);
         if self.last.as_ref().is_none_or(|(last, _)| last != directory) {

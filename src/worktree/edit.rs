@@ -1,4 +1,4 @@
-//! Deletes, restores and resolves single files of a working copy, and records what was committed.
+//! Deletes, restores and resolves individual files in a working copy, and records commits.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, Metadata};
@@ -14,15 +14,14 @@ use crate::tree_files::{
 };
 use crate::{Checkout, Error, FileStatus, LocalChange, UpdatedFiles, WorkingCopy, disk};
 
-/// Changes single files and the index of a locked working copy.
+/// Changes individual files and the index of a locked working copy.
 #[derive(Clone, Copy)]
 pub struct TreeEditor<'a> {
     pub(crate) working_copy: &'a WorkingCopy,
 }
 
 impl TreeEditor<'_> {
-    /// Removes files, given as paths of the whole tree, and schedules their deletion for the next
-    /// commit.
+    /// Removes files, given as tree paths, and schedules their deletion for the next commit.
     ///
     /// # Errors
     /// [`Error::File`] or [`Error::Git`] if a file or the index cannot be changed.
@@ -41,11 +40,10 @@ impl TreeEditor<'_> {
         Ok(())
     }
 
-    /// Restores a file as it was checked out. An added file stays on disk and becomes unknown.
+    /// Restores a file to its checked-out version. An added file stays on disk and becomes untracked.
     ///
     /// # Errors
-    /// [`Error::Blocked`] if something else stands in its place, [`Error::File`] or [`Error::Git`]
-    /// if it cannot be written.
+    /// [`Error::Blocked`] if something is in the way, [`Error::File`] or [`Error::Git`] if it cannot be written.
     pub fn revert(&self, change: &LocalChange) -> Result<(), Error> {
         let checkout = &self.working_copy.checkouts[change.checkout];
         match change.before {
@@ -64,8 +62,7 @@ impl TreeEditor<'_> {
         })
     }
 
-    /// Ends the conflict of a file: what is on disk, a file or nothing, is what the next commit
-    /// takes.
+    /// Marks a conflict as resolved. The next commit includes the file as it is on disk, or its deletion.
     ///
     /// # Errors
     /// [`Error::File`] or [`Error::Git`] if the file cannot be read or the index cannot be changed.
@@ -83,16 +80,16 @@ impl TreeEditor<'_> {
         )
     }
 
-    /// Takes an unknown file into the next commit.
+    /// Schedules an untracked file for the next commit.
     ///
     /// # Errors
     /// [`Error::File`] or [`Error::Git`] if the file cannot be read or the index cannot be changed.
     pub fn add(&self, change: &LocalChange) -> Result<(), Error> {
-        // The index gets what is on disk, as at the end of a conflict.
+        // Both copy the file's current state to the index.
         self.resolve(change)
     }
 
-    /// Writes another version of a file, which is then a local change. `number` is the index of its checkout.
+    /// Writes another version of a file as a local change. `number` is the index of its checkout.
     ///
     /// # Errors
     /// As [`Self::revert`].
@@ -112,8 +109,7 @@ impl TreeEditor<'_> {
         })
     }
 
-    /// Copies a file, with its permissions, and adds the copy. Returns whether there was a file. Both are paths of
-    /// the tree.
+    /// Copies a file with its permissions and adds the copy. Takes tree paths, and returns whether `from` exists.
     ///
     /// # Errors
     /// As [`Self::revert`].
@@ -125,7 +121,7 @@ impl TreeEditor<'_> {
         else {
             return Ok(false);
         };
-        // The copy of a secret must not be readable by others for a moment either.
+        // A copy of a secret must never be readable by others, even briefly.
         if !version.is_link() {
             let copy = disk::join(tree, to);
             let parent = fs::create_dir_all(copy.parent().unwrap_or(tree));
@@ -136,7 +132,7 @@ impl TreeEditor<'_> {
         self.put_version(number, path, version).map(|()| true)
     }
 
-    /// Puts a file back in one system call, so that readers see the old or the new content.
+    /// Writes a version of a file atomically.
     pub(crate) fn restore(
         &self,
         checkout: &Checkout,
@@ -150,7 +146,7 @@ impl TreeEditor<'_> {
         let (staged, file) = (&self.working_copy.paths.staged_file, disk::join(&root, path));
         let blob = checkout.repository.find_blob(version.id)?;
         let write = || {
-            fs::create_dir_all(file.parent().expect("a file of a tree lies in a directory"))?;
+            fs::create_dir_all(file.parent().expect("every file in a tree has a parent"))?;
             create_file(staged, blob.content(), version.mode)?;
             if let Some(before) = before {
                 let mode = with_execute_bits(before.mode(), version.mode);
@@ -161,15 +157,15 @@ impl TreeEditor<'_> {
         write().map_err(Error::file(&file))
     }
 
-    /// Makes sure that a file can be put at this path. An empty directory there is removed.
+    /// Checks that a file can be created at this path, removing an empty directory there.
     fn ensure_free(&self, checkout: &Checkout, path: &[u8]) -> Result<(), Error> {
         let root = checkout.root_in(&self.working_copy.paths.tree);
-        let is_no_directory = |parent: &&[u8]| {
+        let is_not_directory = |parent: &&[u8]| {
             let metadata = fs::symlink_metadata(disk::join(&root, parent));
             metadata.is_ok_and(|metadata| !metadata.is_dir())
         };
         let file = disk::join(&root, path);
-        let blocking_parent = parent_directories(path).find(is_no_directory);
+        let blocking_parent = parent_directories(path).find(is_not_directory);
         let is_blocked = || !file.is_symlink() && file.is_dir() && fs::remove_dir(&file).is_err();
         match blocking_parent.or_else(|| is_blocked().then_some(path)) {
             None => Ok(()),
@@ -181,21 +177,20 @@ impl TreeEditor<'_> {
         }
     }
 
-    /// Ends the conflict of a file and takes one side of what overlaps. All else stays as it is on disk:
-    /// merged, and edited by a person since.
+    /// Resolves a conflict by taking one side of each conflicting hunk. Merged hunks and later edits are preserved.
     ///
     /// # Errors
     /// [`Error::File`] or [`Error::Git`] if the file or the index cannot be read or changed.
     pub fn settle(&self, change: &LocalChange, side: ConflictSide) -> Result<(), Error> {
         let checkout = &self.working_copy.checkouts[change.checkout];
         let content = self.working_copy.content(change)?.unwrap_or_default();
-        if let Some(settled) = take_side(&content, side) {
+        if let Some(resolved) = take_side(&content, side) {
             let mode = self.working_copy.store(change)?.map_or(FILE, |version| version.mode);
-            let id = checkout.repository.blob(&settled)?;
+            let id = checkout.repository.blob(&resolved)?;
             self.restore(checkout, &change.path, FileVersion { id, mode })?;
             return self.resolve(change);
         }
-        // There are no markers in a link, in a binary file, and in one that a side has deleted.
+        // Links, binary files and files that one side deleted have no markers.
         match (side, self.version_of_side(change, side)?) {
             (_, None) => {
                 remove_from_tree(&checkout.root_in(&self.working_copy.paths.tree), &change.path)?
@@ -224,9 +219,8 @@ impl TreeEditor<'_> {
         Ok(version.map(|(_, version)| version))
     }
 
-    /// Records that the server has taken these edits. `head` is the new commit, if it holds nothing
-    /// else that is new. If others have committed as well, the node goes on from a commit of its
-    /// own that holds the edits alone, until the next pull.
+    /// Records that the server accepted these edits. `head` is the new commit, if it contains no other changes. If
+    /// others have committed too, the node uses a local commit with only these edits until the next pull.
     ///
     /// # Errors
     /// [`Error::File`] or [`Error::Git`] if the index or the commit cannot be written.
@@ -259,13 +253,12 @@ impl TreeEditor<'_> {
         let repository = &checkout.repository;
         let tree = repository.find_tree(write_tree(repository, &files)?)?;
         let parent = repository.find_commit(before)?;
-        let who = Signature::now("eccfg", "eccfg@localhost")?;
-        let message =
-            "Committed from here; the revision that the server made comes with the next pull";
-        Ok(repository.commit(None, &who, &who, message, &tree, &[&parent])?)
+        let author = Signature::now("eccfg", "eccfg@localhost")?;
+        let message = "Local placeholder for a pushed commit, replaced by the next pull";
+        Ok(repository.commit(None, &author, &author, message, &tree, &[&parent])?)
     }
 
-    /// Has the next commit take the files that were added and deleted, as if a person had said so.
+    /// Schedules the added and deleted files for the next commit, like `eccfg add` and `eccfg delete`.
     pub(crate) fn schedule(&self, updated: &UpdatedFiles) -> Result<(), Error> {
         let with = |wanted: FileStatus| {
             let found = updated.files.iter().filter(move |(status, _)| *status == wanted);
@@ -282,7 +275,7 @@ impl TreeEditor<'_> {
     }
 }
 
-/// Removes every stage of a file from the index, under all names that its conflict has.
+/// Removes every stage of a file from the index, under all paths involved in its conflict.
 fn remove_index_entries(index: &mut Index, path: &[u8]) -> Result<(), Error> {
     let conflicts = index_conflicts(index)?;
     let of_file = conflicts.iter().filter(|conflict| conflict.path() == path);
@@ -298,8 +291,8 @@ fn remove_index_entries(index: &mut Index, path: &[u8]) -> Result<(), Error> {
     Ok(())
 }
 
-/// Removes a file and the directories that are empty without it. A path that leads through a link
-/// is left alone, because what the link leads to is not part of the tree.
+/// Removes a file and any directories that this leaves empty. Skips paths through a link, whose target is not part of
+/// the tree.
 pub(crate) fn remove_from_tree(root: &Path, path: &[u8]) -> Result<(), Error> {
     if disk::file_at(root, path)?.is_none_or(|metadata| metadata.is_dir()) {
         return Ok(());
@@ -317,7 +310,7 @@ pub(crate) fn remove_from_tree(root: &Path, path: &[u8]) -> Result<(), Error> {
     Ok(())
 }
 
-/// New versions of files by their path in a checkout; `None` for deleted files.
+/// New file versions by checkout path. `None` marks a deletion.
 pub type FileEdits = BTreeMap<Vec<u8>, Option<FileVersion>>;
 
 /// `files` with the edits applied.
@@ -332,7 +325,7 @@ pub fn with_edits(files: &TreeFiles, edits: &FileEdits) -> TreeFiles {
     files
 }
 
-/// Writes the content of the file at a path below `root` into the repository; `None` if there is no file.
+/// Writes the file at a path below `root` to the repository. Returns `None` if it does not exist.
 ///
 /// # Errors
 /// [`Error::File`] or [`Error::Git`] if the file cannot be read or stored.

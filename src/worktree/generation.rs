@@ -1,8 +1,7 @@
-//! Git's record of a checked-out tree: which commit it is of, and its index.
+//! Git's metadata for a checked-out tree: its commit and its index.
 //!
-//! Each repository holds two of these records, as git keeps them for linked worktrees
-//! (`gitrepository-layout(5)`, worktrees/), and the `.git` file of the tree names the one that
-//! describes it. So a tree and its record are exchanged together.
+//! Each repository holds two generations of it, stored like linked worktrees (`gitrepository-layout(5)`, worktrees/).
+//! The tree's `.git` file names the one that describes it, so a tree and its metadata are swapped together.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -15,28 +14,26 @@ use crate::paths::remove_file;
 use crate::tree_files::{Difference, index_entry};
 use crate::{Error, disk};
 
-/// The commit that was checked out, as a reference that git keeps for each worktree, so that git
-/// never deletes the commit as unreachable.
+/// The checked-out commit, as a per-worktree reference so that git never prunes it.
 const BASE: &str = "refs/worktree/eccfg";
 const BASE_DIRECTORY: &str = "refs/worktree";
-/// The files that name the checked-out commit: where it is prepared, and its final name. The second
-/// file is for git.
+/// The temporary and final names of the files that hold the checked-out commit. `HEAD` is only for git.
 const HEAD_FILES: [(&str, &str); 2] = [("new-base", BASE), ("new-head", "HEAD")];
 
-/// The file that names the subcluster that the tree is of.
+/// The file that names the tree's subcluster.
 const SUBCLUSTER: &str = "subcluster";
 
-/// One of the two records.
+/// One of the two sets of worktree metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Generation {
-    /// The record `worktrees/a`.
+    /// `worktrees/a`.
     A,
-    /// The record `worktrees/b`.
+    /// `worktrees/b`.
     B,
 }
 
 impl Generation {
-    /// The record to write while this one is in use.
+    /// The generation to write while this one is in use.
     pub fn other(self) -> Self {
         match self {
             Self::A => Self::B,
@@ -44,7 +41,7 @@ impl Generation {
         }
     }
 
-    /// The record that the `.git` file of `tree` names; `None` if there is no such file.
+    /// The generation named in the `.git` file of `tree`, or `None` if that file does not exist.
     pub fn of(tree: &Path) -> Result<Option<Self>, Error> {
         let file = tree.join(".git");
         match fs::read_to_string(&file) {
@@ -59,7 +56,6 @@ impl Generation {
         }
     }
 
-    /// The directory of this record in `repository`.
     pub fn directory(self, repository: &Path) -> PathBuf {
         let name = match self {
             Self::A => "a",
@@ -68,35 +64,33 @@ impl Generation {
         repository.join("worktrees").join(name)
     }
 
-    /// The subcluster that the tree is of, if it is recorded.
+    /// The tree's subcluster, if recorded.
     pub fn subcluster(self, repository: &Path) -> Option<String> {
         let text = fs::read_to_string(self.directory(repository).join(SUBCLUSTER)).ok()?;
         Some(text.trim().to_owned()).filter(|name| !name.is_empty())
     }
 
-    /// What the `.git` file of a tree holds whose root is at `tree`. The path in it is relative, for the
-    /// tree may be moved together with its repositories.
+    /// The content of the `.git` file in `tree`. The path is relative, so the tree can move with its repositories.
     fn link_text(self, repository: &Path, tree: &Path) -> String {
         format!("gitdir: {}\n", relative_path(tree, &self.directory(repository)).display())
     }
 
-    /// The commit that eccfg checked out. Git's HEAD may differ: whoever commits or switches
-    /// branches with git has made local changes.
+    /// The commit that eccfg checked out. Git's HEAD may differ: commits made with git count as local changes.
     pub fn head(self, repository: &Path) -> Result<Oid, Error> {
         let file = self.directory(repository).join(BASE);
         let text = if_present(fs::read_to_string(&file)).map_err(Error::file(&file))?;
         let text = text.ok_or_else(|| Error::damaged(&file, "is missing"))?;
-        Oid::from_str(text.trim()).map_err(|_| Error::damaged(&file, "does not name a commit"))
+        Oid::from_str(text.trim())
+            .map_err(|_| Error::damaged(&file, "does not contain a commit ID"))
     }
 
-    /// Records `head` as the commit that is checked out.
+    /// Records `head` as the checked-out commit.
     pub fn set_head(self, repository: &Path, head: Oid) -> Result<(), Error> {
         self.prepare_head(repository, head)?;
         self.install_head(repository)
     }
 
-    /// Writes `head` beside the current files, so that [`Generation::install_head`] has little left
-    /// that can fail.
+    /// Writes `head` to temporary files, so that [`Generation::install_head`] only has to rename them.
     pub fn prepare_head(self, repository: &Path, head: Oid) -> Result<(), Error> {
         let directory = self.directory(repository);
         HEAD_FILES.iter().try_for_each(|(new, _)| {
@@ -105,7 +99,7 @@ impl Generation {
         })
     }
 
-    /// Makes the prepared commit the recorded one.
+    /// Moves the prepared head into place.
     pub fn install_head(self, repository: &Path) -> Result<(), Error> {
         let directory = self.directory(repository);
         HEAD_FILES.iter().try_for_each(|(new, name)| {
@@ -114,8 +108,8 @@ impl Generation {
         })
     }
 
-    /// Creates this record anew, with an empty index, for the tree that will be at `tree`. `link`
-    /// is where the `.git` file of that tree is written.
+    /// Recreates this generation with an empty index, for the tree that will be at `tree`. That tree's `.git` file is
+    /// written to `link`.
     pub fn create(
         self,
         repository: &Path,
@@ -129,25 +123,25 @@ impl Generation {
         let references = directory.join(BASE_DIRECTORY);
         fs::create_dir_all(&references).map_err(Error::file(&references))?;
         let write = |file: &Path, text: String| fs::write(file, text).map_err(Error::file(file));
-        // Both records are of the same place, so without this file git would delete one of them.
-        write(&directory.join("locked"), "eccfg exchanges this tree\n".to_owned())?;
+        // Both generations point to the same tree, so without this file git would prune one of them.
+        write(&directory.join("locked"), "managed by eccfg\n".to_owned())?;
         write(&directory.join("commondir"), "../..\n".to_owned())?;
         write(&directory.join(SUBCLUSTER), format!("{subcluster}\n"))?;
         write(&directory.join("gitdir"), format!("{}\n", tree.join(".git").display()))?;
         write(link, self.link_text(repository, tree))?;
-        // Not synced one by one, for the exchange of the trees syncs the whole file system.
+        // No fsync is needed, because the entire file system is synced before the swap.
         for (_, name) in HEAD_FILES {
             write(&directory.join(name), format!("{head}\n"))?;
         }
         Ok(Index::open(&directory.join("index"))?)
     }
 
-    /// Reads the index. It is empty if its file is gone: git can fill it again.
+    /// Reads the index. A missing file counts as an empty index, which git can rebuild.
     pub fn index(self, repository: &Path) -> Result<Index, Error> {
         open_index(&self.directory(repository).join("index"))
     }
 
-    /// Replaces the index as a whole, and not under git's own lock, which would stay if eccfg were killed.
+    /// Replaces the index atomically. Avoids git's own lock, which would remain if eccfg were killed.
     pub fn change_index(
         self,
         repository: &Path,
@@ -157,8 +151,7 @@ impl Generation {
         self.install_index(repository)
     }
 
-    /// Writes a changed index beside the current one, so that [`Generation::install_index`] has
-    /// little left that can fail.
+    /// Writes the changed index to a temporary file, so that [`Generation::install_index`] only has to rename it.
     pub fn prepare_index(
         self,
         repository: &Path,
@@ -175,7 +168,7 @@ impl Generation {
         File::open(&new).and_then(|file| file.sync_all()).map_err(Error::file(&new))
     }
 
-    /// Does the same as [`Generation::prepare_index`] for files that a revision changes.
+    /// Calls [`Generation::prepare_index`] for the files that a revision changes.
     pub fn prepare_entries(self, repository: &Path, changed: &Difference) -> Result<(), Error> {
         self.prepare_index(repository, |index| {
             for (path, [_, after]) in changed {
@@ -188,7 +181,7 @@ impl Generation {
         })
     }
 
-    /// Makes the prepared index the current one.
+    /// Moves the prepared index into place.
     pub fn install_index(self, repository: &Path) -> Result<(), Error> {
         let directory = self.directory(repository);
         let file = directory.join("index");
@@ -204,14 +197,14 @@ fn relative_path(from: &Path, to: &Path) -> PathBuf {
     up.chain(to.components().skip(common)).collect()
 }
 
-/// Writes a file that will replace another one: it must not be found empty after a loss of power.
+/// Syncs the file, so that it cannot be empty after a rename and a power failure.
 fn write_durably(file: &Path, content: &[u8]) -> io::Result<()> {
     let mut file = File::create(file)?;
     file.write_all(content)?;
     file.sync_all()
 }
 
-/// Opens an index. A damaged one is deleted and started anew.
+/// Opens an index, replacing a damaged one with an empty one.
 fn open_index(file: &Path) -> Result<Index, Error> {
     match Index::open(file) {
         Ok(index) => Ok(index),
@@ -227,12 +220,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_way_from_a_tree_to_its_repository_has_no_fixed_beginning() {
-        let way = |from: &str| {
+    fn path_from_tree_to_repository_is_relative() {
+        let path = |from: &str| {
             let to = Path::new("/o p/etc/.eccfg/conf/global.git");
             relative_path(Path::new(from), to).display().to_string()
         };
-        assert_eq!(way("/o p/etc/conf/global"), "../../.eccfg/conf/global.git");
-        assert_eq!(way("/o p/etc"), ".eccfg/conf/global.git");
+        assert_eq!(path("/o p/etc/conf/global"), "../../.eccfg/conf/global.git");
+        assert_eq!(path("/o p/etc"), ".eccfg/conf/global.git");
     }
 }

@@ -1,5 +1,4 @@
-//! The client's side of TLS 1.2 and 1.3: which servers it accepts. Every server must prove that it
-//! has the key of its certificate.
+//! Client-side TLS 1.2 and 1.3: which servers to accept. Every server must prove that it holds its certificate's key.
 
 mod pinned;
 
@@ -21,16 +20,16 @@ use super::leaf::Fingerprint;
 
 pub use pinned::{KeyId, UnknownKey, UnprovenKey};
 
-/// The fingerprint of the certificate under `prefix`. Anybody may read that file.
+/// The fingerprint of the certificate in `prefix`. That file is world-readable.
 ///
 /// # Errors
-/// If there is no certificate or it cannot be read.
+/// If the certificate is missing or unreadable.
 pub fn fingerprint(prefix: &Path) -> Result<Fingerprint, Error> {
     let chain = PairFiles::new(prefix, None).chain()?;
     Ok(Fingerprint::of(&chain[0]))
 }
 
-/// The id of the key of the certificate under `prefix`.
+/// The key ID of the certificate in `prefix`.
 ///
 /// # Errors
 /// As [`fingerprint`].
@@ -38,7 +37,7 @@ pub fn key_of(prefix: &Path) -> Result<KeyId, Error> {
     KeyId::of(&PairFiles::new(prefix, None).chain()?[0])
 }
 
-/// Accepts this certificate and no other, whatever its names and dates.
+/// Accepts only this certificate, regardless of its names and dates.
 ///
 /// # Errors
 /// [`Error::Tls`] if TLS cannot be set up.
@@ -46,8 +45,8 @@ pub fn trust_only(certificate: Fingerprint) -> Result<ClientConfig, Error> {
     pinned(Accepted::Certificate(certificate))
 }
 
-/// Accepts certificates with one of these keys, whatever their names and dates. Any other ends the
-/// handshake with an [`UnknownKey`].
+/// Accepts certificates with one of these keys, regardless of their names and dates. Any other fails the handshake
+/// with [`UnknownKey`].
 ///
 /// # Errors
 /// [`Error::Tls`] if TLS cannot be set up.
@@ -55,8 +54,7 @@ pub fn trust_keys(keys: Vec<KeyId>) -> Result<ClientConfig, Error> {
     pinned(Accepted::Keys(keys))
 }
 
-/// Accepts any certificate, so that it can be inspected. Nothing may be sent over such a
-/// connection.
+/// Accepts any certificate so that it can be inspected. Never send data over such a connection.
 ///
 /// # Errors
 /// [`Error::Tls`] if TLS cannot be set up.
@@ -64,8 +62,7 @@ pub fn trust_any_for_inspection() -> Result<ClientConfig, Error> {
     pinned(Accepted::ForInspection)
 }
 
-/// Accepts certificates that one of these authorities has signed, for the name that was asked for,
-/// at their time.
+/// Accepts certificates that are signed by one of these CAs, match the host name and are currently valid.
 ///
 /// # Errors
 /// [`Error::Tls`] if TLS cannot be set up.
@@ -74,7 +71,7 @@ pub fn trust_authorities(authorities: RootCertStore) -> Result<ClientConfig, Err
     Ok(builder.with_root_certificates(authorities).with_no_client_auth())
 }
 
-/// Accepts certificates with this key, and shows the client's own certificate.
+/// Accepts certificates with this key, and presents a client certificate.
 ///
 /// # Errors
 /// [`Error::Tls`] if TLS cannot be set up.
@@ -102,19 +99,19 @@ fn builder(
     builder.with_protocol_versions(&[&TLS13, &TLS12]).map_err(Error::Tls)
 }
 
-/// The certificates in a text in PEM, each of which may have signed a server's.
+/// Parses PEM CA certificates.
 ///
 /// # Errors
-/// [`Error::Authority`] if it holds no certificate, or one that is damaged.
+/// [`Error::Authority`] if there are none, or one is invalid.
 pub fn authorities(text: &[u8]) -> Result<RootCertStore, Error> {
-    let bad = |reason: String| Error::Authority(format!("a certificate is damaged: {reason}"));
+    let bad = |reason: String| Error::Authority(format!("cannot parse a certificate: {reason}"));
     let mut store = RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(text) {
         let certificate = certificate.map_err(|e| bad(e.to_string()))?;
         store.add(certificate).map_err(|e| bad(e.to_string()))?;
     }
     match store.is_empty() {
-        true => Err(Error::Authority("there is no certificate in PEM form".into())),
+        true => Err(Error::Authority("no PEM certificate found".into())),
         false => Ok(store),
     }
 }

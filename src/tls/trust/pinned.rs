@@ -1,4 +1,4 @@
-//! Accepting servers by their certificate or key, whoever signed it.
+//! Certificate and key pinning, which ignores who signed the certificate.
 
 use std::fmt;
 use std::str::FromStr;
@@ -15,10 +15,10 @@ use sha2::{Digest, Sha256};
 use crate::error::Error;
 use crate::leaf::{Fingerprint, LeafCertificate};
 
-/// Which certificates a client accepts that trusts no authorities.
+/// The certificates that a pinning client accepts.
 #[derive(Debug)]
 pub(super) enum Accepted {
-    /// This certificate.
+    /// Exactly this certificate.
     Certificate(Fingerprint),
     /// Any certificate with one of these keys.
     Keys(Vec<KeyId>),
@@ -26,20 +26,19 @@ pub(super) enum Accepted {
     ForInspection,
 }
 
-/// A server showed a certificate whose key is none of those that were expected.
+/// A server presented a certificate whose key is not pinned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the server has another key: its certificate is {certificate}")]
+#[error("the server presented an untrusted key (certificate {certificate})")]
 pub struct UnknownKey {
-    /// The certificate that it showed.
+    /// The presented certificate.
     pub certificate: Fingerprint,
     /// That certificate's key.
     pub key: KeyId,
-    /// Whether no key at all was expected.
+    /// Whether no keys are pinned yet.
     pub is_first: bool,
 }
 
-/// Accepts servers that prove to have the key of an accepted certificate. The names and dates of
-/// the certificate do not matter.
+/// Accepts servers that prove they hold the key of an accepted certificate, regardless of its names and dates.
 #[derive(Debug)]
 pub(super) struct PinVerifier {
     pub(super) accepted: Accepted,
@@ -67,9 +66,9 @@ impl PinVerifier {
     }
 }
 
-/// A server showed a certificate whose key it does not have.
+/// A server presented a certificate without holding its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the server has not proved that it has the key of its certificate")]
+#[error("the server did not prove that it has the key for its certificate")]
 pub struct UnprovenKey;
 
 fn unknown(found: UnknownKey) -> CertificateError {
@@ -126,17 +125,16 @@ impl ServerCertVerifier for PinVerifier {
 
 const PREFIX: &str = "sha256//";
 
-/// SHA-256 of a public key (SubjectPublicKeyInfo, RFC 5280); it stays the same when a certificate
-/// is renewed with the same key. Written `sha256//BASE64`, as curl's `--pinnedpubkey` and git's
-/// `http.pinnedPubkey` take it (RFC 7469 calls it a pin).
+/// The SHA-256 hash of a public key (SubjectPublicKeyInfo, RFC 5280), which survives certificate renewal. RFC 7469
+/// calls it a pin. Written as `sha256//BASE64`, the format of curl's `--pinnedpubkey` and git's `http.pinnedPubkey`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct KeyId([u8; 32]);
 
 impl KeyId {
-    /// The id of a certificate's key.
+    /// Hashes the certificate's public key.
     ///
     /// # Errors
-    /// [`Error::Presented`] if the certificate is damaged.
+    /// [`Error::Presented`] if the certificate cannot be parsed.
     pub fn of(certificate: &CertificateDer<'_>) -> Result<Self, Error> {
         let leaf = LeafCertificate::parse(certificate).map_err(Error::Presented)?;
         Ok(Self(Sha256::digest(leaf.public_key).into()))
@@ -164,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_that_of_the_key_alone_and_reads_back_as_written() {
+    fn key_id_depends_only_on_the_key_and_round_trips() {
         let key = rcgen::KeyPair::generate().unwrap();
         let of = |name: &str, key: &rcgen::KeyPair| {
             let params = rcgen::CertificateParams::new([name.to_owned()]).unwrap();

@@ -34,11 +34,11 @@ pub fn merge_adjacent(texts: [&[u8]; 3]) -> Result<Option<Vec<u8>>, git2::Error>
     }
     merged.extend_from_slice(&base[next..]);
     // One side may append to a line whose newline the other has removed.
-    let are_lines_whole = merged.iter().rev().skip(1).all(|line| line.ends_with(b"\n"));
-    Ok(are_lines_whole.then(|| merged.concat()))
+    let are_lines_terminated = merged.iter().rev().skip(1).all(|line| line.ends_with(b"\n"));
+    Ok(are_lines_terminated.then(|| merged.concat()))
 }
 
-/// `lines` are those of `new`.
+/// `lines` is `new` split into lines.
 fn hunks<'a>(old: &[u8], new: &[u8], lines: &'a [&'a [u8]]) -> Result<Vec<Hunk<'a>>, git2::Error> {
     let mut options = DiffOptions::new();
     options.context_lines(0).interhunk_lines(0).force_text(true);
@@ -64,7 +64,7 @@ mod tests {
         merge_adjacent(texts.map(str::as_bytes)).unwrap().map(|it| String::from_utf8(it).unwrap())
     }
 
-    /// The results are those of `svn update`. Each character is a line.
+    /// The expected results come from `svn update`. Each character represents a line.
     #[test]
     fn changes_may_touch_but_not_overlap() {
         let lines = |text: &str| text.chars().map(|c| format!("{c}\n")).collect::<String>();

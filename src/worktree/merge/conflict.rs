@@ -1,4 +1,4 @@
-//! Files that were changed locally and upstream, so that a person has to decide.
+//! Merge conflicts and their markers.
 
 use git2::{Index, IndexConflict, IndexEntry};
 
@@ -6,7 +6,7 @@ use super::MergeSides;
 use super::content::MARKER_SIZE;
 use crate::tree_files::FileVersion;
 
-/// A file in conflict, with its path and version on each side. Renames give it several paths.
+/// A file in conflict, with its path and version on each side. The paths differ if it was renamed.
 #[derive(Clone, Debug)]
 pub struct MergeConflict {
     /// The common ancestor.
@@ -20,38 +20,37 @@ pub struct MergeConflict {
 }
 
 impl MergeConflict {
-    /// The conflict of the file at `path`.
     pub(crate) fn at(path: &[u8], sides: MergeSides) -> Self {
         let [base, local, upstream] =
             sides.versions.map(|version| version.map(|version| (path.to_vec(), version)));
         Self { base, local, upstream, is_directory_on_one_side: false }
     }
 
-    /// The path to name to people.
+    /// The path to show to the user.
     pub fn path(&self) -> &[u8] {
         let sides = [&self.local, &self.upstream, &self.base];
         sides.into_iter().flatten().next().map_or(b"", |(path, _)| path)
     }
 
-    /// What happened on both sides.
+    /// Describes what each side did.
     pub fn reason(&self) -> &'static str {
         match (&self.base, &self.local, &self.upstream) {
             _ if self.is_directory_on_one_side => "a file on one side, a directory on the other",
-            (None, Some(_), Some(_)) => "added here and upstream",
-            (_, Some(_), Some(_)) => "changed here and upstream",
-            (_, Some(_), None) => "changed here, deleted or renamed upstream",
-            (_, None, Some(_)) => "deleted or renamed here, changed upstream",
-            (_, None, None) => "renamed here and upstream",
+            (None, Some(_), Some(_)) => "added both locally and upstream",
+            (_, Some(_), Some(_)) => "changed both locally and upstream",
+            (_, Some(_), None) => "changed locally, deleted or renamed upstream",
+            (_, None, Some(_)) => "deleted or renamed locally, changed upstream",
+            (_, None, None) => "renamed both locally and upstream",
         }
     }
 
-    /// The paths of the file on all sides.
+    /// The file's path on each side.
     pub fn paths(&self) -> impl Iterator<Item = &[u8]> {
         let sides = [&self.base, &self.local, &self.upstream];
         sides.into_iter().flatten().map(|(path, _)| &path[..])
     }
 
-    /// The same conflict with `prefix` before each path.
+    /// Prepends `prefix` to each path.
     pub fn with_prefix(mut self, prefix: &[u8]) -> Self {
         let sides = [&mut self.base, &mut self.local, &mut self.upstream];
         for (path, _) in sides.into_iter().flatten() {
@@ -61,7 +60,6 @@ impl MergeConflict {
     }
 }
 
-/// The conflicts that a git index records.
 pub fn index_conflicts(index: &Index) -> Result<Vec<MergeConflict>, git2::Error> {
     let side = |entry: Option<IndexEntry>| {
         entry.map(|entry| (entry.path, FileVersion { id: entry.id, mode: entry.mode }))
@@ -84,7 +82,7 @@ pub enum ConflictSide {
     Upstream,
 }
 
-/// What a line with a marker begins.
+/// The section that a marker line starts.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Part {
     /// Lines outside of conflicts.
@@ -93,10 +91,9 @@ enum Part {
     Side(ConflictSide),
 }
 
-/// The text with one side of each conflict in it, and without markers. None if there are no markers.
+/// Keeps one side of each conflict and removes the markers. Returns `None` if there are no markers.
 pub fn take_side(text: &[u8], side: ConflictSide) -> Option<Vec<u8>> {
-    // Of a renamed file that was merged twice, the first conflicts have longer markers and can stand
-    // within others.
+    // A renamed file may have been merged twice, leaving nested conflicts with longer markers.
     let inner = take_marked(text, side, MARKER_SIZE + 1);
     let outer = take_marked(inner.as_deref().unwrap_or(text), side, MARKER_SIZE);
     outer.or(inner)
@@ -114,7 +111,7 @@ fn take_marked(text: &[u8], side: ConflictSide, marker_size: u16) -> Option<Vec<
     has_markers.then_some(taken)
 }
 
-/// The part that begins behind this line, if it is a marker.
+/// The section that starts after this line, if it is a marker.
 fn part_after(line: &[u8], part: Part, marker_size: usize) -> Option<Part> {
     let line = line.trim_ascii_end();
     let (marker, label) = line.split_at_checked(marker_size)?;
@@ -134,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_side_is_taken_and_what_stands_around_is_kept() {
+    fn takes_one_side_and_keeps_the_surrounding_lines() {
         let text = b"=======\n1\n<<<<<<< local\n2 here\n||||||| base\n2\n=======\n2 there\n\
                      >>>>>>> upstream\n3\n<<<<<<< local\r\n=======\r\n4\r\n>>>>>>> upstream\r\n";
         let take = |side| String::from_utf8(take_side(text, side).unwrap()).unwrap();
@@ -144,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn conflicts_within_others_are_ended_too() {
+    fn resolves_nested_conflicts() {
         let text =
             b"<<<<<<< local\n<<<<<<<< local\na\n========\nb\n>>>>>>>> upstream\n=======\nc\n\
                      >>>>>>> upstream\n";

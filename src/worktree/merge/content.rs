@@ -10,9 +10,8 @@ use crate::tree_files::{FILE, FileVersion, index_entry};
 /// The length of git's conflict markers, in characters.
 pub const MARKER_SIZE: u16 = 7;
 
-/// Merges a file that exists on both sides, and perhaps in their common ancestor. The flag tells
-/// whether the result is certain without a person's decision. If not, overlapping lines stand in
-/// the result with markers of this size; for links and binary files, it is the local side.
+/// Merges a file that exists on both sides, and possibly in their common ancestor. Also returns whether the merge was
+/// clean. If not, the result has conflict markers of the given size, or is the local side for links and binary files.
 pub fn merge_versions(
     repository: &Repository,
     base: Option<FileVersion>,
@@ -56,7 +55,7 @@ fn merge_modes(
     }
 }
 
-/// Whether git takes the file for binary: a zero byte is near its beginning.
+/// Uses git's heuristic: a NUL byte near the start.
 fn is_binary(repository: &Repository, version: FileVersion) -> Result<bool, git2::Error> {
     const EXAMINED_BYTES: usize = 8000;
     let blob = repository.find_blob(version.id)?;
@@ -100,8 +99,8 @@ fn merge_lines(
     Ok((repository.blob(merged.content())?, merged.is_automergeable()))
 }
 
-/// Merges the content of one file; `None` if the changes overlap or the file is no text. `versions`
-/// are the common ancestor, the local side and the new one. The result has the local mode.
+/// Merges one file's content, or returns `None` if the changes conflict or it is not a text file. `versions` are the
+/// ancestor, local and upstream versions. The result has the local mode.
 pub fn merge_file(
     repository: &Repository,
     versions: [FileVersion; 3],

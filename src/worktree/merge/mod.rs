@@ -15,12 +15,11 @@ use self::content::{MARKER_SIZE, merge_versions};
 use crate::tree_files::{FileVersion, TreeFiles, blocking_file, parent_directories, read_tree};
 use crate::{Error, disk};
 
-/// The result of a merge.
 #[derive(Debug)]
 pub struct MergeResult {
     /// The files to put into the tree.
     pub files: TreeFiles,
-    /// The files that a person has to decide about.
+    /// The conflicts that the user must resolve.
     pub conflicts: Vec<MergeConflict>,
 }
 
@@ -31,10 +30,9 @@ impl MergeResult {
     }
 }
 
-/// Merges two trees with their common ancestor; `trees` are the ancestor, the local side and the
-/// new revision. Does what git's merge strategy `ort` does, except that renamed directories are not
-/// followed and changes to adjacent lines are merged. Conflicts are settled as `strategy` says,
-/// unless a person has to decide.
+/// Performs a three-way merge of `trees`: ancestor, local and upstream. Behaves like git's `ort` strategy, except that
+/// directory renames are not followed and changes to adjacent lines are merged. `strategy` decides how to handle
+/// conflicts.
 pub fn merge(
     repository: &Repository,
     trees: [Oid; 3],
@@ -62,15 +60,14 @@ pub fn merge(
         let conflict = MergeConflict::at(&path, all[&path]);
         conflicts.push(MergeConflict { is_directory_on_one_side: true, ..conflict });
     }
-    // If a deleted file's name belongs to a directory now, there is nothing to decide about the
-    // file.
+    // A deleted file whose name is now used by a directory is not a conflict.
     conflicts.retain(|conflict| {
         conflict.local.is_some()
             || conflict.upstream.is_some()
             || blocking_file(&files, conflict.path()).is_none()
     });
-    let is_settled = matches!(strategy, MergeStrategy::Mine | MergeStrategy::Theirs);
-    Ok(MergeResult { files, conflicts: if is_settled { Vec::new() } else { conflicts } })
+    let is_resolved = matches!(strategy, MergeStrategy::Mine | MergeStrategy::Theirs);
+    Ok(MergeResult { files, conflicts: if is_resolved { Vec::new() } else { conflicts } })
 }
 
 fn files_in_place_of_directories(files: &TreeFiles) -> BTreeSet<Vec<u8>> {
@@ -78,8 +75,7 @@ fn files_in_place_of_directories(files: &TreeFiles) -> BTreeSet<Vec<u8>> {
     parents.filter(|path| files.contains_key(*path)).map(<[u8]>::to_vec).collect()
 }
 
-/// The version that the tree gets at one path, and whether it is certain without a person's
-/// decision.
+/// The merged version of one path, and whether the merge was clean.
 fn merge_path(
     repository: &Repository,
     sides: MergeSides,
@@ -109,15 +105,15 @@ fn merge_path(
     })
 }
 
-/// How overlapping changes are settled.
+/// How to handle conflicts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MergeStrategy {
-    /// Refuse the update and change nothing.
+    /// Abort the update and change nothing.
     #[default]
     Refuse,
     /// Keep the local side.
     Mine,
-    /// Take the new side.
+    /// Take the upstream side.
     Theirs,
     /// Write both sides into the file, with conflict markers.
     Manual,
@@ -133,13 +129,13 @@ pub const UPSTREAM: usize = 2;
 /// The versions of one path.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct MergeSides {
-    /// Those of [`BASE`], [`LOCAL`] and [`UPSTREAM`].
+    /// Indexed by [`BASE`], [`LOCAL`] and [`UPSTREAM`].
     pub versions: [Option<FileVersion>; 3],
-    /// Whether a person has to decide, whatever the versions are.
+    /// Whether this is a conflict regardless of the versions.
     pub needs_decision: bool,
 }
 
-/// The versions of all paths in three trees, given in the order of the indices.
+/// The versions of all paths in the ancestor, local and upstream trees.
 pub fn read_sides(
     repository: &Repository,
     trees: [Oid; 3],

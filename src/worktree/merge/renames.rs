@@ -1,5 +1,4 @@
-//! Follows renamed files, so that a change of one side reaches the file under the name that the
-//! other side has given to it.
+//! Follows renames, so that one side's change reaches a file that the other side renamed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,10 +10,10 @@ use crate::Error;
 use crate::tree_files::FileVersion;
 
 type AllSides = BTreeMap<Vec<u8>, MergeSides>;
-/// The new names of renamed files by their old names.
+/// Maps old paths to new paths.
 type Renames = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// Moves the versions of each renamed file in `all` to the path that the merged file gets.
+/// Moves the versions of each renamed file in `all` to its merged path.
 pub fn follow_renames(
     repository: &Repository,
     [base, local, upstream]: [Oid; 3],
@@ -37,7 +36,7 @@ pub fn follow_renames(
     Ok(())
 }
 
-/// The files renamed between two trees; the second tree is that of `side`.
+/// The files renamed between the ancestor and the tree of `side`.
 fn find_renames(
     repository: &Repository,
     all: &AllSides,
@@ -48,7 +47,7 @@ fn find_renames(
     let mut diff = repository.diff_tree_to_tree(Some(&base), Some(&tree), None)?;
     diff.find_similar(Some(DiffFindOptions::new().renames(true)))?;
     let empty = Oid::hash_object(ObjectType::Blob, b"")?;
-    // All empty files are equal, which does not make one of them the new name of another.
+    // All empty files are identical, so that is no evidence of a rename.
     let renamed = diff
         .deltas()
         .filter(|delta| delta.status() == Delta::Renamed && delta.old_file().id() != empty);
@@ -81,15 +80,14 @@ impl RenameMerge<'_> {
         self.sides_of(new).versions[BASE] = base;
     }
 
-    /// Each side gave the file another name: a person has to decide. The files under both names get
-    /// the changes of both sides.
+    /// The sides chose different names, which is a conflict. Both files get the changes from both sides.
     fn renamed_differently(&mut self, old: &[u8], here: &[u8], there: &[u8]) -> Result<(), Error> {
         let base = self.sides_of(old).versions[BASE];
         let local = self.sides_of(here).versions[LOCAL];
         let upstream = self.sides_of(there).versions[UPSTREAM];
         if let (Some(_), Some(theirs)) = (local, upstream) {
             let (merged, is_decided) = self.merge([base, local, upstream], MARKER_SIZE)?;
-            // The result is the local side if there is no way to merge: each name keeps its own.
+            // If the contents cannot be merged, the result is the local side, so let each name keep its own version.
             let is_local_side = !is_decided && merged == local;
             self.sides_of(here).versions[LOCAL] = merged;
             self.sides_of(there).versions[UPSTREAM] =
@@ -101,7 +99,7 @@ impl RenameMerge<'_> {
         Ok(())
     }
 
-    /// Only `side` gave the file another name.
+    /// Only `side` renamed the file.
     fn renamed_by_one(
         &mut self,
         old: &[u8],
@@ -131,8 +129,8 @@ impl RenameMerge<'_> {
         } else {
             let mut sides = [base, None, None];
             (sides[side], sides[other]) = (renamed, kept);
-            // This result is merged again with the file that has the new name already. Longer
-            // markers keep the conflicts of the two merges apart.
+            // This result is merged again with the file that already has the new name. Longer markers distinguish the
+            // conflicts from the two merges.
             let (merged, _) = self.merge(sides, MARKER_SIZE + 1)?;
             self.sides_of(new).versions[side] = merged;
         }
