@@ -1,4 +1,4 @@
-//! Where a working copy is, everything that belongs to it, and its lock.
+//! The paths of a working copy and its state, and its lock.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -13,33 +13,28 @@ use nix::libc::O_NOFOLLOW;
 
 use crate::Error;
 
-/// The paths of one working copy. All of them are in one directory, so that files and trees can be
-/// exchanged.
+/// The paths of one working copy. They share a parent directory, so that files and trees can be swapped.
 #[derive(Clone, Debug)]
 pub struct WorkingCopyPaths {
     /// The working copy itself: `etc/conf`.
     pub tree: PathBuf,
-    /// What the command is about, as a path of the tree: a directory in it, or all of it if this is
-    /// empty.
+    /// The directory in the tree that the command is limited to, or empty for the entire tree.
     pub scope: Vec<u8>,
-    /// Whether a person has named the working copy on the command line.
+    /// Whether the working copy was given on the command line.
     pub is_named: bool,
-    /// The tree that is being built, and after the exchange the one that was replaced:
-    /// `etc/.conf.new`.
+    /// The tree being built, or after the swap the replaced one: `etc/.conf.new`.
     pub other_tree: PathBuf,
     /// A file that is about to be moved into the tree: `etc/.conf.file`.
     pub(crate) staged_file: PathBuf,
-    /// The directory of the repositories and of eccfg's records: `etc/.eccfg/conf`.
+    /// The directory with the repositories and eccfg's state: `etc/.eccfg/conf`.
     pub state: PathBuf,
 }
 
 impl WorkingCopyPaths {
-    /// The paths of the working copy `tree`. If it is a symbolic link, its target is the working
-    /// copy.
+    /// The paths of the working copy at `tree`, following a symbolic link.
     ///
     /// # Errors
-    /// [`Error::DanglingLink`] if the link leads nowhere, [`Error::NoParent`] if this cannot be a working
-    /// copy.
+    /// [`Error::DanglingLink`] for a broken link, [`Error::NoParent`] for the root directory.
     pub fn of(tree: &Path) -> Result<Self, Error> {
         let absolute = match tree.canonicalize() {
             Err(_) if tree.is_symlink() => {
@@ -62,8 +57,8 @@ impl WorkingCopyPaths {
         Ok(Self { scope: Vec::new(), is_named: false, other_tree, staged_file, state, tree })
     }
 
-    /// The paths of the working copy that a directory on the command line lies in; if it lies in none,
-    /// those of the working copy that it is or will be.
+    /// The paths of the working copy that contains `directory`. If there is none, `directory` is the root of an
+    /// existing or future working copy.
     ///
     /// # Errors
     /// As [`WorkingCopyPaths::of`].
@@ -72,8 +67,7 @@ impl WorkingCopyPaths {
         for tree in canonical.ancestors().skip(1).filter(|tree| tree.parent().is_some()) {
             let paths = Self::of(tree)?;
             if paths.are_of_node() {
-                let below =
-                    canonical.strip_prefix(tree).expect("a directory lies in its ancestors");
+                let below = canonical.strip_prefix(tree).expect("an ancestor is a prefix");
                 let scope = below.as_os_str().as_bytes().to_vec();
                 return Ok(Self { scope, is_named: true, ..paths });
             }
@@ -81,50 +75,50 @@ impl WorkingCopyPaths {
         Ok(Self { is_named: true, ..Self::of(directory)? })
     }
 
-    /// Whether the tree is a working copy of `eccfg`, and not a clone that somebody has made with git.
+    /// Whether the tree is an eccfg working copy rather than a plain git clone.
     pub fn are_of_node(&self) -> bool {
         self.state.join("subcluster.git").is_dir() && self.tree.join(".git").is_file()
     }
 
     /// The directory that holds all of these paths.
     pub fn parent(&self) -> &Path {
-        self.tree.parent().expect("`of` refuses a tree without a parent")
+        self.tree.parent().expect("`of` rejects a tree without a parent")
     }
 
-    /// A number that no other working copy on this machine has at the moment.
+    /// A number that is currently unique to this working copy on this machine.
     ///
     /// # Errors
-    /// [`Error::File`] if the directory of the repositories is gone.
+    /// [`Error::File`] if the state directory is missing.
     pub fn instance(&self) -> Result<u64, Error> {
         Ok(fs::metadata(&self.state).map_err(Error::file(&self.state))?.ino())
     }
 
-    /// Removes the staged file of a killed command.
+    /// Removes a staged file left by a killed command.
     pub(crate) fn clear_staged_file(&self) -> Result<(), Error> {
         remove_file(&self.staged_file)
     }
 
-    /// The file that is locked by the process that changes the working copy.
+    /// The lock file.
     pub(crate) fn lock(&self) -> PathBuf {
         self.state.join("lock")
     }
 
-    /// Whether an update is underway, or was cut short.
+    /// Whether an update is in progress or was interrupted.
     pub fn is_updating(&self) -> bool {
         self.journal().exists()
     }
 
-    /// Holds the directories `.svn` from a takeover until it is finished.
+    /// Holds the `.svn` directories until a takeover is finished.
     pub fn subversion(&self) -> PathBuf {
         self.state.join("subversion")
     }
 
-    /// What is left of replaced trees, because it could not be removed.
+    /// Holds the parts of replaced trees that could not be removed.
     pub fn remains(&self) -> PathBuf {
         self.state.join("remains")
     }
 
-    /// The journal of the update that is being applied.
+    /// The intent record of the update in progress.
     pub(crate) fn journal(&self) -> PathBuf {
         self.state.join("pending")
     }
@@ -135,11 +129,11 @@ pub fn remove_file(file: &Path) -> Result<(), Error> {
     if_present(fs::remove_file(file)).map(drop).map_err(Error::file(file))
 }
 
-/// Held until it is dropped or its process ends.
+/// An exclusive lock on a working copy, held until it is dropped or the process exits.
 pub struct WorkingCopyLock(#[expect(dead_code, reason = "held, not used")] Flock<File>);
 
 impl WorkingCopyLock {
-    /// Takes the lock; `None` if another process holds it.
+    /// Acquires the lock, or returns `None` if another process holds it.
     ///
     /// # Errors
     /// [`Error::File`] if the lock file cannot be created.
@@ -147,12 +141,12 @@ impl WorkingCopyLock {
         take(paths, FlockArg::LockExclusiveNonblock)
     }
 
-    /// Takes the lock, waiting until no other process holds it.
+    /// Acquires the lock, blocking until it is available.
     ///
     /// # Errors
     /// [`Error::File`] if the lock file cannot be created.
     pub fn take(paths: &WorkingCopyPaths) -> Result<Self, Error> {
-        Ok(take(paths, FlockArg::LockExclusive)?.expect("a blocking lock is never refused"))
+        Ok(take(paths, FlockArg::LockExclusive)?.expect("a blocking lock always succeeds"))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Takes the changes of one revision back and keeps those of the later ones.
+//! Reverts one revision while keeping later ones.
 
 use git2::Oid;
 
@@ -6,22 +6,22 @@ use crate::merge::{MergeStrategy, merge};
 use crate::tree_files::{TreeFiles, write_tree};
 use crate::{Checkout, Error, Judges, MergeConflict, TreeEditor, UpdatedFiles, Updater};
 
-/// The files of a revision without the changes of an earlier one.
+/// The result of reverting a revision.
 pub struct ReversedFiles {
-    /// The files.
+    /// The resulting files.
     pub files: TreeFiles,
-    /// Where later revisions have changed the same lines, so that a person has to decide.
+    /// Conflicts with later revisions that changed the same lines.
     pub conflicts: Vec<MergeConflict>,
 }
 
 impl Checkout {
-    /// The files of `newest` without what `commit`, an earlier revision, has changed.
+    /// The files of `newest` with the changes of the earlier `commit` reverted.
     ///
     /// # Errors
     /// [`Error::Git`] if the repository cannot be read or written.
     pub fn files_without(&self, commit: Oid, newest: Oid) -> Result<ReversedFiles, Error> {
         let [after, before] = self.trees_around(commit)?;
-        // What leads from `commit` back to its parent is merged into the newest files.
+        // Merge the diff from `commit` to its parent into the newest files.
         let trees = [after, self.tree(newest)?, before];
         let merged = merge(&self.repository, trees, MergeStrategy::Refuse)?;
         let prefix = self.prefix.as_bytes();
@@ -29,7 +29,7 @@ impl Checkout {
         Ok(ReversedFiles { conflicts: conflicts.collect(), files: merged.files })
     }
 
-    /// The tree of a commit, and that of its parent.
+    /// The trees of a commit and its parent.
     fn trees_around(&self, commit: Oid) -> Result<[Oid; 2], Error> {
         let before = match self.repository.find_commit(commit)?.parent_id(0) {
             Ok(parent) => self.tree(parent)?,
@@ -40,12 +40,12 @@ impl Checkout {
 }
 
 impl Updater<'_> {
-    /// Takes the changes of an earlier revision back in the files on disk, as local changes. Where later
-    /// changes overlap, both stand in the file, with markers. `number` is the index of the checkout.
+    /// Reverts an earlier revision on disk, as local changes. Conflicts with later changes get markers. `number` is the
+    /// index of the checkout.
     ///
     /// # Errors
-    /// [`Error::UntrackedFile`] if an unknown file is in the way, [`Error::File`] or [`Error::Git`] if the
-    /// tree cannot be read or written.
+    /// [`Error::UntrackedFile`] if an untracked file is in the way, [`Error::File`] or [`Error::Git`] if the tree cannot
+    /// be read or written.
     pub fn reverse(&mut self, number: usize, commit: Oid) -> Result<UpdatedFiles, Error> {
         let heads: Vec<Oid> = self.working_copy.heads()?.into_iter().flatten().collect();
         let mut plan = self.working_copy.plan(&heads, MergeStrategy::Manual)?;
@@ -55,7 +55,8 @@ impl Updater<'_> {
         part.merged = merge(&checkout.repository, trees, MergeStrategy::Manual)?;
         let mut unknown = part.scanned.untracked.keys();
         if let Some(path) = unknown.find(|path| part.merged.files.contains_key(*path)) {
-            return Err(Error::UntrackedFile(checkout.tree_path(path)));
+            let tree = self.working_copy.paths.tree.clone();
+            return Err(Error::UntrackedFile { tree, path: checkout.tree_path(path) });
         }
         let prefix = checkout.prefix.as_bytes();
         let conflicts = part.merged.conflicts.iter().cloned();

@@ -1,10 +1,9 @@
-//! Edits that people make in the tree while an update runs, between the scan of the old tree and
-//! the exchange: they are carried over into the new tree.
+//! Carries edits that were made during an update, between the scan and the swap, over to the new tree.
 //!
-//! An edit that cannot be merged with the new revision is kept beside its file, as `FILE.mine`.
+//! An edit that conflicts with the new revision is saved next to its file as `FILE.mine`.
 //!
-//! The new tree is in use meanwhile, and this may be interrupted and done again. So every file gets
-//! to its place in one system call, and nothing that is not expected there is replaced.
+//! The new tree is already live, and this step may be interrupted and repeated. So every file is moved into place
+//! atomically, and nothing unexpected is overwritten.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, Metadata};
@@ -26,9 +25,8 @@ use crate::swap::exchange::exchange_files;
 use crate::swap::new_file::{copy_metadata, create_file, with_execute_bits};
 use crate::tree_files::{FileVersion, TreeFiles};
 
-/// Carries the edits of one checkout over into the new tree. `tracked` and `untracked` are the
-/// files that the old tree, or what is there of it, held when it was scanned. Returns the files in
-/// which edits were set aside that could not be merged.
+/// Carries one checkout's edits over to the new tree. `tracked` and `untracked` are the files in the replaced tree (or
+/// the replaced part of it) at scan time. Returns the backup files created for conflicting edits.
 pub fn carry_over(
     paths: &WorkingCopyPaths,
     checkout: &Checkout,
@@ -64,7 +62,7 @@ pub fn carry_over(
     for path in found.directories.iter().filter(|path| !holds_files(path)) {
         carry.empty_directory(path)?;
     }
-    // Last, so that no file is set aside under a name that another edited file needs.
+    // Do this last, so that no backup takes a name that another edited file needs.
     for path in std::mem::take(&mut carry.overlapping) {
         carry.set_aside(&path)?;
     }
@@ -84,12 +82,12 @@ struct CarryOver<'a> {
     new: &'a Path,
     /// Files whose edits cannot be merged.
     overlapping: Vec<Vec<u8>>,
-    /// The files in which such edits are kept.
+    /// The backup files created for those edits.
     set_aside: Vec<Vec<u8>>,
 }
 
 impl CarryOver<'_> {
-    /// Looks at a file of the old tree, and carries it over if it was edited.
+    /// Carries a file over from the old tree if it was edited.
     fn file(&mut self, path: &[u8], metadata: &Metadata) -> Result<(), Error> {
         if self.untracked.get(path) == Some(&FileStat::of(metadata)) {
             return Ok(());
@@ -117,14 +115,14 @@ impl CarryOver<'_> {
             (Some(scanned), Some(edited), Some(current)) => {
                 self.merge(path, [scanned, edited, current])
             }
-            // Upstream deleted the file: it must not come back unasked.
+            // Upstream deleted the file, so do not silently restore it.
             (Some(_), Some(_), None) => self.note_overlap(path),
             _ if matches!(state, PathState::Free) => self.add(path),
             _ => self.note_overlap(path),
         }
     }
 
-    /// Whether a file of the new tree is still as the file of the old tree was at the scan.
+    /// Whether a file in the new tree still matches the old tree's file at scan time.
     fn is_as_scanned(
         &self,
         path: &[u8],
@@ -167,15 +165,14 @@ impl CarryOver<'_> {
         self.replace(path, upstream)
     }
 
-    /// Stages a hard link to the edited file itself: whoever has it open goes on writing to the
-    /// file that is in the tree.
+    /// Stages a hard link to the edited file, so that a process that has it open keeps writing to the live file.
     fn stage_link(&self, path: &[u8]) -> Result<(), Error> {
         let old = disk::join(self.old, path);
         duplicate(&old, self.free_staged_file()?).map_err(Error::file(&old))
     }
 
-    /// Replaces a file of the new tree by the staged one, if it still has the version `expected`. A
-    /// file that has changed since is a newer edit and stays.
+    /// Replaces a file in the new tree with the staged one, if it still has the `expected` version. Otherwise it has a
+    /// newer edit and is kept.
     fn replace(&mut self, path: &[u8], expected: FileVersion) -> Result<(), Error> {
         let (staged, new) = (&self.paths.staged_file, disk::join(self.new, path));
         match exchange_files(staged, &new) {
@@ -202,7 +199,7 @@ impl CarryOver<'_> {
     /// Keeps an edited file in the new tree under another name.
     fn set_aside(&mut self, path: &[u8]) -> Result<(), Error> {
         let edited = disk::metadata(&disk::join(self.old, path))?;
-        // An interrupted run has set this edit aside already.
+        // An interrupted run may already have saved this edit.
         let is_kept = |_: &Path, found: &Metadata| {
             Ok(edited.as_ref().is_some_and(|edited| is_same_inode(found, edited)))
         };
@@ -232,15 +229,15 @@ impl CarryOver<'_> {
         }
     }
 
-    /// The path for a file that is not in the tree yet, with nothing there.
+    /// Clears and returns the staging path.
     fn free_staged_file(&self) -> Result<&Path, Error> {
         self.paths.clear_staged_file()?;
         Ok(&self.paths.staged_file)
     }
 }
 
-/// Whether the new tree has a hard link to this file of the old one, as it has to most. That is known without a look at
-/// each directory above.
+/// Whether the new tree has a hard link to this old file, which is the common case. This is cheaper than checking each
+/// parent directory.
 fn is_linked(new: &mut LastDirectory<'_>, path: &[u8], old: &Metadata) -> bool {
     let Some((directory, name)) = new.of(path) else { return false };
     let found = fstatat(directory, name, AtFlags::AT_SYMLINK_NOFOLLOW);

@@ -1,5 +1,4 @@
-//! The journal of an update: written before files are exchanged, so that the next command can
-//! finish the update if this one is killed.
+//! An update's intent record. It is written before the swap, so that the next command can recover from a crash.
 
 use std::collections::BTreeMap;
 use std::{fs, io};
@@ -14,83 +13,80 @@ use crate::paths::{WorkingCopyPaths, remove_file};
 use crate::scan::FileStat;
 use crate::tree_files::{DIRECTORY, FileVersion};
 
-/// What is about to be exchanged, or was. After the exchange, edits that were made meanwhile in
-/// what was replaced are still to be carried over.
+/// A swap that is about to happen, or has happened but whose concurrent edits have not been carried over yet.
 #[derive(Clone, Debug)]
 pub enum UpdateJournal {
-    /// The whole tree.
+    /// Swaps the entire tree.
     Trees {
-        /// Git's record of the new tree.
+        /// The new tree's generation.
         generation: Generation,
-        /// What the old tree held when it was scanned, one for each checkout.
+        /// The old tree's files at scan time, per checkout.
         seen: Vec<SeenFiles>,
     },
-    /// The whole tree, which is judged at its place. Until it is accepted, the old one is to come back.
+    /// Swaps the entire tree for live validation. The old tree is restored unless the new one is accepted.
     Trial {
-        /// Git's record of the new tree.
+        /// The new tree's generation.
         generation: Generation,
-        /// What the old tree held when it was scanned, one for each checkout.
+        /// The old tree's files at scan time, per checkout.
         seen: Vec<SeenFiles>,
-        /// What the new tree holds, one for each checkout.
+        /// The new tree's files, per checkout.
         new: Vec<SeenFiles>,
     },
-    /// The whole tree: the old one comes back, because the new one was not accepted.
+    /// Restores the old tree, because the new one was not accepted.
     Return {
-        /// Git's record of the old tree.
+        /// The old tree's generation.
         generation: Generation,
-        /// What the new tree held, one for each checkout.
+        /// The new tree's files, per checkout.
         seen: Vec<SeenFiles>,
     },
-    /// One file of the tree that this generation describes.
+    /// Swaps one file in the tree of this generation.
     SingleFile(Generation, SingleFileChange),
-    /// One file that is judged at its place, and changes places with the old one again if it is not accepted.
+    /// Swaps one file for live validation. The old file is restored unless the new one is accepted.
     SingleTrial {
-        /// Git's record of the tree.
+        /// The tree's generation.
         generation: Generation,
-        /// What is exchanged.
         change: SingleFileChange,
-        /// The inode of the file that waited outside of the tree when this was written. Once another one is
-        /// there, the files were exchanged, whatever edits have made of them.
+        /// The inode of the file outside the tree when this record was written. A different inode there shows that the
+        /// swap happened, regardless of later edits.
         waiting: u64,
-        /// Whether this is the way back.
+        /// Whether this swap restores the old file.
         is_return: bool,
     },
 }
 
-/// The files of one checkout when the old tree was scanned.
+/// One checkout's files at scan time.
 #[derive(Clone, Debug)]
 pub struct SeenFiles {
     /// The tracked files, as a tree in the repository.
     pub tracked: Oid,
-    /// The untracked files, and how to recognise them as unchanged.
+    /// The untracked files, with the metadata that detects changes.
     pub untracked: BTreeMap<Vec<u8>, FileStat>,
 }
 
-/// An update that exchanges one file.
+/// An update that swaps one file.
 #[derive(Clone, Debug)]
 pub struct SingleFileChange {
     /// The index of its checkout.
     pub checkout: usize,
     /// Its path in that checkout.
     pub path: Vec<u8>,
-    /// The file in the commit that is checked out.
+    /// The version in the checked-out commit.
     pub before: FileVersion,
-    /// The file in the commit to check out.
+    /// The version in `target`.
     pub after: FileVersion,
     /// The commit to check out.
     pub target: Oid,
 }
 
 impl SingleFileChange {
-    /// Whether the path is a directory, whose versions are trees. Only recovery meets one: eccfg 4.2 and
-    /// earlier may have been killed while exchanging it, and that update must not lose edits.
+    /// Whether the path is a directory, whose versions are trees. This occurs only in recovery: eccfg 4.2 and earlier
+    /// may have been killed while swapping a directory, and that update must not lose edits.
     pub fn is_directory(&self) -> bool {
         self.after.mode == DIRECTORY
     }
 }
 
-/// The journal as it is on disk, in JSON. Versions of eccfg read each other's: names must not
-/// change.
+/// The JSON format on disk. Other versions of eccfg read it, so the field names must not change.
 #[derive(Serialize, Deserialize)]
 struct JournalRecord {
     generation: char,
@@ -99,11 +95,11 @@ struct JournalRecord {
     /// See [`SingleFileChange::is_directory`].
     #[serde(skip_serializing)]
     directory: Option<SingleFileRecord>,
-    /// What the new tree holds while it is judged at its place.
+    /// The new tree's files during live validation.
     trial: Option<Vec<SeenRecord>>,
-    /// Whether the old tree or file comes back.
+    /// Whether the old tree or file is being restored.
     is_return: bool,
-    /// The inode of the file that waits to be exchanged, if that is judged at its place.
+    /// The inode of the file outside the tree, for live validation of a single file.
     waiting: Option<u64>,
 }
 
@@ -123,8 +119,8 @@ struct SingleFileRecord {
 }
 
 impl UpdateJournal {
-    /// Reads the journal of an update that was killed; `None` if there is none, or if it was not
-    /// written to its end, because then nothing was exchanged.
+    /// Reads the record of an interrupted update. Returns `None` if it is missing or incomplete, in which case nothing
+    /// was swapped.
     pub fn read(paths: &WorkingCopyPaths) -> Result<Option<Self>, Error> {
         let file = paths.journal();
         let text = match fs::read(&file) {
@@ -138,15 +134,15 @@ impl UpdateJournal {
         }
     }
 
-    /// Writes the journal durably, in place of an earlier one. Must be done before the exchange.
+    /// Writes the record durably, replacing any earlier one. Must be called before the swap.
     pub fn write(&self, paths: &WorkingCopyPaths) -> Result<(), Error> {
-        let text = serde_json::to_vec(&JournalRecord::of(self))
-            .expect("letters and numbers can be written as JSON");
+        let text =
+            serde_json::to_vec(&JournalRecord::of(self)).expect("the record serializes to JSON");
         let file = paths.journal();
         files::replace(&file, &text, 0o644, None).map_err(Error::file(&file))
     }
 
-    /// Deletes the journal, because the update is finished.
+    /// Deletes the record once the update is finished.
     pub fn clear(paths: &WorkingCopyPaths) -> Result<(), Error> {
         remove_file(&paths.journal())
     }

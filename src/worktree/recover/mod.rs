@@ -1,4 +1,4 @@
-//! Finishes an update that was killed, or discards it if nothing was exchanged yet.
+//! Finishes an interrupted update, or discards it if nothing was swapped yet.
 
 pub mod concurrent_edits;
 pub mod intent;
@@ -13,16 +13,16 @@ use crate::swap::exchange::{exchange_trees, sync_exchange};
 use crate::swap::single_file::FileSwap;
 use crate::{Checkout, Error, Updater, WorkingCopy};
 
-/// What was found and finished.
+/// The result of recovery.
 pub struct RecoveredUpdate {
-    /// The files in which edits were set aside that could not be merged.
+    /// The backup files created for conflicting edits.
     pub set_aside: Vec<Vec<u8>>,
-    /// Whether new files were live that nobody had accepted yet. The earlier ones are back.
+    /// Whether new files were live without having been accepted, and the previous ones were restored.
     pub has_gone_back: bool,
 }
 
 impl Updater<'_> {
-    /// Finishes or discards what a killed command left.
+    /// Finishes or discards an update left by a killed command.
     ///
     /// # Errors
     /// [`Error::File`] or [`Error::Git`] if the working copy cannot be read or written.
@@ -49,7 +49,7 @@ impl Updater<'_> {
             }
             _ => Vec::new(),
         };
-        // A journal that was not written to its end is deleted too: nothing was exchanged yet.
+        // This also deletes an incomplete record, which means that nothing was swapped.
         UpdateJournal::clear(&self.working_copy.paths)?;
         self.working_copy.checkouts.iter().try_for_each(Checkout::remove_stale_lock)?;
         self.working_copy.paths.clear_staged_file()?;
@@ -57,12 +57,12 @@ impl Updater<'_> {
         Ok(RecoveredUpdate { set_aside, has_gone_back })
     }
 
-    /// Puts the old tree or file back if the new one was refused at its place, or not judged to the end. Edits
-    /// that were made in the new one are then still to be carried over. Returns whether it is back.
+    /// Restores the old tree or file if live validation failed or was interrupted, and returns whether it did. The
+    /// caller must then carry over any edits made to the new one.
     fn undo_trial(&mut self) -> Result<bool, Error> {
         let Some(current) = self.working_copy.generation else { return Ok(false) };
         let before = current.other();
-        // Without the old tree there is nothing to go back to.
+        // Without the old tree there is nothing to restore.
         if !self.working_copy.paths.other_tree.exists() {
             return Ok(false);
         }
@@ -79,9 +79,9 @@ impl Updater<'_> {
             }
             _ => return Ok(false),
         }
-        timed("put the old tree back", || exchange_trees(&self.working_copy.paths))?;
+        timed("restore the old tree", || exchange_trees(&self.working_copy.paths))?;
         sync_exchange(&self.working_copy.paths)?;
-        // It may be that of another subcluster.
+        // The restored tree may belong to another subcluster.
         if let Some(opened) = WorkingCopy::open(&self.working_copy.paths)? {
             *self.working_copy = opened;
         }

@@ -1,4 +1,4 @@
-//! Removes a directory tree, although people may still be working in it.
+//! Removes a directory tree that may still be in use.
 
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{self, ErrorKind};
@@ -13,14 +13,13 @@ use nix::unistd::{UnlinkatFlags, unlinkat};
 use crate::paths::WorkingCopyPaths;
 use crate::{Error, disk};
 
-/// How many times to start again because somebody has created a file in the tree meanwhile.
+/// Removal is retried if someone creates a file in the tree concurrently.
 const MAX_ATTEMPTS: usize = 10;
 
-/// Removes a tree, if it exists. Links are not followed, and what is mounted in the tree is left
-/// alone.
+/// Removes a tree if it exists. Does not follow links or descend into mounts.
 ///
 /// # Errors
-/// [`Error::File`] names the first file that cannot be removed. All others are gone then.
+/// [`Error::File`] for the first file that cannot be removed. All other files are still removed.
 pub fn remove_tree(tree: &Path) -> Result<(), Error> {
     for _ in 1..MAX_ATTEMPTS {
         match remove(tree, tree, None) {
@@ -31,39 +30,36 @@ pub fn remove_tree(tree: &Path) -> Result<(), Error> {
     remove(tree, tree, None)
 }
 
-/// Removes the tree that was replaced, or one that was never finished. What cannot be removed is
-/// moved out of the way of later updates, each of which tries again.
+/// Removes the replaced or unfinished tree. Files that cannot be removed are moved out of the way, and each later
+/// update tries again.
 ///
 /// # Errors
 /// [`Error::File`] if it cannot be moved either.
 pub fn discard_other_tree(paths: &WorkingCopyPaths) -> Result<(), Error> {
     let remains = paths.remains();
     if remains.exists() {
-        // Whatever hinders this was told when it was moved there.
+        // Any failure was already reported when the files were moved here.
         let _ = remove_tree(&remains);
     }
     let Err(error) = remove_tree(&paths.other_tree) else { return Ok(()) };
     fs::create_dir_all(&remains).map_err(Error::file(&remains))?;
     let is_free = |path: &PathBuf| path.symlink_metadata().is_err();
-    let mut places = (1..u32::MAX).map(|number| remains.join(number.to_string()));
-    let place = places.find(is_free).unwrap_or(remains);
-    fs::rename(&paths.other_tree, &place).map_err(Error::file(&paths.other_tree))?;
+    let mut destinations = (1..u32::MAX).map(|number| remains.join(number.to_string()));
+    let destination = destinations.find(is_free).unwrap_or(remains);
+    fs::rename(&paths.other_tree, &destination).map_err(Error::file(&paths.other_tree))?;
     let error = match error {
         Error::File { path, source } => {
             let below = path.strip_prefix(&paths.other_tree).unwrap_or(&path);
-            Error::File { path: place.join(below), source }
+            Error::File { path: destination.join(below), source }
         }
         other => other,
     };
-    tracing::warn!(
-        "a replaced file cannot be removed, and is kept where it is in nobody's way: {error}"
-    );
+    tracing::warn!("cannot remove an old file, so it was moved out of the way: {error}");
     Ok(())
 }
 
-/// Removes a file, or a directory with everything in it that can be removed. `file` leads to it
-/// from a directory that is open, whatever the names above it have become; `path` is its name for
-/// people, and `mount` that of the directory above.
+/// Removes a file, or a directory and everything removable in it. `file` is relative to an open directory, so it
+/// survives renames of its ancestors. `path` is for error messages, and `mount` is the parent's mount ID.
 fn remove(file: &Path, path: &Path, mount: Option<u64>) -> Result<(), Error> {
     let removed = match fs::symlink_metadata(file) {
         Ok(metadata) if metadata.is_dir() => {
@@ -85,7 +81,7 @@ fn empty(directory: &File, path: &Path, mount: u64) -> Result<(), Error> {
     let mut first_failure = Ok(());
     for entry in entries {
         let entry = entry.map_err(Error::file(path))?;
-        // Most entries are files, which go without a look at them.
+        // Most entries are files, so try unlinking before calling stat.
         if unlinkat(directory, &*entry.file_name(), UnlinkatFlags::NoRemoveDir).is_ok() {
             continue;
         }
@@ -95,15 +91,15 @@ fn empty(directory: &File, path: &Path, mount: u64) -> Result<(), Error> {
     first_failure
 }
 
-/// Opens a directory and makes it writable: each new tree takes over the modes of the directories
-/// before, read-only ones too. Also returns the mount that it is on, which must be that `above`.
+/// Opens a directory and makes it writable, since trees inherit read-only modes from their predecessors. Also returns
+/// its mount ID, which must equal `above`.
 fn open_directory(path: &Path, above: Option<u64>) -> io::Result<(File, u64)> {
     const OWNER: u32 = 0o700;
     let flags = (OFlag::O_PATH | OFlag::O_NOFOLLOW | OFlag::O_DIRECTORY).bits();
     let directory = OpenOptions::new().read(true).custom_flags(flags).open(path)?;
     let mount = mount_id(&directory)?;
     if above.is_some_and(|above| above != mount) {
-        return Err(io::Error::new(ErrorKind::ResourceBusy, "something is mounted there"));
+        return Err(io::Error::new(ErrorKind::ResourceBusy, "it is a mount point"));
     }
     let mode = directory.metadata()?.mode();
     if mode & OWNER != OWNER {

@@ -1,4 +1,4 @@
-//! Keeps an edit that has to give way beside its file, as `FILE.mine`.
+//! Saves a displaced edit next to its file as `FILE.mine`.
 
 use std::fs::{self, Metadata};
 use std::io::{self, ErrorKind};
@@ -8,15 +8,15 @@ use crate::disk::{self, PathState};
 use crate::swap::builder::duplicate;
 use crate::{Error, LocalChange, TreeEditor};
 
-/// Maximum number of different edits of one file that are kept before a person has to look at them.
+/// Maximum number of backups of one file before the user must clean up.
 const MAX_KEPT: u32 = 20;
 
 impl TreeEditor<'_> {
-    /// Keeps what is on disk of a changed file under another name, which is returned as a path of the whole tree.
-    /// An edit that was kept before is not kept twice. Returns `None` if the file is not there.
+    /// Backs up a changed file under another name, unless an identical backup exists. Returns the backup's tree path, or
+    /// `None` if the file does not exist.
     ///
     /// # Errors
-    /// [`Error::File`] if the file cannot be read or linked, and [`Error::TooManyEdits`] if there are too many already.
+    /// [`Error::File`] if the file cannot be read or linked, [`Error::TooManyEdits`] if it has too many backups.
     pub fn set_aside(&self, change: &LocalChange) -> Result<Option<Vec<u8>>, Error> {
         let checkout = &self.working_copy.checkouts[change.checkout];
         let root = checkout.root_in(&self.working_copy.paths.tree);
@@ -27,6 +27,7 @@ impl TreeEditor<'_> {
         let last = name_beside(&root, &change.path, MAX_KEPT)?;
         if disk::file_at(&root, &last)?.is_some() {
             return Err(Error::TooManyEdits {
+                tree: self.working_copy.paths.tree.clone(),
                 path: self.working_copy.path_of(change),
                 count: MAX_KEPT,
             });
@@ -38,8 +39,8 @@ impl TreeEditor<'_> {
     }
 }
 
-/// Keeps a file of the tree `old` in the tree `new` under another name, and returns that. `is_kept` tells of a file
-/// that has the name already whether it is this edit.
+/// Links a file from the tree `old` into the tree `new` under a backup name, and returns that name. `is_kept` decides
+/// whether an existing backup already holds this edit.
 pub fn set_aside(
     old: &Path,
     new: &Path,
@@ -63,8 +64,7 @@ pub fn set_aside(
     }
 }
 
-/// `FILE.mine`, then `FILE.mine2` and so on; or `DIRECTORY.mine/FILE` if the tree has something else in place of the
-/// directory.
+/// `FILE.mine`, `FILE.mine2` and so on, or `DIRECTORY.mine/FILE` if a non-directory has replaced the parent.
 fn name_beside(tree: &Path, path: &[u8], number: u32) -> Result<Vec<u8>, Error> {
     let end = match disk::path_state(tree, path)? {
         PathState::Blocked(end) => end,
@@ -74,17 +74,17 @@ fn name_beside(tree: &Path, path: &[u8], number: u32) -> Result<Vec<u8>, Error> 
     Ok([&path[..end], b".mine", number.as_bytes(), &path[end..]].concat())
 }
 
-/// Links a file of the tree `old` into the tree `new`. A file that has been deleted since it was found is left out.
+/// Links a file from the tree `old` into the tree `new`. Skips it if it has been deleted in the meantime.
 pub fn link_file(old: &Path, new: &Path, path: &[u8], new_path: &[u8]) -> io::Result<()> {
     let (old, new) = (disk::join(old, path), disk::join(new, new_path));
-    fs::create_dir_all(new.parent().expect("a file of a tree lies in a directory"))?;
+    fs::create_dir_all(new.parent().expect("every file in a tree has a parent"))?;
     match duplicate(&old, &new) {
         Err(error) if disk::is_absent(&error) => Ok(()),
         done => done,
     }
 }
 
-/// Whether a file could not be linked because something else has its name.
+/// Whether a link failed because the name is already in use.
 pub fn is_occupied(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::AlreadyExists | ErrorKind::NotADirectory)
 }

@@ -1,4 +1,4 @@
-//! Finds the local changes: what differs from the commits that are checked out.
+//! Finds local changes relative to the checked-out commits.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -18,7 +18,7 @@ use crate::merge::index_conflicts;
 use crate::tree_files::{DIRECTORY, FileVersion, TreeFiles, is_git_internal, parent_directories};
 use crate::{Checkout, Error, WorkingCopy, disk, store_file};
 
-/// A file that is not as it was checked out.
+/// A file that differs from its checked-out version.
 #[derive(Clone, Debug)]
 pub struct LocalChange {
     /// What happened to the file.
@@ -27,7 +27,7 @@ pub struct LocalChange {
     pub checkout: usize,
     /// Its path in that checkout.
     pub path: Vec<u8>,
-    /// The version that was checked out; `None` if there was none.
+    /// The checked-out version, or `None` for a new file.
     pub before: Option<FileVersion>,
 }
 
@@ -44,8 +44,7 @@ impl WorkingCopy {
         Ok(all)
     }
 
-    /// The tracked files of the checkout with this index as they are on disk. Writes the changed ones into
-    /// the repository.
+    /// The on-disk versions of the tracked files in checkout `number`. Writes changed files to the repository.
     ///
     /// # Errors
     /// [`Error::File`] or [`Error::Git`] if the tree or the repository cannot be read.
@@ -62,7 +61,7 @@ impl WorkingCopy {
         Ok(files)
     }
 
-    /// The files that git ignores, which [`WorkingCopy::changes`] leaves out.
+    /// The files that git ignores, which [`WorkingCopy::changes`] omits.
     ///
     /// # Errors
     /// As [`WorkingCopy::changes`].
@@ -79,13 +78,13 @@ impl WorkingCopy {
         Ok(all)
     }
 
-    /// The path of the changed file in the whole tree.
+    /// The changed file's tree path.
     pub fn path_of(&self, change: &LocalChange) -> Vec<u8> {
         self.checkouts[change.checkout].tree_path(&change.path)
     }
 
-    /// Refuses to go on while files are in conflict: conflict markers are no configuration, and a
-    /// second conflict on top of one could not be told apart.
+    /// Fails while any file is in conflict. Conflict markers are not valid configuration, and a second conflict would be
+    /// indistinguishable from the first.
     ///
     /// # Errors
     /// [`Error::Conflicts`] names the files.
@@ -102,7 +101,7 @@ impl WorkingCopy {
         }
     }
 
-    /// The outermost directory above an unknown file that holds no tracked files.
+    /// The outermost parent of an untracked file that contains no tracked files.
     ///
     /// # Errors
     /// [`Error::Git`] if the repository cannot be read.
@@ -118,8 +117,7 @@ impl WorkingCopy {
         Ok(new.map(|directory| checkout.tree_path(directory)))
     }
 
-    /// Writes the content of a changed file into the repository; `None` if there is no file on
-    /// disk.
+    /// Writes a changed file to the repository. Returns `None` if it does not exist on disk.
     ///
     /// # Errors
     /// [`Error::File`] or [`Error::Git`] if the file cannot be read or stored.
@@ -155,7 +153,7 @@ impl WorkingCopy {
         Ok(paths.into_iter().filter_map(change).collect())
     }
 
-    /// The untracked files that git can keep: those that it ignores, or all others.
+    /// The untracked files that git could track: either the ignored ones or the rest.
     fn untracked_files(
         &self,
         checkout: &Checkout,
@@ -171,15 +169,15 @@ impl WorkingCopy {
         let is_metadata = |path: &[u8]| is_git_internal(path) || is_subversion_metadata(path);
         for path in scanned.untracked.keys().filter(|path| !is_metadata(path)) {
             let metadata = disk::metadata(&disk::join(&root, path))?;
-            let can_be_kept = metadata.is_some_and(|metadata| disk::git_mode(&metadata).is_some());
-            if can_be_kept && rules.is_ignored(path)? == is_ignored {
+            let is_trackable = metadata.is_some_and(|metadata| disk::git_mode(&metadata).is_some());
+            if is_trackable && rules.is_ignored(path)? == is_ignored {
                 found.push(path.clone());
             }
         }
         Ok(found)
     }
 
-    /// The local changes, without new files that nobody has added.
+    /// The local changes, excluding untracked files.
     ///
     /// # Errors
     /// As [`WorkingCopy::changes`].
@@ -187,14 +185,14 @@ impl WorkingCopy {
         if self.checkouts.iter().all(|checkout| self.is_unchanged(checkout) == Some(true)) {
             return Ok(Vec::new());
         }
-        tracing::debug!("something differs from the index: all files are compared");
+        tracing::debug!("the working copy differs from the index; comparing all files");
         let mut changes = self.changes()?;
         changes.retain(|change| change.status != FileStatus::Unknown);
         Ok(changes)
     }
 
-    /// A node asks this after every update, so it lists no directory and reads no tree: each file is compared with its
-    /// entry in the index, and the entries must add up to the id of the checked-out tree.
+    /// Runs after every update, so it avoids listing directories and reading trees. Each file is compared with its index
+    /// entry, and the entries must hash to the ID of the checked-out tree.
     fn is_unchanged(&self, checkout: &Checkout) -> Option<bool> {
         let index = checkout.index(self.generation).ok().filter(|index| !index.has_conflicts())?;
         let (entries, root) = (Vec::from_iter(index.iter()), checkout.root_in(&self.paths.tree));
@@ -203,12 +201,12 @@ impl WorkingCopy {
     }
 }
 
-/// The status of a file. Its text is one letter, for the beginning of a line.
+/// The status of a file. `Display` prints its one-letter code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileStatus {
-    /// New, and known to git.
+    /// New and tracked.
     Added,
-    /// Deleted, and scheduled for deletion by the next commit.
+    /// Scheduled for deletion by the next commit.
     Deleted,
     /// Replaced by the new revision.
     Updated,
@@ -216,18 +214,18 @@ pub enum FileStatus {
     Merged,
     /// Changed locally.
     Modified,
-    /// Changed locally and in the new revision, so that a person has to decide.
+    /// Changed both locally and in the new revision, and not yet resolved.
     Conflict,
-    /// Not known to git.
+    /// Untracked.
     Unknown,
-    /// Known to git and gone from the disk.
+    /// Tracked, but missing on disk.
     Missing,
-    /// Not known to git, and left out of all lists of changes.
+    /// Untracked, and omitted from lists of changes.
     Ignored,
 }
 
 impl FileStatus {
-    /// The status as programs read it.
+    /// The status in machine-readable output.
     pub fn word(self) -> &'static str {
         match self {
             Self::Added => "added",
@@ -259,8 +257,8 @@ impl fmt::Display for FileStatus {
     }
 }
 
-/// The id of the tree with these entries, whose paths have the first `prefix` bytes in common. An index is sorted as
-/// trees are. `None` if a file is not as its entry says.
+/// The ID of the tree with these entries, whose paths share their first `prefix` bytes. Relies on the index being
+/// sorted like a tree. Returns `None` if a file differs from its entry.
 fn tree_id(root: &Path, directory: &OwnedFd, entries: &[IndexEntry], prefix: usize) -> Option<Oid> {
     let mut tree = Vec::new();
     for same in entries.chunk_by(|one, next| first_name(one, prefix) == first_name(next, prefix)) {
@@ -281,7 +279,7 @@ fn tree_id(root: &Path, directory: &OwnedFd, entries: &[IndexEntry], prefix: usi
     Oid::hash_object(ObjectType::Tree, &tree).ok()
 }
 
-/// The name that follows the prefix, with its slash if it is that of a directory.
+/// The path component after the prefix, with a trailing slash if it is a directory.
 fn first_name(entry: &IndexEntry, prefix: usize) -> &[u8] {
     entry.path[prefix..].split_inclusive(|&byte| byte == b'/').next().unwrap_or_default()
 }

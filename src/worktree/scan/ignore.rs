@@ -1,4 +1,4 @@
-//! Which untracked files git ignores, as gitignore(5) says. libgit2 judges some patterns otherwise.
+//! Implements gitignore(5). libgit2 is not used because it treats some patterns differently from git.
 
 use std::collections::HashMap;
 use std::fs;
@@ -12,11 +12,9 @@ use gix_ignore::glob::wildmatch::Mode;
 use crate::tree_files::{parent_directories, split_name};
 use crate::{Error, disk};
 
-/// The name of the files that hold the patterns of their directories.
 const FILE: &[u8] = b".gitignore";
 
-/// What editors and package managers leave beside the files that they change. Wherever such a file is
-/// wanted, a `.gitignore` can except it.
+/// Temporary and backup files of editors and package managers. A `.gitignore` can override these patterns.
 pub const LEFT_BY_PROGRAMS: &str = r"*~
 .*.sw?
 \#*#
@@ -32,35 +30,35 @@ pub const LEFT_BY_PROGRAMS: &str = r"*~
 *.rpmsave
 ";
 
-/// The patterns that hold for one checkout.
+/// The ignore patterns of one checkout.
 pub struct IgnoreRules<'a> {
     root: &'a Path,
-    /// [`LEFT_BY_PROGRAMS`], and those of the repository's file `info/exclude`.
+    /// [`LEFT_BY_PROGRAMS`] and the repository's `info/exclude`.
     general: Vec<Pattern>,
-    /// Those of each directory, as they were needed.
+    /// Each directory's patterns, loaded on demand.
     by_directory: HashMap<Vec<u8>, Vec<Pattern>>,
 }
 
 impl<'a> IgnoreRules<'a> {
-    /// The rules for the files below `root`, which belong to the repository in this directory.
+    /// `root` is the checkout's root, and `repository` its git directory.
     pub fn new(root: &'a Path, repository: &Path) -> Result<Self, Error> {
         let mut general = parse(LEFT_BY_PROGRAMS.as_bytes());
         general.extend(read(&repository.join("info/exclude"))?);
         Ok(Self { root, general, by_directory: HashMap::new() })
     }
 
-    /// Whether git ignores the file at this path. Nothing in an ignored directory can be excepted.
+    /// Whether git ignores this file. Files in an ignored directory cannot be re-included.
     pub fn is_ignored(&mut self, file: &[u8]) -> Result<bool, Error> {
         for directory in parent_directories(file) {
-            if self.judge(directory, true)? {
+            if self.matches(directory, true)? {
                 return Ok(true);
             }
         }
-        self.judge(file, false)
+        self.matches(file, false)
     }
 
-    /// What the last pattern says that matches: those of the innermost directory come last.
-    fn judge(&mut self, path: &[u8], is_directory: bool) -> Result<bool, Error> {
+    /// The last matching pattern wins, and the innermost directory's patterns come last.
+    fn matches(&mut self, path: &[u8], is_directory: bool) -> Result<bool, Error> {
         let parents: Vec<&[u8]> = parent_directories(path).collect();
         for directory in parents.into_iter().rev().chain([&b""[..]]) {
             let name = path[directory.len()..].strip_prefix(b"/").unwrap_or(path);
@@ -112,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stars_take_no_years() {
+    fn many_wildcards_do_not_take_exponential_time() {
         let (pattern, text) = ("*a".repeat(40) + "b", "a".repeat(200));
         assert_eq!(last_match(&parse(pattern.as_bytes()), text.as_bytes(), false), None);
     }

@@ -17,12 +17,12 @@ use serde::{Deserialize, Serialize};
 use crate::tree_files::{FileVersion, TreeFiles};
 use crate::{Error, disk};
 
-/// The files of one checkout as they are on disk.
+/// One checkout's files on disk.
 #[derive(Debug, Default)]
 pub struct ScannedTree {
-    /// Tracked files. Those that are missing on disk are left out.
+    /// Tracked files, except those missing on disk.
     pub tracked: BTreeMap<Vec<u8>, ScannedFile>,
-    /// Everything else that is no directory.
+    /// All other non-directories.
     pub untracked: BTreeMap<Vec<u8>, FileStat>,
     /// Every directory, parents first.
     pub directories: Vec<Vec<u8>>,
@@ -33,7 +33,7 @@ pub struct ScannedTree {
 pub struct ScannedFile {
     /// Its content and mode.
     pub version: FileVersion,
-    /// How to recognise it as unchanged; `None` if it was modified too recently for that.
+    /// The metadata that detects changes, or `None` if the file is too recent for that to be reliable.
     pub stat: Option<FileStat>,
 }
 
@@ -44,8 +44,8 @@ impl ScannedTree {
     }
 }
 
-/// Scans everything below `root` except eccfg's own files and the directory `excluded` directly
-/// below it. A file is tracked if it is in `base`, the checked-out commit, or in the index.
+/// Scans everything below `root` except eccfg's own files and the top-level directory `excluded`. A file is tracked if
+/// it is in the index or in `base`, the checked-out commit.
 pub fn scan(
     root: &Path,
     excluded: Option<&str>,
@@ -63,7 +63,7 @@ pub fn scan(
             scanned.untracked.insert(path, stat);
             continue;
         };
-        // The file is read only if its metadata does not show that it is unchanged.
+        // Read the file only if its metadata differs from the index.
         let version = match entry {
             Some(entry) if stat.matches_index_entry(entry) => {
                 Some(FileVersion { id: entry.id, mode })
@@ -79,25 +79,22 @@ pub fn scan(
     Ok(scanned)
 }
 
-/// File systems round the times of files by so much at the most, unless they keep whole seconds only.
+/// The coarsest timestamp resolution, apart from file systems that store only whole seconds.
 const RESOLUTION: Duration = Duration::from_millis(10);
-/// The time after which the values of a new file are reliable: the clock for files advances at least each 10 ms.
+/// How long until a new file's metadata is reliable. The file system clock advances at least every 10 ms.
 pub const RELIABLE_AFTER: Duration = RESOLUTION.saturating_mul(2);
 
-/// Modification time, inode and size of a file. The time of the last status change is left out,
-/// because it moves when another hard link to the file is removed.
+/// A file's mtime, inode and size. The ctime is omitted because it changes when another hard link is removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileStat {
-    /// Seconds since 1970, and nanoseconds.
+    /// Unix time in seconds, and nanoseconds.
     pub modified: (i64, i64),
-    /// The number of the inode.
     pub inode: u64,
-    /// Bytes.
+    /// In bytes.
     pub size: u64,
 }
 
 impl FileStat {
-    /// Takes the values from the metadata of a file.
     pub fn of(metadata: &Metadata) -> Self {
         Self {
             modified: (metadata.mtime(), metadata.mtime_nsec()),
@@ -115,8 +112,7 @@ impl FileStat {
             && self.size > 0
     }
 
-    /// Whether a later change of the file is certain to change these values: not if the file was
-    /// modified so recently that another change could get the same time.
+    /// Whether any later write will change these values. A very recent file could get the same timestamp again.
     pub fn is_reliable(&self, now: Duration) -> bool {
         let (seconds, nanoseconds) = self.modified;
         let modified = Duration::new(seconds.max(0) as u64, nanoseconds.max(0) as u32);
@@ -124,7 +120,7 @@ impl FileStat {
     }
 }
 
-/// The time since 1970 by the clock from which files get their times. It lags behind the exact one.
+/// Unix time by the coarse clock that file timestamps use, which lags behind the precise one.
 pub fn now() -> Duration {
     // With a clock before 1970 no recorded value is reliable.
     let now = ClockId::CLOCK_REALTIME_COARSE.now().ok().filter(|now| now.tv_sec() >= 0);
@@ -134,14 +130,13 @@ pub fn now() -> Duration {
 /// Everything in a directory tree.
 #[derive(Debug, Default)]
 pub struct DirectoryWalk {
-    /// Everything that is no directory.
+    /// All non-directories.
     pub files: Vec<(Vec<u8>, Metadata)>,
     /// Every directory, parents first.
     pub directories: Vec<Vec<u8>>,
 }
 
-/// Lists everything below `root` except, directly below it, the `.git` file that eccfg has written
-/// and the directory `excluded`. Links are not followed.
+/// Lists everything below `root` except the top-level `.git` and `excluded`. Does not follow links.
 pub fn walk(root: &Path, excluded: Option<&str>) -> Result<DirectoryWalk, Error> {
     let mut walk = DirectoryWalk::default();
     for entry in entries(root)? {

@@ -1,7 +1,7 @@
-//! Builds a complete new tree beside the old one.
+//! Builds a complete new tree next to the old one.
 //!
-//! An unchanged file becomes a hard link to the file in the old tree. So it keeps its owner, its
-//! times and everything else, and an edit that is made meanwhile is in both trees.
+//! Unchanged files are hard-linked from the old tree. This preserves all their metadata, and a concurrent in-place edit
+//! appears in both trees.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirBuilder};
@@ -29,9 +29,9 @@ pub struct TreeBuilder<'a> {
     new: &'a Path,
     /// The files in the old tree.
     scanned: &'a ScannedTree,
-    /// The directories that were created in the new tree, as paths below its root.
+    /// The directories created so far, relative to `new`.
     directories: BTreeSet<Vec<u8>>,
-    /// Where the last file was linked from and to.
+    /// The source and target directories of the last link.
     linked: [LastDirectory<'a>; 2],
 }
 
@@ -47,8 +47,7 @@ impl<'a> TreeBuilder<'a> {
         Self { repository, old, new, scanned, directories: BTreeSet::new(), linked }
     }
 
-    /// Puts `files` and all untracked files into the new tree. Returns what is there now of
-    /// `files`.
+    /// Puts `files` and all untracked files into the new tree. Returns the on-disk state of `files`.
     pub fn build(mut self, files: &TreeFiles) -> Result<BTreeMap<Vec<u8>, ScannedFile>, Error> {
         self.create_directory(b"")?;
         let mut placed = self.link_unchanged(files)?;
@@ -65,7 +64,7 @@ impl<'a> TreeBuilder<'a> {
         Ok(placed)
     }
 
-    /// Links the files that are in the old tree in the right version.
+    /// Links the files whose version is unchanged.
     fn link_unchanged(
         &mut self,
         files: &TreeFiles,
@@ -129,8 +128,7 @@ impl<'a> TreeBuilder<'a> {
         Ok(NewFile { file, version, content, replaces })
     }
 
-    /// The directories of the old tree that hold no files. They are kept, unless a file gets their
-    /// place.
+    /// The old tree's empty directories, which are preserved unless a file replaces them.
     fn empty_directories<'f>(
         &self,
         files: &'f TreeFiles,
@@ -170,9 +168,8 @@ impl<'a> TreeBuilder<'a> {
         }
     }
 
-    /// Gives the directories the owners and modes of those that they replace. This is done last,
-    /// and for the innermost directories first, because nothing can be put into a read-only
-    /// directory.
+    /// Copies each directory's owner and mode from the old tree. Runs last and innermost first, because a read-only
+    /// directory cannot be filled.
     fn copy_directory_metadata(&self) -> Result<(), Error> {
         for path in self.directories.iter().rev() {
             let (old, new) = (disk::join(self.old, path), &disk::join(self.new, path));
@@ -184,7 +181,7 @@ impl<'a> TreeBuilder<'a> {
     }
 }
 
-/// Makes `new` a hard link to the file `old`, or a copy if the file cannot be linked.
+/// Hard-links `old` to `new`, falling back to a copy.
 pub fn duplicate(old: &Path, new: &Path) -> io::Result<()> {
     match fs::hard_link(old, new) {
         Err(error) if disk::is_absent(&error) || error.kind() == io::ErrorKind::AlreadyExists => {
@@ -204,7 +201,7 @@ fn copy(old: &Path, new: &Path) -> io::Result<()> {
     if !metadata.is_file() {
         return Err(io::Error::new(
             io::ErrorKind::PermissionDenied,
-            "it is neither a file nor a link and belongs to somebody else: move it away",
+            "cannot copy a special file that belongs to another user; move it out of the working copy",
         ));
     }
     fs::copy(old, new)?;

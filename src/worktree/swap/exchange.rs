@@ -1,5 +1,4 @@
-//! Exchanges two files or directories in one system call, so that every reader sees the old or the
-//! new one.
+//! Swaps two files or directories atomically, so that every reader sees either the old or the new one.
 
 use std::fs::{self, File};
 use std::io;
@@ -13,13 +12,12 @@ use rustix::io::Errno;
 use crate::Error;
 use crate::paths::WorkingCopyPaths;
 
-/// Exchanges two files.
 pub fn exchange_files(one: &Path, other: &Path) -> io::Result<()> {
     renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE).map_err(io::Error::from)
 }
 
-/// Makes the new tree durable and exchanges it with the old one, or moves it into place if there is
-/// no old tree. If this fails, nothing was exchanged.
+/// Syncs the new tree and swaps it with the old one, or moves it into place if there is no old tree. On failure,
+/// nothing has been swapped.
 pub fn exchange_trees(paths: &WorkingCopyPaths) -> Result<(), Error> {
     let (new, tree) = (&paths.other_tree, &paths.tree);
     sync_file_system(new)?;
@@ -36,8 +34,8 @@ pub fn exchange_trees(paths: &WorkingCopyPaths) -> Result<(), Error> {
     }
 }
 
-/// Refuses a tree in which something is mounted. A mount stays with its directory: it would leave
-/// the working copy with the old tree, and what is on it would be deleted with that.
+/// Fails if anything is mounted inside the tree. A mount stays attached to its directory, so it would leave with the
+/// old tree, and its contents would be deleted with it.
 pub fn refuse_mount_points(tree: &Path) -> Result<(), Error> {
     let table = Path::new("/proc/self/mountinfo");
     let mount_points = mount_points_below(tree).map_err(Error::file(table))?;
@@ -47,7 +45,7 @@ pub fn refuse_mount_points(tree: &Path) -> Result<(), Error> {
     }
 }
 
-/// Makes the exchange of the trees durable.
+/// Makes the swap durable.
 pub fn sync_exchange(paths: &WorkingCopyPaths) -> Result<(), Error> {
     let parent = paths.parent();
     File::open(parent).and_then(|parent| parent.sync_all()).map_err(Error::file(parent))

@@ -1,16 +1,15 @@
-//! Copies extended attributes (xattr(7)): access control lists, security labels, and what
-//! administrators record.
+//! Copies extended attributes (xattr(7)): ACLs, security labels and user attributes.
 
 use std::ffi::OsStr;
 use std::path::Path;
 
 /// The access control list of a file or directory (acl(5)).
 const ACL: &str = "system.posix_acl_access";
-/// The access control list that files get when they are created in a directory.
+/// The ACL that a directory's new files inherit.
 const DEFAULT_ACL: &str = "system.posix_acl_default";
 
-/// Gives `new` the extended attributes of `old`. Some may only be set by root or by the kernel, and
-/// not every file system has them: an attribute that cannot be copied is left out.
+/// Copies the extended attributes of `old` to `new`. Failures are ignored, because some attributes can be set only by
+/// root or the kernel, and not every file system supports them.
 pub fn copy(old: &Path, new: &Path) {
     // Almost no file has attributes, and a file system without them returns an error here.
     let (Ok(names), Ok(mut inherited)) = (xattr::list(old), xattr::list(new)) else { return };
@@ -19,13 +18,13 @@ pub fn copy(old: &Path, new: &Path) {
         copy_one(old, new, &name);
         has_acl |= name == ACL;
     }
-    // A new file may have got an access control list from its directory that the old file had not.
+    // The new file may have inherited an ACL from its directory that the old file did not have.
     if !has_acl && inherited.any(|name| name == ACL) {
         let _ = xattr::remove(new, ACL);
     }
 }
 
-/// Gives a new directory the access control list that files created in it get.
+/// Copies a directory's default ACL.
 pub fn copy_inherited(old: &Path, new: &Path) {
     copy_one(old, new, DEFAULT_ACL.as_ref());
 }
@@ -33,6 +32,6 @@ pub fn copy_inherited(old: &Path, new: &Path) {
 fn copy_one(old: &Path, new: &Path, name: &OsStr) {
     let Ok(Some(value)) = xattr::get(old, name) else { return };
     if let Err(error) = xattr::set(new, name, &value) {
-        tracing::debug!("{} of {} cannot be copied: {error}", name.display(), old.display());
+        tracing::debug!("cannot copy attribute {} of {}: {error}", name.display(), old.display());
     }
 }
