@@ -1,8 +1,8 @@
-//! Brings a working copy to other commits: completely, or not at all.
+//! Updates a working copy to other commits atomically.
 //!
-//! `plan` merges in memory. `tree` then exchanges the whole tree, or `single_file` the only file that changes. Some
-//! judges need the new files at their place. The intent record says so before the exchange, so that the next
-//! command puts the old ones back if eccfg is killed during this trial.
+//! `plan` merges in memory. Then `tree` swaps the entire tree, or `single_file` swaps the only changed file. Some
+//! validators need the new files to be live. The intent record marks such a trial before the swap, so that the next
+//! command restores the old files if eccfg is killed during it.
 
 pub mod builder;
 pub mod exchange;
@@ -20,18 +20,17 @@ use serde::{Deserialize, Serialize};
 use self::single_file::FileSwap;
 use crate::{Error, FileStatus, MergeConflict, MergeStrategy, WorkingCopy};
 
-/// Replaces the files of a locked working copy as a whole, and recovers from an interrupted attempt.
+/// Updates a locked working copy atomically, and recovers from interrupted updates.
 pub struct Updater<'a> {
     pub(crate) working_copy: &'a mut WorkingCopy,
 }
 
 impl Updater<'_> {
-    /// Checks `targets` out, one commit for each checkout, and merges local changes into them. All judges have to
-    /// accept the new tree.
+    /// Checks out `targets`, one commit per checkout, and merges local changes. All validators must accept the result.
     ///
     /// # Errors
-    /// If something in the tree must be moved away first, [`Error::File`] or
-    /// [`Error::Git`] if the tree cannot be read or written. The old tree is then still in place.
+    /// If something in the tree is in the way, or [`Error::File`] or [`Error::Git`] if the tree cannot be read or
+    /// written. The old tree remains in place.
     pub fn update(
         &mut self,
         targets: &[Oid],
@@ -63,23 +62,23 @@ impl Updater<'_> {
         if strategy == MergeStrategy::Refuse && has_conflicts {
             return Ok(UpdateOutcome::Refused(plan.conflicts));
         }
-        // With markers in its files no tree is valid, and the mail server is not told to read it.
-        let is_judged = !has_conflicts && !plan.file_statuses(self.working_copy).is_empty();
-        let judges = if is_judged { judges } else { Judges::default() };
+        // A tree with conflict markers is never valid, and the mail server is not reloaded for it.
+        let needs_validation = !has_conflicts && !plan.file_statuses(self.working_copy).is_empty();
+        let judges = if needs_validation { judges } else { Judges::default() };
         Ok(UpdateOutcome::Updated(self.apply(plan, judges)?))
     }
 }
 
-/// How an update ended.
+/// The outcome of an update.
 #[derive(Debug)]
 pub enum UpdateOutcome {
-    /// Local and new changes overlap, and nothing was changed.
+    /// Local changes conflict with the new revision, and nothing was changed.
     Refused(Vec<MergeConflict>),
-    /// The new tree was judged, and not accepted. The old one is in its place.
+    /// The new tree failed validation, and the old one is in place.
     Rejected {
-        /// What the judge has said.
+        /// The validator's reason.
         why: TreeRejection,
-        /// The files in which edits were set aside that were made meanwhile and could not be merged.
+        /// The backup files created for conflicting concurrent edits.
         set_aside: Vec<Vec<u8>>,
     },
     /// The files were updated.
@@ -89,22 +88,22 @@ pub enum UpdateOutcome {
 /// What an update changed in the tree.
 #[derive(Debug, Default)]
 pub struct UpdatedFiles {
-    /// The changed files, as paths of the whole tree, and what happened to each.
+    /// The status and tree path of each changed file.
     pub files: Vec<(FileStatus, Vec<u8>)>,
-    /// Conflicts that a person has to resolve.
+    /// Conflicts that the user must resolve.
     pub conflicts: Vec<MergeConflict>,
-    /// The files in which concurrent edits were set aside, because they could not be merged.
+    /// The backup files created for conflicting concurrent edits.
     pub set_aside: Vec<Vec<u8>>,
-    /// Whether the whole tree was exchanged, and not one file in it.
+    /// Whether the entire tree was swapped rather than a single file.
     pub is_new_tree: bool,
 }
 
-/// Judges the new tree of an update before it counts.
+/// Accepts or rejects the new tree before an update is final.
 pub trait TreeJudge {
-    /// Judges the tree at this path.
+    /// Validates the tree at this path.
     ///
     /// # Errors
-    /// If it rejects the tree.
+    /// If the tree is rejected.
     fn judge(&self, tree: &Path) -> Result<(), TreeRejection>;
 }
 
@@ -128,21 +127,18 @@ pub enum RejectedBy {
     MailServer,
 }
 
-/// All that judge the new tree of an update.
+/// The validators for an update.
 #[derive(Clone, Copy, Default)]
 pub struct Judges<'a> {
-    /// Judges the tree before anybody can see it.
+    /// Runs before the tree is visible.
     pub hidden: Option<&'a dyn TreeJudge>,
-    /// Judge it in the place of the old one, in this order, which comes back if one of them refuses.
+    /// These run in order once the tree is live. If one rejects it, the old tree is restored.
     pub live: &'a [&'a dyn TreeJudge],
 }
 
 impl Judges<'_> {
-    /// Has the tree judged that is in the place of the old one.
-    ///
-    /// # Errors
-    /// Those of the first judge that refuses it.
+    /// Runs the live validators, stopping at the first rejection.
     pub(crate) fn judge_live(&self, tree: &Path) -> Result<(), TreeRejection> {
-        self.live.iter().try_for_each(|judge| judge.judge(tree))
+        self.live.iter().try_for_each(|validator| validator.validate(tree))
     }
 }

@@ -1,4 +1,4 @@
-//! Writes files that the old tree does not have, or has in another version.
+//! Writes new and changed files.
 
 use std::ffi::OsStr;
 use std::fs::{self, Metadata, OpenOptions, Permissions};
@@ -19,18 +19,15 @@ use crate::tree_files::{EXECUTABLE, FileVersion, LINK};
 
 /// A file to be written.
 pub struct NewFile {
-    /// Its path on disk. Its directory exists.
+    /// Its path on disk. The parent directory must exist.
     pub file: PathBuf,
-    /// The version that it is.
     pub version: FileVersion,
-    /// The content of that version.
     pub content: Vec<u8>,
-    /// The file that it replaces, from which it takes owner, permissions and extended attributes.
+    /// The file that it replaces, whose owner, permissions and extended attributes it inherits.
     pub replaces: Option<(PathBuf, Metadata)>,
 }
 
 impl NewFile {
-    /// Writes the file.
     pub fn write(&self) -> Result<ScannedFile, Error> {
         let metadata = self.write_with_metadata().map_err(Error::file(&self.file))?;
         Ok(ScannedFile { version: self.version, stat: Some(FileStat::of(&metadata)) })
@@ -46,7 +43,7 @@ impl NewFile {
     }
 }
 
-/// Creates a file or link of this git mode; fails if there is one.
+/// Creates a file or link with this git mode. Fails if the path exists.
 pub fn create_file(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
     if mode == LINK {
         return symlink(OsStr::from_bytes(content), path);
@@ -56,8 +53,7 @@ pub fn create_file(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
     file.write_all(content)
 }
 
-/// `permissions` with the execute bits that belong to a git mode: for everybody who may read an
-/// executable file, and for nobody on any other file.
+/// Adjusts the execute bits to a git mode: set for every reader of an executable file, and cleared otherwise.
 pub fn with_execute_bits(permissions: u32, mode: u32) -> u32 {
     let readers = (permissions & 0o444) >> 2;
     match mode == EXECUTABLE {
@@ -67,13 +63,12 @@ pub fn with_execute_bits(permissions: u32, mode: u32) -> u32 {
     }
 }
 
-/// Gives a file or directory the owner and the extended attributes of `old`, whose metadata is
-/// `before`, and the permissions `mode`. Links have no permissions, and what they lead to is left
-/// alone.
+/// Sets the permissions to `mode`, and copies the owner and extended attributes from `old`, whose metadata is `before`.
+/// Links have no permissions, and their targets are not touched.
 pub fn copy_metadata(path: &Path, old: &Path, before: &Metadata, mode: u32) -> io::Result<()> {
     let current = fs::symlink_metadata(path)?;
     if (current.uid(), current.gid()) != (before.uid(), before.gid()) {
-        // Only root may give files away. Anybody else keeps them.
+        // Only root may chown files, so other users keep ownership.
         match lchown(path, Some(before.uid()), Some(before.gid())) {
             Err(error) if error.kind() != io::ErrorKind::PermissionDenied => return Err(error),
             _ => {}
@@ -86,11 +81,10 @@ pub fn copy_metadata(path: &Path, old: &Path, before: &Metadata, mode: u32) -> i
     }
 }
 
-/// A thread is started for each so many files: with fewer, starting it takes longer than it saves.
+/// With fewer files than this, starting a thread costs more than it saves.
 const FILES_PER_THREAD: usize = 64;
-/// Maximum number of threads.
 const MAX_THREADS: usize = 4;
-/// Maximum number of files whose content waits in memory for a thread.
+/// Limits how many files' contents are held in memory.
 const MAX_QUEUED_FILES: usize = 32;
 
 type Job = (Vec<u8>, NewFile);
@@ -104,7 +98,7 @@ pub struct ParallelWriter {
 }
 
 impl ParallelWriter {
-    /// Starts the threads that pay for this number of files.
+    /// Starts as many threads as this number of files justifies.
     pub fn start<'scope>(scope: &'scope Scope<'scope, '_>, files: usize) -> Self {
         let threads = (files / FILES_PER_THREAD).min(MAX_THREADS);
         let (result_sender, results) = mpsc::channel();
@@ -114,7 +108,7 @@ impl ParallelWriter {
             let (queue, result_sender) = (queue.clone(), result_sender.clone());
             Builder::new().spawn_scoped(scope, move || write_queued(&queue, &result_sender)).is_ok()
         };
-        // If the system allows no thread, this one writes the files.
+        // If no thread can be spawned, the calling thread writes the files.
         let jobs = (threads > 1 && (0..threads).filter(start).count() > 0).then_some(jobs);
         Self { jobs, results, written: Vec::with_capacity(files) }
     }
@@ -125,12 +119,12 @@ impl ParallelWriter {
             self.written.push((path, file.write()?));
             return Ok(());
         };
-        // The threads end early only after a failure, which `finish` returns.
+        // The threads exit early only after a failure, which `finish` returns.
         let _ = jobs.send((path, file));
         Ok(())
     }
 
-    /// Waits until all files are written. Fails if one of them could not be.
+    /// Waits until all files are written, and returns the first failure.
     pub fn finish(mut self) -> Result<Vec<(Vec<u8>, ScannedFile)>, Error> {
         drop(self.jobs);
         for (path, result) in self.results {

@@ -1,6 +1,7 @@
 //! Plans an update: merges the local changes with the new revision before any file is changed.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use ecconfigd_base::time::timed;
 use ecconfigd_momentum::checkout_obstacle;
@@ -17,7 +18,7 @@ use crate::{Checkout, Error, FileStatus, WorkingCopy, disk};
 pub struct UpdatePlan {
     /// One for each checkout.
     pub(crate) checkouts: Vec<CheckoutPlan>,
-    /// Where local and new changes overlap.
+    /// Conflicts between local changes and the new revision.
     pub conflicts: Vec<MergeConflict>,
 }
 
@@ -25,27 +26,25 @@ pub struct UpdatePlan {
 pub(crate) struct CheckoutPlan {
     /// The commit to check out.
     pub target: Oid,
-    /// The files of the commit that is checked out.
+    /// The files in the checked-out commit.
     pub base: TreeFiles,
-    /// The files of the commit to check out.
+    /// The files in `target`.
     pub upstream: TreeFiles,
     /// The files on disk.
     pub scanned: ScannedTree,
     /// The local side of the merge, as a tree in the repository.
     pub local_tree: Oid,
-    /// The same, as a list.
+    /// The local side, as a flat list.
     pub local_files: TreeFiles,
     /// The files to put into the tree, and the conflicts.
     pub merged: MergeResult,
 }
 
 impl WorkingCopy {
-    /// Plans an update to `targets`, one commit for each checkout. Writes objects into the
-    /// repositories and changes nothing else.
+    /// Plans an update to `targets`, one commit per checkout. Writes git objects but changes nothing else.
     ///
     /// # Errors
-    /// If something in the tree must be moved away first, [`Error::File`] or
-    /// [`Error::Git`] if the tree or a repository cannot be read.
+    /// If something in the tree is in the way, or [`Error::File`] or [`Error::Git`] if it cannot be read.
     pub fn plan(&self, targets: &[Oid], strategy: MergeStrategy) -> Result<UpdatePlan, Error> {
         let plans: Vec<CheckoutPlan> = (self.checkouts.iter().zip(targets))
             .map(|(checkout, &target)| self.plan_checkout(checkout, target, strategy))
@@ -70,10 +69,9 @@ impl WorkingCopy {
         let upstream = checkout.files(Some(target))?;
         refuse_obstacles(checkout, &upstream)?;
         let index = checkout.index(self.generation)?;
-        let mut scanned =
-            timed(format_args!("look at the files of {}", checkout.subcluster), || {
-                checkout.scan(&self.paths.tree, &base, &index)
-            })?;
+        let mut scanned = timed(format_args!("scan the files of {}", checkout.subcluster), || {
+            checkout.scan(&self.paths.tree, &base, &index)
+        })?;
         let local_files = local_files(self, checkout, &base, &upstream, &mut scanned)?;
         let tree = |files: &TreeFiles| write_tree(&checkout.repository, files);
         let base_tree =
@@ -86,14 +84,14 @@ impl WorkingCopy {
                 false => merge(&checkout.repository, trees, strategy),
             })?;
         if strategy != MergeStrategy::Refuse || merged.conflicts.is_empty() {
-            refuse_file_in_place_of_directory(checkout, &merged, &scanned)?;
+            refuse_file_in_place_of_directory(&self.paths.tree, checkout, &merged, &scanned)?;
         }
         Ok(CheckoutPlan { target, base, upstream, scanned, local_tree, local_files, merged })
     }
 }
 
 impl UpdatePlan {
-    /// What the update does to each file on disk, as paths of the whole tree.
+    /// The status and tree path of each file that the update changes.
     pub fn file_statuses(&self, working_copy: &WorkingCopy) -> Vec<(FileStatus, Vec<u8>)> {
         let checkouts = working_copy.checkouts.iter().zip(&self.checkouts);
         checkouts.flat_map(|(checkout, plan)| plan.file_statuses(checkout)).collect()
@@ -101,7 +99,7 @@ impl UpdatePlan {
 }
 
 impl CheckoutPlan {
-    /// What the update does to each file on disk, as paths of the whole tree.
+    /// The status and tree path of each file that the update changes.
     pub fn file_statuses(&self, checkout: &Checkout) -> Vec<(FileStatus, Vec<u8>)> {
         let mut statuses = Vec::new();
         let (local, merged) = (&self.local_files, &self.merged.files);
@@ -124,22 +122,26 @@ impl CheckoutPlan {
 
 /// Where one side has a file and the other a directory, only one of them can be in the tree.
 fn refuse_file_in_place_of_directory(
+    tree: &Path,
     checkout: &Checkout,
     merged: &MergeResult,
     scanned: &ScannedTree,
 ) -> Result<(), Error> {
     let mut paths: Vec<_> = merged.files.keys().chain(scanned.untracked.keys()).collect();
-    // One file of a directory tells as much as all of them.
+    // Checking one file per directory is enough.
     paths.dedup_by_key(|path| split_name(path).0);
     for path in paths {
         if let Some(file) = parent_directories(path).find(|path| merged.files.contains_key(*path)) {
-            return Err(Error::FileOrDirectory(checkout.tree_path(file)));
+            return Err(Error::FileOrDirectory {
+                tree: tree.to_owned(),
+                path: checkout.tree_path(file),
+            });
         }
     }
     Ok(())
 }
 
-/// Refuses a revision that came to the server before it refused such a push.
+/// Rejects unsafe paths in a revision that was pushed before the server checked for them.
 fn refuse_obstacles(checkout: &Checkout, upstream: &TreeFiles) -> Result<(), Error> {
     for (path, version) in upstream {
         let link = match version.is_link() {
@@ -147,20 +149,19 @@ fn refuse_obstacles(checkout: &Checkout, upstream: &TreeFiles) -> Result<(), Err
             false => None,
         };
         let target = link.as_ref().map(Blob::content);
-        if let Some(why) = checkout_obstacle(&checkout.subcluster, path, target) {
+        if let Some(reason) = checkout_obstacle(&checkout.subcluster, path, target) {
             return Err(Error::UnsafePath {
                 subcluster: checkout.subcluster.clone(),
                 path: path.clone(),
-                why,
+                reason,
             });
         }
     }
     Ok(())
 }
 
-/// Stores the content of every changed file in the repository and lists the local side of the
-/// merge: the tracked files as they are on disk, and the untracked files that stand where
-/// `upstream` has something. These count as tracked from then on, in `scanned` too.
+/// Stores every changed file in the repository and returns the local side of the merge: the tracked files on disk,
+/// plus untracked files that collide with `upstream`. Those become tracked, in `scanned` too.
 pub fn local_files(
     working_copy: &WorkingCopy,
     checkout: &Checkout,
@@ -182,14 +183,17 @@ pub fn local_files(
     for path in overlapping.into_keys() {
         let file = disk::join(&root, &path);
         let mode = disk::metadata(&file)?.and_then(|metadata| disk::git_mode(&metadata));
-        let mode = mode.ok_or_else(|| Error::SpecialFile(checkout.tree_path(&path)))?;
+        let mode = mode.ok_or_else(|| Error::SpecialFile {
+            tree: working_copy.paths.tree.clone(),
+            path: checkout.tree_path(&path),
+        })?;
         let version = disk::store_blob(&checkout.repository, &file, mode)?;
         scanned.tracked.insert(path, ScannedFile { version, stat: None });
     }
     Ok(scanned.tracked_files())
 }
 
-/// Whether `upstream` has a file at this path, or one that cannot exist beside a file at this path.
+/// Whether `upstream` has a file at this path, or one that cannot coexist with it.
 fn overlaps(path: &[u8], upstream: &TreeFiles) -> bool {
     upstream.contains_key(path) || blocking_file(upstream, path).is_some()
 }

@@ -1,9 +1,8 @@
-//! An update that changes the content or the mode of one file and nothing else, as most updates do.
+//! The fast path for the most common update, which changes only one file's content or mode.
 //!
-//! The new file is exchanged with the old one in one system call, so that readers see one revision
-//! or the other, as if the whole tree had been exchanged. The replaced file gets the place that a
-//! replaced tree gets, and is searched for concurrent edits in the same way. If the file is not as
-//! it was checked out, or anything stands in the way, the whole tree is exchanged instead.
+//! The new file is swapped with the old one atomically, so readers see one revision or the other, just as with a full
+//! swap. The replaced file ends up where a replaced tree would, and is checked for concurrent edits in the same way. If
+//! the file has local changes or anything is in the way, the entire tree is swapped instead.
 
 use std::collections::BTreeMap;
 use std::fs::{DirBuilder, File, Metadata, OpenOptions};
@@ -33,7 +32,7 @@ use crate::{
     disk,
 };
 
-/// The exchange of one file of a locked working copy.
+/// Swaps one file in a locked working copy.
 pub struct FileSwap<'a> {
     working_copy: &'a WorkingCopy,
     paths: &'a WorkingCopyPaths,
@@ -47,9 +46,8 @@ impl<'a> FileSwap<'a> {
         Self { working_copy, paths, checkout, change }
     }
 
-    /// Checks `targets` out if that changes a single file, which is on disk as it was checked out.
-    /// Returns `None`, with nothing changed, if the whole tree must be exchanged. Judges see
-    /// all files, with the new one among them.
+    /// Checks out `targets` if that changes a single file that has no local changes. Returns `None` without changing
+    /// anything if a full swap is needed. Validators see the complete tree, including the new file.
     ///
     /// # Errors
     /// As [`crate::Updater::apply`].
@@ -63,24 +61,24 @@ impl<'a> FileSwap<'a> {
     }
 
     fn apply(&self, judges: Judges<'_>) -> Result<Option<UpdatedFiles>, Error> {
-        if let Some(judge) = judges.hidden
-            && !self.judge_copy(judge)?
+        if let Some(validator) = validators.hidden
+            && !self.validator_copy(validator)?
         {
             return Ok(None);
         }
         let is_trial = !judges.live.is_empty();
-        let exchanged = timed("exchange one file", || self.exchange_file(is_trial));
+        let exchanged = timed("swap one file", || self.exchange_file(is_trial));
         let Ok(Some(directory)) = exchanged else {
-            // If the obstacle also prevents the exchange of the tree, that reports it.
+            // If the problem also prevents a full swap, that will report it.
             exchanged
-                .inspect_err(|error| tracing::debug!("one file cannot be exchanged: {error}"))
+                .inspect_err(|error| tracing::debug!("cannot swap the single file: {error}"))
                 .ok();
             UpdateJournal::clear(self.paths)?;
             discard_other_tree(self.paths)?;
             return Ok(None);
         };
         let (generation, repository) = self.git_state();
-        // Before anything on the disk says that the exchange is done.
+        // The swap must be durable before anything on disk records it as done.
         directory.sync_all().map_err(Error::file(&self.paths.tree))?;
         if is_trial {
             judges.judge_live(&self.paths.tree)?;
@@ -88,7 +86,7 @@ impl<'a> FileSwap<'a> {
         }
         generation.install_index(repository)?;
         generation.install_head(repository)?;
-        let set_aside = timed("look for a concurrent edit", || self.carry_over_edit())?;
+        let set_aside = timed("check for a concurrent edit", || self.carry_over_edit())?;
         UpdateJournal::clear(self.paths)?;
         discard_other_tree(self.paths)?;
         let path = self.checkout.tree_path(&self.change.path);
@@ -96,8 +94,7 @@ impl<'a> FileSwap<'a> {
         Ok(Some(UpdatedFiles { files, set_aside, ..UpdatedFiles::default() }))
     }
 
-    /// Exchanges the old file with the new one and returns their directory. Any other result means
-    /// that nothing was exchanged.
+    /// Swaps the old and new files and returns their directory. Any other result means that nothing was swapped.
     fn exchange_file(&self, is_trial: bool) -> Result<Option<File>, Error> {
         if self.open_directory()?.is_none() {
             return Ok(None);
@@ -105,8 +102,7 @@ impl<'a> FileSwap<'a> {
         let Some(metadata) = self.unchanged_file()? else { return Ok(None) };
         let new = self.write_new_file(metadata)?;
         let (generation, repository) = self.git_state();
-        // The index gets no times for the file: it is so new that git could not tell by them
-        // whether it was changed again.
+        // Omit the file's timestamps from the index: they are too recent for git to detect another change.
         generation.prepare_entries(repository, &self.difference_of()?)?;
         generation.prepare_head(repository, self.change.target)?;
         match is_trial {
@@ -115,10 +111,10 @@ impl<'a> FileSwap<'a> {
                 UpdateJournal::SingleFile(generation, self.change.clone()).write(self.paths)?
             }
         }
-        // Somebody may have moved the directory while the disk was waited for.
+        // The directory may have been moved while waiting for the disk.
         let Some(directory) = self.open_directory()? else { return Ok(None) };
         let name = disk::join("".as_ref(), &self.change.path);
-        let name = name.file_name().expect("a path of a file ends with a name");
+        let name = name.file_name().expect("a file path ends with a name");
         renameat_with(CWD, &new, &directory, name, RenameFlags::EXCHANGE)
             .map_err(|errno| Error::file(&new)(errno.into()))?;
         Ok(Some(directory))
@@ -128,7 +124,7 @@ impl<'a> FileSwap<'a> {
         disk::join(&self.paths.tree, &self.checkout.tree_path(&self.change.path))
     }
 
-    /// The file on disk, if it is as it was checked out and no other change of it is scheduled.
+    /// The file's metadata, if it has no local or scheduled changes.
     fn unchanged_file(&self) -> Result<Option<Metadata>, Error> {
         let path = self.checkout.tree_path(&self.change.path);
         if is_git_internal(&path) {
@@ -149,8 +145,7 @@ impl<'a> FileSwap<'a> {
         Ok((id == self.change.before.id).then_some(metadata))
     }
 
-    /// Opens the directory of the file, without following links: whatever somebody does to the tree
-    /// meanwhile, nothing outside of it is changed.
+    /// Opens the file's directory without following links, so that concurrent changes cannot redirect the swap.
     fn open_directory(&self) -> Result<Option<File>, Error> {
         let tree = &self.paths.tree;
         let flags = OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
@@ -162,7 +157,7 @@ impl<'a> FileSwap<'a> {
         let path = self.checkout.tree_path(&self.change.path);
         for parent in parent_directories(&path) {
             let parent = disk::join(tree, parent);
-            let name = parent.file_name().expect("a path of a directory ends with a name");
+            let name = parent.file_name().expect("a directory path ends with a name");
             match openat(&directory, name, flags, Mode::empty()) {
                 Ok(next) => directory = next.into(),
                 Err(Errno::ENOENT | Errno::ENOTDIR | Errno::ELOOP) => return Ok(None),
@@ -172,11 +167,11 @@ impl<'a> FileSwap<'a> {
         Ok(Some(directory))
     }
 
-    /// Writes the new file durably, outside of the tree.
+    /// Writes the new file durably, outside the tree.
     fn write_new_file(&self, metadata: Metadata) -> Result<PathBuf, Error> {
         discard_other_tree(self.paths)?;
         let file = self.waiting_file();
-        let directory = file.parent().expect("a file of a tree lies in a directory");
+        let directory = file.parent().expect("every file in a tree has a parent");
         create_waiting_directory(directory)?;
         let content = self.checkout.repository.find_blob(self.change.after.id)?.content().to_vec();
         let replaces = Some((self.file_on_disk(), metadata));
@@ -185,13 +180,13 @@ impl<'a> FileSwap<'a> {
         Ok(file)
     }
 
-    /// The file outside of the tree: the new one, and after the exchange the old one.
+    /// The file outside the tree: the new one before the swap, and the old one after it.
     fn waiting_file(&self) -> PathBuf {
         let root = self.checkout.root_in(&self.paths.other_tree);
         disk::join(&root, &self.change.path)
     }
 
-    /// Git's record of the tree, and the repository that it is in.
+    /// The tree's generation and its repository's path.
     fn git_state(&self) -> (Generation, &Path) {
         let generation =
             self.working_copy.generation.expect("an opened working copy has a generation");
@@ -209,7 +204,7 @@ impl<'a> FileSwap<'a> {
         concurrent_edits::carry_over(self.paths, self.checkout, &tracked, &BTreeMap::new())
     }
 
-    /// The files in which the two sides of a change differ, by their paths in the checkout.
+    /// The files that this change affects, by checkout path.
     fn difference_of(&self) -> Result<Difference, Error> {
         let SingleFileChange { path, before, after, .. } = &self.change;
         if !self.change.is_directory() {
@@ -222,14 +217,13 @@ impl<'a> FileSwap<'a> {
             .collect())
     }
 
-    /// Finishes an update that was killed after the exchange. Does nothing if it was killed before.
+    /// Finishes an update that was killed after the swap. Does nothing if it was killed before.
     pub fn recover(&self) -> Result<Vec<Vec<u8>>, Error> {
         let replaced = self.waiting_file();
         let is_exchanged = match disk::metadata(&replaced)? {
             _ if self.change.is_directory() => true,
             None => false,
-            // If a person has edited the old file into the new version, the next update notices
-            // that.
+            // If someone edited the old file to match the new version, the next update will notice.
             Some(metadata) => disk::version(&replaced, &metadata)? != Some(self.change.after),
         };
         if !is_exchanged {
@@ -242,18 +236,18 @@ impl<'a> FileSwap<'a> {
         self.carry_over_edit()
     }
 
-    /// Has the tree judged as it will be after this change, in a copy made of hard links. Returns false if
-    /// nothing was judged, because the file is not as it was checked out.
+    /// Validates a hard-linked copy of the tree with this change applied. Returns false without validating if the file
+    /// has local changes.
     ///
     /// # Errors
-    /// [`Error::Rejected`] if it is not accepted, [`Error::File`] or [`Error::Git`] if it cannot be written.
-    fn judge_copy(&self, judge: &dyn TreeJudge) -> Result<bool, Error> {
+    /// [`Error::Rejected`] if validation fails, [`Error::File`] or [`Error::Git`] if the copy cannot be written.
+    fn validate_copy(&self, validator: &dyn TreeJudge) -> Result<bool, Error> {
         let Some(metadata) = self.unchanged_file()? else { return Ok(false) };
         self.write_new_file(metadata)?;
-        let judged =
-            self.link_other_files().and_then(|()| Ok(judge.judge(&self.paths.other_tree)?));
+        let result =
+            self.link_other_files().and_then(|()| Ok(validator.validate(&self.paths.other_tree)?));
         discard_other_tree(self.paths)?;
-        judged.map(|()| true)
+        result.map(|()| true)
     }
 
     fn link_other_files(&self) -> Result<(), Error> {
@@ -267,7 +261,7 @@ impl<'a> FileSwap<'a> {
         for (path, _) in &found.files {
             let file = disk::join(tree, path);
             match duplicate(&file, &disk::join(copy, path)) {
-                // The new file is there, or this one was deleted meanwhile.
+                // Either this is the new file, or it was deleted concurrently.
                 Err(error)
                     if error.kind() == ErrorKind::AlreadyExists || disk::is_absent(&error) => {}
                 done => done.map_err(Error::file(&file))?,
@@ -276,7 +270,7 @@ impl<'a> FileSwap<'a> {
         Ok(())
     }
 
-    /// Records that the file outside of the tree is about to be exchanged: for a trial, or to end one.
+    /// Records the intent to swap in the file outside the tree, either to start a trial or to undo one.
     fn write_trial(&self, is_return: bool) -> Result<(), Error> {
         let (generation, _) = self.git_state();
         let waiting = self.waiting_inode()?.unwrap_or_default();
@@ -284,8 +278,8 @@ impl<'a> FileSwap<'a> {
         UpdateJournal::SingleTrial { generation, change, waiting, is_return }.write(self.paths)
     }
 
-    /// Puts the old file back, unless that was done before or the new one never got its place. `waiting` and
-    /// `is_return` are those of the journal. Returns whether the new one had its place.
+    /// Restores the old file, unless that has already happened or the new one was never swapped in. `waiting` and
+    /// `is_return` come from the intent record. Returns whether the new file was ever live.
     pub fn undo_trial(&self, waiting: u64, is_return: bool) -> Result<bool, Error> {
         let Some(inode) = self.waiting_inode()? else { return Ok(is_return) };
         let is_exchanged = inode != waiting;
@@ -304,13 +298,13 @@ impl<'a> FileSwap<'a> {
     }
 
     fn put_file_back(&self) -> Result<(), Error> {
-        // If its directory is gone, the old file is kept like an edit.
+        // If its directory no longer exists, the old file is saved like a concurrent edit.
         let Some(directory) = self.open_directory()? else { return Ok(()) };
         let old = self.waiting_file();
-        let name = old.file_name().expect("a path of a file ends with a name");
+        let name = old.file_name().expect("a file path ends with a name");
         let rename = |flags| renameat_with(CWD, &old, &directory, name, flags);
         let renamed = match rename(RenameFlags::EXCHANGE) {
-            // Somebody has deleted the new file.
+            // The new file has been deleted.
             Err(rustix::io::Errno::NOENT) => rename(RenameFlags::NOREPLACE),
             renamed => renamed,
         };
@@ -342,7 +336,7 @@ fn single_change(
     Ok(is_regular.then_some(SingleFileChange { checkout: number, path, before, after, target }))
 }
 
-/// Creates a directory outside of the tree, and those above it. Nobody else may look into them.
+/// Creates a directory and its parents, accessible only to their owner.
 fn create_waiting_directory(directory: &Path) -> Result<(), Error> {
     const OWNER_ONLY: u32 = 0o700;
     let created = DirBuilder::new().recursive(true).mode(OWNER_ONLY).create(directory);

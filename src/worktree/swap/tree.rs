@@ -1,4 +1,4 @@
-//! Applies a planned update: builds the new tree and exchanges it with the old one.
+//! Applies a planned update by building the new tree and swapping it with the old one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,18 +17,18 @@ use crate::scan::{RELIABLE_AFTER, ScannedFile, now};
 use crate::tree_files::{FileVersion, index_entry, read_tree};
 use crate::{Checkout, Error, Judges, TreeJudge, UpdatedFiles, Updater, disk, write_tree};
 
-/// Maximum number of new files that are left without times in the index. Each look for local changes has to read those.
+/// Maximum number of new files without timestamps in the index. Every scan for local changes must read those files.
 const MAX_WITHOUT_STAT: usize = 64;
 
 impl Updater<'_> {
-    /// Does what was planned, completely or not at all.
+    /// Applies the plan atomically.
     ///
     /// # Errors
-    /// [`Error::Rejected`] if a judge does not accept the new tree.
-    /// [`Updater::recover`] then has to put the old one back, for it may have been judged at its place.
+    /// [`Error::Rejected`] if a validator rejects the new tree. It may already be live, so the caller must then call
+    /// [`Updater::recover`].
     ///
-    /// [`Error::File`] or [`Error::Git`] if the new tree cannot be written, [`Error::NoExchange`] if
-    /// the file system cannot exchange it. The old tree is then still in place.
+    /// [`Error::File`] or [`Error::Git`] if the new tree cannot be written, [`Error::NoExchange`] if the file system
+    /// cannot swap it. The old tree remains in place.
     pub fn apply(&mut self, plan: UpdatePlan, judges: Judges<'_>) -> Result<UpdatedFiles, Error> {
         let UpdatePlan { checkouts: plans, conflicts } = plan;
         let statuses = self.working_copy.checkouts.iter().zip(&plans);
@@ -37,8 +37,7 @@ impl Updater<'_> {
         Ok(UpdatedFiles { files, conflicts, set_aside, is_new_tree: true })
     }
 
-    /// Builds the new tree and exchanges it with the old one. Returns the files in which concurrent
-    /// edits were set aside.
+    /// Builds the new tree and swaps it in. Returns the backup files created for conflicting concurrent edits.
     fn replace_tree(
         &mut self,
         plans: &[CheckoutPlan],
@@ -64,32 +63,29 @@ impl Updater<'_> {
         if std::mem::take(&mut self.working_copy.is_moving) {
             self.working_copy.checkouts[0].record_subcluster()?;
         }
-        let set_aside = timed("look for concurrent edits", || self.carry_over_edits(&seen))?;
+        let set_aside = timed("check for concurrent edits", || self.carry_over_edits(&seen))?;
         UpdateJournal::clear(&self.working_copy.paths)?;
         discard_other_tree(&self.working_copy.paths)?;
         Ok(set_aside)
     }
 
-    /// Builds the new tree, has it judged, and exchanges it with the old one. If this fails, nothing was
-    /// exchanged.
+    /// Builds, validates and swaps in the new tree. On failure, nothing has been swapped.
     fn build_and_exchange(
         &mut self,
         plans: &[CheckoutPlan],
         generation: Generation,
-        judge: Option<&dyn TreeJudge>,
+        validator: Option<&dyn TreeJudge>,
         journal: &UpdateJournal,
     ) -> Result<(), Error> {
         let exchanged = self
             .build_tree(plans, generation)
             .and_then(|()| {
-                judge.map_or(Ok(()), |judge| Ok(judge.judge(&self.working_copy.paths.other_tree)?))
+                validator.map_or(Ok(()), |it| Ok(it.validate(&self.working_copy.paths.other_tree)?))
             })
             .and_then(|()| journal.write(&self.working_copy.paths))
-            .and_then(|()| {
-                timed("exchange the trees", || exchange_trees(&self.working_copy.paths))
-            });
+            .and_then(|()| timed("swap the trees", || exchange_trees(&self.working_copy.paths)));
         if let Err(error) = exchanged {
-            // The next command removes what cannot be removed here.
+            // The next command retries any cleanup that fails here.
             let _ = discard_other_tree(&self.working_copy.paths);
             let _ = UpdateJournal::clear(&self.working_copy.paths);
             return Err(error);
@@ -98,16 +94,17 @@ impl Updater<'_> {
         sync_exchange(&self.working_copy.paths)
     }
 
-    /// Builds the new tree of a plan, has it judged, and removes it again.
+    /// Builds the planned tree, validates it and removes it again.
     ///
     /// # Errors
-    /// [`Error::Rejected`] if it is not accepted, [`Error::File`] or [`Error::Git`] if it cannot be written.
-    pub fn judge_plan(&self, plan: &UpdatePlan, judge: &dyn TreeJudge) -> Result<(), Error> {
+    /// [`Error::Rejected`] if validation fails, [`Error::File`] or [`Error::Git`] if the tree cannot be written.
+    pub fn judge_plan(&self, plan: &UpdatePlan, validator: &dyn TreeJudge) -> Result<(), Error> {
         let generation = self.working_copy.generation.map_or(Generation::A, Generation::other);
         let built = self.build_tree(&plan.checkouts, generation);
-        let judged = built.and_then(|()| Ok(judge.judge(&self.working_copy.paths.other_tree)?));
+        let result =
+            built.and_then(|()| Ok(validator.validate(&self.working_copy.paths.other_tree)?));
         discard_other_tree(&self.working_copy.paths)?;
-        judged
+        result
     }
 
     fn build_tree(&self, plans: &[CheckoutPlan], generation: Generation) -> Result<(), Error> {
@@ -125,8 +122,7 @@ impl Updater<'_> {
         Ok(())
     }
 
-    /// Writes git's record of the new tree: the checked-out commit and the index. `placed` are the
-    /// files in the new tree.
+    /// Writes the new tree's commit and index. `placed` lists the files in the new tree.
     fn write_git_state(
         &self,
         checkout: &Checkout,
@@ -169,8 +165,7 @@ impl Updater<'_> {
         Ok(index.write()?)
     }
 
-    /// Carries edits over that were made in the replaced tree after it had been scanned. Returns
-    /// the files in which edits were set aside that could not be merged.
+    /// Carries over edits made in the replaced tree since its scan. Returns the backup files for those that conflict.
     pub(crate) fn carry_over_edits(&self, seen: &[SeenFiles]) -> Result<Vec<Vec<u8>>, Error> {
         let mut set_aside = Vec::new();
         for (checkout, seen) in self.working_copy.checkouts.iter().zip(seen) {
@@ -186,7 +181,7 @@ impl Updater<'_> {
         Ok(set_aside)
     }
 
-    /// What the new tree holds when it gets its place. Edits are told by that if the old tree comes back.
+    /// The new tree's files at the time of the swap, used to detect edits if the old tree is restored.
     fn new_files(&self, plans: &[CheckoutPlan]) -> Result<Vec<SeenFiles>, Error> {
         let new_files = |(checkout, plan): (&Checkout, &CheckoutPlan)| {
             let files = &plan.merged.files;
@@ -202,18 +197,17 @@ impl Updater<'_> {
     }
 }
 
-/// Waits if many files are too new for the index to record their times, and returns the current time. They are not in the
-/// tree yet, so nobody edits them meanwhile.
+/// Waits if too many files are too recent for the index to record their timestamps, and returns the current time. They
+/// are not live yet, so they cannot be edited in the meantime.
 fn wait_for_reliable_stats(placed: &BTreeMap<Vec<u8>, ScannedFile>) -> Duration {
-    let (stats, begun) = (placed.values().filter_map(|file| file.stat), now());
-    if stats.filter(|stat| !stat.is_reliable(begun)).count() > MAX_WITHOUT_STAT {
+    let (stats, start) = (placed.values().filter_map(|file| file.stat), now());
+    if stats.filter(|stat| !stat.is_reliable(start)).count() > MAX_WITHOUT_STAT {
         std::thread::sleep(RELIABLE_AFTER);
     }
     now()
 }
 
-/// The index entry of a file. If the file in the tree has this version, the entry records how git
-/// can recognise it as unchanged without reading it.
+/// A file's index entry. If the file on disk has this version, includes the metadata that lets git skip reading it.
 fn entry_with_stat(
     path: &[u8],
     version: FileVersion,

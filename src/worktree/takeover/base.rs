@@ -1,4 +1,4 @@
-//! Finds what Subversion has checked out in the imported history: by its number, and confirmed by its content.
+//! Finds Subversion's checked-out revision in the imported history by number, and verifies it by content.
 
 use std::fs;
 
@@ -12,11 +12,10 @@ use super::{BaseFile, Pristine, SvnCheckout, TakeoverError};
 use crate::{Checkout, Error, FileVersion, TreeFiles, revisions, write_tree};
 
 impl SvnCheckout {
-    /// The commit with the same files. Where they are of several revisions, it is one of this node's own on top of
-    /// the oldest, as after a commit that met those of others.
+    /// The commit with the same files. For a mixed-revision checkout, creates a local commit on top of the oldest one.
     ///
     /// # Errors
-    /// [`Error::Takeover`] if the history up to `newest` is not that of this working copy.
+    /// [`Error::Takeover`] if the history up to `newest` does not match this working copy.
     pub fn base_commit(&self, checkout: &Checkout, newest: Oid) -> Result<Oid, Error> {
         let Checkout { repository, subcluster, .. } = checkout;
         let mut commits = revisions(repository, newest)?;
@@ -50,22 +49,22 @@ impl SvnCheckout {
         if checkout.files(Some(newest))? == files {
             return Ok(newest);
         }
-        let (who, tree) = (
+        let (author, tree) = (
             Signature::now("eccfg", "eccfg@localhost")?,
             repository.find_tree(write_tree(repository, &files)?)?,
         );
         Ok(repository.commit(
             None,
-            &who,
-            &who,
-            "As Subversion had checked it out",
+            &author,
+            &author,
+            "Mixed-revision checkout taken over from Subversion",
             &tree,
             &[&repository.find_commit(oldest)?],
         )?)
     }
 }
 
-/// A file of a commit, if it is there and was imported from this text.
+/// A file's version in a commit, if it exists and was imported from this pristine text.
 fn matching(
     repository: &Repository,
     commit: Oid,
@@ -82,7 +81,7 @@ fn matching(
 }
 
 impl Pristine {
-    /// Whether an import can have produced `imported` from this text.
+    /// Whether an import could have produced `imported` from this text.
     fn is_source_of(&self, imported: &[u8]) -> bool {
         let is_converted =
             |text: Vec<u8>| LineEnding::ALL.iter().any(|ending| ending.apply(&text) == imported);

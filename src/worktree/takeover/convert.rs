@@ -1,5 +1,5 @@
-//! Makes a working copy of Subversion one of ours, and back. The files stay where they are: the tree becomes ours
-//! with the one rename that gives it its `.git`, and Subversion's directories are moved aside after that.
+//! Converts a Subversion working copy to an eccfg one, and back. The files stay in place. The conversion takes effect
+//! with the rename that creates `.git`, and Subversion's directories are moved aside afterwards.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -17,22 +17,22 @@ use crate::{
     store_file,
 };
 
-/// The file beside Subversion's directories that names the commits of which they tell.
+/// Lists the commits that correspond to the saved `.svn` directories.
 const COMMITS: &str = ".commits";
 
 /// The files whose executable bit did not match `svn:executable`.
 #[derive(Default)]
 pub struct ModeDifferences {
-    /// Their mode now matches it.
+    /// Files whose mode was changed to match.
     pub changed: Vec<Vec<u8>>,
     /// Scripts and programs that stay executable, as a local change: the mail server may run them.
     pub kept: Vec<Vec<u8>>,
 }
 
-/// Records that the files on disk were checked out of these commits, one for each checkout.
+/// Records these commits, one per checkout, as the base of the files on disk.
 ///
 /// # Errors
-/// [`Error::File`] or [`Error::Git`]. The tree is still Subversion's then.
+/// [`Error::File`] or [`Error::Git`]. The tree remains a Subversion working copy.
 pub fn take_over(
     working_copy: &mut WorkingCopy,
     _lock: &WorkingCopyLock,
@@ -41,7 +41,7 @@ pub fn take_over(
     let mut trees = Vec::new();
     for (checkout, (base, svn)) in working_copy.checkouts.iter().zip(bases) {
         let files = checkout.files(Some(*base))?;
-        // What no update could work with is refused before anything is changed.
+        // Reject a tree that could never be updated before changing anything.
         checkout.scan(&working_copy.paths.tree, &files, &Index::new()?)?;
         trees.push((checkout, files, svn));
     }
@@ -63,7 +63,7 @@ pub fn take_over(
 }
 
 /// Removes the differences that Subversion ignores, which would count as local changes and cause
-/// conflicts. Subversion sees no change, so this is safe while the tree is still its own.
+/// conflicts. Subversion sees no change, so this is safe before the conversion.
 fn normalize(
     working_copy: &WorkingCopy,
     checkout: &Checkout,
@@ -138,14 +138,14 @@ impl WorkingCopyPaths {
     /// The commits that were checked out at the takeover.
     ///
     /// # Errors
-    /// [`Error::File`] if there was none.
+    /// [`Error::File`] if no takeover is pending.
     pub fn commits_of_subversion(&self) -> Result<Vec<Oid>, Error> {
         let file = self.subversion().join(COMMITS);
         let text = fs::read_to_string(&file).map_err(Error::file(&file))?;
         Ok(text.lines().map(Oid::from_str).collect::<Result<_, _>>()?)
     }
 
-    /// Moves Subversion's directories aside. Can be repeated.
+    /// Moves the `.svn` directories aside. Idempotent.
     ///
     /// # Errors
     /// [`Error::File`] if the tree cannot be changed.
@@ -153,7 +153,7 @@ impl WorkingCopyPaths {
         move_directories(&self.tree, &self.subversion())
     }
 
-    /// Makes the tree Subversion's again, with the files as they are. Can be repeated.
+    /// Converts the tree back to a Subversion working copy without changing its files. Idempotent.
     ///
     /// # Errors
     /// [`Error::File`] if the tree cannot be changed.
@@ -164,7 +164,7 @@ impl WorkingCopyPaths {
         self.forget_subversion(lock)
     }
 
-    /// Deletes Subversion's directories that are aside.
+    /// Deletes the saved `.svn` directories.
     ///
     /// # Errors
     /// [`Error::File`] if they cannot be deleted.
@@ -173,7 +173,7 @@ impl WorkingCopyPaths {
     }
 }
 
-/// Moves each `.svn` to the same place in another tree, that of the root last.
+/// Moves each `.svn` to the same path in another tree, the top-level one last.
 fn move_directories(from: &Path, to: &Path) -> Result<(), Error> {
     let mut found = walk(from, None)?.directories;
     found.retain(|path| disk::join(from, path).ends_with(SVN));

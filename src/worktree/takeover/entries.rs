@@ -1,5 +1,5 @@
-//! `.svn/entries`, which Subversion 1.4 to 1.6 keep in each directory, as `libsvn_wc/README` in their sources
-//! describes it: the number of the format, then entries that end in a form feed, with a field on each line.
+//! Reads `.svn/entries`, which Subversion 1.4 to 1.6 keep in each directory. The format (`libsvn_wc/README`) is a
+//! version number, then entries terminated by a form feed, with one field per line.
 
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -11,16 +11,16 @@ use super::{BaseFile, FileProperties, Pristine, SVN, SvnCheckout, url_path};
 
 const NAME: usize = 0;
 const KIND: usize = 1;
-/// Empty if it is that of the directory, which is the first entry.
+/// Empty if it equals the revision of the directory, which is the first entry.
 const REVISION: usize = 2;
-/// Empty for a file that is at its usual place in the repository.
+/// Empty unless the file is switched.
 const URL: usize = 3;
 const SCHEDULE: usize = 5;
 const CHECKSUM: usize = 7;
-/// Conflicts of properties, of the text, and of the tree.
+/// Property, text and tree conflicts.
 const CONFLICTS: [usize; 3] = [15, 17, 34];
 const COPIED: usize = 19;
-/// Such entries are only remembered: they were deleted by a commit, or may not be read.
+/// Placeholders for entries that were deleted by a commit or are unreadable to the user.
 const NOT_THERE: [usize; 2] = [22, 23];
 const FILE_EXTERNAL: usize = 35;
 
@@ -50,10 +50,10 @@ fn read_directory(
         .map_err(|error| format!("{prefix}{SVN}/entries: {error}"))?;
     let text = String::from_utf8_lossy(&text);
     let Some(("8" | "9" | "10", entries)) = text.split_once('\n') else {
-        return Err("its format is none of Subversion 1.4 to 1.6".into());
+        return Err("unsupported format (expected Subversion 1.4 to 1.6)".into());
     };
     if metadata.join("log").exists() {
-        return Err("a command is at work, or was interrupted".into());
+        return Err("an svn command is running or was interrupted".into());
     }
     let entries: Vec<Entry<'_>> = entries.split_terminator("\x0c\n").map(Entry).collect();
     let own = entries.first().ok_or_else(|| format!("{prefix}{SVN}/entries is empty"))?;
@@ -79,7 +79,7 @@ fn read_directory(
         match entry.field(KIND) {
             _ if matches!(&*name, "" | "." | "..") || entry.has(&[FILE_EXTERNAL]) => {}
             _ if entry.has(&NOT_THERE) && schedule != "add" => {}
-            // What is missing comes back with the next update, as with Subversion.
+            // The next update restores a missing directory, as Subversion would.
             "dir" if !root.join(&path).exists() => {}
             "dir" => read_directory(checkout, root, &format!("{path}/"), directory)?,
             _ if directory.is_new || is_added => {
@@ -122,7 +122,7 @@ fn read_properties(metadata: &Path, name: &str) -> io::Result<FileProperties> {
 struct Entry<'a>(&'a str);
 
 impl Entry<'_> {
-    /// Empty fields at the end of an entry are left out.
+    /// Trailing empty fields are omitted from the file.
     fn field(&self, number: usize) -> &str {
         self.0.split('\n').nth(number).unwrap_or_default()
     }

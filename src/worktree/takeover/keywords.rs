@@ -1,4 +1,4 @@
-//! Subversion's keywords: its working copies have `$Rev: 47 $` where the repository has `$Rev$`.
+//! Subversion keywords, which expand `$Rev$` in the repository to `$Rev: 47 $` in a working copy.
 
 /// Naming one keyword of a group in `svn:keywords` enables all of them.
 const GROUPS: [&[&str]; 6] = [

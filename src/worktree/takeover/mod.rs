@@ -1,5 +1,5 @@
-//! Subversion's working copies, as far as `eccfg takeover` has to know them. `wc_db` reads those of 1.7 and later,
-//! `entries` the older ones, and `base` finds their files among the revisions of the server.
+//! Reads Subversion working copies for `eccfg takeover`. `wc_db` handles 1.7 and later, `entries` handles older
+//! versions, and `base` matches their files to the server's revisions.
 
 mod base;
 pub mod convert;
@@ -16,28 +16,31 @@ use ecconfigd_momentum::LiveDirectory;
 use percent_encoding::percent_decode_str;
 
 use self::properties::FileProperties;
+use crate::error::shell_quote;
 
-/// The name of Subversion's own directories.
+/// The name of Subversion's metadata directories.
 pub const SVN: &str = ".svn";
 
 /// Why a Subversion working copy cannot be taken over.
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the message describes each variant and its fields")]
 pub enum TakeoverError {
-    #[error("Subversion's working copy {root} cannot be read ({cause})")]
+    #[error("cannot read the Subversion working copy in {root}: {cause}")]
     Unreadable { root: PathBuf, cause: String },
     #[error("the working copy has switched paths: {}", printable_list(.paths.iter().map(String::as_bytes)))]
     Switched { root: PathBuf, url: String, paths: Vec<String> },
-    #[error("files in {root} are in conflict: {}", printable_list(.paths.iter().map(String::as_bytes)))]
+    #[error("unresolved Subversion conflicts in {root}: {}", printable_list(.paths.iter().map(String::as_bytes)))]
     Conflicts { root: PathBuf, paths: Vec<String> },
-    #[error(
-        "the working copy is a checkout of {url:?}, not of the directory {live} of a subcluster"
-    )]
+    #[error("the working copy is a checkout of {url:?}, not of a subcluster's {live} directory")]
     NotLive { url: String, live: String },
-    #[error("this node has revision {revision} of {subcluster}, and the server only {newest}")]
+    #[error(
+        "this node has revision {revision} of {subcluster}, but the server's latest is {newest}"
+    )]
     NotImported { subcluster: String, revision: usize, newest: usize },
     #[error(
-        "revision {revision} of {subcluster} at the server has not the {path:?} that Subversion has checked out here: it is another history; nothing was changed"
+        "the server's history of {subcluster} does not match this working copy\n\
+         {path:?} differs in revision {revision}\n\
+         note: nothing was changed"
     )]
     OtherHistory { subcluster: String, revision: usize, path: String },
 }
@@ -45,37 +48,46 @@ pub enum TakeoverError {
 impl TakeoverError {
     pub(crate) fn hint(&self) -> Option<String> {
         let hint = match self {
-            Self::Unreadable { .. } => "run svn cleanup there, and try again",
+            Self::Unreadable { root, .. } => {
+                &format!("run `svn cleanup {}`, then try again", shell_quote(root))
+            }
             Self::Switched { root, url, paths } => {
                 let (root, path) = (root.display(), printable(paths.first()?.as_bytes()));
                 &format!(
                     "to switch the first one back, run `svn switch '{url}/{path}' '{root}/{path}'`"
                 )
             }
-            Self::Conflicts { .. } => "resolve that with Subversion first",
+            Self::Conflicts { root, .. } => &format!(
+                "fix the files, then run `svn resolve --accept working -R {}`",
+                shell_quote(root)
+            ),
             Self::NotLive { .. } => {
                 "if the server imported another live directory, add `--live-dir DIR`"
             }
-            Self::NotImported { .. } => "run ecconfigd import-svn there first",
-            Self::OtherHistory { .. } => return None,
+            Self::NotImported { subcluster, .. } => &format!(
+                "to import the missing revisions, run `ecconfigd import-svn REPOSITORY {subcluster}` on the server"
+            ),
+            Self::OtherHistory { subcluster, .. } => &format!(
+                "if the wrong repository was imported, run `ecconfigd import-svn --replace REPOSITORY {subcluster}` on the server"
+            ),
         };
         Some(hint.to_owned())
     }
 }
 
-/// What Subversion has checked out of one repository.
+/// A Subversion checkout of one repository.
 #[derive(Debug, Default)]
 pub struct SvnCheckout {
-    /// Where from, such as `https://HOST:2027/config/default/boot`.
+    /// The checkout's URL, such as `https://HOST:2027/config/default/boot`.
     pub url: String,
-    /// The revision of its root. Files that were committed or updated by themselves have another.
+    /// The root's revision. Files that were committed or updated individually may have another.
     pub revision: usize,
     files: BTreeMap<String, BaseFile>,
     /// The properties of each versioned file that is not scheduled for deletion.
     pub properties: BTreeMap<String, FileProperties>,
-    /// What the next commit would have added.
+    /// Files scheduled for addition.
     pub added: BTreeSet<String>,
-    /// What it would have deleted.
+    /// Files scheduled for deletion.
     deleted: BTreeSet<String>,
     /// Directories that a copy replaces, each with a final slash and its revision. Subversion 1.6 does
     /// not record which files they had.
@@ -102,7 +114,7 @@ struct Pristine {
 }
 
 impl SvnCheckout {
-    /// `None` if the directory is no working copy of Subversion.
+    /// Returns `None` if the directory is not a Subversion working copy.
     ///
     /// # Errors
     /// If it cannot be read, or has conflicts or switched paths.
@@ -113,9 +125,9 @@ impl SvnCheckout {
         let database = root.join(SVN).join("wc.db");
         let read =
             if database.exists() { wc_db::read(&root.join(SVN)) } else { entries::read(root) };
-        let checkout = read.map_err(|why| TakeoverError::Unreadable {
+        let checkout = read.map_err(|error| TakeoverError::Unreadable {
             root: root.to_owned(),
-            cause: why.to_string(),
+            cause: error.to_string(),
         })?;
         if !checkout.switched.is_empty() {
             return Err(TakeoverError::Switched {
@@ -130,17 +142,17 @@ impl SvnCheckout {
         Err(TakeoverError::Conflicts { root: root.to_owned(), paths: checkout.conflicts })
     }
 
-    /// Whether the next commit would have deleted a file of the checked-out revision.
+    /// Whether a checked-out file is scheduled for deletion.
     pub fn is_deleted(&self, path: &[u8]) -> bool {
         let path = String::from_utf8_lossy(path);
         self.deleted.contains(&*path)
             || self.replaced.keys().any(|it| path.starts_with(it.as_str()))
     }
 
-    /// The server, which a URL of a file has not, and the subcluster.
+    /// The server (`None` for a `file:` URL) and the subcluster.
     ///
     /// # Errors
-    /// If this is no checkout of a live configuration.
+    /// If this is not a checkout of the live directory.
     pub fn origin(&self, live: &LiveDirectory) -> Result<(Option<&str>, String), TakeoverError> {
         let authority = self.url.split('/').nth(2).and_then(|it| it.rsplit('@').next());
         let path = url_path(&self.url);
@@ -153,7 +165,7 @@ impl SvnCheckout {
     }
 }
 
-/// The decoded path of a URL, without the slashes at its ends.
+/// The decoded path of a URL, without leading or trailing slashes.
 fn url_path(url: &str) -> String {
     let path = url.splitn(4, '/').nth(3).unwrap_or_default();
     percent_decode_str(path.trim_matches('/')).decode_utf8_lossy().into_owned()

@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_formats_are_read() {
+    fn parses_both_formats() {
         let expected = FileProperties {
             is_executable: true,
             line_ending: Some(LineEnding::CrLf),
