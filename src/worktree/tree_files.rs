@@ -1,4 +1,4 @@
-//! The files of a git tree as one flat list with the version of each, and the difference between two trees.
+//! Reads git trees as flat file lists, writes them, and compares them.
 
 use std::collections::BTreeMap;
 
@@ -29,11 +29,10 @@ pub const LINK: u32 = 0o120000;
 /// The git mode of a directory.
 pub const DIRECTORY: u32 = 0o040000;
 
-/// Files by their paths below the root of a repository: bytes, with slashes between the names.
+/// Files by slash-separated path, relative to the repository root.
 pub type TreeFiles = BTreeMap<Vec<u8>, FileVersion>;
 
-/// A file that cannot exist beside one at `path`, because one of the two would have to be a
-/// directory.
+/// A file that cannot coexist with one at `path`, because one of them would have to be a directory.
 pub fn blocking_file<'f>(files: &'f TreeFiles, path: &[u8]) -> Option<&'f [u8]> {
     let inside = [path, b"/"].concat();
     let first = files.range(inside.clone()..).next().map(|(other, _)| &other[..]);
@@ -44,18 +43,17 @@ pub fn blocking_file<'f>(files: &'f TreeFiles, path: &[u8]) -> Option<&'f [u8]> 
     })
 }
 
-/// Whether a path belongs to a git repository that somebody has created within the tree. Git tracks
-/// nothing of it, in any spelling that a file system may take for `.git`.
+/// Whether a path is inside a nested `.git`, which git never tracks. Ignores case, as some file systems do.
 pub fn is_git_internal(path: &[u8]) -> bool {
     path.split(|&byte| byte == b'/').any(|name| name.eq_ignore_ascii_case(b".git"))
 }
 
-/// The directories that a path lies in, the outermost first.
+/// A path's parent directories, outermost first.
 pub fn parent_directories(path: &[u8]) -> impl Iterator<Item = &[u8]> {
     path.iter().enumerate().filter(|&(_, &byte)| byte == b'/').map(|(end, _)| &path[..end])
 }
 
-/// The directory of a path, which is empty at the root, and the name in it.
+/// Splits a path into its directory (empty at the root) and file name.
 pub fn split_name(path: &[u8]) -> (&[u8], &[u8]) {
     match path.iter().rposition(|&byte| byte == b'/') {
         Some(slash) => (&path[..slash], &path[slash + 1..]),
@@ -63,7 +61,7 @@ pub fn split_name(path: &[u8]) -> (&[u8], &[u8]) {
     }
 }
 
-/// Reads the files of a tree; there are none without a tree.
+/// Reads the files in a tree, or none for `None`.
 ///
 /// # Errors
 /// If a tree cannot be read.
@@ -71,13 +69,13 @@ pub fn read_tree(repository: &Repository, tree: Option<Oid>) -> Result<TreeFiles
     tree.map_or(Ok(TreeFiles::new()), |tree| read_directory(repository, tree, b""))
 }
 
-/// Reads the files of a tree, and puts `prefix` before their paths.
+/// Reads the files in a tree, prepending `prefix` to their paths.
 pub fn read_directory(
     repository: &Repository,
     tree: Oid,
     prefix: &[u8],
 ) -> Result<TreeFiles, git2::Error> {
-    // They come sorted, so the map is made of the list without a search for each.
+    // The entries are sorted, so collecting them is faster than inserting each one.
     let mut files = Vec::new();
     add_files(&mut files, repository, tree, prefix)?;
     Ok(files.into_iter().collect())
@@ -116,8 +114,8 @@ pub fn write_tree(repository: &Repository, files: &TreeFiles) -> Result<Oid, git
     index.write_tree_to(repository)
 }
 
-/// An index entry that records nothing about the file on disk, so that git reads the file. `stage`
-/// is 0, or in a conflict 1 for the ancestor, 2 for the local side and 3 for upstream.
+/// An index entry without stat data, which forces git to read the file. `stage` is 0, or in a conflict 1 for the
+/// ancestor, 2 for the local side and 3 for upstream.
 pub fn index_entry(path: Vec<u8>, version: FileVersion, stage: u16) -> IndexEntry {
     const STAGE_SHIFT: u16 = 12;
     let never = IndexTime::new(0, 0);
@@ -137,10 +135,10 @@ pub fn index_entry(path: Vec<u8>, version: FileVersion, stage: u16) -> IndexEntr
     }
 }
 
-/// By path, the version of a file before and after; `None` where there is no file.
+/// The old and new version of each changed path. `None` means that the file does not exist.
 pub type Difference = BTreeMap<Vec<u8>, [Option<FileVersion>; 2]>;
 
-/// Compares two trees. Unlike libgit2's diff, this reads no directory that is the same in both.
+/// Compares two trees. Unlike libgit2's diff, this skips subtrees that are identical.
 ///
 /// # Errors
 /// If a tree cannot be read.
@@ -171,7 +169,7 @@ fn compare(
         let (files, directories) = (of_kind(ObjectType::Blob), of_kind(ObjectType::Tree));
         if files[0] != files[1] {
             let sides = found.entry([prefix, entry.name_bytes()].concat()).or_default();
-            // In a tree that is badly sorted, the two sides of a file are met one after the other.
+            // In an incorrectly sorted tree, the two sides of a file are visited separately.
             *sides = [files[0].or(sides[0]), files[1].or(sides[1])];
         }
         if directories[0] != directories[1] {
@@ -195,7 +193,7 @@ mod tests {
     use super::{EXECUTABLE, FILE, read_tree, write_tree};
 
     #[test]
-    fn it_is_what_the_lists_of_all_files_differ_in() {
+    fn difference_matches_a_comparison_of_full_listings() {
         let dir = tempfile::tempdir().unwrap();
         let repository = Repository::init_bare(dir.path()).unwrap();
         let odb = repository.odb().unwrap();

@@ -1,4 +1,4 @@
-//! A tree of configuration files, its repositories, and lookups by path in the whole tree.
+//! A tree of configuration files, its repositories, and lookups by tree path.
 
 use std::os::unix::fs::MetadataExt;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -12,20 +12,20 @@ use crate::{
     disk,
 };
 
-/// A tree of configuration files and the repositories that it was checked out of.
+/// A tree of configuration files and the repositories it was checked out from.
 pub struct WorkingCopy {
-    /// Where the tree and everything that belongs to it is.
+    /// The locations of the tree and its state.
     pub paths: WorkingCopyPaths,
-    /// The checkout of the node's subcluster, then that of `global`.
+    /// The node's subcluster, followed by `global`.
     pub checkouts: Vec<Checkout>,
-    /// Which of git's two records describes the tree; `None` before the first checkout.
+    /// The generation that describes the tree, or `None` before the first checkout.
     pub(crate) generation: Option<Generation>,
-    /// Whether the next update brings the files of another subcluster.
+    /// Whether the next update switches to another subcluster.
     pub(crate) is_moving: bool,
 }
 
 impl WorkingCopy {
-    /// Opens the working copy at `paths`; `None` if nothing was checked out there.
+    /// Opens the working copy at `paths`, or returns `None` if there is none.
     ///
     /// # Errors
     /// [`Error::Damaged`], [`Error::Foreign`] if it is not eccfg's, [`Error::File`] if it cannot be read.
@@ -41,7 +41,7 @@ impl WorkingCopy {
         Ok(Some(Self { paths, checkouts, generation, is_moving: false }))
     }
 
-    /// Whether something was checked out at `paths`.
+    /// Whether a working copy exists at `paths`.
     ///
     /// # Errors
     /// As [`WorkingCopy::open`].
@@ -49,8 +49,7 @@ impl WorkingCopy {
         Ok(Generation::of(&paths.tree)?.is_some())
     }
 
-    /// Creates the repositories for a working copy of `subcluster`, from the server at the URL
-    /// `server`. Repositories that are there already belong to no working copy and are replaced.
+    /// Creates the repositories for a working copy of `subcluster`, replacing any orphaned ones. `server` is a URL.
     ///
     /// # Errors
     /// [`Error::Git`] or [`Error::File`] if the repositories cannot be written.
@@ -67,30 +66,29 @@ impl WorkingCopy {
         Ok(Self { paths: paths.clone(), checkouts, generation: None, is_moving: false })
     }
 
-    /// Gives access to changes of single files and the index.
+    /// An editor for individual files and the index.
     pub fn editor<'a>(&'a self, _lock: &'a WorkingCopyLock) -> TreeEditor<'a> {
         TreeEditor { working_copy: self }
     }
 
-    /// Gives access to updates and recovery.
+    /// An updater, which also performs recovery.
     pub fn updater<'a>(&'a mut self, _lock: &'a WorkingCopyLock) -> Updater<'a> {
         Updater { working_copy: self }
     }
 
-    /// Makes the next update bring the files of another subcluster. Until then nothing is changed on
-    /// disk.
+    /// Makes the next update switch to another subcluster. Nothing changes on disk until then.
     pub fn move_to(&mut self, subcluster: &str) {
         let checkout = &mut self.checkouts[0];
         self.is_moving = checkout.subcluster != subcluster;
         checkout.subcluster = subcluster.to_owned();
     }
 
-    /// Whether the next update brings the files of another subcluster than those on disk.
+    /// Whether the next update switches to another subcluster.
     pub fn is_moving(&self) -> bool {
         self.is_moving
     }
 
-    /// The names of its subclusters, one for each checkout.
+    /// The subcluster name of each checkout.
     pub fn subclusters(&self) -> Vec<&str> {
         self.checkouts.iter().map(|checkout| checkout.subcluster.as_str()).collect()
     }
@@ -98,7 +96,7 @@ impl WorkingCopy {
     /// The server that the working copy was checked out from.
     ///
     /// # Errors
-    /// [`Error::InvalidOrigin`] if the recorded URL is not that of a server.
+    /// [`Error::InvalidOrigin`] if the recorded URL is not a server URL.
     pub fn origin(&self) -> Result<Address, Error> {
         let url = self.checkouts[0].origin()?;
         let address = url.strip_prefix("https://").and_then(|rest| rest.split('/').next());
@@ -107,15 +105,15 @@ impl WorkingCopy {
             .ok_or_else(|| Error::InvalidOrigin(url.clone()))
     }
 
-    /// The commit that is checked out in one checkout.
+    /// The checked-out commit of one checkout.
     ///
     /// # Errors
-    /// [`Error::Damaged`] if git's record of the tree is damaged.
+    /// [`Error::Damaged`] if the worktree metadata is damaged.
     pub fn head(&self, checkout: &Checkout) -> Result<Oid, Error> {
         Ok(checkout.head(self.generation)?.expect("an opened working copy has a commit"))
     }
 
-    /// The checked-out commits, one for each checkout; `None` before the first checkout.
+    /// The checked-out commit of each checkout, or `None` before the first checkout.
     ///
     /// # Errors
     /// As [`WorkingCopy::head`].
@@ -123,7 +121,7 @@ impl WorkingCopy {
         self.checkouts.iter().map(|checkout| checkout.head(self.generation)).collect()
     }
 
-    /// Whether `targets` are checked out, and no killed update is left to be finished.
+    /// Whether `targets` are checked out and no interrupted update is pending.
     ///
     /// # Errors
     /// As [`WorkingCopy::head`].
@@ -136,13 +134,13 @@ impl WorkingCopy {
             && !self.paths.other_tree.exists())
     }
 
-    /// The checkout that a path of the whole tree lies in, and the path in that checkout.
+    /// Splits a tree path into its checkout and the path within it.
     pub fn locate<'p>(&self, path: &'p [u8]) -> (&Checkout, &'p [u8]) {
         let (number, path) = self.locate_index(path);
         (&self.checkouts[number], path)
     }
 
-    /// The index of the checkout that a path of the whole tree lies in, and the path in it.
+    /// Like [`Self::locate`], but returns the checkout's index.
     pub fn locate_index<'p>(&self, path: &'p [u8]) -> (usize, &'p [u8]) {
         match path.strip_prefix(GLOBAL.as_bytes()) {
             Some([]) if self.checkouts.len() > 1 => (1, b""),
@@ -151,7 +149,7 @@ impl WorkingCopy {
         }
     }
 
-    /// All files of the checked-out commits, as paths of the whole tree.
+    /// The tree paths of all files in the checked-out commits.
     ///
     /// # Errors
     /// [`Error::File`] or [`Error::Git`] if a repository cannot be read.
@@ -164,12 +162,12 @@ impl WorkingCopy {
         Ok(tracked)
     }
 
-    /// Whether anything exists on disk at this path of the whole tree.
+    /// Whether anything exists on disk at this tree path.
     pub fn exists(&self, path: &[u8]) -> bool {
         disk::join(&self.paths.tree, path).symlink_metadata().is_ok()
     }
 
-    /// When somebody has last changed a file, its name or its owner; or its directory, if the file is gone.
+    /// The later of a file's mtime and ctime, or its directory's if the file was deleted.
     pub fn last_touched(&self, change: &LocalChange) -> Option<SystemTime> {
         let root = self.checkouts[change.checkout].root_in(&self.paths.tree);
         let file = disk::join(&root, &change.path);
@@ -178,7 +176,7 @@ impl WorkingCopy {
         Some(UNIX_EPOCH + Duration::from_secs(seconds))
     }
 
-    /// The content of a changed file on disk; `None` if there is no file.
+    /// A changed file's content on disk, or `None` if it does not exist.
     ///
     /// # Errors
     /// [`Error::File`] if the file cannot be read.
@@ -188,9 +186,8 @@ impl WorkingCopy {
         mode.map(|mode| disk::content(&disk::join(&root, &change.path), mode)).transpose()
     }
 
-    /// Whether a commit, which was fetched, is the newest one that a server had before, or the one that
-    /// is checked out, or comes after one of these. Before the first checkout, and for a node that moves to
-    /// another subcluster, every commit does.
+    /// Whether a fetched commit equals or descends from the last known upstream commit or the checked-out one. Always
+    /// true before the first checkout, and when switching to another subcluster.
     ///
     /// # Errors
     /// [`Error::Git`] if the repository cannot be read.
@@ -199,7 +196,7 @@ impl WorkingCopy {
             return Ok(true);
         }
         let repository = &checkout.repository;
-        // Of a commit that this node has made itself on top of the server's, no other descends.
+        // The checked-out commit may be a local placeholder with no descendants, so check upstream too.
         let known = [checkout.upstream(), checkout.head(self.generation)?].into_iter().flatten();
         let mut is_first = true;
         for known in known.filter(|known| repository.find_commit(*known).is_ok()) {

@@ -1,4 +1,4 @@
-//! `.svn/wc.db` of Subversion 1.7 and later, whose tables `libsvn_wc/wc-metadata.sql` in its sources describes.
+//! Reads `.svn/wc.db` of Subversion 1.7 and later. The schema is in `libsvn_wc/wc-metadata.sql`.
 
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -7,13 +7,13 @@ use rusqlite::{Connection, OpenFlags, Row};
 
 use super::{BaseFile, FileProperties, Pristine, SvnCheckout};
 
-/// Those of Subversion 1.7 to 1.15.
+/// The formats of Subversion 1.7 to 1.15.
 const FORMATS: RangeInclusive<u32> = 29..=32;
 
 const ROOT: &str =
     "SELECT root || '/' || repos_path, revision FROM nodes JOIN repository ON id = repos_id
     WHERE local_relpath = '' AND op_depth = 0";
-/// The layer 0 is what was checked out, and the highest one what would be committed.
+/// Layer 0 is the checked-out state, and the highest layer is what would be committed.
 const FILES: &str = "SELECT local_relpath, op_depth, presence, revision, checksum,
     CAST(coalesce(actual_node.properties, nodes.properties) AS BLOB)
     FROM nodes LEFT JOIN actual_node USING (wc_id, local_relpath)
@@ -32,9 +32,9 @@ pub(crate) fn read(metadata: &Path) -> Result<SvnCheckout, String> {
             .map_err(text)?;
     let number = |query| database.query_row(query, [], |row| row.get::<_, u32>(0)).map_err(text);
     match number("PRAGMA user_version")? {
-        format if !FORMATS.contains(&format) => Err(format!("its format {format} is unknown")),
+        format if !FORMATS.contains(&format) => Err(format!("unsupported format {format}")),
         _ if number("SELECT count(*) FROM work_queue")? > 0 => {
-            Err("a command is at work, or was interrupted".into())
+            Err("an svn command is running or was interrupted".into())
         }
         _ => checkout(&database, metadata).map_err(text),
     }
