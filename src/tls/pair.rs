@@ -40,7 +40,7 @@ impl Pair {
             if let Some(pair) = Pair::matching(&chain, leaf, keys) {
                 return Ok(pair);
             }
-            // The pair may have been replaced between the two reads. If the certificate is unchanged, its key is missing.
+            // The pair may have been replaced between the two reads. If it was not, the key is missing.
             let current = files.chain()?;
             if current == chain {
                 let (key, certificate) = (files.key.clone(), files.certificate.clone());

@@ -44,7 +44,7 @@ impl Updater<'_> {
     /// index of the checkout.
     ///
     /// # Errors
-    /// [`Error::UntrackedFile`] if an untracked file is in the way, [`Error::File`] or [`Error::Git`] if the tree cannot
+    /// [`Error::UntrackedFile`] if an untracked file is in the way, [`Error::File`] or [`Error::Git`] if files cannot
     /// be read or written.
     pub fn reverse(&mut self, number: usize, commit: Oid) -> Result<UpdatedFiles, Error> {
         let heads: Vec<Oid> = self.working_copy.heads()?.into_iter().flatten().collect();

@@ -8,7 +8,7 @@ use ecconfigd_git::protocol::{self, Band, Id, SidebandReader};
 use git2::{Odb, Oid, Repository};
 use hyper::Method;
 
-use super::arrival::{Arrival, Misfit};
+use super::incoming_pack::{Arrival, Misfit};
 use crate::http::request::{HttpRequest, RequestContent, StaticHeaders, percent_encode};
 use crate::http::response::protocol_error;
 use crate::limits::{MAX_REPORT_BYTES, QUICK_RESPONSE_TIMEOUT, SLOW_RESPONSE_TIMEOUT};

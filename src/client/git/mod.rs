@@ -1,7 +1,7 @@
 //! Git's smart HTTP protocol: fetches, pushes, and their progress.
 
-mod arrival;
 mod fetch;
+mod incoming_pack;
 pub mod push;
 pub mod small_packs;
 

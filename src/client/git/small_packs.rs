@@ -9,7 +9,7 @@ use ecconfigd_git::pack_format::PackIndex;
 use ecconfigd_git::pack_intake::create_incoming_dir;
 use git2::{Oid, Repository};
 
-use super::arrival::publish;
+use super::incoming_pack::publish;
 
 /// Packs of this size or larger are skipped, because combining recompresses everything.
 const LARGE: u64 = 256 << 10;

@@ -282,7 +282,7 @@ impl<'a> Update<'a> {
         let moment = Moment::now();
         let was_read = match &updated {
             UpdateOutcome::Rejected { why, .. } => why.by == RejectedBy::MailServer,
-            UpdateOutcome::Refused(_) => false,
+            UpdateOutcome::Conflicted(_) => false,
             UpdateOutcome::Updated(_) => true,
         };
         if !was_pending && !was_read {
@@ -309,7 +309,7 @@ impl<'a> Update<'a> {
                 tell_journal(&format!("{line}; {}", error.hints().join("; ")));
                 recorded.and(Err(error))
             }
-            UpdateOutcome::Refused(conflicts) => {
+            UpdateOutcome::Conflicted(conflicts) => {
                 changes::print_conflicts(output, &conflicts);
                 let incoming = IncomingRevisions::between(working_copy, &heads, &targets.commits);
                 Err(Error::refused(

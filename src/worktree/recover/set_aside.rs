@@ -12,7 +12,7 @@ use crate::{Error, LocalChange, TreeEditor};
 const MAX_KEPT: u32 = 20;
 
 impl TreeEditor<'_> {
-    /// Backs up a changed file under another name, unless an identical backup exists. Returns the backup's tree path, or
+    /// Backs up a changed file, unless an identical backup exists. Returns the backup's tree path, or
     /// `None` if the file does not exist.
     ///
     /// # Errors

@@ -83,7 +83,7 @@ impl WorkingCopy {
         self.checkouts[change.checkout].tree_path(&change.path)
     }
 
-    /// Fails while any file is in conflict. Conflict markers are not valid configuration, and a second conflict would be
+    /// Fails while any file is in conflict. Markers are not valid configuration, and a second conflict would be
     /// indistinguishable from the first.
     ///
     /// # Errors
@@ -191,7 +191,7 @@ impl WorkingCopy {
         Ok(changes)
     }
 
-    /// Runs after every update, so it avoids listing directories and reading trees. Each file is compared with its index
+    /// Runs after every update, so it lists no directories and reads no trees. Each file is compared with its index
     /// entry, and the entries must hash to the ID of the checked-out tree.
     fn is_unchanged(&self, checkout: &Checkout) -> Option<bool> {
         let index = checkout.index(self.generation).ok().filter(|index| !index.has_conflicts())?;

@@ -60,7 +60,7 @@ impl Updater<'_> {
         let plan = self.working_copy.plan(targets, strategy)?;
         let has_conflicts = !plan.conflicts.is_empty();
         if strategy == MergeStrategy::Refuse && has_conflicts {
-            return Ok(UpdateOutcome::Refused(plan.conflicts));
+            return Ok(UpdateOutcome::Conflicted(plan.conflicts));
         }
         // A tree with conflict markers is never valid, and the mail server is not reloaded for it.
         let needs_validation = !has_conflicts && !plan.file_statuses(self.working_copy).is_empty();
@@ -73,7 +73,7 @@ impl Updater<'_> {
 #[derive(Debug)]
 pub enum UpdateOutcome {
     /// Local changes conflict with the new revision, and nothing was changed.
-    Refused(Vec<MergeConflict>),
+    Conflicted(Vec<MergeConflict>),
     /// The new tree failed validation, and the old one is in place.
     Rejected {
         /// The validator's reason.

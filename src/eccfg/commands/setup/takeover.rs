@@ -236,7 +236,7 @@ fn go_back(session: &Session) -> Result<WorkingCopyLock, Error> {
         return Ok(lock);
     }
     working_copy.refuse_conflicts()?;
-    if let UpdateOutcome::Refused(conflicts) =
+    if let UpdateOutcome::Conflicted(conflicts) =
         working_copy.updater(&lock).update(&commits, MergeStrategy::Refuse, Judges::default())?
     {
         changes::print_conflicts(session.output, &conflicts);
