@@ -110,7 +110,7 @@ fn a_pair_is_written_and_what_there_is_to_know_is_said() {
         prefix.key().display().to_string(),
         prefix.certificate().display().to_string(),
         pair.fingerprint().to_string(),
-        pair.last_day(),
+        pair.expiry_date(),
         "systemctl reload ecconfigd".to_owned(),
     ] {
         assert!(said.contains(&fact), "{fact} is not in {said}");

@@ -60,7 +60,7 @@ impl Peer {
         let mut peer = self.clone();
         // Nodes share no sessions.
         peer.tls.resumption = rustls::client::Resumption::disabled();
-        tls::NodePrivateKey::generate()?.show_in(&mut peer.tls)?;
+        tls::NodePrivateKey::generate()?.configure_client(&mut peer.tls)?;
         let mut connection = peer.connect().await?;
         let request = connection.request(&format!("/nodes/{node}/key")).method("PUT");
         connection.ask(request.body(Full::default())?).await?;

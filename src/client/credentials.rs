@@ -21,7 +21,7 @@ pub enum PasswordSource {
     /// A prompt on the terminal.
     Typed,
     /// The cache of an earlier login.
-    Remembered,
+    Cached,
     /// No password: the node authenticates with its TLS key.
     NodeKey,
     /// A one-time token that registers the node.
@@ -37,12 +37,12 @@ impl Credentials {
     }
 
     /// Credentials for a node that authenticates with its key.
-    pub fn of_node(name: &str) -> Self {
+    pub fn for_node(name: &str) -> Self {
         Self::new(name, "").with_source(PasswordSource::NodeKey)
     }
 
     /// Credentials for registering the named node with a one-time token.
-    pub fn of_token(name: &str, token: String) -> Self {
+    pub fn for_token(name: &str, token: String) -> Self {
         Self::new(name, token).with_source(PasswordSource::Token)
     }
 

@@ -9,29 +9,29 @@ use ecconfigd_base::system_error::with_advice;
 use ecconfigd_momentum::Address;
 
 use crate::limits::{CONNECT_TIMEOUT, HANDSHAKE_TIMEOUT, IDLE_TIMEOUT, RESOLVE_TIMEOUT};
-use crate::{ServerRefusal, TrustError};
+use crate::{ServerRejection, TrustError};
 
 /// A failed request. `Display` may span several lines, and omits [`Error::hints`].
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The credentials are wrong, or the user lacks permission.
     #[error(transparent)]
-    Authentication(Box<ServerRefusal>),
+    Authentication(Box<ServerRejection>),
     /// The server does not accept this node's key, at least not for this subcluster. Another server might.
     #[error(transparent)]
-    UnknownNode(Box<ServerRefusal>),
+    UnknownNode(Box<ServerRejection>),
     /// The server rejected the request.
     #[error(transparent)]
-    Rejected(Box<ServerRefusal>),
+    Rejected(Box<ServerRejection>),
     /// The commit changes files that require another administrator's approval.
     #[error(transparent)]
-    NeedsApproval(Box<ServerRefusal>),
+    NeedsApproval(Box<ServerRejection>),
     /// The subcluster or the requested resource does not exist.
     #[error(transparent)]
-    NotFound(Box<ServerRefusal>),
+    NotFound(Box<ServerRejection>),
     /// The subcluster is in CONFLICT, or the request conflicts with the server's state.
     #[error(transparent)]
-    Conflict(Box<ServerRefusal>),
+    Conflict(Box<ServerRejection>),
     /// The push was rejected because the branch has moved.
     #[error("subcluster \"{subcluster}\" has newer changes on the server")]
     Stale {
@@ -58,7 +58,7 @@ pub enum ConnectionError {
     #[error("cannot connect to any configuration server{}", as_details(.0))]
     NoneReachable(Vec<Error>),
     #[error("the request failed on every configuration server{}", as_details(.0))]
-    NoneAble(Vec<Error>),
+    AllFailed(Vec<Error>),
     #[error("cannot resolve host {0}: no addresses found")]
     NoAddress(String),
     #[error("cannot resolve host {0}: {1}")]
@@ -93,7 +93,7 @@ pub enum ConnectionError {
     #[error("{0} did not present a certificate")]
     NoCertificate(Address),
     #[error("{0} closed the connection right after the TLS handshake")]
-    ClosedAtOnce(Address),
+    ClosedAfterHandshake(Address),
     #[error(
         "{0} is not an ecconfigd server: it does not speak HTTP\nnote: check the host name and port"
     )]
@@ -109,14 +109,14 @@ pub enum ConnectionError {
     #[error("the response from {0} stalled for {seconds} seconds", seconds = IDLE_TIMEOUT.as_secs())]
     Stalled(Address),
     #[error("lost the connection to {0} while reading the response")]
-    CutOff(Address),
-    #[error("received corrupt data for subcluster \"{subcluster}\" from {server}: {why}")]
-    DamagedPack { server: Address, subcluster: String, why: String },
+    Truncated(Address),
+    #[error("received corrupt data for subcluster \"{subcluster}\" from {server}: {reason}")]
+    DamagedPack { server: Address, subcluster: String, reason: String },
     #[error("{0} did not confirm the commit\nnote: the commit may or may not have been applied")]
     OutcomeUnknown(Address),
     /// The server reported an internal failure.
     #[error(transparent)]
-    Reported(Box<ServerRefusal>),
+    Reported(Box<ServerRejection>),
 }
 
 /// A failure on this machine. `action` completes the phrase "cannot ...".
@@ -178,7 +178,7 @@ impl Error {
     /// Whether a restarting server briefly fails this way.
     pub(crate) fn suggests_restart(&self) -> bool {
         use ConnectionError::{ClosedInHandshake, NotListening, Reset};
-        matches!(self, Self::Connection(why) if matches!(**why, NotListening(_) | Reset(_) | ClosedInHandshake(_)))
+        matches!(self, Self::Connection(reason) if matches!(**reason, NotListening(_) | Reset(_) | ClosedInHandshake(_)))
     }
 
     pub(crate) fn git(action: &'static str, source: git2::Error) -> Self {
@@ -193,7 +193,7 @@ impl Error {
 impl ConnectionError {
     fn hints(&self) -> Vec<String> {
         let hint = match self {
-            Self::NoneReachable(errors) | Self::NoneAble(errors) => {
+            Self::NoneReachable(errors) | Self::AllFailed(errors) => {
                 return errors.iter().map(Error::hints).find(|it| !it.is_empty()).unwrap_or_default();
             }
             Self::Reported(rejection) => return rejection.hints(),
@@ -211,9 +211,9 @@ impl ConnectionError {
                 "to check that the server is running, run `systemctl status ecconfigd` on {}",
                 server.host
             ),
-            Self::ClosedAtOnce(server)
+            Self::ClosedAfterHandshake(server)
             | Self::Closed(server)
-            | Self::CutOff(server)
+            | Self::Truncated(server)
             | Self::Stalled(server)
             | Self::ResponseTimeout { server, .. }
             | Self::DamagedPack { server, .. } => {

@@ -81,15 +81,15 @@ impl Remote {
     ///
     /// # Errors
     /// [`Error::NotFound`] if a subcluster does not exist, or any other request error.
-    pub fn poll_heads(&mut self, query: &HeadsQuery<'_>) -> Result<HeadsAnswer, Error> {
+    pub fn poll_heads(&mut self, query: &HeadsQuery<'_>) -> Result<HeadsResponse, Error> {
         if !query.node_status.is_empty() && !self.is_get_only {
             let response = self.client.execute(&query.request(Method::POST), &mut |_| {})?;
             if response.status() != StatusCode::METHOD_NOT_ALLOWED {
-                return read_answer(response);
+                return read_heads_response(response);
             }
             self.is_get_only = true;
         }
-        read_answer(self.client.execute(&query.request(Method::GET), &mut |_| {})?)
+        read_heads_response(self.client.execute(&query.request(Method::GET), &mut |_| {})?)
     }
 }
 
@@ -107,7 +107,7 @@ pub struct HeadsQuery<'a> {
 
 /// The response to a [`HeadsQuery`].
 #[derive(Debug)]
-pub enum HeadsAnswer {
+pub enum HeadsResponse {
     /// Nothing has changed since the previous response.
     Unchanged {
         /// Whether the server is closing the connection because it is shutting down.
@@ -122,13 +122,13 @@ pub enum HeadsAnswer {
     },
 }
 
-fn read_answer(response: HttpResponse<'_>) -> Result<HeadsAnswer, Error> {
+fn read_heads_response(response: HttpResponse<'_>) -> Result<HeadsResponse, Error> {
     if response.status() == StatusCode::NOT_MODIFIED {
         let is_closing = response.header(CONNECTION).is_some_and(|value| value.contains("close"));
-        return Ok(HeadsAnswer::Unchanged { is_closing });
+        return Ok(HeadsResponse::Unchanged { is_closing });
     }
     let etag = response.header(ETAG).map(str::to_owned);
-    Ok(HeadsAnswer::Heads { heads: read_json(response)?, etag })
+    Ok(HeadsResponse::Heads { heads: read_json(response)?, etag })
 }
 
 impl HeadsQuery<'_> {

@@ -19,7 +19,7 @@ use crate::{Error, LocalError};
 /// [`Error::Local`] if it cannot be created.
 pub fn create(layout: &Layout) -> Result<(), Error> {
     let path = layout.eccfg();
-    create_directory(&path).map_err(|error| not_written(&path, error))
+    create_directory(&path).map_err(|error| write_error(&path, error))
 }
 
 fn create_directory(path: &Path) -> io::Result<()> {
@@ -34,7 +34,7 @@ fn create_directory(path: &Path) -> io::Result<()> {
     file_owner().map_or(Ok(()), |owner| owner.chown(&directory))
 }
 
-pub(crate) fn not_written(path: &Path, source: io::Error) -> Error {
+pub(crate) fn write_error(path: &Path, source: io::Error) -> Error {
     LocalError::Unwritable { path: path.to_owned(), source }.into()
 }
 

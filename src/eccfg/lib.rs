@@ -123,5 +123,5 @@ fn run(command_line: CommandLine) -> Result<(), Error> {
     output::logging::init(&command_line.options);
     let session = Session::new(command_line.options)?;
     commands::run(&session, command_line.command)
-        .inspect_err(|error| _ = session.forget_refused_password(error))
+        .inspect_err(|error| _ = session.discard_rejected_password(error))
 }

@@ -185,7 +185,7 @@ impl Session {
     ) -> Result<(), Error> {
         let recovered = working_copy.updater(lock).recover()?;
         changes::print_set_aside(self.output, &recovered.set_aside);
-        match recovered.has_gone_back {
+        match recovered.has_reverted {
             true => reload::after_interrupted_trial(self, &working_copy.paths),
             false => Ok(()),
         }

@@ -16,7 +16,7 @@ use super::files::PairFiles;
 use super::key::PrivateKey;
 use super::names::Names;
 use super::pair::Pair;
-use super::renewal::{generate, is_operators, renew};
+use super::renewal::{generate, has_operator_certificate, renew};
 
 /// Create or renew a self-signed certificate.
 ///
@@ -92,7 +92,7 @@ fn with_hint(error: &Error) -> String {
         Error::NoKey(_) | Error::Issue(..) => {
             format!("{error}\nhint: to generate a new key, add `--new-key`")
         }
-        Error::Operators(_) => format!("{error}\nhint: to overwrite it, add `--force`"),
+        Error::OperatorCertificate(_) => format!("{error}\nhint: to overwrite it, add `--force`"),
         Error::Shared(_) => format!("{error}\nnote: pass the user who owns the directory as USER"),
         _ => error.with_hint(),
     }
@@ -110,10 +110,10 @@ impl Arguments {
         self.become_user(&prefix, &files)?;
         files.create_directory()?;
         let _lock = files.lock()?;
-        if !self.force && is_operators(&files)? {
-            return Err(Error::Operators(files.certificate));
+        if !self.force && has_operator_certificate(&files)? {
+            return Err(Error::OperatorCertificate(files.certificate));
         }
-        let key = match self.kept_key(&files)? {
+        let key = match self.existing_key(&files)? {
             Some(key) => key,
             None => generate(&files)?,
         };
@@ -149,7 +149,7 @@ impl Arguments {
     }
 
     /// The key in use, or else the first one in the file. `None` if there is no key or a new one was requested.
-    fn kept_key(&self, files: &PairFiles) -> Result<Option<PrivateKey>, Error> {
+    fn existing_key(&self, files: &PairFiles) -> Result<Option<PrivateKey>, Error> {
         if self.new_key {
             return Ok(None);
         }
@@ -165,7 +165,7 @@ impl Arguments {
             format!("Certificate: {}", files.certificate.display()),
             format!("Key:         {}", files.key.display()),
             format!("Fingerprint: {}", pair.fingerprint()),
-            format!("Valid until: {}", pair.last_day()),
+            format!("Valid until: {}", pair.expiry_date()),
             match files.owner {
                 Some(_) => format!("Owner:       {}", self.user),
                 None => format!("Owner:       current user ({} does not exist)", self.user),
@@ -203,7 +203,7 @@ fn exit_code(error: &Error) -> u8 {
         Error::Owner(OwnerError::NoSuchUser(_)) => 67,
         Error::Tls(_) | Error::Presented(_) | Error::Authority(_) => 70,
         Error::Owner(OwnerError::Lookup(..) | OwnerError::Become(..)) => 71,
-        Error::Write(..) | Error::Link(_) | Error::Shared(_) | Error::Operators(_) => 73,
+        Error::Write(..) | Error::Link(_) | Error::Shared(_) | Error::OperatorCertificate(_) => 73,
         Error::Owner(OwnerError::NotRoot(_)) => 77,
         Error::NoCertificate(_) | Error::BadCertificate(..) => 78,
         Error::NoKey(_) | Error::Mismatch(..) | Error::Issue(..) => 78,

@@ -50,7 +50,7 @@ pub enum Error {
     Mismatch(PathBuf, PathBuf),
     /// The existing certificate was installed by the operator.
     #[error("refusing to overwrite {0}: it was not created by create_ssl_cert")]
-    Operators(PathBuf),
+    OperatorCertificate(PathBuf),
     /// Signing a certificate with the key in this file failed.
     #[error("cannot create a certificate with {0}: {1}")]
     Issue(PathBuf, rcgen::Error),

@@ -44,7 +44,7 @@ impl PairFiles {
     /// If the file cannot be read or contains no certificate.
     pub(super) fn chain(&self) -> Result<Vec<CertificateDer<'static>>, Error> {
         let path = || self.certificate.clone();
-        let text = fs::read(&self.certificate).map_err(|e| not_read(path(), e))?;
+        let text = fs::read(&self.certificate).map_err(|e| read_error(path(), e))?;
         let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&text).collect();
         match chain {
             Ok(chain) if chain.is_empty() => Err(Error::NoCertificate(path())),
@@ -58,7 +58,7 @@ impl PairFiles {
     /// # Errors
     /// If the file cannot be read or contains no key.
     pub(super) fn keys(&self) -> Result<Vec<PrivateKey>, Error> {
-        let text = self.key_text().map_err(|e| not_read(self.key.clone(), e))?;
+        let text = self.key_text().map_err(|e| read_error(self.key.clone(), e))?;
         match PrivateKey::all_in(&String::from_utf8_lossy(&text)) {
             keys if keys.is_empty() => Err(Error::NoKey(self.key.clone())),
             keys => Ok(keys),
@@ -133,7 +133,7 @@ fn create_directory(path: &Path, owner: Option<Owner>) -> io::Result<()> {
     owner.map_or(Ok(()), |owner| owner.chown(&directory))
 }
 
-fn not_read(path: PathBuf, source: io::Error) -> Error {
+fn read_error(path: PathBuf, source: io::Error) -> Error {
     match source.raw_os_error() {
         Some(ELOOP) => Error::Link(path),
         _ if source.kind() == ErrorKind::NotFound => Error::Missing(path),

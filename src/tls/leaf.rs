@@ -31,7 +31,7 @@ pub struct FingerprintError(String);
 
 const PREFIX: &str = "SHA256:";
 /// Maximum number of characters of invalid input to quote in the error.
-const MAX_SHOWN: usize = 120;
+const MAX_QUOTED_CHARS: usize = 120;
 
 impl Fingerprint {
     /// Hashes the certificate's DER encoding.
@@ -46,7 +46,7 @@ impl FromStr for Fingerprint {
     /// Accepts 64 hexadecimal digits in either case, with or without colons, optionally prefixed with `SHA256:` or the
     /// label that `openssl x509 -fingerprint -sha256` prints.
     fn from_str(text: &str) -> Result<Self, FingerprintError> {
-        let bad = || FingerprintError(text.chars().take(MAX_SHOWN).collect());
+        let bad = || FingerprintError(text.chars().take(MAX_QUOTED_CHARS).collect());
         let text = text.trim();
         let named = text.split_once('=').map_or(text, |(_, digits)| digits);
         let digits = match named.get(..PREFIX.len()) {
@@ -105,7 +105,7 @@ impl LeafCertificate {
     }
 
     /// Whether the certificate is not valid yet at `now`.
-    pub(super) fn is_early(&self, now: SystemTime) -> bool {
+    pub(super) fn is_not_yet_valid(&self, now: SystemTime) -> bool {
         ASN1Time::new(now.into()) < self.not_before
     }
 
@@ -115,7 +115,7 @@ impl LeafCertificate {
     }
 
     /// The expiry date in UTC, such as `2027-01-31`.
-    pub(super) fn last_day(&self) -> String {
+    pub(super) fn expiry_date(&self) -> String {
         self.not_after.to_datetime().date().to_string()
     }
 
@@ -174,8 +174,8 @@ mod tests {
         assert!(leaf.ours);
         assert_eq!(leaf.names, names);
         assert_eq!(leaf.expires(), now + VALIDITY);
-        assert!(!leaf.is_early(now));
-        assert_eq!(leaf.last_day(), "2028-01-15");
+        assert!(!leaf.is_not_yet_valid(now));
+        assert_eq!(leaf.expiry_date(), "2028-01-15");
         assert!(leaf.belongs_to(&key));
         assert!(!leaf.belongs_to(&PrivateKey::generate().unwrap()));
     }
@@ -214,12 +214,12 @@ mod tests {
     #[test]
     fn fingerprint_parses_in_all_common_formats() {
         let fingerprint = Fingerprint::of(&CertificateDer::from(b"".as_slice()));
-        let shown = fingerprint.to_string();
-        let bare = shown["SHA256:".len()..].replace(':', "");
-        for text in [&shown, &bare, &bare.to_lowercase(), &format!("sha256:{bare}")] {
+        let text = fingerprint.to_string();
+        let bare = text["SHA256:".len()..].replace(':', "");
+        for text in [&text, &bare, &bare.to_lowercase(), &format!("sha256:{bare}")] {
             assert_eq!(text.parse(), Ok(fingerprint), "{text}");
         }
-        let openssl = format!("sha256 Fingerprint={}", &shown["SHA256:".len()..]);
+        let openssl = format!("sha256 Fingerprint={}", &text["SHA256:".len()..]);
         assert_eq!(openssl.parse(), Ok(fingerprint));
         for text in ["", "SHA256:", &bare[1..], &format!("{bare}00"), &format!("SHA1:{bare}"), "é"]
         {
@@ -229,8 +229,8 @@ mod tests {
 
     #[test]
     fn fingerprint_displays_like_openssl() {
-        let shown = Fingerprint::of(&CertificateDer::from(b"".as_slice())).to_string();
-        assert!(shown.starts_with("SHA256:E3:B0:C4:42:98:FC"));
-        assert_eq!(shown.len(), "SHA256".len() + 32 * 3);
+        let text = Fingerprint::of(&CertificateDer::from(b"".as_slice())).to_string();
+        assert!(text.starts_with("SHA256:E3:B0:C4:42:98:FC"));
+        assert_eq!(text.len(), "SHA256".len() + 32 * 3);
     }
 }

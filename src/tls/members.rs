@@ -18,8 +18,8 @@ use rustls::{
 
 use super::KeyId;
 use super::error::Error;
-use super::server::{ServerTls, ShownCertificate};
-use super::trust::trust_key_showing;
+use super::server::{PresentedCertificate, ServerTls};
+use super::trust::trust_key_with_client_auth;
 
 /// The ALPN name (RFC 7301) of the protocol between members: HTTP/2, with routes that clients cannot reach.
 pub const MEMBER_PROTOCOL: &[u8] = b"ecconfigd-member/1";
@@ -36,7 +36,8 @@ impl ServerTls {
     /// # Errors
     /// [`Error::Tls`] if TLS cannot be set up.
     pub fn for_members(&self, known: Arc<dyn KnownKeys>) -> Result<ServerConfig, Error> {
-        let mut config = config_for_keys(known, usize::MAX, self.shown.clone(), MEMBER_PROTOCOL)?;
+        let mut config =
+            config_for_keys(known, usize::MAX, self.presented.clone(), MEMBER_PROTOCOL)?;
         // A removed member must not be able to resume a session with an old ticket.
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
@@ -48,7 +49,7 @@ impl ServerTls {
     /// # Errors
     /// [`Error::Tls`] if TLS cannot be set up.
     pub fn to_member(&self, key: KeyId) -> Result<ClientConfig, Error> {
-        let mut config = trust_key_showing(key, self.shown.clone())?;
+        let mut config = trust_key_with_client_auth(key, self.presented.clone())?;
         config.alpn_protocols = vec![MEMBER_PROTOCOL.to_vec()];
         Ok(config)
     }
@@ -58,11 +59,11 @@ impl ServerTls {
     /// # Errors
     /// [`Error::Presented`] if the certificate cannot be parsed.
     pub fn key(&self) -> Result<KeyId, Error> {
-        KeyId::of(&self.shown.current().cert[0])
+        KeyId::of(&self.presented.current().cert[0])
     }
 }
 
-impl ResolvesClientCert for ShownCertificate {
+impl ResolvesClientCert for PresentedCertificate {
     fn resolve(
         &self,
         _root_hint_subjects: &[&[u8]],
@@ -81,7 +82,7 @@ impl ResolvesClientCert for ShownCertificate {
 pub(super) fn config_for_keys(
     known: Arc<dyn KnownKeys>,
     max_bytes: usize,
-    shown: Arc<dyn ResolvesServerCert>,
+    presented: Arc<dyn ResolvesServerCert>,
     protocol: &[u8],
 ) -> Result<ServerConfig, Error> {
     let provider = Arc::new(default_provider());
@@ -89,7 +90,7 @@ pub(super) fn config_for_keys(
         .with_protocol_versions(&[&TLS13])
         .map_err(Error::Tls)?
         .with_client_cert_verifier(Arc::new(KeyVerifier { known, max_bytes, provider }))
-        .with_cert_resolver(shown);
+        .with_cert_resolver(presented);
     config.alpn_protocols = vec![protocol.to_vec()];
     Ok(config)
 }

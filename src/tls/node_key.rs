@@ -58,14 +58,14 @@ impl NodePrivateKey {
     ///
     /// # Errors
     /// If the key cannot sign a certificate.
-    pub fn show_in(&self, config: &mut ClientConfig) -> Result<(), Error> {
+    pub fn configure_client(&self, config: &mut ClientConfig) -> Result<(), Error> {
         let signer = self
             .0
             .signer()
             .ok_or_else(|| no_certificate(rcgen::Error::UnsupportedSignatureAlgorithm))?;
         let certified = CertifiedKey::new(vec![self.certificate()?], signer);
-        let shown: Arc<dyn ResolvesClientCert> = Arc::new(SingleCertAndKey::from(certified));
-        config.client_auth_cert_resolver = shown;
+        let presented: Arc<dyn ResolvesClientCert> = Arc::new(SingleCertAndKey::from(certified));
+        config.client_auth_cert_resolver = presented;
         config.alpn_protocols = vec![NODE_PROTOCOL.to_vec(), b"http/1.1".to_vec()];
         Ok(())
     }
@@ -104,8 +104,8 @@ impl KnownKeys for AnyKey {
 ///
 /// # Errors
 /// [`Error::Tls`] if no randomness is available for the ticket keys.
-pub(super) fn server_config(shown: Arc<dyn ResolvesServerCert>) -> Result<ServerConfig, Error> {
-    let mut config = config_for_keys(Arc::new(AnyKey), MAX_CERTIFICATE, shown, NODE_PROTOCOL)?;
+pub(super) fn server_config(presented: Arc<dyn ResolvesServerCert>) -> Result<ServerConfig, Error> {
+    let mut config = config_for_keys(Arc::new(AnyKey), MAX_CERTIFICATE, presented, NODE_PROTOCOL)?;
     // These tickets contain the client's certificate, and must not be valid for other kinds of connection.
     config.ticketer = Ticketer::new().map_err(Error::Tls)?;
     config.session_storage = Arc::new(NoServerSessionStorage {});
@@ -125,9 +125,9 @@ mod tests {
 
     /// Records whether the server requested a certificate.
     #[derive(Debug, Default)]
-    struct Asked(AtomicBool);
+    struct RequestRecorder(AtomicBool);
 
-    impl ResolvesClientCert for Asked {
+    impl ResolvesClientCert for RequestRecorder {
         fn resolve(&self, _: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
             self.0.store(true, Ordering::Relaxed);
             None
@@ -174,20 +174,20 @@ mod tests {
         let server = server();
         let key = NodePrivateKey::generate().unwrap();
         let mut client = trust_any_for_inspection().unwrap();
-        key.show_in(&mut client).unwrap();
+        key.configure_client(&mut client).unwrap();
         let connection = handshake(server.config_for_nodes(), client);
-        let shown = connection.peer_certificates().unwrap();
-        assert_eq!(KeyId::of(&shown[0]).unwrap(), key.id().unwrap());
+        let presented = connection.peer_certificates().unwrap();
+        assert_eq!(KeyId::of(&presented[0]).unwrap(), key.id().unwrap());
         assert_eq!(connection.alpn_protocol(), Some(NODE_PROTOCOL));
 
         for protocols in [vec![], vec![b"h2".to_vec()], vec![b"http/1.1".to_vec()]] {
-            let (mut client, asked) =
-                (trust_any_for_inspection().unwrap(), Arc::new(Asked::default()));
+            let (mut client, recorder) =
+                (trust_any_for_inspection().unwrap(), Arc::new(RequestRecorder::default()));
             client.alpn_protocols = protocols;
-            client.client_auth_cert_resolver = asked.clone();
+            client.client_auth_cert_resolver = recorder.clone();
             let connection = handshake(server.config(), client);
             assert!(connection.peer_certificates().is_none());
-            assert!(!asked.0.load(Ordering::Relaxed));
+            assert!(!recorder.0.load(Ordering::Relaxed));
         }
     }
 

@@ -87,8 +87,8 @@ impl Pair {
     }
 
     /// The expiry date in UTC, such as `2027-01-31`.
-    pub fn last_day(&self) -> String {
-        self.leaf.last_day()
+    pub fn expiry_date(&self) -> String {
+        self.leaf.expiry_date()
     }
 
     /// Full days until expiry, or a negative number once the certificate has expired.
@@ -114,7 +114,7 @@ mod tests {
     const RSA_2048_INNER: usize = 26;
     const EC_P256_INNER: usize = 29;
 
-    fn operators(prefix: &TempDir, key: &rcgen::KeyPair) {
+    fn write_operator_pair(prefix: &TempDir, key: &rcgen::KeyPair) {
         let params = CertificateParams::new(["mgr.example.com".to_owned()]).unwrap();
         let certificate = params.self_signed(key).unwrap().pem();
         fs::write(prefix.path().join("server.crt"), certificate).unwrap();
@@ -123,7 +123,7 @@ mod tests {
 
     fn ec(prefix: &TempDir) -> rcgen::KeyPair {
         let key = rcgen::KeyPair::generate().unwrap();
-        operators(prefix, &key);
+        write_operator_pair(prefix, &key);
         key
     }
 
@@ -135,7 +135,7 @@ mod tests {
     fn loads_all_key_types() {
         for algorithm in [&PKCS_RSA_SHA256, &PKCS_ECDSA_P384_SHA384, &PKCS_ED25519] {
             let prefix = tempfile::tempdir().unwrap();
-            operators(&prefix, &rcgen::KeyPair::generate_for(algorithm).unwrap());
+            write_operator_pair(&prefix, &rcgen::KeyPair::generate_for(algorithm).unwrap());
             assert!(!Pair::load(prefix.path()).unwrap().is_ours());
         }
     }
@@ -148,7 +148,7 @@ mod tests {
         ] {
             let prefix = tempfile::tempdir().unwrap();
             let key = rcgen::KeyPair::generate_for(algorithm).unwrap();
-            operators(&prefix, &key);
+            write_operator_pair(&prefix, &key);
             let older = rcgen::KeyPair::try_from(&key.serialized_der()[inner..]).unwrap();
             let older = older.serialize_pem().replace("PRIVATE KEY", label);
             fs::write(prefix.path().join("server.key"), older).unwrap();

@@ -68,7 +68,7 @@ fn complete(files: &PairFiles, names: &Names, now: SystemTime) -> Result<Mainten
     let (key, maintenance) = match held.and_then(|keys| keys.into_iter().next()) {
         Some(key) => (key, Maintenance::Completed),
         // Our own certificate can simply be replaced, but the operator may just have forgotten to install the key.
-        None if is_operators(files)? => return Err(Error::Missing(files.key.clone())),
+        None if has_operator_certificate(files)? => return Err(Error::Missing(files.key.clone())),
         None => (generate(files)?, Maintenance::Created),
     };
     renew(files, &key, names, now)?;
@@ -78,7 +78,7 @@ fn complete(files: &PairFiles, names: &Names, now: SystemTime) -> Result<Mainten
 /// Whether a certificate needs replacing: it expires within [`RENEWAL_DAYS`], has expired, or is not yet valid because
 /// it was created while the clock was ahead.
 pub fn is_due(pair: &Pair, now: SystemTime) -> bool {
-    pair.days_left(now) <= RENEWAL_DAYS || pair.leaf.is_early(now)
+    pair.days_left(now) <= RENEWAL_DAYS || pair.leaf.is_not_yet_valid(now)
 }
 
 /// Renews our certificate if it [`is_due`]. Keeps the key and the names, and adds this machine's new addresses.
@@ -112,17 +112,17 @@ pub(super) fn renew(
     names: &Names,
     now: SystemTime,
 ) -> Result<(), Error> {
-    let certificate = issue(names, key, now).map_err(|source| not_issued(files, source))?;
+    let certificate = issue(names, key, now).map_err(|source| issue_error(files, source))?;
     exchange(files, key, &certificate)
 }
 
 /// Generates a key without writing it.
 pub(super) fn generate(files: &PairFiles) -> Result<PrivateKey, Error> {
-    PrivateKey::generate().map_err(|source| not_issued(files, source))
+    PrivateKey::generate().map_err(|source| issue_error(files, source))
 }
 
 /// Whether a certificate exists that we did not create. A damaged one counts, because it may be the operator's.
-pub(super) fn is_operators(files: &PairFiles) -> Result<bool, Error> {
+pub(super) fn has_operator_certificate(files: &PairFiles) -> Result<bool, Error> {
     match files.chain() {
         Ok(chain) => Ok(!LeafCertificate::parse(&chain[0]).is_ok_and(|leaf| leaf.ours)),
         Err(Error::NoCertificate(_) | Error::BadCertificate(..)) => Ok(true),
@@ -131,7 +131,7 @@ pub(super) fn is_operators(files: &PairFiles) -> Result<bool, Error> {
     }
 }
 
-fn not_issued(files: &PairFiles, source: rcgen::Error) -> Error {
+fn issue_error(files: &PairFiles, source: rcgen::Error) -> Error {
     Error::Issue(files.key.clone(), source)
 }
 
@@ -159,7 +159,7 @@ mod tests {
         ensure(prefix.path(), &names(), now()).unwrap()
     }
 
-    fn operators(prefix: &TempDir, not_after: SystemTime) {
+    fn write_operator_pair(prefix: &TempDir, not_after: SystemTime) {
         let mut params = rcgen::CertificateParams::new(["mgr".to_owned()]).unwrap();
         params.not_after = not_after.into();
         let key = rcgen::KeyPair::generate().unwrap();
@@ -200,7 +200,7 @@ mod tests {
         fs::remove_file(&key).unwrap();
         assert_eq!(started(&prefix).1, Maintenance::Created);
 
-        operators(&prefix, now() + VALIDITY);
+        write_operator_pair(&prefix, now() + VALIDITY);
         fs::remove_file(&key).unwrap();
         let error = ensure(prefix.path(), &names(), now()).unwrap_err();
         assert!(matches!(error, Error::Missing(path) if path == key));
@@ -248,13 +248,13 @@ mod tests {
     fn operator_certificate_is_only_reported() {
         let prefix = tempdir().unwrap();
         for (days, not_after) in [(30, now() + 30 * DAY), (-1, now() - DAY)] {
-            operators(&prefix, not_after);
+            write_operator_pair(&prefix, not_after);
             let before = Pair::load(prefix.path()).unwrap();
             let (after, maintenance) = renew_if_due(prefix.path(), now()).unwrap();
             assert_eq!(maintenance, Maintenance::OperatorMustRenew { days_left: days });
             assert_eq!(after.fingerprint(), before.fingerprint());
         }
-        operators(&prefix, now() + 31 * DAY);
+        write_operator_pair(&prefix, now() + 31 * DAY);
         let (_, maintenance) = renew_if_due(prefix.path(), now()).unwrap();
         assert_eq!(maintenance, Maintenance::Current { days_left: 31 });
     }

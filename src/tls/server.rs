@@ -20,20 +20,20 @@ use super::pair::Pair;
 pub struct ServerTls {
     config: Arc<ServerConfig>,
     config_for_nodes: Arc<ServerConfig>,
-    pub(super) shown: Arc<ShownCertificate>,
+    pub(super) presented: Arc<PresentedCertificate>,
 }
 
 /// The certificate presented in handshakes.
 #[derive(Debug)]
-pub(super) struct ShownCertificate(ArcSwap<Pair>);
+pub(super) struct PresentedCertificate(ArcSwap<Pair>);
 
-impl ShownCertificate {
+impl PresentedCertificate {
     pub(super) fn current(&self) -> Arc<CertifiedKey> {
         self.0.load().certified.clone()
     }
 }
 
-impl ResolvesServerCert for ShownCertificate {
+impl ResolvesServerCert for PresentedCertificate {
     fn resolve(&self, _client_hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         Some(self.current())
     }
@@ -45,15 +45,17 @@ impl ServerTls {
     /// # Errors
     /// [`Error::Tls`] if no randomness is available for the ticket keys.
     pub fn new(pair: Pair) -> Result<ServerTls, Error> {
-        let shown = Arc::new(ShownCertificate(ArcSwap::from_pointee(pair)));
-        let mut config =
-            versions().map_err(Error::Tls)?.with_no_client_auth().with_cert_resolver(shown.clone());
+        let presented = Arc::new(PresentedCertificate(ArcSwap::from_pointee(pair)));
+        let mut config = versions()
+            .map_err(Error::Tls)?
+            .with_no_client_auth()
+            .with_cert_resolver(presented.clone());
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         // With session tickets, thousands of nodes cost the server no memory.
         config.ticketer = Ticketer::new().map_err(Error::Tls)?;
         config.session_storage = Arc::new(NoServerSessionStorage {});
-        let config_for_nodes = Arc::new(node_key::server_config(shown.clone())?);
-        Ok(ServerTls { config: Arc::new(config), config_for_nodes, shown })
+        let config_for_nodes = Arc::new(node_key::server_config(presented.clone())?);
+        Ok(ServerTls { config: Arc::new(config), config_for_nodes, presented })
     }
 
     /// The configuration for accepting connections. It always presents the certificate from the latest [`Self::swap`].
@@ -68,22 +70,22 @@ impl ServerTls {
 
     /// Presents `pair` in all later handshakes.
     pub fn swap(&self, pair: Pair) {
-        self.shown.0.store(Arc::new(pair));
+        self.presented.0.store(Arc::new(pair));
     }
 
     /// The current pair.
     pub fn pair(&self) -> Arc<Pair> {
-        self.shown.0.load_full()
+        self.presented.0.load_full()
     }
 
     /// The fingerprint of the current certificate.
     pub fn fingerprint(&self) -> Fingerprint {
-        self.shown.0.load().fingerprint()
+        self.presented.0.load().fingerprint()
     }
 
     /// The expiry date of the current certificate, in UTC.
-    pub fn last_day(&self) -> String {
-        self.shown.0.load().last_day()
+    pub fn expiry_date(&self) -> String {
+        self.presented.0.load().expiry_date()
     }
 }
 
@@ -206,9 +208,9 @@ mod tests {
         let mut running = Link::handshake(&tls, &trusts_old, "mgr").unwrap();
         assert!(Link::handshake(&tls, &trusts_new, "mgr").is_err());
 
-        let (fingerprint, last_day) = (new.fingerprint(), new.last_day());
+        let (fingerprint, expiry_date) = (new.fingerprint(), new.expiry_date());
         tls.swap(new);
-        assert_eq!((tls.fingerprint(), tls.last_day()), (fingerprint, last_day));
+        assert_eq!((tls.fingerprint(), tls.expiry_date()), (fingerprint, expiry_date));
         Link::handshake(&tls, &trusts_new, "mgr").unwrap();
         running.client.writer().write_all(b"still here").unwrap();
         running.exchange().unwrap();

@@ -10,7 +10,7 @@ use git2::{Index, Oid, Repository, RepositoryInitOptions, Revwalk, Sort};
 use crate::generation::Generation;
 use crate::paths::remove_file;
 use crate::recover::remove_tree::remove_tree;
-use crate::scan::ignore::LEFT_BY_PROGRAMS;
+use crate::scan::ignore::DEFAULT_IGNORE_PATTERNS;
 use crate::scan::{self, ScannedTree};
 use crate::tree_files::{TreeFiles, read_tree};
 use crate::{Error, disk};
@@ -224,7 +224,7 @@ fn create_repository(directory: &Path, subcluster: &str) -> Result<Repository, E
     // So that git reports the same changes as eccfg.
     let other_checkout = if subcluster == GLOBAL { String::new() } else { format!("/{GLOBAL}/\n") };
     let exclude = info.join("exclude");
-    let ignored = format!("{LEFT_BY_PROGRAMS}{other_checkout}");
+    let ignored = format!("{DEFAULT_IGNORE_PATTERNS}{other_checkout}");
     std::fs::write(&exclude, ignored).map_err(Error::file(&exclude))?;
     Ok(repository)
 }

@@ -181,7 +181,7 @@ impl TreeEditor<'_> {
     ///
     /// # Errors
     /// [`Error::File`] or [`Error::Git`] if the file or the index cannot be read or changed.
-    pub fn settle(&self, change: &LocalChange, side: ConflictSide) -> Result<(), Error> {
+    pub fn resolve_with(&self, change: &LocalChange, side: ConflictSide) -> Result<(), Error> {
         let checkout = &self.working_copy.checkouts[change.checkout];
         let content = self.working_copy.content(change)?.unwrap_or_default();
         if let Some(resolved) = take_side(&content, side) {

@@ -40,7 +40,7 @@ pub use self::reversal::ReversedFiles;
 pub use self::scan::changes::{FileStatus, LocalChange};
 pub use self::swap::plan::UpdatePlan;
 pub use self::swap::{
-    Judges, RejectedBy, TreeJudge, TreeRejection, UpdateOutcome, UpdatedFiles, Updater,
+    RejectedBy, TreeRejection, TreeValidator, UpdateOutcome, UpdatedFiles, Updater, Validators,
 };
 pub use self::takeover::convert::take_over;
 pub use self::takeover::{SVN, SvnCheckout, TakeoverError};

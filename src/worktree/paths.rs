@@ -66,7 +66,7 @@ impl WorkingCopyPaths {
         let canonical = directory.canonicalize().unwrap_or_default();
         for tree in canonical.ancestors().skip(1).filter(|tree| tree.parent().is_some()) {
             let paths = Self::of(tree)?;
-            if paths.are_of_node() {
+            if paths.is_eccfg_checkout() {
                 let below = canonical.strip_prefix(tree).expect("an ancestor is a prefix");
                 let scope = below.as_os_str().as_bytes().to_vec();
                 return Ok(Self { scope, is_named: true, ..paths });
@@ -76,7 +76,7 @@ impl WorkingCopyPaths {
     }
 
     /// Whether the tree is an eccfg working copy rather than a plain git clone.
-    pub fn are_of_node(&self) -> bool {
+    pub fn is_eccfg_checkout(&self) -> bool {
         self.state.join("subcluster.git").is_dir() && self.tree.join(".git").is_file()
     }
 
@@ -105,7 +105,7 @@ impl WorkingCopyPaths {
 
     /// Whether an update is in progress or was interrupted.
     pub fn is_updating(&self) -> bool {
-        self.journal().exists()
+        self.intent().exists()
     }
 
     /// Holds the `.svn` directories until a takeover is finished.
@@ -114,12 +114,12 @@ impl WorkingCopyPaths {
     }
 
     /// Holds the parts of replaced trees that could not be removed.
-    pub fn remains(&self) -> PathBuf {
+    pub fn leftovers(&self) -> PathBuf {
         self.state.join("remains")
     }
 
     /// The intent record of the update in progress.
-    pub(crate) fn journal(&self) -> PathBuf {
+    pub(crate) fn intent(&self) -> PathBuf {
         self.state.join("pending")
     }
 }

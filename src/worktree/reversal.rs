@@ -4,7 +4,7 @@ use git2::Oid;
 
 use crate::merge::{MergeStrategy, merge};
 use crate::tree_files::{TreeFiles, write_tree};
-use crate::{Checkout, Error, Judges, MergeConflict, TreeEditor, UpdatedFiles, Updater};
+use crate::{Checkout, Error, MergeConflict, TreeEditor, UpdatedFiles, Updater, Validators};
 
 /// The result of reverting a revision.
 pub struct ReversedFiles {
@@ -23,7 +23,7 @@ impl Checkout {
         let [after, before] = self.trees_around(commit)?;
         // Merge the diff from `commit` to its parent into the newest files.
         let trees = [after, self.tree(newest)?, before];
-        let merged = merge(&self.repository, trees, MergeStrategy::Refuse)?;
+        let merged = merge(&self.repository, trees, MergeStrategy::Abort)?;
         let prefix = self.prefix.as_bytes();
         let conflicts = merged.conflicts.into_iter().map(|conflict| conflict.with_prefix(prefix));
         Ok(ReversedFiles { conflicts: conflicts.collect(), files: merged.files })
@@ -61,7 +61,7 @@ impl Updater<'_> {
         let prefix = checkout.prefix.as_bytes();
         let conflicts = part.merged.conflicts.iter().cloned();
         plan.conflicts = conflicts.map(|conflict| conflict.with_prefix(prefix)).collect();
-        let updated = self.apply(plan, Judges::default())?;
+        let updated = self.apply(plan, Validators::default())?;
         TreeEditor { working_copy: self.working_copy }.schedule(&updated)?;
         Ok(updated)
     }

@@ -130,7 +130,7 @@ impl WorkingCopy {
         let is_same = heads.iter().zip(targets).all(|(head, target)| *head == Some(*target));
         Ok(is_same
             && !self.is_moving
-            && !self.paths.journal().exists()
+            && !self.paths.intent().exists()
             && !self.paths.other_tree.exists())
     }
 
@@ -191,7 +191,7 @@ impl WorkingCopy {
     ///
     /// # Errors
     /// [`Error::Git`] if the repository cannot be read.
-    pub fn is_progress(&self, checkout: &Checkout, commit: Oid) -> Result<bool, Error> {
+    pub fn is_fast_forward(&self, checkout: &Checkout, commit: Oid) -> Result<bool, Error> {
         if self.is_moving && checkout.prefix.is_empty() {
             return Ok(true);
         }

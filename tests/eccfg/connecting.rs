@@ -73,7 +73,7 @@ fn what_keeps_each_from_being_used_is_told() {
     assert!(error.contains("no configuration server can be reached"), "{error}");
     assert!(error.contains("cannot be resolved") && error.contains("refuses"), "{error}");
     let error = fails(&node, &[]);
-    assert!(error.with_hint().contains("see repo= in cluster.boot"), "{error}");
+    assert!(error.with_hints().contains("see repo= in cluster.boot"), "{error}");
 }
 
 #[test]

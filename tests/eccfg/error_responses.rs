@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use ecconfigd_client::{Credentials, Error, HeadsAnswer, HeadsQuery};
+use ecconfigd_client::{Credentials, Error, HeadsQuery, HeadsResponse};
 use git2::Oid;
 
 use crate::fake_server::{Fake, answer, json, text};
@@ -140,7 +140,9 @@ fn a_server_that_takes_the_word_of_a_node_by_get_only_is_told_so() {
     let (names, status) = (&["default"][..], "node=mta1&reload=ok");
     for node_status in [status, status, ""] {
         let query = HeadsQuery { names, etag: None, wait: Duration::ZERO, node_status };
-        let HeadsAnswer::Heads { heads, .. } = remote.poll_heads(&query).unwrap() else { panic!() };
+        let HeadsResponse::Heads { heads, .. } = remote.poll_heads(&query).unwrap() else {
+            panic!()
+        };
         assert_eq!(heads, []);
     }
     let asked: Vec<String> = fake.requests().iter().map(|head| first_line(head)).collect();

@@ -19,8 +19,8 @@ fn an_empty_repository_gets_the_whole_history() {
     let node = Node::of(&server);
     let tip = tip(&server, "boot");
     let mut seen = Vec::new();
-    let mut tell = |progress: TransferProgress<'_>| seen.push(format!("{progress:?}"));
-    node.connect(&server).fetch("default", &node.repository, tip, &[], &mut tell).unwrap();
+    let mut on_progress = |progress: TransferProgress<'_>| seen.push(format!("{progress:?}"));
+    node.connect(&server).fetch("default", &node.repository, tip, &[], &mut on_progress).unwrap();
     assert_eq!(node.read(tip, "default/a.conf"), "two\n");
     fsck(&node, tip);
     assert!(seen.iter().any(|progress| progress.starts_with("Receiving")), "{seen:?}");
@@ -37,12 +37,12 @@ fn an_update_brings_what_is_new_and_no_more() {
     clone.push_file("default/a.conf", "new\n");
     let new = tip(&server, "boot");
     let mut objects = 0;
-    let mut tell = |progress: TransferProgress<'_>| {
+    let mut on_progress = |progress: TransferProgress<'_>| {
         if let TransferProgress::Receiving { total, .. } = progress {
             objects = total;
         }
     };
-    remote.fetch("default", &node.repository, new, &[old], &mut tell).unwrap();
+    remote.fetch("default", &node.repository, new, &[old], &mut on_progress).unwrap();
     assert_eq!(node.read(new, "default/a.conf"), "new\n");
     // The objects are a commit, two trees and a file.
     assert_eq!(objects, 4);

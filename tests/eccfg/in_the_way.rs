@@ -72,7 +72,7 @@ fn a_file_that_nobody_may_remove_hinders_neither_the_reload_nor_later_updates() 
     let machine = Machine::of(&server);
     machine.write("local/here.conf", "local\n");
     let Some(immutable) = Immutable::new(&machine.conf.join("local/here.conf")) else { return };
-    let remains = Immutable(machine.etc(".eccfg/conf/remains"));
+    let leftovers = Immutable(machine.etc(".eccfg/conf/remains"));
     push_two_files(&server, "1\n");
     let told = machine.warns("pull");
     assert!(told.contains("remains/1/local/here.conf: ") && told.contains("lsattr"), "{told}");
@@ -85,9 +85,9 @@ fn a_file_that_nobody_may_remove_hinders_neither_the_reload_nor_later_updates() 
     assert_eq!(machine.read("local/here.conf"), "local\n");
     assert_eq!(machine.reloads(), 3);
     machine.assert_no_leftovers();
-    let kept = Command::new("find").arg(&remains.0).args(["-type", "f"]).output().unwrap();
+    let kept = Command::new("find").arg(&leftovers.0).args(["-type", "f"]).output().unwrap();
     assert_eq!(succeeds(kept).lines().count(), 1, "all others are gone");
-    drop((immutable, remains));
+    drop((immutable, leftovers));
     push_two_files(&server, "4\n");
     machine.ok("pull");
     assert!(

@@ -37,13 +37,13 @@ fn a_fetch_from_a_server_that_is_killed_leaves_nothing_and_the_next_one_succeeds
     let mut remote = node.connect(&server);
     let tip = tip(&server, "boot");
     let mut is_killed = false;
-    let mut tell = |progress: TransferProgress<'_>| {
+    let mut on_progress = |progress: TransferProgress<'_>| {
         if matches!(progress, TransferProgress::Receiving { .. }) && !is_killed {
             server.kill();
             is_killed = true;
         }
     };
-    let error = remote.fetch("default", &node.repository, tip, &[], &mut tell).unwrap_err();
+    let error = remote.fetch("default", &node.repository, tip, &[], &mut on_progress).unwrap_err();
     assert!(matches!(&error, Error::Connection(_)), "{error}");
     assert!(error.to_string().contains("was cut off in the middle"), "{error}");
     assert_eq!(node.packs(), [""; 0]);

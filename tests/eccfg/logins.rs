@@ -56,8 +56,8 @@ fn a_password_is_typed_once_and_known_to_the_next_commands() {
 
 #[test]
 fn a_remembered_password_that_is_refused_is_asked_for_again() {
-    let is_refused = Arc::new(AtomicBool::new(false));
-    let refuses = is_refused.clone();
+    let is_rejected = Arc::new(AtomicBool::new(false));
+    let refuses = is_rejected.clone();
     let fake = Fake::new(move |_, talk| {
         while let Some(request) = talk.request() {
             let is_old = String::from_utf8_lossy(&request).contains(OLD);
@@ -70,7 +70,7 @@ fn a_remembered_password_that_is_refused_is_asked_for_again() {
     let dir = installation(&fake);
     let jane = typed(&dir, "USER=jane", CREATE);
     answered(&jane, &[("Password of jane: ", "old\n")]);
-    is_refused.store(true, Ordering::Relaxed);
+    is_rejected.store(true, Ordering::Relaxed);
     answered(&jane, &[("Password of jane: ", "new\n")]);
     assert_eq!(asked_as(&fake).1, "new");
     let shown = answered(&jane, &[]);

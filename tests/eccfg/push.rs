@@ -14,13 +14,13 @@ fn a_commit_becomes_the_next_revision() {
     remote.fetch("default", &node.repository, old, &[], &mut quiet).unwrap();
     let new = node.commit(&[old], "default/a.conf", "mine\n");
     let mut printed = Vec::new();
-    let mut tell = |progress: TransferProgress<'_>| {
+    let mut on_progress = |progress: TransferProgress<'_>| {
         if let TransferProgress::Server(line) = progress {
             printed.push(line.to_owned());
         }
     };
     let pushed =
-        remote.push("default", &node.repository, "boot", Some(old), new, &mut tell).unwrap();
+        remote.push("default", &node.repository, "boot", Some(old), new, &mut on_progress).unwrap();
     assert_eq!(pushed.revision, Some(2));
     assert_eq!(printed, ["Committed revision 2.", "Author: Jane (by admin)"]);
     assert_eq!(tip(&server, "boot"), new);

@@ -63,11 +63,11 @@ fn a_server_is_accepted_by_somebody_who_has_seen_the_fingerprint() {
         asked.push((address.clone(), fingerprint));
         false
     };
-    let error = not_accepted(&server, ServerVerification::Ask(&mut no));
+    let error = not_accepted(&server, ServerVerification::Prompt(&mut no));
     assert!(error.to_string().contains("was not accepted"), "{error}");
     assert_eq!(asked, [(address(&server), shown(&server))]);
     let mut trust = TrustStore::empty();
-    trust.accept(&address(&server), ServerVerification::Ask(&mut |_, _| true)).unwrap();
+    trust.accept(&address(&server), ServerVerification::Prompt(&mut |_, _| true)).unwrap();
     connect(&address(&server), &trust).unwrap();
     // No request was sent to the server before it was trusted.
     assert!(!server.log().contains("GET"));
@@ -77,8 +77,8 @@ fn a_server_is_accepted_by_somebody_who_has_seen_the_fingerprint() {
 fn the_server_on_this_machine_is_accepted_by_its_certificate_file() {
     let (server, other) = (Server::start(), Server::start());
     let here = Layout::new(&server.root);
-    TrustStore::empty().accept(&address(&server), ServerVerification::ThisMachine(&here)).unwrap();
-    let error = not_accepted(&other, ServerVerification::ThisMachine(&here));
+    TrustStore::empty().accept(&address(&server), ServerVerification::LocalServer(&here)).unwrap();
+    let error = not_accepted(&other, ServerVerification::LocalServer(&here));
     assert!(error.to_string().contains("apache/server.crt"), "{error}");
 }
 
@@ -108,7 +108,7 @@ fn another_key_is_refused_with_what_it_may_mean_and_how_to_accept_it() {
     let node = Node::of(&known);
     let error = node.try_connect(&stranger).err().unwrap();
     assert!(matches!(&error, Error::Certificate(_)), "{error}");
-    let error = error.with_hint();
+    let error = error.with_hints();
     for part in ["newly installed", "somebody stands between", &shown(&stranger).to_string()] {
         assert!(error.contains(part), "{part}: {error}");
     }
@@ -126,7 +126,7 @@ fn a_server_that_has_the_certificate_and_not_its_key_is_refused() {
         assert!(matches!(&error, Error::Certificate(_)), "{error}");
         assert!(error.to_string().contains("cannot prove that it has the key"), "{error}");
         let error =
-            trust.accept(&thief.address, ServerVerification::Ask(&mut |_, _| true)).unwrap_err();
+            trust.accept(&thief.address, ServerVerification::Prompt(&mut |_, _| true)).unwrap_err();
         assert!(matches!(&error, Error::Certificate(_)), "{error}");
         assert_eq!(thief.requests(), [""; 0]);
     }
@@ -230,7 +230,7 @@ fn an_authority_vouches_for_its_servers_and_for_no_others() {
     trust
         .accept(
             &good.address,
-            ServerVerification::Authorities(TrustStore::of_authorities(&file).unwrap()),
+            ServerVerification::Authorities(TrustStore::from_ca_file(&file).unwrap()),
         )
         .unwrap();
     trust.save(&layout).unwrap();
@@ -247,7 +247,7 @@ fn an_authority_vouches_for_its_servers_and_for_no_others() {
     ] {
         let error = connect(&server.address, &trust).err().unwrap();
         assert!(matches!(&error, Error::Certificate(_)), "{part}: {error}");
-        assert!(error.with_hint().contains(part), "{part}: {error}");
+        assert!(error.with_hints().contains(part), "{part}: {error}");
         assert_eq!(server.requests(), [""; 0]);
     }
 }
@@ -274,7 +274,7 @@ fn of_the_two_ways_to_trust_the_last_one_is_in_force() {
         trust
             .accept(
                 &vouched.address,
-                ServerVerification::Authorities(TrustStore::of_authorities(&file).unwrap()),
+                ServerVerification::Authorities(TrustStore::from_ca_file(&file).unwrap()),
             )
             .unwrap();
         trust.save(&layout).unwrap();
@@ -287,7 +287,7 @@ fn a_file_of_authorities_that_is_of_no_use_is_refused() {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(file.path(), "no certificate\n").unwrap();
     for path in [file.path(), Path::new("/no/such/file")] {
-        let error = TrustStore::of_authorities(path).unwrap_err();
+        let error = TrustStore::from_ca_file(path).unwrap_err();
         assert!(error.to_string().contains(path.to_str().unwrap()), "{error}");
     }
 }

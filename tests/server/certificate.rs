@@ -108,8 +108,8 @@ fn git_verifies_it_by_an_option_alone() {
 
 #[test]
 fn a_chain_of_the_operators_with_keys_of_any_kind_is_used_as_it_is() {
-    let rsa: fn(&Path) = |root| operators(root, &PKCS_RSA_SHA256, 90 * DAY);
-    let ecdsa: fn(&Path) = |root| operators(root, &PKCS_ECDSA_P384_SHA384, 90 * DAY);
+    let rsa: fn(&Path) = |root| write_operator_pair(root, &PKCS_RSA_SHA256, 90 * DAY);
+    let ecdsa: fn(&Path) = |root| write_operator_pair(root, &PKCS_ECDSA_P384_SHA384, 90 * DAY);
     for prepare in [rsa, ecdsa] {
         let server = Server::with(Options { prepare: Some(prepare), ..Options::default() });
         let authority = server.state("authority.crt");
@@ -125,7 +125,7 @@ fn a_chain_of_the_operators_with_keys_of_any_kind_is_used_as_it_is() {
 fn new_files_are_taken_up_without_being_told_and_connections_live_on() {
     let server = Server::start();
     let mut connection = Raw::connect(&server);
-    operators(&server.root, &PKCS_ECDSA_P384_SHA384, 90 * DAY);
+    write_operator_pair(&server.root, &PKCS_ECDSA_P384_SHA384, 90 * DAY);
     let authority = server.state("authority.crt");
     let ask = || Curl::new(&authority, &server.url("/livez")).send();
     eventually("the new certificate is served", || ask().status == 200);
@@ -147,7 +147,7 @@ fn files_that_links_lead_to_are_taken_up_without_being_told() {
     }
     /// Makes a certificate in another place.
     fn other(root: &Path, name: &str) -> PathBuf {
-        operators(&root.join(name), &PKCS_ECDSA_P384_SHA384, 90 * DAY);
+        write_operator_pair(&root.join(name), &PKCS_ECDSA_P384_SHA384, 90 * DAY);
         root.join(name).join("var/ecconfigd/apache")
     }
     let server = Server::with(Options { prepare: Some(link), ..Options::default() });
@@ -223,7 +223,7 @@ fn ours_is_left_alone_while_it_has_time() {
 
 #[test]
 fn the_end_of_an_operators_is_told_in_time_and_left_to_them() {
-    let soon: fn(&Path) = |root| operators(root, &PKCS_ECDSA_P384_SHA384, 20 * DAY);
+    let soon: fn(&Path) = |root| write_operator_pair(root, &PKCS_ECDSA_P384_SHA384, 20 * DAY);
     let server = Server::with(Options { prepare: Some(soon), ..Options::default() });
     let log = server.log();
     let line = log.lines().find(|line| line.contains("put a new one there")).unwrap();
@@ -234,7 +234,7 @@ fn the_end_of_an_operators_is_told_in_time_and_left_to_them() {
 #[test]
 fn an_operators_certificate_without_its_key_is_not_overwritten() {
     let dir = tempfile::tempdir().unwrap();
-    operators(dir.path(), &PKCS_ECDSA_P384_SHA384, 90 * DAY);
+    write_operator_pair(dir.path(), &PKCS_ECDSA_P384_SHA384, 90 * DAY);
     let prefix = dir.path().join("var/ecconfigd/apache");
     let certificate = fs::read(prefix.join("server.crt")).unwrap();
     fs::remove_file(prefix.join("server.key")).unwrap();
@@ -269,17 +269,17 @@ fn what_create_ssl_cert_makes_is_taken_up_beside_the_running_server() {
 #[test]
 fn one_that_is_taken_up_shows_in_the_status_and_tells_when_it_ends_soon() {
     let mut server = Server::start();
-    operators(&server.root, &PKCS_ECDSA_P384_SHA384, 5 * DAY);
+    write_operator_pair(&server.root, &PKCS_ECDSA_P384_SHA384, 5 * DAY);
     let authority = server.state("authority.crt");
-    let last_day = x509(&server.certificate(), &["-enddate", "-dateopt", "iso_8601"]);
-    let last_day = last_day.trim().strip_prefix("notAfter=").unwrap()[..10].to_owned();
-    server.wait_for(&format!("certificate valid until {last_day}"));
+    let expiry_date = x509(&server.certificate(), &["-enddate", "-dateopt", "iso_8601"]);
+    let expiry_date = expiry_date.trim().strip_prefix("notAfter=").unwrap()[..10].to_owned();
+    server.wait_for(&format!("certificate valid until {expiry_date}"));
     server.wait_for_log("days left): put a new one there");
     assert_eq!(Curl::new(&authority, &server.url("/livez")).send().status, 200);
 }
 
 /// Puts an operator's own certificate in place, signed by an authority that is kept beside it.
-fn operators(root: &Path, algorithm: &'static SignatureAlgorithm, validity: Duration) {
+fn write_operator_pair(root: &Path, algorithm: &'static SignatureAlgorithm, validity: Duration) {
     let mut params = CertificateParams::new(Vec::new()).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.distinguished_name.push(DnType::CommonName, "The operator's authority");

@@ -8,12 +8,12 @@ use ecconfigd_git::protocol::{self, Band, Id, SidebandReader};
 use git2::{Odb, Oid, Repository};
 use hyper::Method;
 
-use super::incoming_pack::{Arrival, Misfit};
+use super::incoming_pack::{IncomingPack, PackError};
 use crate::http::request::{HttpRequest, RequestContent, StaticHeaders, percent_encode};
 use crate::http::response::protocol_error;
 use crate::limits::{MAX_REPORT_BYTES, QUICK_RESPONSE_TIMEOUT, SLOW_RESPONSE_TIMEOUT};
 use crate::sanitize::sanitize;
-use crate::{ConnectionError, Error, Remote, ServerRefusalKind, TransferProgress};
+use crate::{ConnectionError, Error, Remote, ServerRejectionKind, TransferProgress};
 
 /// Shared by the pack indexer and the response reader.
 type ProgressCallback<'a> = RefCell<&'a mut dyn FnMut(TransferProgress<'_>)>;
@@ -40,19 +40,19 @@ impl Remote {
         let have: Vec<Id> =
             have.iter().filter(|oid| odb.exists(**oid)).map(|&oid| Id::from(oid)).collect();
         let progress = RefCell::new(progress);
-        let mut taken = self.fetch_pack(subcluster, repository, &odb, want, &have, &progress)?;
-        if let (Err(why), false) = (&taken, have.is_empty()) {
+        let mut result = self.fetch_pack(subcluster, repository, &odb, want, &have, &progress)?;
+        if let (Err(reason), false) = (&result, have.is_empty()) {
             // The pack depends on objects that the repository has lost. A full fetch repairs that.
             tracing::warn!(
-                "the working copy's repository is damaged ({why}); fetching the full history to repair it"
+                "the working copy's repository is damaged ({reason}); fetching the full history to repair it"
             );
-            taken = self.fetch_pack(subcluster, repository, &odb, want, &[], &progress)?;
+            result = self.fetch_pack(subcluster, repository, &odb, want, &[], &progress)?;
         }
-        let damaged = |why| {
+        let damaged = |reason| {
             let (server, subcluster) = (self.address().clone(), subcluster.to_owned());
-            Error::from(ConnectionError::DamagedPack { server, subcluster, why })
+            Error::from(ConnectionError::DamagedPack { server, subcluster, reason })
         };
-        taken.map_err(damaged)?;
+        result.map_err(damaged)?;
         odb.refresh().map_err(|e| Error::git("read the working copy's repository", e))?;
         tracing::debug!(subcluster, %want, time = ?start.elapsed(), "fetched");
         match odb.exists(want) {
@@ -81,7 +81,7 @@ impl Remote {
             SidebandReader::of_pack(reader).map_err(|error| protocol_error(&address, error))?;
         // Without common history the pack must be self-contained, so skip local lookups.
         let known = (!have.is_empty()).then_some(odb);
-        let mut arrival = Arrival::begin(repository, known, |received| {
+        let mut incoming = IncomingPack::begin(repository, known, |received| {
             (progress.borrow_mut())(TransferProgress::Receiving {
                 objects: received.received_objects(),
                 total: received.total_objects(),
@@ -89,16 +89,16 @@ impl Remote {
             });
         })?;
         let written =
-            write_pack(&mut bands, &mut arrival, progress).map_err(|error| match error {
+            write_pack(&mut bands, &mut incoming, progress).map_err(|error| match error {
                 StreamError::Protocol(error) => protocol_error(&address, error),
-                StreamError::Fatal(why) => {
-                    ServerRefusalKind::Failed { status: None }.failure_of(&address, why)
+                StreamError::Fatal(reason) => {
+                    ServerRejectionKind::Failed { status: None }.server_error(&address, reason)
                 }
             })?;
-        match written.and_then(|()| arrival.take_in()) {
+        match written.and_then(|()| incoming.finish()) {
             Ok(()) => Ok(Ok(())),
-            Err(Misfit::Damaged(why)) => Ok(Err(why)),
-            Err(Misfit::Failed(error)) => Err(error),
+            Err(PackError::Damaged(reason)) => Ok(Err(reason)),
+            Err(PackError::Failed(error)) => Err(error),
         }
     }
 
@@ -137,17 +137,17 @@ enum StreamError {
     Fatal(String),
 }
 
-/// Copies the pack from the response to `arrival`. The inner error concerns the pack rather than the stream.
+/// Copies the pack from the response to `incoming`. The inner error concerns the pack rather than the stream.
 fn write_pack(
     bands: &mut SidebandReader<impl Read>,
-    arrival: &mut Arrival<'_>,
+    incoming: &mut IncomingPack<'_>,
     progress: &ProgressCallback<'_>,
-) -> Result<Result<(), Misfit>, StreamError> {
+) -> Result<Result<(), PackError>, StreamError> {
     while let Some((band, content)) = bands.packet().map_err(StreamError::Protocol)? {
         match band {
             Band::Data => {
-                if let Err(misfit) = arrival.write(content) {
-                    return Ok(Err(misfit));
+                if let Err(pack_error) = incoming.write(content) {
+                    return Ok(Err(pack_error));
                 }
             }
             Band::Progress => {

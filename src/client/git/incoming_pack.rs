@@ -16,78 +16,79 @@ use tempfile::TempDir;
 use crate::Error;
 
 /// Leftovers of a killed process are deleted after this long.
-const LEFT_OVER: Duration = Duration::from_secs(24 * 60 * 60);
+const MAX_LEFTOVER_AGE: Duration = Duration::from_secs(24 * 60 * 60);
 /// The size of a pack without objects: header and trailing hash.
-const EMPTY: usize = 12 + 20;
-const DOING: &str = "store the fetched objects";
+const EMPTY_PACK_BYTES: usize = 12 + 20;
+const ACTION: &str = "store the fetched objects";
 
 /// Dropping this deletes the partial pack.
-pub(crate) struct Arrival<'a> {
+pub(crate) struct IncomingPack<'a> {
     dir: TempDir,
     objects: PathBuf,
     indexer: Indexer<'a>,
     bytes: usize,
 }
 
-impl<'a> Arrival<'a> {
+impl<'a> IncomingPack<'a> {
     /// Every object that the pack references must be in the pack or in `known`.
     pub(crate) fn begin(
         repository: &Repository,
         known: Option<&Odb<'a>>,
-        mut tell: impl FnMut(git2::Progress<'_>) + 'a,
+        mut on_progress: impl FnMut(git2::Progress<'_>) + 'a,
     ) -> Result<Self, Error> {
         let objects = repository.commondir().join("objects");
-        if let Err(error) = remove_abandoned(&objects, INCOMING_PREFIX, &objects, LEFT_OVER) {
+        if let Err(error) = remove_abandoned(&objects, INCOMING_PREFIX, &objects, MAX_LEFTOVER_AGE)
+        {
             // The next fetch tries again.
             tracing::debug!("cannot clean up after an interrupted fetch: {error}");
         }
-        let dir = create_incoming_dir(&objects).map_err(|e| Error::io(DOING, e))?;
+        let dir = create_incoming_dir(&objects).map_err(|e| Error::io(ACTION, e))?;
         let indexer = Indexer::new(known, dir.path(), 0o444, true);
-        let mut indexer = indexer.map_err(|e| Error::git(DOING, e))?;
+        let mut indexer = indexer.map_err(|e| Error::git(ACTION, e))?;
         indexer.progress(move |progress| {
-            tell(progress);
+            on_progress(progress);
             true
         });
         Ok(Self { dir, objects, indexer, bytes: 0 })
     }
 
-    pub(crate) fn write(&mut self, content: &[u8]) -> Result<(), Misfit> {
+    pub(crate) fn write(&mut self, content: &[u8]) -> Result<(), PackError> {
         self.bytes += content.len();
         self.indexer.write_all(content).map_err(|error| match error.downcast() {
-            Ok(error) => misfit(error),
-            Err(error) => Misfit::Failed(Error::io(DOING, error)),
+            Ok(error) => pack_error(error),
+            Err(error) => PackError::Failed(Error::io(ACTION, error)),
         })
     }
 
     /// Adds the objects to the repository durably.
-    pub(crate) fn take_in(self) -> Result<(), Misfit> {
-        if self.bytes == EMPTY {
+    pub(crate) fn finish(self) -> Result<(), PackError> {
+        if self.bytes == EMPTY_PACK_BYTES {
             return Ok(());
         }
-        let name = self.indexer.commit().map_err(misfit)?;
+        let name = self.indexer.commit().map_err(pack_error)?;
         publish(self.dir.path(), &self.objects, &name)
-            .map_err(|error| Misfit::Failed(Error::io(DOING, error)))
+            .map_err(|error| PackError::Failed(Error::io(ACTION, error)))
     }
 }
 
 /// Why a pack cannot be stored.
-pub(crate) enum Misfit {
+pub(crate) enum PackError {
     /// The pack is corrupt, or references missing objects.
     Damaged(String),
     /// A local failure.
     Failed(Error),
 }
 
-fn misfit(error: git2::Error) -> Misfit {
+fn pack_error(error: git2::Error) -> PackError {
     let message = error.message();
     match error.class() {
         ErrorClass::Indexer | ErrorClass::Zlib | ErrorClass::Odb | ErrorClass::Object
             // Compares text: libgit2 keeps errno only as its strerror(3) text.
             if !message.contains("No space left") =>
         {
-            Misfit::Damaged(message.to_owned())
+            PackError::Damaged(message.to_owned())
         }
-        _ => Misfit::Failed(Error::git(DOING, error)),
+        _ => PackError::Failed(Error::git(ACTION, error)),
     }
 }
 

@@ -21,7 +21,7 @@ use crate::limits::{
     MAX_IN_MEMORY, MAX_REPORT_BYTES, QUICK_RESPONSE_TIMEOUT, SLOW_RESPONSE_TIMEOUT,
 };
 use crate::sanitize::sanitize_line;
-use crate::{ConnectionError, Error, Remote, ServerRefusalKind, TransferProgress};
+use crate::{ConnectionError, Error, Remote, ServerRejectionKind, TransferProgress};
 
 const RECEIVE_PACK_RESULT: &str = "application/x-git-receive-pack-result";
 const HEADERS: StaticHeaders = &[("content-type", "application/x-git-receive-pack-request")];
@@ -61,7 +61,7 @@ impl Remote {
             self.check_push_access(subcluster)?;
         }
         let update = BranchUpdate { subcluster, branch, new, content };
-        let (failure, may_repeat) = match self.send_update(&update, progress) {
+        let (failure, may_retry) = match self.send_update(&update, progress) {
             Ok(result) => return Ok(result),
             Err(RequestError::NotExecuted(error)) => return Err(error),
             Err(RequestError::ConnectionLost(error)) => (error, true),
@@ -72,13 +72,13 @@ impl Remote {
             Err(_) => Err(self.outcome_unknown()),
             Ok((head, revision)) if head == Some(new) => Ok(update.result(revision)),
             Ok((head, _)) if head != old => Err(update.stale()),
-            Ok(_) if may_repeat => self.repeat_update(&update, progress),
+            Ok(_) if may_retry => self.retry_update(&update, progress),
             Ok(_) => Err(self.outcome_unknown()),
         }
     }
 
     /// Retries an update whose response was lost. The first attempt may still complete in the meantime.
-    fn repeat_update(
+    fn retry_update(
         &mut self,
         update: &BranchUpdate<'_>,
         progress: &mut dyn FnMut(TransferProgress<'_>),
@@ -146,7 +146,7 @@ fn receive_pack_request(subcluster: &str, content: RequestContent) -> HttpReques
     }
 }
 
-const DOING: &str = "pack the changes";
+const ACTION: &str = "pack the changes";
 
 /// Returns `head` followed by a pack of the objects reachable from `new` but not from `old`.
 fn pack(
@@ -157,7 +157,7 @@ fn pack(
     progress: &mut dyn FnMut(TransferProgress<'_>),
 ) -> Result<RequestContent, Error> {
     let mut spool = spooled_tempfile_in(MAX_IN_MEMORY, repository.path());
-    spool.write_all(head).map_err(|e| Error::io(DOING, e))?;
+    spool.write_all(head).map_err(|e| Error::io(ACTION, e))?;
     let mut failure = None;
     let packed = write(repository, old, new, progress, &mut |chunk| {
         let written = spool.write_all(chunk);
@@ -165,13 +165,13 @@ fn pack(
         failure.is_none()
     });
     if let Some(error) = failure {
-        return Err(Error::io(DOING, error));
+        return Err(Error::io(ACTION, error));
     }
-    packed.map_err(|e| Error::git(DOING, e))?;
+    packed.map_err(|e| Error::git(ACTION, e))?;
     match spool.into_inner() {
         SpooledData::InMemory(content) => Ok(RequestContent::Memory(content.into_inner().into())),
         SpooledData::OnDisk(mut file) => {
-            let length = file.seek(SeekFrom::End(0)).map_err(|e| Error::io(DOING, e))?;
+            let length = file.seek(SeekFrom::End(0)).map_err(|e| Error::io(ACTION, e))?;
             Ok(RequestContent::File(Arc::new(file), length))
         }
     }
@@ -242,7 +242,8 @@ fn read_report(
         match band {
             Band::Data => report.extend_from_slice(content),
             Band::Fatal => {
-                let error = ServerRefusalKind::Failed { status: None }.failure_of(address, content);
+                let error =
+                    ServerRejectionKind::Failed { status: None }.server_error(address, content);
                 return Err(RequestError::ConnectionLost(error));
             }
             Band::Progress => {
@@ -277,14 +278,15 @@ impl BranchUpdate<'_> {
     fn check(&self, report: &ServerReport, address: &Address) -> Result<(), Error> {
         let ServerReport { report, hints, .. } = report;
         if let Err(reason) = &report.unpack {
-            let rejection = ServerRefusalKind::Unpack.by(address, reason).with_server_hints(hints);
+            let rejection =
+                ServerRejectionKind::Unpack.by(address, reason).with_server_hints(hints);
             return Err(ConnectionError::Reported(rejection).into());
         }
         let refused = report.results.iter().find_map(|result| result.refused.as_deref());
         let Some(Problem { code, detail, .. }) = refused.map(Problem::from_git_reason) else {
             return if report.results.is_empty() { Err(not_an_ecconfigd(address)) } else { Ok(()) };
         };
-        let kind = ServerRefusalKind::Commit { subcluster: self.subcluster.to_owned() };
+        let kind = ServerRejectionKind::Commit { subcluster: self.subcluster.to_owned() };
         let rejection = kind.by(address, detail).with_server_hints(hints);
         Err(match code {
             ErrorCode::Stale => self.stale(),

@@ -12,13 +12,13 @@ use git2::{Oid, Repository};
 use super::incoming_pack::publish;
 
 /// Packs of this size or larger are skipped, because combining recompresses everything.
-const LARGE: u64 = 256 << 10;
+const LARGE_PACK_BYTES: u64 = 256 << 10;
 /// Minimum number of small packs that are worth combining.
 const MIN_PACKS: usize = 16;
 /// Maximum number of packs to combine in one run.
 const MAX_PACKS: usize = 128;
 /// A pack with one of these companion files is managed by git.
-const OF_GIT: [&str; 5] = ["keep", "rev", "bitmap", "mtimes", "promisor"];
+const GIT_MANAGED_EXTENSIONS: [&str; 5] = ["keep", "rev", "bitmap", "mtimes", "promisor"];
 
 /// Combines a repository's small packs into one, if there are enough of them. The new pack is durable before any old
 /// one is removed. The caller must hold the working copy lock, or two processes could each remove the other's new pack.
@@ -58,8 +58,11 @@ fn small_packs(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let files: Vec<PathBuf> = files.collect::<io::Result<_>>()?;
     let is_small = |index: &PathBuf| {
         index.extension().is_some_and(|extension| extension == "idx")
-            && OF_GIT.iter().all(|extension| !index.with_extension(extension).exists())
-            && fs::metadata(index.with_extension("pack")).is_ok_and(|pack| pack.len() < LARGE)
+            && GIT_MANAGED_EXTENSIONS
+                .iter()
+                .all(|extension| !index.with_extension(extension).exists())
+            && fs::metadata(index.with_extension("pack"))
+                .is_ok_and(|pack| pack.len() < LARGE_PACK_BYTES)
     };
     Ok(files.into_iter().filter(is_small).take(MAX_PACKS).collect())
 }

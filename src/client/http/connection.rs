@@ -27,7 +27,7 @@ pub(crate) struct HttpConnection {
 impl HttpConnection {
     /// Starts HTTP on a TLS connection.
     pub(crate) async fn open(address: &Address, tls: TlsConnection) -> Result<Self, Error> {
-        let failed = || ConnectionError::ClosedAtOnce(address.clone());
+        let failed = || ConnectionError::ClosedAfterHandshake(address.clone());
         let handshake = http1::handshake(TokioIo::new(tls.stream));
         let (sender, connection) = timeout(HANDSHAKE_TIMEOUT, handshake)
             .await

@@ -24,7 +24,7 @@ pub(crate) struct TlsConnection {
     pub(crate) stream: TlsStream<TcpStream>,
     pub(crate) certificate: CertificateDer<'static>,
     /// Whether the server requested this node's key.
-    pub(crate) shows_key: bool,
+    pub(crate) presents_key: bool,
 }
 
 /// Connects to the first address that is reachable and trusted. If all fail and a server may be restarting, retries a
@@ -135,11 +135,11 @@ async fn connect(
     let stream = start_tls(address, candidate, stream, tls).await?;
     let (_, session) = stream.get_ref();
     let version = session.protocol_version();
-    let shows_key = session.alpn_protocol() == Some(NODE_PROTOCOL);
+    let presents_key = session.alpn_protocol() == Some(NODE_PROTOCOL);
     let certificate = session.peer_certificates().and_then(|chain| chain.first()).cloned();
     tracing::debug!(%address, ?version, time = ?start.elapsed(), "TLS handshake complete");
     let certificate = certificate.ok_or_else(|| ConnectionError::NoCertificate(address.clone()))?;
-    Ok(TlsConnection { stream, certificate: certificate.into_owned(), shows_key })
+    Ok(TlsConnection { stream, certificate: certificate.into_owned(), presents_key })
 }
 
 async fn start_tls(
@@ -170,11 +170,11 @@ fn connect_error(server: Address, error: io::Error) -> ConnectionError {
 fn handshake_error(server: Address, error: io::Error) -> Error {
     let failure =
         match (error.get_ref().and_then(|inner| inner.downcast_ref()).cloned(), error.kind()) {
-            (Some(rustls::Error::InvalidCertificate(why)), _) => {
-                return TrustError::Rejected { server, why }.into();
+            (Some(rustls::Error::InvalidCertificate(reason)), _) => {
+                return TrustError::Rejected { server, reason }.into();
             }
             (Some(rustls::Error::InvalidMessage(_)), _) => ConnectionError::NotTls(server),
-            (Some(why), _) => ConnectionError::Tls(server, why),
+            (Some(reason), _) => ConnectionError::Tls(server, reason),
             (
                 None,
                 ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe,

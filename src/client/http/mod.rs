@@ -38,7 +38,7 @@ pub(crate) struct HttpClient {
     pub(crate) address: Address,
     pub(crate) certificate: CertificateDer<'static>,
     /// Whether this node's key was presented to the server.
-    pub(crate) shows_key: bool,
+    pub(crate) presents_key: bool,
     /// Distinguishes this machine from a clone with the same key.
     machine: Option<HeaderValue>,
     authorization: Option<HeaderValue>,
@@ -60,17 +60,17 @@ impl HttpClient {
             .build()
             .map_err(|e| Error::io("set up the connection", e))?;
         let tls = Arc::new(tls);
-        let (address, dialled) = runtime.block_on(dial_any(addresses, &tls))?;
+        let (address, dialed) = runtime.block_on(dial_any(addresses, &tls))?;
         let address = address.clone();
-        let (certificate, shows_key) = (dialled.certificate.clone(), dialled.shows_key);
-        let connection = Some(runtime.block_on(HttpConnection::open(&address, dialled))?);
+        let (certificate, presents_key) = (dialed.certificate.clone(), dialed.presents_key);
+        let connection = Some(runtime.block_on(HttpConnection::open(&address, dialed))?);
         let runtime = Some(runtime);
         Ok(Self {
             runtime,
             tls,
             address,
             certificate,
-            shows_key,
+            presents_key,
             machine: machine_name(),
             authorization: None,
             credentials: None,
@@ -138,12 +138,12 @@ impl HttpClient {
                 }
                 Err(error) => {
                     self.connection = None;
-                    let may_repeat = match &error {
+                    let may_retry = match &error {
                         SendError::NotSent(_) => true,
                         SendError::ConnectionLost(_) => request.is_idempotent,
                         SendError::TimedOut => false,
                     };
-                    if is_retry || !may_repeat {
+                    if is_retry || !may_retry {
                         let timeout = request.response_timeout;
                         return Err(error.into_request_error(&self.address, timeout));
                     }
@@ -165,8 +165,8 @@ impl HttpClient {
                 return Ok(connection);
             }
             let addresses = std::slice::from_ref(&self.address);
-            let (address, dialled) = dial_any(addresses, &self.tls).await?;
-            HttpConnection::open(address, dialled).await
+            let (address, dialed) = dial_any(addresses, &self.tls).await?;
+            HttpConnection::open(address, dialed).await
         })?;
         self.connection = Some(connection);
         Ok(())
@@ -203,7 +203,7 @@ impl HttpClient {
         if let Some(tag) = self.known_members {
             headers.insert(KNOWN_MEMBERS_HEADER, tag.into());
         }
-        if self.shows_key
+        if self.presents_key
             && let Some(machine) = &self.machine
         {
             headers.insert(MACHINE, machine.clone());

@@ -6,16 +6,16 @@ use ecconfigd_api::{ErrorCode, Problem};
 use ecconfigd_momentum::Address;
 use hyper::StatusCode;
 
-use self::ServerRefusalKind as Kind;
+use self::ServerRejectionKind as Kind;
 use crate::limits::MAX_HINTS;
 use crate::sanitize::sanitize;
 use crate::{ConnectionError, Credentials, Error, PasswordSource};
 
 /// An error reported by a server. `Display` is a single line without hints.
 #[derive(Debug, thiserror::Error)]
-pub struct ServerRefusal {
+pub struct ServerRejection {
     server: Address,
-    kind: ServerRefusalKind,
+    kind: ServerRejectionKind,
     /// The server's message, sanitized. May be empty.
     detail: String,
     /// The server's hints, sanitized and without labels.
@@ -25,7 +25,7 @@ pub struct ServerRefusal {
 /// What was rejected, or why.
 #[derive(Debug)]
 #[expect(missing_docs, reason = "the message in `Display` describes each variant and its fields")]
-pub enum ServerRefusalKind {
+pub enum ServerRejectionKind {
     /// The server's message is self-explanatory.
     Other,
     Request,
@@ -55,10 +55,10 @@ pub enum ServerRefusalKind {
     },
 }
 
-impl ServerRefusalKind {
+impl ServerRejectionKind {
     /// Builds a rejection of this kind with the server's message.
-    pub fn by(self, server: &Address, detail: impl AsRef<[u8]>) -> Box<ServerRefusal> {
-        Box::new(ServerRefusal {
+    pub fn by(self, server: &Address, detail: impl AsRef<[u8]>) -> Box<ServerRejection> {
+        Box::new(ServerRejection {
             server: server.clone(),
             kind: self,
             detail: sanitize(without_label(detail.as_ref(), "error:")),
@@ -67,12 +67,12 @@ impl ServerRefusalKind {
     }
 
     /// Like [`Self::by`], for a failure of the server itself, where another server may succeed.
-    pub fn failure_of(self, server: &Address, detail: impl AsRef<[u8]>) -> Error {
+    pub fn server_error(self, server: &Address, detail: impl AsRef<[u8]>) -> Error {
         ConnectionError::Reported(self.by(server, detail)).into()
     }
 }
 
-impl fmt::Display for ServerRefusal {
+impl fmt::Display for ServerRejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { server, kind, detail, .. } = self;
         let cause = if detail.is_empty() { String::new() } else { format!(": {detail}") };
@@ -95,7 +95,7 @@ impl fmt::Display for ServerRefusal {
                     PasswordSource::Token => {
                         write!(f, "the token is invalid, expired or already used")
                     }
-                    PasswordSource::Remembered => {
+                    PasswordSource::Cached => {
                         write!(
                             f,
                             "the cached password for {name} is no longer valid and was discarded"
@@ -132,7 +132,7 @@ impl fmt::Display for ServerRefusal {
     }
 }
 
-impl ServerRefusal {
+impl ServerRejection {
     /// Attaches the server's hints. They are untrusted, so their number and length are limited.
     pub(crate) fn with_server_hints(mut self: Box<Self>, hints: &[String]) -> Box<Self> {
         let hints = hints.iter().map(|hint| sanitize(without_label(hint.as_bytes(), "hint:")));
@@ -153,7 +153,7 @@ impl ServerRefusal {
                 PasswordSource::Token => {
                     format!("to create a new token, run `ecconfigd token --node {name}` on {host}")
                 }
-                PasswordSource::Remembered => return Vec::new(),
+                PasswordSource::Cached => return Vec::new(),
                 _ => {
                     return vec![
                         "to log in as another user, add `--username NAME`".to_owned(),
@@ -191,33 +191,33 @@ pub(crate) fn status_error(
     let Ok(status) = StatusCode::from_u16(problem.status) else { return not_an_ecconfigd(address) };
     let detail = &problem.detail;
     let has_detail = !sanitize(detail.as_bytes()).is_empty();
-    let refusal = |kind: Kind| kind.by(address, detail).with_server_hints(&problem.hints);
-    let failure = |kind: Kind| Error::from(ConnectionError::Reported(refusal(kind)));
+    let rejection = |kind: Kind| kind.by(address, detail).with_server_hints(&problem.hints);
+    let failure = |kind: Kind| Error::from(ConnectionError::Reported(rejection(kind)));
     let is_node = credentials.is_some_and(|it| it.source == PasswordSource::NodeKey);
     match status {
-        StatusCode::UNAUTHORIZED if is_node => Error::UnknownNode(refusal(Kind::UnknownKey)),
-        StatusCode::UNAUTHORIZED => Error::Authentication(refusal(match credentials.cloned() {
+        StatusCode::UNAUTHORIZED if is_node => Error::UnknownNode(rejection(Kind::UnknownKey)),
+        StatusCode::UNAUTHORIZED => Error::Authentication(rejection(match credentials.cloned() {
             Some(Credentials { name, source, .. }) => Kind::WrongPassword { name, source },
             None => Kind::NoCredentials,
         })),
         StatusCode::FORBIDDEN if problem.code == ErrorCode::WrongSubcluster => {
-            Error::UnknownNode(refusal(Kind::Request))
+            Error::UnknownNode(rejection(Kind::Request))
         }
-        StatusCode::FORBIDDEN if is_node => Error::Authentication(refusal(Kind::ForbiddenToNode)),
+        StatusCode::FORBIDDEN if is_node => Error::Authentication(rejection(Kind::ForbiddenToNode)),
         StatusCode::FORBIDDEN => {
             let account = credentials.map(|it| it.name.clone());
-            Error::Authentication(refusal(Kind::Forbidden { account }))
+            Error::Authentication(rejection(Kind::Forbidden { account }))
         }
         StatusCode::NOT_FOUND | StatusCode::GONE if has_detail => {
-            Error::NotFound(refusal(Kind::Other))
+            Error::NotFound(rejection(Kind::Other))
         }
-        StatusCode::CONFLICT => Error::Conflict(refusal(Kind::Request)),
-        StatusCode::PAYLOAD_TOO_LARGE => Error::Rejected(refusal(Kind::TooLarge)),
+        StatusCode::CONFLICT => Error::Conflict(rejection(Kind::Request)),
+        StatusCode::PAYLOAD_TOO_LARGE => Error::Rejected(rejection(Kind::TooLarge)),
         StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => failure(Kind::Busy),
         StatusCode::REQUEST_TIMEOUT => failure(Kind::TooSlow),
         StatusCode::INSUFFICIENT_STORAGE => failure(Kind::DiskFull),
         _ if status.is_server_error() => failure(Kind::Failed { status: Some(problem.status) }),
-        _ if status.is_client_error() && has_detail => Error::Rejected(refusal(Kind::Request)),
+        _ if status.is_client_error() && has_detail => Error::Rejected(rejection(Kind::Request)),
         _ => not_an_ecconfigd(address),
     }
 }

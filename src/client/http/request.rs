@@ -90,7 +90,7 @@ impl SendError {
             Self::TimedOut => {
                 ConnectionError::ResponseTimeout { server, timeout: response_timeout }
             }
-            Self::NotSent(why) | Self::ConnectionLost(why) if why.is_parse() => {
+            Self::NotSent(reason) | Self::ConnectionLost(reason) if reason.is_parse() => {
                 ConnectionError::NotHttp(server)
             }
             Self::NotSent(_) | Self::ConnectionLost(_) => ConnectionError::Closed(server),

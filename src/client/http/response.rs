@@ -141,7 +141,7 @@ impl Read for ResponseReader<'_> {
 pub(crate) fn protocol_error(address: &Address, error: protocol::Error) -> Error {
     match error {
         protocol::Error::Truncated => interrupted(address, ErrorKind::UnexpectedEof),
-        protocol::Error::Refused(why) => problem::git_error(address, &why),
+        protocol::Error::Refused(reason) => problem::git_error(address, &reason),
         protocol::Error::Io(error) => interrupted(address, error.kind()),
         _ => problem::not_an_ecconfigd(address),
     }
@@ -151,6 +151,6 @@ pub(crate) fn protocol_error(address: &Address, error: protocol::Error) -> Error
 pub(crate) fn interrupted(address: &Address, kind: ErrorKind) -> Error {
     Error::from(match kind {
         ErrorKind::TimedOut => ConnectionError::Stalled(address.clone()),
-        _ => ConnectionError::CutOff(address.clone()),
+        _ => ConnectionError::Truncated(address.clone()),
     })
 }

@@ -16,8 +16,8 @@ use crate::sanitize;
 #[expect(missing_docs, reason = "the message describes each variant and its fields")]
 pub enum TrustError {
     /// The certificate was rejected during the TLS handshake.
-    #[error("{}", describe_rejection(.server, .why))]
-    Rejected { server: Address, why: CertificateError },
+    #[error("{}", describe_rejection(.server, .reason))]
+    Rejected { server: Address, reason: CertificateError },
     /// `file` is the local server's certificate, if the expected fingerprint came from there.
     #[error(
         "the certificate of {server} does not match {}\n\
@@ -54,8 +54,8 @@ impl TrustError {
         let verify = |server: &Address| {
             format!("to see the real fingerprint, run `{FINGERPRINT_COMMAND}` on {}", server.host)
         };
-        let (server, why) = match self {
-            Self::Rejected { server, why } => (server, why),
+        let (server, reason) = match self {
+            Self::Rejected { server, reason } => (server, reason),
             Self::Mismatch { server, .. } => return vec![verify(server)],
             Self::Unverified(server, fingerprint) => {
                 let trust = format!(
@@ -66,7 +66,7 @@ impl TrustError {
             _ => return Vec::new(),
         };
         let check_clock = || "to check this machine's clock, run `timedatectl`".to_owned();
-        match why {
+        match reason {
             CertificateError::Other(other) if other.0.is::<UnknownKey>() => {
                 vec![verify(server), format!("only if it matches, run `eccfg trust {server}`")]
             }
@@ -86,12 +86,12 @@ impl TrustError {
     }
 }
 
-fn describe_rejection(server: &Address, why: &CertificateError) -> String {
+fn describe_rejection(server: &Address, reason: &CertificateError) -> String {
     let time =
         |time: &UnixTime| format_utc(TIME_FORMAT, time.as_secs().try_into().unwrap_or(i64::MAX));
     let clock =
         || format!("note: the time on this machine is {}", format_utc(TIME_FORMAT, unix_now()));
-    if let CertificateError::Other(other) = why
+    if let CertificateError::Other(other) = reason
         && let Some(UnknownKey { is_first, certificate, .. }) = other.0.downcast_ref()
     {
         return match is_first {
@@ -103,7 +103,7 @@ fn describe_rejection(server: &Address, why: &CertificateError) -> String {
             ),
         };
     }
-    let problem = match why {
+    let problem = match reason {
         CertificateError::Other(other) if other.0.is::<UnprovenKey>() => {
             return format!(
                 "{server} cannot prove that it has the key for its certificate\n\

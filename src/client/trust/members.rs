@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{PinnedKey, TrustStore};
 use crate::Error;
-use crate::state_directory::{file_owner, not_written};
+use crate::state_directory::{file_owner, write_error};
 
 /// The content of `etc/.eccfg/members.json`. The default value describes a standalone server.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,7 +49,7 @@ impl KnownMembers {
         let path = Self::path(layout);
         let text = serde_json::to_string_pretty(self).map_err(std::io::Error::from);
         let saved = text.and_then(|text| files::replace(&path, &text, 0o644, file_owner()));
-        saved.map_err(|error| not_written(&path, error))
+        saved.map_err(|error| write_error(&path, error))
     }
 
     /// Returns `self`, or an empty list if it belongs to a working copy with a different origin.

@@ -14,7 +14,7 @@ use ecconfigd_momentum::Address;
 use ecconfigd_tls::{self as tls, KeyId};
 use rustls::ClientConfig;
 
-use crate::state_directory::{self, file_owner, not_written};
+use crate::state_directory::{self, file_owner, write_error};
 use crate::{Error, LocalError};
 
 pub use self::error::TrustError;
@@ -62,7 +62,7 @@ impl TrustStore {
 
     /// Also trusts the key of the local ecconfigd, if there is one. Anyone who can use that key already controls this
     /// machine.
-    pub fn with_own_server(self, layout: &Layout) -> Self {
+    pub fn with_local_server(self, layout: &Layout) -> Self {
         match (self, tls::key_of(&layout.certificates())) {
             (Self::Keys(mut pins), Ok(key)) => {
                 let address = Address { host: "localhost".into(), port: None }.with_default_port();
@@ -120,8 +120,8 @@ impl TrustStore {
             Self::Keys(pins) => (keys_file(layout), to_text(pins), authorities_file(layout)),
             Self::Authorities(text) => (authorities_file(layout), text.clone(), keys_file(layout)),
         };
-        files::replace(&path, &text, MODE, file_owner()).map_err(|e| not_written(&path, e))?;
-        files::if_present(fs::remove_file(&other)).map(drop).map_err(|e| not_written(&other, e))
+        files::replace(&path, &text, MODE, file_owner()).map_err(|e| write_error(&path, e))?;
+        files::if_present(fs::remove_file(&other)).map(drop).map_err(|e| write_error(&other, e))
     }
 }
 

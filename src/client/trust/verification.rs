@@ -14,10 +14,10 @@ pub enum ServerVerification<'a> {
     /// Compare it with a fingerprint obtained out of band.
     Fingerprint(Fingerprint),
     /// Show the address and fingerprint to the user. The callback returns whether the user accepts them.
-    Ask(&'a mut dyn FnMut(&Address, Fingerprint) -> bool),
+    Prompt(&'a mut dyn FnMut(&Address, Fingerprint) -> bool),
     /// Compare it with the local server's certificate file in this layout.
-    ThisMachine(&'a Layout),
-    /// Trust these CAs for all servers from now on. See [`TrustStore::of_authorities`].
+    LocalServer(&'a Layout),
+    /// Trust these CAs for all servers from now on. See [`TrustStore::from_ca_file`].
     Authorities(TrustStore),
 }
 
@@ -26,7 +26,7 @@ impl TrustStore {
     ///
     /// # Errors
     /// [`Error::Certificate`] or [`Error::Local`] if the file is missing, unreadable or invalid.
-    pub fn of_authorities(path: &Path) -> Result<Self, Error> {
+    pub fn from_ca_file(path: &Path) -> Result<Self, Error> {
         let missing = || TrustError::NoAuthorities(path.to_owned());
         let text = super::read(path)?.ok_or_else(missing)?;
         tls::authorities(text.as_bytes())
@@ -50,7 +50,7 @@ impl TrustStore {
                 *self = authorities;
                 return Ok(());
             }
-            ServerVerification::Ask(confirm) => {
+            ServerVerification::Prompt(confirm) => {
                 let (presented, pin) = presented_by(address)?;
                 if !confirm(address, presented) {
                     return Err(TrustError::Declined(address.clone()).into());
@@ -59,7 +59,7 @@ impl TrustStore {
                 return Ok(());
             }
             ServerVerification::Fingerprint(expected) => (expected, None),
-            ServerVerification::ThisMachine(layout) => {
+            ServerVerification::LocalServer(layout) => {
                 let directory = layout.certificates();
                 let local = tls::fingerprint(&directory).map_err(TrustError::Tls)?;
                 (local, Some(directory.join("server.crt")))

@@ -98,7 +98,7 @@ fn troubles_of_servers(visit: &Visit) -> Vec<Trouble> {
         .map(|(name, what)| [name.into(), what.into(), typed("systemctl status ecconfigd")])
         .collect();
     if pair.days_left(SystemTime::now()) <= CERTIFICATE_DAYS {
-        let what = format!("The certificate ends on {}.", pair.last_day());
+        let what = format!("The certificate ends on {}.", pair.expiry_date());
         troubles.push([
             log.members().own_name().into(),
             what.into(),

@@ -179,10 +179,11 @@ impl Observer {
             (EventKind::Certificate, self.app.log.members().own_name(), self.app.tls.pair());
         let days =
             CERTIFICATE_DAYS.into_iter().find(|days| pair.days_left(SystemTime::now()) <= *days)?;
-        let observation = self.observe(kind, name, Some(format!("{} {days}", pair.last_day())))?;
+        let observation =
+            self.observe(kind, name, Some(format!("{} {days}", pair.expiry_date())))?;
         let text = format!(
             "The certificate of {name} ends on {}: put a new one into /var/ecconfigd/apache",
-            pair.last_day()
+            pair.expiry_date()
         );
         Some(self.notice(kind, vec![observation], vec![self.event(kind, &text, None)]))
     }

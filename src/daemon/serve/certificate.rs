@@ -96,7 +96,7 @@ impl Certificate {
                     message_id = events::CERTIFICATE_RENEWED,
                     "a new certificate is served, {}, valid until {}",
                     pair.fingerprint(),
-                    pair.last_day(),
+                    pair.expiry_date(),
                 );
                 let key = self.tls.key().ok();
                 self.tls.swap(pair);
@@ -140,7 +140,7 @@ impl Certificate {
                     message_id = events::CERTIFICATE_RENEWED,
                     "the certificate has been renewed with the same key: {}, valid until {}",
                     pair.fingerprint(),
-                    pair.last_day(),
+                    pair.expiry_date(),
                 );
                 self.tls.swap(pair);
             }
@@ -149,7 +149,7 @@ impl Certificate {
                 days_left,
                 "the certificate in {} ends on {} ({days_left} days left): put a new one there, or every node's pull will fail",
                 self.dir.display(),
-                pair.last_day(),
+                pair.expiry_date(),
             ),
             Ok(_) => {}
             Err(error) => tracing::error!(

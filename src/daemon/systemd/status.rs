@@ -31,7 +31,7 @@ impl Status {
             addresses.join(", "),
             self.app.log.status(),
             self.subclusters(),
-            self.app.tls.last_day(),
+            self.app.tls.expiry_date(),
         )
     }
 

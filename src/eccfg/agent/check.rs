@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ecconfigd_api::FailureStage;
 use ecconfigd_base::tunable::Tunable;
-use ecconfigd_worktree::{Judges, TreeJudge, TreeRejection, WorkingCopy};
+use ecconfigd_worktree::{TreeRejection, TreeValidator, Validators, WorkingCopy};
 
 use super::confirm::Confirmation;
 use super::rejection::reject;
@@ -72,8 +72,8 @@ impl<'a> TreeCheck<'a> {
     }
 }
 
-impl TreeJudge for TreeCheck<'_> {
-    fn judge(&self, tree: &Path) -> Result<(), TreeRejection> {
+impl TreeValidator for TreeCheck<'_> {
+    fn validate(&self, tree: &Path) -> Result<(), TreeRejection> {
         let command = ShellCommand {
             variable: Some((TREE_VARIABLE, tree)),
             time_limit: TIME_LIMIT.get(),
@@ -110,9 +110,9 @@ impl<'a> Acceptance<'a> {
     }
 
     /// Runs an update with these tests.
-    pub fn judging<T>(&self, update: impl FnOnce(Judges<'_>) -> T) -> T {
-        let mut live: Vec<&dyn TreeJudge> = Vec::new();
-        let mut hidden: Option<&dyn TreeJudge> = None;
+    pub fn judging<T>(&self, update: impl FnOnce(Validators<'_>) -> T) -> T {
+        let mut live: Vec<&dyn TreeValidator> = Vec::new();
+        let mut hidden: Option<&dyn TreeValidator> = None;
         match &self.check {
             Some(check) if check.is_live => live.push(check),
             Some(check) => hidden = Some(check),
@@ -121,7 +121,7 @@ impl<'a> Acceptance<'a> {
         if let Some(confirmation) = &self.confirmation {
             live.push(confirmation);
         }
-        update(Judges { hidden, live: &live })
+        update(Validators { hidden, live: &live })
     }
 
     /// Whether the mail server has to confirm the new files.

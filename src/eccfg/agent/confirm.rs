@@ -7,7 +7,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use ecconfigd_api::{FailureStage, NodeFailure};
-use ecconfigd_worktree::{TreeJudge, TreeRejection, WorkingCopy};
+use ecconfigd_worktree::{TreeRejection, TreeValidator, WorkingCopy};
 
 use super::rejection::{quote_details, reject};
 use super::reload::{ReloadError, reload_command, run_reload};
@@ -114,8 +114,8 @@ impl<'a> Confirmation<'a> {
     }
 }
 
-impl TreeJudge for Confirmation<'_> {
-    fn judge(&self, _tree: &Path) -> Result<(), TreeRejection> {
+impl TreeValidator for Confirmation<'_> {
+    fn validate(&self, _tree: &Path) -> Result<(), TreeRejection> {
         let confirmed = self.reload_and_watch();
         self.is_confirmed.set(confirmed.is_ok());
         confirmed.map_err(reject)

@@ -5,7 +5,7 @@ use std::time::Duration;
 use ecconfigd_base::time::timed;
 use ecconfigd_client as client;
 use ecconfigd_client::{
-    HeadsAnswer, HeadsQuery, Remote, ServerRefusalKind, SubclusterHead, TransferProgress,
+    HeadsQuery, HeadsResponse, Remote, ServerRejectionKind, SubclusterHead, TransferProgress,
 };
 use ecconfigd_momentum::Address;
 use ecconfigd_worktree::{Checkout, WorkingCopy};
@@ -25,7 +25,7 @@ pub fn poll_heads(
     working_copy: &WorkingCopy,
     etag: Option<&str>,
     wait: Duration,
-) -> Result<HeadsAnswer, Error> {
+) -> Result<HeadsResponse, Error> {
     let names = working_copy.subclusters();
     let mut node_status = status_parameters(session, working_copy)?;
     if let Some(node) = name_in_waves(session, working_copy)? {
@@ -54,8 +54,8 @@ pub fn newest_heads(
     working_copy: &WorkingCopy,
 ) -> Result<Vec<SubclusterHead>, Error> {
     match poll_heads(session, remote, working_copy, None, Duration::ZERO)? {
-        HeadsAnswer::Heads { heads, .. } => Ok(heads),
-        HeadsAnswer::Unchanged { .. } => Err(Error::refused(
+        HeadsResponse::Heads { heads, .. } => Ok(heads),
+        HeadsResponse::Unchanged { .. } => Err(Error::refused(
             format!(
                 "unexpected response from {}: \"not modified\" for an unconditional request\n\
                  note: the server does not appear to be an ecconfigd",
@@ -96,11 +96,11 @@ impl ServerRevisions {
         let commit_of = |name: &String| {
             let head = heads.iter().find(|head| head.name == *name);
             if let Some(why) = head.and_then(|head| head.error.as_ref()) {
-                return Err(ServerRefusalKind::Other.failure_of(server, why));
+                return Err(ServerRejectionKind::Other.server_error(server, why));
             }
             head.and_then(|head| head.commit).map(Oid::from).ok_or_else(|| {
                 client::Error::NotFound(
-                    ServerRefusalKind::NoRevision { subcluster: name.clone() }.by(server, ""),
+                    ServerRejectionKind::NoRevision { subcluster: name.clone() }.by(server, ""),
                 )
             })
         };
@@ -181,7 +181,7 @@ pub fn fetch_upstream(
     let mut warnings = Vec::new();
     for (checkout, &commit) in working_copy.checkouts.iter().zip(commits) {
         fetch_commit(session, remote, checkout, commit)?;
-        if !working_copy.is_progress(checkout, commit)? {
+        if !working_copy.is_fast_forward(checkout, commit)? {
             let (server, name) = (remote.address(), &checkout.subcluster);
             if !may_go_back {
                 return Err(Error::Older { server: server.clone(), subcluster: name.clone() });

@@ -22,7 +22,7 @@ use crate::session::Session;
 /// the check.
 pub fn preview_pull(session: &Session, strategy: MergeStrategy) -> Result<(), Error> {
     let (lock, mut working_copy) = session.lock_working_copy()?;
-    working_copy.refuse_conflicts()?;
+    working_copy.ensure_no_conflicts()?;
     follow_cluster_boot(session, session.cluster_boot()?.as_ref(), &mut working_copy)?;
     let mut remote = session.connect(&working_copy, &working_copy.checkouts[0], LoginAs::Reader)?;
     let heads = request_heads(&mut remote, &working_copy.subclusters())?;
@@ -79,7 +79,7 @@ fn check(
         );
         return Ok(());
     }
-    working_copy.updater(lock).judge_plan(plan, &check).map_err(|error| match error {
+    working_copy.updater(lock).validate_plan(plan, &check).map_err(|error| match error {
         ecconfigd_worktree::Error::Rejected(why) => Error::WouldBeRejected(why),
         error => error.into(),
     })?;

@@ -24,7 +24,7 @@ pub fn pull(session: &Session, mode: UpdateMode) -> Result<(), Error> {
     let servers = session.servers(Some(&working_copy))?;
     let mut pull_in_turn = |older| {
         let pull_from = |remote: &mut Remote| pull_from(&update, remote, &mut working_copy, older);
-        session.ask_in_turn(&servers, login, pull_from).map(drop)
+        session.with_failover(&servers, login, pull_from).map(drop)
     };
     let older = match mode {
         UpdateMode { allows_older: true, .. } => OlderRevision::Taken,

@@ -119,7 +119,7 @@ pub fn report_end_of_conflict(session: &Session) -> Result<(), Error> {
 }
 
 fn is_hindered(working_copy: &WorkingCopy, record: &AgentState) -> Result<bool, Error> {
-    if working_copy.refuse_conflicts().is_err() {
+    if working_copy.ensure_no_conflicts().is_err() {
         return Ok(true);
     }
     let mut newest = Vec::new();
@@ -129,5 +129,5 @@ fn is_hindered(working_copy: &WorkingCopy, record: &AgentState) -> Result<bool, 
     if record.rejected.as_ref().is_some_and(|rejected| rejected.blocks(&ids(&newest), &[])) {
         return Ok(true);
     }
-    Ok(!working_copy.plan(&newest, MergeStrategy::Refuse)?.conflicts.is_empty())
+    Ok(!working_copy.plan(&newest, MergeStrategy::Abort)?.conflicts.is_empty())
 }

@@ -202,7 +202,7 @@ impl<'a> Update<'a> {
                 UpdateResult::UpToDate
             });
         }
-        working_copy.refuse_conflicts()?;
+        working_copy.ensure_no_conflicts()?;
         if is_at_targets {
             self.print_up_to_date(targets);
             self.tell_mail_server(working_copy, self.is_reload_pending(working_copy))?;

@@ -38,7 +38,7 @@ impl CallerFiles {
             _ => return Ok(Self::default()),
         };
         let ca_file = verification.ca_file.as_deref();
-        let authorities = ca_file.map(TrustStore::of_authorities).transpose()?;
+        let authorities = ca_file.map(TrustStore::from_ca_file).transpose()?;
         Ok(Self { authorities, ..Self::default() })
     }
 }

@@ -11,9 +11,9 @@ use ecconfigd_base::print::printable;
 
 use super::args::GlobalOptions;
 use crate::Error;
-use crate::connection::best_effort::{nodes_at_server, subclusters_at_server};
+use crate::connection::best_effort::{try_node_names, try_subcluster_names};
 use crate::history::{History, decode};
-use crate::login::privileges::become_service_user_to_look;
+use crate::login::privileges::drop_privileges_read_only;
 use crate::session::Session;
 
 /// The shell sets this variable to its own name to request completions.
@@ -81,7 +81,7 @@ fn session() -> Result<Session, Error> {
     let options =
         GlobalOptions { quiet: true, root, working_copy, username, ..GlobalOptions::default() };
     let session = Session::new(options)?;
-    become_service_user_to_look(&session.layout)?;
+    drop_privileges_read_only(&session.layout)?;
     Ok(session)
 }
 
@@ -101,12 +101,12 @@ fn revisions(session: &Session) -> Result<Vec<Offer>, Error> {
 fn subclusters(session: &Session) -> Result<Vec<Offer>, Error> {
     let working_copy = session.working_copy()?;
     let own = || working_copy.subclusters().into_iter().map(str::to_owned).collect();
-    let names: Vec<String> = subclusters_at_server(session, &working_copy).unwrap_or_else(own);
+    let names: Vec<String> = try_subcluster_names(session, &working_copy).unwrap_or_else(own);
     Ok(names.into_iter().map(|name| (name, None)).collect())
 }
 
 fn nodes(session: &Session) -> Result<Vec<Offer>, Error> {
-    let names = nodes_at_server(session, &session.working_copy()?).unwrap_or_default();
+    let names = try_node_names(session, &session.working_copy()?).unwrap_or_default();
     Ok(names.into_iter().map(|name| (name, None)).collect())
 }
 

@@ -173,7 +173,7 @@ fn replaced_directory(paths: &WorkingCopyPaths) -> Option<PathBuf> {
     let here = fs::read_link("/proc/self/cwd").ok()?;
     let here = here.as_os_str().as_bytes();
     let here = Path::new(OsStr::from_bytes(here.strip_suffix(DELETED).unwrap_or(here)));
-    if here.starts_with(paths.remains()) {
+    if here.starts_with(paths.leftovers()) {
         return Some(paths.tree.clone());
     }
     Some(paths.tree.join(here.strip_prefix(&paths.other_tree).ok()?))

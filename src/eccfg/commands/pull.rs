@@ -8,7 +8,7 @@ use crate::agent::preview::preview_pull;
 use crate::agent::pull::pull;
 use crate::agent::update::UpdateMode;
 use crate::cli::args::PullOptions;
-use crate::login::registration::warn_of_other_name;
+use crate::login::registration::warn_if_renamed;
 use crate::session::Session;
 
 /// How many missing files are named.
@@ -27,7 +27,7 @@ pub fn run(session: &Session, options: &PullOptions) -> Result<(), Error> {
         PullOptions { mine: true, .. } => MergeStrategy::Mine,
         PullOptions { theirs: true, .. } => MergeStrategy::Theirs,
         PullOptions { manual: true, .. } => MergeStrategy::Manual,
-        _ => MergeStrategy::Refuse,
+        _ => MergeStrategy::Abort,
     };
     if options.dry_run {
         return preview_pull(session, strategy);
@@ -45,7 +45,7 @@ pub fn run(session: &Session, options: &PullOptions) -> Result<(), Error> {
     if !session.output.can_prompt() {
         return Ok(());
     }
-    warn_of_other_name(session)?;
+    warn_if_renamed(session)?;
     warn_of_missing_files(session)
 }
 

@@ -16,28 +16,28 @@ use crate::login::LoginAs;
 use crate::login::password::PASSWORD_VARIABLE;
 use crate::session::Session;
 
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The latest revision of a subcluster, and who pushed these commits. `None` if no server responds quickly.
-pub fn subcluster_at_server(
+pub fn try_subcluster_head(
     session: &Session,
     working_copy: &WorkingCopy,
     subcluster: &str,
     commits: Vec<Oid>,
 ) -> Option<SubclusterHead> {
     let name = subcluster.to_owned();
-    ask(session, working_copy, move |remote| remote.subcluster(&name, &commits))
+    try_request(session, working_copy, move |remote| remote.subcluster(&name, &commits))
 }
 
 /// The names of all subclusters, or `None` if no server responds quickly.
-pub fn subclusters_at_server(session: &Session, working_copy: &WorkingCopy) -> Option<Vec<String>> {
-    let heads = ask(session, working_copy, |remote| remote.subclusters(&[]))?;
+pub fn try_subcluster_names(session: &Session, working_copy: &WorkingCopy) -> Option<Vec<String>> {
+    let heads = try_request(session, working_copy, |remote| remote.subclusters(&[]))?;
     Some(heads.into_iter().map(|head| head.name).collect())
 }
 
 /// The names of all nodes, or `None` if no server responds quickly.
-pub fn nodes_at_server(session: &Session, working_copy: &WorkingCopy) -> Option<Vec<String>> {
-    let rows = ask(session, working_copy, |remote| remote.nodes(None))?.rows;
+pub fn try_node_names(session: &Session, working_copy: &WorkingCopy) -> Option<Vec<String>> {
+    let rows = try_request(session, working_copy, |remote| remote.nodes(None))?.rows;
     let names: BTreeSet<String> = rows.into_iter().map(|row| row.node).collect();
     Some(names.into_iter().collect())
 }
@@ -49,7 +49,7 @@ pub fn nodes_at_server(session: &Session, working_copy: &WorkingCopy) -> Option<
 pub fn report_status(session: &Session, working_copy: &WorkingCopy) -> Result<(), Error> {
     let node_status = status_parameters(session, working_copy)?;
     let names: Vec<String> = working_copy.subclusters().into_iter().map(str::to_owned).collect();
-    ask(session, working_copy, move |remote| {
+    try_request(session, working_copy, move |remote| {
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         let (etag, wait) = (None, Duration::ZERO);
         remote.poll_heads(&HeadsQuery { names: &names, etag, wait, node_status: &node_status })
@@ -57,26 +57,26 @@ pub fn report_status(session: &Session, working_copy: &WorkingCopy) -> Result<()
     Ok(())
 }
 
-fn ask<T: Send + 'static>(
+fn try_request<T: Send + 'static>(
     session: &Session,
     working_copy: &WorkingCopy,
-    question: impl FnOnce(&mut Remote) -> Result<T, client::Error> + Send + 'static,
+    request: impl FnOnce(&mut Remote) -> Result<T, client::Error> + Send + 'static,
 ) -> Option<T> {
     let credentials = known_credentials(session)?;
     let servers = session.servers(Some(working_copy)).ok()?;
     let tls = session.tls(&credentials).ok()?;
-    let (sender, answer) = channel();
-    let asking = thread::Builder::new().spawn(move || {
-        let answer = Remote::connect(&servers, tls).and_then(|mut remote| {
+    let (sender, result) = channel();
+    let spawned = thread::Builder::new().spawn(move || {
+        let result = Remote::connect(&servers, tls).and_then(|mut remote| {
             remote.log_in(&credentials);
-            question(&mut remote)
+            request(&mut remote)
         });
         // The receiver may have timed out.
-        let _ = sender.send(answer);
+        let _ = sender.send(result);
     });
-    asking.ok()?;
-    let answer = answer.recv_timeout(PATIENCE).ok()?;
-    answer.inspect_err(|error| tracing::debug!("optional request failed: {error}")).ok()
+    spawned.ok()?;
+    let result = result.recv_timeout(TIMEOUT).ok()?;
+    result.inspect_err(|error| tracing::debug!("optional request failed: {error}")).ok()
 }
 
 /// The caller's credentials if they are available without a prompt, otherwise the node's.

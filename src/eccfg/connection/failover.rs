@@ -105,7 +105,7 @@ pub fn addresses(
     let sources = boot.map_or(&[RepoSource::Auto][..], |boot| &boot.repo);
     let named = sources.iter().filter_map(|source| match source {
         RepoSource::Auto => origin.filter(|_| !learned.is_origin_removed).cloned(),
-        RepoSource::Local => Some(this_machine()),
+        RepoSource::Local => Some(local_server()),
         RepoSource::Server(address) => Some(address.clone()),
     });
     let is_new_node = origin.is_none() && sources.contains(&RepoSource::Auto);
@@ -118,7 +118,7 @@ pub fn addresses(
         }
     }
     if found.is_empty() {
-        found.push(this_machine());
+        found.push(local_server());
     }
     found
 }
@@ -130,7 +130,7 @@ fn is_same_server(one: &Address, other: &Address) -> bool {
 }
 
 /// Uses the name, which covers both address families, because some machines have no 127.0.0.1.
-fn this_machine() -> Address {
+fn local_server() -> Address {
     Address { host: "localhost".to_owned(), port: None }.with_default_port()
 }
 
@@ -177,6 +177,6 @@ mod tests {
         for lines in ["", "ecconfigd.1=a b"] {
             assert_eq!(tried(lines, None), ["localhost:2027"], "{lines}");
         }
-        assert_eq!(addresses(None, None, Learned::default()), [this_machine()]);
+        assert_eq!(addresses(None, None, Learned::default()), [local_server()]);
     }
 }

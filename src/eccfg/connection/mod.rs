@@ -29,16 +29,16 @@ impl Session {
         login: LoginAs,
     ) -> Result<Remote, Error> {
         let servers = self.servers(Some(working_copy))?;
-        let ask = |remote: &mut Remote| Ok(remote.branch(&checkout.subcluster, BOOT)?);
-        Ok(self.ask_in_turn(&servers, login, ask)?.0)
+        let request = |remote: &mut Remote| Ok(remote.branch(&checkout.subcluster, BOOT)?);
+        Ok(self.with_failover(&servers, login, request)?.0)
     }
 
     /// Connects to one of this node's servers, with or without a working copy. Also returns the heads of all
     /// subclusters, which are requested to check that the server is usable.
     pub fn connect_to_any(&self, login: LoginAs) -> Result<(Remote, Vec<SubclusterHead>), Error> {
         let servers = self.servers(WorkingCopy::open(&self.paths()?)?.as_ref())?;
-        let ask = |remote: &mut Remote| Ok(remote.subclusters(&[])?);
-        self.ask_in_turn(&servers, login, ask)
+        let request = |remote: &mut Remote| Ok(remote.subclusters(&[])?);
+        self.with_failover(&servers, login, request)
     }
 
     /// The named subcluster, or by default the working copy's.
@@ -62,15 +62,15 @@ impl Session {
         Ok(failover::addresses(self.cluster_boot()?.as_ref(), origin.as_ref(), learned))
     }
 
-    /// Runs `ask` against each server until one succeeds. Returns that connection and the result.
+    /// Runs `request` against each server until one succeeds. Returns that connection and the result.
     ///
     /// # Errors
-    /// The error from `ask` if another server would fail the same way, otherwise the combined errors of all servers.
-    pub fn ask_in_turn<T>(
+    /// The error from `request` if another server would fail the same way, otherwise the combined errors of all servers.
+    pub fn with_failover<T>(
         &self,
         servers: &[Address],
         login: LoginAs,
-        mut ask: impl FnMut(&mut Remote) -> Result<T, Error>,
+        mut request: impl FnMut(&mut Remote) -> Result<T, Error>,
     ) -> Result<(Remote, T), Error> {
         let mut others = servers;
         let mut failures = Vec::new();
@@ -80,20 +80,20 @@ impl Session {
                     let connected = others.iter().position(|server| server == remote.address());
                     others = &others[connected.map_or(others.len(), |position| position + 1)..];
                     remote.set_waits_while_busy(others.is_empty());
-                    let mut answer = ask(&mut remote);
+                    let mut result = request(&mut remote);
                     // With several standalone servers, some may know this node only by its password.
-                    if let Err(Error::Remote(client::Error::UnknownNode(_))) = &answer
+                    if let Err(Error::Remote(client::Error::UnknownNode(_))) = &result
                         && let Ok(stored) = load_service_credentials(&self.layout)
                     {
                         remote.log_in(&stored);
-                        answer = ask(&mut remote);
+                        result = request(&mut remote);
                     }
                     self.learn_members(&mut remote);
-                    match answer {
-                        Ok(answer) => {
-                            self.remember_login();
+                    match result {
+                        Ok(result) => {
+                            self.cache_login();
                             remote.set_waits_while_busy(true);
-                            return Ok((remote, answer));
+                            return Ok((remote, result));
                         }
                         Err(error) => error,
                     }
@@ -104,7 +104,7 @@ impl Session {
                 }
             };
             if !error.is_of_one_server() {
-                if self.forget_refused_password(&error) {
+                if self.discard_rejected_password(&error) {
                     self.output.warn("the cached password is no longer valid");
                     (others, failures) = (servers, Vec::new());
                     continue;
@@ -134,20 +134,20 @@ impl Session {
 
     /// The TLS configuration for these credentials: which servers to trust, and which key to present.
     pub fn tls(&self, credentials: &Credentials) -> Result<ClientConfig, Error> {
-        let trust = TrustStore::load(&self.layout)?.with_own_server(&self.layout);
+        let trust = TrustStore::load(&self.layout)?.with_local_server(&self.layout);
         let mut tls = trust.client_config_with(&self.known_members()?.unwrap_or_default())?;
         let own = match credentials.source {
             PasswordSource::NodeKey => NodeIdentity::load(&self.layout)?.map(|own| own.key),
             _ => None,
         };
         if let Some(key) = self.shown_key.get().or(own.as_ref()) {
-            key.show_in(&mut tls).map_err(|error| Error::refused(error, []))?;
+            key.configure_client(&mut tls).map_err(|error| Error::refused(error, []))?;
         }
         Ok(tls)
     }
 
     /// Presents this key on all later connections, regardless of who logs in.
-    pub fn show_key(&self, key: NodePrivateKey) {
+    pub fn present_key(&self, key: NodePrivateKey) {
         let _ = self.shown_key.set(key);
     }
 }
@@ -163,5 +163,5 @@ fn combined(mut failures: Vec<Error>) -> Error {
         Error::Remote(error) => Some(error),
         _ => None,
     });
-    Error::Remote(ConnectionError::NoneAble(errors.collect()).into())
+    Error::Remote(ConnectionError::AllFailed(errors.collect()).into())
 }

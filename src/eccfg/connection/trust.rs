@@ -44,10 +44,10 @@ pub fn trust_server(
         }
         (None, Some(authorities)) => ServerVerification::Authorities(authorities),
         (None, None) if is_trusted(server, &trust)? => return Ok(()),
-        (None, None) if is_on_this_machine(session, server) => {
-            ServerVerification::ThisMachine(&session.layout)
+        (None, None) if is_local_server(session, server) => {
+            ServerVerification::LocalServer(&session.layout)
         }
-        (None, None) => ServerVerification::Ask(&mut confirm),
+        (None, None) => ServerVerification::Prompt(&mut confirm),
     };
     let before = trust.clone();
     let accepted = trust.accept(server, verification);
@@ -76,7 +76,7 @@ fn is_trusted(server: &Address, trust: &TrustStore) -> Result<bool, Error> {
 
 /// Whether the server is local and its certificate file is readable. On a fresh host, the first connection starts the
 /// server, which creates its certificate before responding.
-fn is_on_this_machine(session: &Session, server: &Address) -> bool {
+fn is_local_server(session: &Session, server: &Address) -> bool {
     let has_certificate = || tls::fingerprint(&session.layout.certificates()).is_ok();
     if server.is_loopback() && !has_certificate() {
         // Only the side effect matters: the certificate file is checked below.

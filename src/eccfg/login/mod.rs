@@ -33,11 +33,11 @@ impl Session {
         if let Some(credentials) = self.known_credentials() {
             return Ok(credentials);
         }
-        let of_caller = || self.caller().credentials(&self.options);
+        let caller_credentials = || self.caller().credentials(&self.options);
         let credentials = match login {
-            LoginAs::Caller => of_caller()?,
-            LoginAs::Reader if is_account_given(&self.options) => of_caller()?,
-            LoginAs::Reader => self.node_credentials().or_else(|_| of_caller())?,
+            LoginAs::Caller => caller_credentials()?,
+            LoginAs::Reader if is_account_given(&self.options) => caller_credentials()?,
+            LoginAs::Reader => self.node_credentials().or_else(|_| caller_credentials())?,
             LoginAs::Service => self.node_credentials()?,
         };
         let cell =
@@ -48,7 +48,7 @@ impl Session {
     /// The node's own credentials: its key, or else the service account's stored password.
     pub fn node_credentials(&self) -> Result<Credentials, Error> {
         match NodeIdentity::load(&self.layout)? {
-            Some(identity) => Ok(Credentials::of_node(&identity.name)),
+            Some(identity) => Ok(Credentials::for_node(&identity.name)),
             None => password::load_service_credentials(&self.layout),
         }
     }
@@ -56,7 +56,7 @@ impl Session {
     /// The credentials in use, if any. Excludes a cached password that was rejected.
     pub fn known_credentials(&self) -> Option<&Credentials> {
         let is_usable = |credentials: &&Credentials| {
-            credentials.source != PasswordSource::Remembered || !self.caller().has_forgotten()
+            credentials.source != PasswordSource::Cached || !self.caller().is_password_discarded()
         };
         self.typed_again.get().or_else(|| self.credentials.get().filter(is_usable))
     }
@@ -72,21 +72,21 @@ impl Session {
     }
 
     /// Caches the credentials. Call this once a server has accepted them.
-    pub fn remember_login(&self) {
+    pub fn cache_login(&self) {
         if let Some(credentials) = self.known_credentials() {
-            self.caller().remember(credentials);
+            self.caller().store(credentials);
         }
     }
 
     /// Discards a cached password that this error shows to be invalid. Returns whether to prompt for a new one.
-    pub fn forget_refused_password(&self, error: &Error) -> bool {
-        let is_refused = matches!(error, Error::Remote(client::Error::Authentication(_)));
-        let used = self.known_credentials().filter(|_| is_refused);
-        let is_remembered = used.is_some_and(|used| used.source == PasswordSource::Remembered);
-        if is_remembered {
-            self.caller().forget_password();
+    pub fn discard_rejected_password(&self, error: &Error) -> bool {
+        let is_rejected = matches!(error, Error::Remote(client::Error::Authentication(_)));
+        let used = self.known_credentials().filter(|_| is_rejected);
+        let is_cached = used.is_some_and(|used| used.source == PasswordSource::Cached);
+        if is_cached {
+            self.caller().discard_password();
         }
-        is_remembered && self.output.can_prompt()
+        is_cached && self.output.can_prompt()
     }
 
     /// The author name for commits, which is the logged-in account.

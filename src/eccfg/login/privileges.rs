@@ -33,7 +33,7 @@ pub fn drop_privileges(session: &Session) -> Result<(), Error> {
 ///
 /// # Errors
 /// [`Error::Refused`] if the switch fails.
-pub fn become_service_user_to_look(layout: &Layout) -> Result<(), Error> {
+pub fn drop_privileges_read_only(layout: &Layout) -> Result<(), Error> {
     if !geteuid().is_root() || layout.root() != Path::new("/") {
         return Ok(());
     }
@@ -59,20 +59,20 @@ fn become_service_user(
     if !geteuid().is_root() || layout.root() != Path::new("/") {
         return Ok(());
     }
-    refuse_foreign_link(&layout.working_copy())?;
+    reject_foreign_link(&layout.working_copy())?;
     let Some(user) = User::from_name(SERVICE).map_err(user_error)? else { return Ok(()) };
     let (etc, paths) = (layout.etc(), paths()?);
     allow_exchange(&etc, &user).map_err(Error::file(&etc))?;
     // `eccfg bootstrap` replaces this file, and every pull reads it.
     let boot = layout.cluster_boot();
     for tree in [&layout.eccfg(), &boot, &paths.parent().join(".eccfg"), &paths.tree] {
-        hand_over(tree, &user).map_err(Error::file(tree))?;
+        chown_if_safe(tree, &user).map_err(Error::file(tree))?;
     }
     files::become_user(&user).map_err(user_error)
 }
 
 /// Rejects a working copy that is a symbolic link not owned by root, which could redirect root to any file.
-fn refuse_foreign_link(tree: &Path) -> Result<(), Error> {
+fn reject_foreign_link(tree: &Path) -> Result<(), Error> {
     match fs::symlink_metadata(tree) {
         Ok(metadata) if metadata.is_symlink() && metadata.uid() != 0 => Err(Error::refused(
             format!("refusing to follow symbolic link {}: it is not owned by root", tree.display()),
@@ -99,15 +99,15 @@ fn allow_exchange(directory: &Path, user: &User) -> io::Result<()> {
 }
 
 /// Chowns a tree to the user, if it exists and only root can replace it.
-fn hand_over(tree: &Path, user: &User) -> io::Result<()> {
-    match is_fixed(tree.parent().unwrap_or(tree))? {
-        true => files::if_present(give_tree(tree, user, None)).map(drop),
+fn chown_if_safe(tree: &Path, user: &User) -> io::Result<()> {
+    match only_root_can_replace(tree.parent().unwrap_or(tree))? {
+        true => files::if_present(chown_tree(tree, user, None)).map(drop),
         false => Ok(()),
     }
 }
 
 /// Whether only root can replace this directory. The directory itself may belong to another user.
-fn is_fixed(directory: &Path) -> io::Result<bool> {
+fn only_root_can_replace(directory: &Path) -> io::Result<bool> {
     let parent = directory.parent().unwrap_or(directory);
     Ok(files::is_controlled_by_root(directory)?
         || !directory.is_symlink() && files::is_controlled_by_root(parent)?)
@@ -116,7 +116,7 @@ fn is_fixed(directory: &Path) -> io::Result<bool> {
 /// Recursively chowns a tree to the user, who may be modifying it concurrently. To avoid races, each entry is opened
 /// without following links and chowned through its descriptor. Mounts inside the tree are skipped: `mount` is the
 /// parent directory's mount ID.
-fn give_tree(path: &Path, user: &User, mount: Option<u64>) -> io::Result<()> {
+fn chown_tree(path: &Path, user: &User, mount: Option<u64>) -> io::Result<()> {
     let flags = (OFlag::O_PATH | OFlag::O_NOFOLLOW).bits();
     let opened = OpenOptions::new().read(true).custom_flags(flags).open(path)?;
     let own_mount = files::mount_id(&opened)?;
@@ -124,24 +124,24 @@ fn give_tree(path: &Path, user: &User, mount: Option<u64>) -> io::Result<()> {
         return Ok(());
     }
     let metadata = opened.metadata()?;
-    if !belongs_to(&metadata, user) && may_be_given(&metadata) {
+    if !belongs_to(&metadata, user) && is_safe_to_chown(&metadata) {
         fchownat(&opened, "", Some(user.uid), Some(user.gid), AtFlags::AT_EMPTY_PATH)?;
     }
     if metadata.is_dir() {
         let directory = PathBuf::from(format!("/proc/self/fd/{}", opened.as_raw_fd()));
         for entry in fs::read_dir(&directory)? {
-            files::if_present(entry.and_then(|entry| give_entry(&entry, user, own_mount)))?;
+            files::if_present(entry.and_then(|entry| chown_entry(&entry, user, own_mount)))?;
         }
     }
     Ok(())
 }
 
 /// Most files already belong to the user, which takes only one system call to check.
-fn give_entry(entry: &DirEntry, user: &User, mount: u64) -> io::Result<()> {
+fn chown_entry(entry: &DirEntry, user: &User, mount: u64) -> io::Result<()> {
     let metadata = entry.metadata()?;
     match belongs_to(&metadata, user) && !metadata.is_dir() {
         true => Ok(()),
-        false => give_tree(&entry.path(), user, Some(mount)),
+        false => chown_tree(&entry.path(), user, Some(mount)),
     }
 }
 
@@ -151,6 +151,6 @@ fn belongs_to(metadata: &Metadata, user: &User) -> bool {
 
 /// Whether an entry is safe to chown. Only root or its owner can have put a directory here. But a user can move or
 /// hard-link a file here that they cannot read, so only root's files with a single link qualify.
-fn may_be_given(metadata: &Metadata) -> bool {
+fn is_safe_to_chown(metadata: &Metadata) -> bool {
     metadata.is_dir() || metadata.uid() == 0 && metadata.nlink() == 1
 }

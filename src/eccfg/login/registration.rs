@@ -52,7 +52,7 @@ impl<'a> Registration<'a> {
         let own = own.first().and_then(|own| own.key.id().ok()).map(|id| id.to_string());
         let replaces = if replaces_any { Some(ANY_KEY.to_owned()) } else { own };
         let former_name = other.into_iter().next().map(|other| other.name);
-        session.show_key(NodeIdentity::prepare(&session.layout, &name)?.key);
+        session.present_key(NodeIdentity::prepare(&session.layout, &name)?.key);
         Ok(Self { session, name, replaces, former_name })
     }
 
@@ -67,14 +67,14 @@ impl<'a> Registration<'a> {
         let replaces = self.replaces.as_ref().map(|id| format!("replaces={}", percent_encode(id)));
         let query: Vec<String> = subcluster.into_iter().chain(replaces).collect();
         let path = format!("/nodes/{}/key?{}", percent_encode(&self.name), query.join("&"));
-        let answered = remote.call::<Done>(Method::PUT, &path);
-        if let Err(client::Error::Conflict(_)) = &answered
+        let response = remote.call::<Done>(Method::PUT, &path);
+        if let Err(client::Error::Conflict(_)) = &response
             && self.replaces.as_deref() == Some(ANY_KEY)
         {
             // The only possible conflict is that the key itself was revoked, so have the next attempt create a new one.
             NodeIdentity::discard(&self.session.layout);
         }
-        answered?;
+        response?;
         NodeIdentity::confirm(&self.session.layout)
     }
 
@@ -82,7 +82,7 @@ impl<'a> Registration<'a> {
     ///
     /// # Errors
     /// As [`Self::submit`].
-    pub fn submit_in_place(&mut self, remote: &mut Remote) -> Result<(), Error> {
+    pub fn submit_replacing(&mut self, remote: &mut Remote) -> Result<(), Error> {
         self.replaces = Some(ANY_KEY.to_owned());
         self.submit(remote)
     }
@@ -92,7 +92,7 @@ impl<'a> Registration<'a> {
 ///
 /// # Errors
 /// [`Error::File`] if cluster.boot cannot be read.
-pub fn warn_of_other_name(session: &Session) -> Result<(), Error> {
+pub fn warn_if_renamed(session: &Session) -> Result<(), Error> {
     let name = configured_name(session)?;
     if let Ok(Some(NodeIdentity { name: known, .. })) = NodeIdentity::load(&session.layout)
         && !known.eq_ignore_ascii_case(&name)

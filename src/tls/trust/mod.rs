@@ -75,7 +75,7 @@ pub fn trust_authorities(authorities: RootCertStore) -> Result<ClientConfig, Err
 ///
 /// # Errors
 /// [`Error::Tls`] if TLS cannot be set up.
-pub(super) fn trust_key_showing(
+pub(super) fn trust_key_with_client_auth(
     key: KeyId,
     certificate: Arc<dyn ResolvesClientCert>,
 ) -> Result<ClientConfig, Error> {

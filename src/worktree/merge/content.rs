@@ -19,13 +19,13 @@ pub fn merge_versions(
     strategy: MergeStrategy,
     marker_size: u16,
 ) -> Result<(FileVersion, bool), Error> {
-    let (mode, is_decided) = merge_modes(base, local, upstream);
+    let (mode, is_clean) = merge_modes(base, local, upstream);
     let base_id = base.map(|base| base.id);
     if local.id == upstream.id || base_id == Some(upstream.id) {
-        return Ok((FileVersion { id: local.id, mode }, is_decided));
+        return Ok((FileVersion { id: local.id, mode }, is_clean));
     }
     if base_id == Some(local.id) {
-        return Ok((FileVersion { id: upstream.id, mode }, is_decided));
+        return Ok((FileVersion { id: upstream.id, mode }, is_clean));
     }
     // A link has no lines in common with a file: both sides are then treated as new.
     let base = base.filter(|base| base.is_link() == local.is_link());
@@ -34,13 +34,13 @@ pub fn merge_versions(
             let (id, is_chosen) = match strategy {
                 MergeStrategy::Mine => (local.id, true),
                 MergeStrategy::Theirs => (upstream.id, true),
-                MergeStrategy::Refuse | MergeStrategy::Manual => (local.id, false),
+                MergeStrategy::Abort | MergeStrategy::Manual => (local.id, false),
             };
-            return Ok((FileVersion { id, mode }, is_decided && is_chosen));
+            return Ok((FileVersion { id, mode }, is_clean && is_chosen));
         }
     }
     let (id, is_merged) = merge_lines(repository, base, [local, upstream], strategy, marker_size)?;
-    Ok((FileVersion { id, mode }, is_decided && is_merged))
+    Ok((FileVersion { id, mode }, is_clean && is_merged))
 }
 
 fn merge_modes(
@@ -93,7 +93,7 @@ fn merge_lines(
         match strategy {
             MergeStrategy::Mine => merged = merge(options.favor(FileFavor::Ours))?,
             MergeStrategy::Theirs => merged = merge(options.favor(FileFavor::Theirs))?,
-            MergeStrategy::Refuse | MergeStrategy::Manual => {}
+            MergeStrategy::Abort | MergeStrategy::Manual => {}
         }
     }
     Ok((repository.blob(merged.content())?, merged.is_automergeable()))
@@ -110,7 +110,7 @@ pub fn merge_file(
     }
     let [base, local, upstream] = versions;
     let sides = [local, upstream];
-    let (merged, is_decided) =
-        merge_versions(repository, Some(base), sides, MergeStrategy::Refuse, MARKER_SIZE)?;
-    Ok(is_decided.then_some(FileVersion { mode: local.mode, ..merged }))
+    let (merged, is_clean) =
+        merge_versions(repository, Some(base), sides, MergeStrategy::Abort, MARKER_SIZE)?;
+    Ok(is_clean.then_some(FileVersion { mode: local.mode, ..merged }))
 }

@@ -43,14 +43,14 @@ pub fn merge(
     let mut files = TreeFiles::new();
     let mut conflicts = Vec::new();
     for (path, &sides) in &all {
-        let (version, is_decided) = merge_path(repository, sides, strategy)?;
+        let (version, is_clean) = merge_path(repository, sides, strategy)?;
         files.extend(version.map(|version| (path.clone(), version)));
-        if !is_decided {
+        if !is_clean {
             conflicts.push(MergeConflict::at(path, sides));
         }
     }
     let local = repository.find_tree(trees[LOCAL])?;
-    for path in files_in_place_of_directories(&files) {
+    for path in file_directory_conflicts(&files) {
         let entry = local.get_path(&disk::join("".as_ref(), &path));
         let is_local = entry.is_ok_and(|entry| entry.kind() == Some(ObjectType::Blob));
         if strategy == if is_local { MergeStrategy::Theirs } else { MergeStrategy::Mine } {
@@ -70,7 +70,7 @@ pub fn merge(
     Ok(MergeResult { files, conflicts: if is_resolved { Vec::new() } else { conflicts } })
 }
 
-fn files_in_place_of_directories(files: &TreeFiles) -> BTreeSet<Vec<u8>> {
+fn file_directory_conflicts(files: &TreeFiles) -> BTreeSet<Vec<u8>> {
     let parents = files.keys().flat_map(|path| parent_directories(path));
     parents.filter(|path| files.contains_key(*path)).map(<[u8]>::to_vec).collect()
 }
@@ -81,11 +81,11 @@ fn merge_path(
     sides: MergeSides,
     strategy: MergeStrategy,
 ) -> Result<(Option<FileVersion>, bool), Error> {
-    let MergeSides { versions: [base, local, upstream], needs_decision } = sides;
-    if !needs_decision && (local == upstream || base == upstream) {
+    let MergeSides { versions: [base, local, upstream], is_conflict } = sides;
+    if !is_conflict && (local == upstream || base == upstream) {
         return Ok((local, true));
     }
-    if !needs_decision && base == local {
+    if !is_conflict && base == local {
         return Ok((upstream, true));
     }
     let merged = match (local, upstream) {
@@ -95,13 +95,13 @@ fn merge_path(
         _ => None,
     };
     Ok(match (strategy, merged) {
-        (_, Some((version, true))) if !needs_decision => (Some(version), true),
+        (_, Some((version, true))) if !is_conflict => (Some(version), true),
         (MergeStrategy::Mine, _) => (local, false),
         (MergeStrategy::Theirs, _) => (upstream, false),
-        (MergeStrategy::Refuse | MergeStrategy::Manual, Some((version, _))) => {
+        (MergeStrategy::Abort | MergeStrategy::Manual, Some((version, _))) => {
             (Some(version), false)
         }
-        (MergeStrategy::Refuse | MergeStrategy::Manual, None) => (local.or(upstream), false),
+        (MergeStrategy::Abort | MergeStrategy::Manual, None) => (local.or(upstream), false),
     })
 }
 
@@ -110,7 +110,7 @@ fn merge_path(
 pub enum MergeStrategy {
     /// Abort the update and change nothing.
     #[default]
-    Refuse,
+    Abort,
     /// Keep the local side.
     Mine,
     /// Take the upstream side.
@@ -132,7 +132,7 @@ pub struct MergeSides {
     /// Indexed by [`BASE`], [`LOCAL`] and [`UPSTREAM`].
     pub versions: [Option<FileVersion>; 3],
     /// Whether this is a conflict regardless of the versions.
-    pub needs_decision: bool,
+    pub is_conflict: bool,
 }
 
 /// The versions of all paths in the ancestor, local and upstream trees.

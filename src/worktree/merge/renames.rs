@@ -26,7 +26,7 @@ pub fn follow_renames(
     let mut merge = RenameMerge { repository, all, strategy };
     for old in old_names {
         match (local.get(old), upstream.get(old)) {
-            (Some(here), Some(there)) if here == there => merge.renamed_alike(old, here),
+            (Some(here), Some(there)) if here == there => merge.renamed_identically(old, here),
             (Some(here), Some(there)) => merge.renamed_differently(old, here, there)?,
             (Some(new), None) => merge.renamed_by_one(old, new, LOCAL, UPSTREAM)?,
             (None, Some(new)) => merge.renamed_by_one(old, new, UPSTREAM, LOCAL)?,
@@ -75,7 +75,7 @@ impl RenameMerge<'_> {
     }
 
     /// Both sides gave the file the same name.
-    fn renamed_alike(&mut self, old: &[u8], new: &[u8]) {
+    fn renamed_identically(&mut self, old: &[u8], new: &[u8]) {
         let base = self.all.remove(old).and_then(|sides| sides.versions[BASE]);
         self.sides_of(new).versions[BASE] = base;
     }
@@ -86,15 +86,15 @@ impl RenameMerge<'_> {
         let local = self.sides_of(here).versions[LOCAL];
         let upstream = self.sides_of(there).versions[UPSTREAM];
         if let (Some(_), Some(theirs)) = (local, upstream) {
-            let (merged, is_decided) = self.merge([base, local, upstream], MARKER_SIZE)?;
+            let (merged, is_clean) = self.merge([base, local, upstream], MARKER_SIZE)?;
             // If the contents cannot be merged, the result is the local side, so let each name keep its own version.
-            let is_local_side = !is_decided && merged == local;
+            let is_local_side = !is_clean && merged == local;
             self.sides_of(here).versions[LOCAL] = merged;
             self.sides_of(there).versions[UPSTREAM] =
                 if is_local_side { Some(theirs) } else { merged };
         }
         for path in [old, here, there] {
-            self.sides_of(path).needs_decision = true;
+            self.sides_of(path).is_conflict = true;
         }
         Ok(())
     }
@@ -123,9 +123,9 @@ impl RenameMerge<'_> {
             if !is_other_kind {
                 target.versions[other] = kept;
             }
-            target.needs_decision = target.versions[other].is_none();
+            target.is_conflict = target.versions[other].is_none();
         } else if kept.is_none() {
-            self.sides_of(new).needs_decision = true;
+            self.sides_of(new).is_conflict = true;
         } else {
             let mut sides = [base, None, None];
             (sides[side], sides[other]) = (renamed, kept);
@@ -144,8 +144,8 @@ impl RenameMerge<'_> {
     ) -> Result<(Option<FileVersion>, bool), Error> {
         let [base, Some(local), Some(upstream)] = sides else { return Ok((None, false)) };
         let sides = [local, upstream];
-        let (merged, is_decided) =
+        let (merged, is_clean) =
             merge_versions(self.repository, base, sides, self.strategy, marker_size)?;
-        Ok((Some(merged), is_decided))
+        Ok((Some(merged), is_clean))
     }
 }

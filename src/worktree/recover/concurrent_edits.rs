@@ -102,13 +102,13 @@ impl CarryOver<'_> {
             PathState::Occupied(metadata) => disk::version(&disk::join(self.new, path), metadata)?,
             PathState::Free | PathState::Blocked(_) => None,
         };
-        let is_as_scanned = match &state {
-            PathState::Occupied(metadata) => self.is_as_scanned(path, metadata, current),
+        let is_unchanged_since_scan = match &state {
+            PathState::Occupied(metadata) => self.is_unchanged_since_scan(path, metadata, current),
             _ => false,
         };
         match (scanned, edited, current) {
             (_, Some(_), _) if edited == current => Ok(()),
-            (_, _, Some(current)) if is_as_scanned => {
+            (_, _, Some(current)) if is_unchanged_since_scan => {
                 self.stage_link(path)?;
                 self.replace(path, current)
             }
@@ -116,14 +116,14 @@ impl CarryOver<'_> {
                 self.merge(path, [scanned, edited, current])
             }
             // Upstream deleted the file, so do not silently restore it.
-            (Some(_), Some(_), None) => self.note_overlap(path),
+            (Some(_), Some(_), None) => self.record_conflict(path),
             _ if matches!(state, PathState::Free) => self.add(path),
-            _ => self.note_overlap(path),
+            _ => self.record_conflict(path),
         }
     }
 
     /// Whether a file in the new tree still matches the old tree's file at scan time.
-    fn is_as_scanned(
+    fn is_unchanged_since_scan(
         &self,
         path: &[u8],
         metadata: &Metadata,
@@ -135,7 +135,7 @@ impl CarryOver<'_> {
         }
     }
 
-    fn note_overlap(&mut self, path: &[u8]) -> Result<(), Error> {
+    fn record_conflict(&mut self, path: &[u8]) -> Result<(), Error> {
         self.overlapping.push(path.to_vec());
         Ok(())
     }
@@ -151,7 +151,7 @@ impl CarryOver<'_> {
         let upstream = disk::store_blob(repository, &new, current.mode)?;
         let versions = [scanned, disk::store_blob(repository, &old, edited.mode)?, upstream];
         let Some(merged) = merge_file(repository, versions)? else {
-            return self.note_overlap(path);
+            return self.record_conflict(path);
         };
         let mode = if edited.mode == scanned.mode { current.mode } else { edited.mode };
         let content = repository.find_blob(merged.id)?;
@@ -185,13 +185,13 @@ impl CarryOver<'_> {
             return fs::remove_file(staged).map_err(Error::file(staged));
         }
         exchange_files(staged, &new).map_err(Error::file(&new))?;
-        self.note_overlap(path)
+        self.record_conflict(path)
     }
 
     /// Adds a file to the new tree, which has nothing at this path.
     fn add(&mut self, path: &[u8]) -> Result<(), Error> {
         match link_file(self.old, self.new, path, path) {
-            Err(error) if is_occupied(&error) => self.note_overlap(path),
+            Err(error) if is_occupied(&error) => self.record_conflict(path),
             linked => linked.map_err(Error::file(&disk::join(self.new, path))),
         }
     }
@@ -200,10 +200,10 @@ impl CarryOver<'_> {
     fn set_aside(&mut self, path: &[u8]) -> Result<(), Error> {
         let edited = disk::metadata(&disk::join(self.old, path))?;
         // An interrupted run may already have saved this edit.
-        let is_kept = |_: &Path, found: &Metadata| {
+        let is_saved = |_: &Path, found: &Metadata| {
             Ok(edited.as_ref().is_some_and(|edited| is_same_inode(found, edited)))
         };
-        let name = set_aside(self.old, self.new, path, is_kept)?;
+        let name = set_aside(self.old, self.new, path, is_saved)?;
         self.set_aside.push(self.checkout.tree_path(&name));
         Ok(())
     }
@@ -212,7 +212,7 @@ impl CarryOver<'_> {
     fn deletion(&self, path: &[u8]) -> Result<(), Error> {
         let Some(metadata) = disk::file_at(self.new, path)? else { return Ok(()) };
         let new = disk::join(self.new, path);
-        if !self.is_as_scanned(path, &metadata, disk::version(&new, &metadata)?) {
+        if !self.is_unchanged_since_scan(path, &metadata, disk::version(&new, &metadata)?) {
             return Ok(());
         }
         match fs::remove_file(&new) {

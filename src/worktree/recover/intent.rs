@@ -15,7 +15,7 @@ use crate::tree_files::{DIRECTORY, FileVersion};
 
 /// A swap that is about to happen, or has happened but whose concurrent edits have not been carried over yet.
 #[derive(Clone, Debug)]
-pub enum UpdateJournal {
+pub enum UpdateIntent {
     /// Swaps the entire tree.
     Trees {
         /// The new tree's generation.
@@ -88,7 +88,7 @@ impl SingleFileChange {
 
 /// The JSON format on disk. Other versions of eccfg read it, so the field names must not change.
 #[derive(Serialize, Deserialize)]
-struct JournalRecord {
+struct IntentRecord {
     generation: char,
     seen: Vec<SeenRecord>,
     file: Option<SingleFileRecord>,
@@ -118,18 +118,18 @@ struct SingleFileRecord {
     target: String,
 }
 
-impl UpdateJournal {
+impl UpdateIntent {
     /// Reads the record of an interrupted update. Returns `None` if it is missing or incomplete, in which case nothing
     /// was swapped.
     pub fn read(paths: &WorkingCopyPaths) -> Result<Option<Self>, Error> {
-        let file = paths.journal();
+        let file = paths.intent();
         let text = match fs::read(&file) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(Error::file(&file)(error)),
         };
-        match serde_json::from_slice::<JournalRecord>(&text) {
-            Ok(record) => Ok(Some(record.into_journal()?)),
+        match serde_json::from_slice::<IntentRecord>(&text) {
+            Ok(record) => Ok(Some(record.into_intent()?)),
             Err(_) => Ok(None),
         }
     }
@@ -137,19 +137,19 @@ impl UpdateJournal {
     /// Writes the record durably, replacing any earlier one. Must be called before the swap.
     pub fn write(&self, paths: &WorkingCopyPaths) -> Result<(), Error> {
         let text =
-            serde_json::to_vec(&JournalRecord::of(self)).expect("the record serializes to JSON");
-        let file = paths.journal();
+            serde_json::to_vec(&IntentRecord::of(self)).expect("the record serializes to JSON");
+        let file = paths.intent();
         files::replace(&file, &text, 0o644, None).map_err(Error::file(&file))
     }
 
     /// Deletes the record once the update is finished.
     pub fn clear(paths: &WorkingCopyPaths) -> Result<(), Error> {
-        remove_file(&paths.journal())
+        remove_file(&paths.intent())
     }
 }
 
-impl JournalRecord {
-    fn of(journal: &UpdateJournal) -> Self {
+impl IntentRecord {
+    fn of(intent: &UpdateIntent) -> Self {
         let records = |seen: &[SeenFiles]| seen.iter().map(SeenRecord::of).collect();
         let record = |generation: &Generation, seen: &[SeenFiles]| Self {
             generation: if *generation == Generation::A { 'a' } else { 'b' },
@@ -164,16 +164,16 @@ impl JournalRecord {
             file: Some(SingleFileRecord::of(change)),
             ..record(generation, &[])
         };
-        match journal {
-            UpdateJournal::Trees { generation, seen } => record(generation, seen),
-            UpdateJournal::Trial { generation, seen, new } => {
+        match intent {
+            UpdateIntent::Trees { generation, seen } => record(generation, seen),
+            UpdateIntent::Trial { generation, seen, new } => {
                 Self { trial: Some(records(new)), ..record(generation, seen) }
             }
-            UpdateJournal::Return { generation, seen } => {
+            UpdateIntent::Return { generation, seen } => {
                 Self { is_return: true, ..record(generation, seen) }
             }
-            UpdateJournal::SingleFile(generation, change) => single(generation, change),
-            UpdateJournal::SingleTrial { generation, change, waiting, is_return } => Self {
+            UpdateIntent::SingleFile(generation, change) => single(generation, change),
+            UpdateIntent::SingleTrial { generation, change, waiting, is_return } => Self {
                 waiting: Some(*waiting),
                 is_return: *is_return,
                 ..single(generation, change)
@@ -181,15 +181,15 @@ impl JournalRecord {
         }
     }
 
-    fn into_journal(self) -> Result<UpdateJournal, git2::Error> {
+    fn into_intent(self) -> Result<UpdateIntent, git2::Error> {
         let generation = if self.generation == 'a' { Generation::A } else { Generation::B };
         if let Some(file) = self.file.or(self.directory) {
             let (change, is_return) = (file.into_change()?, self.is_return);
             return Ok(match self.waiting {
                 Some(waiting) => {
-                    UpdateJournal::SingleTrial { generation, change, waiting, is_return }
+                    UpdateIntent::SingleTrial { generation, change, waiting, is_return }
                 }
-                None => UpdateJournal::SingleFile(generation, change),
+                None => UpdateIntent::SingleFile(generation, change),
             });
         }
         let files = |records: Vec<SeenRecord>| {
@@ -197,9 +197,9 @@ impl JournalRecord {
         };
         let seen = files(self.seen)?;
         Ok(match self.trial {
-            Some(new) => UpdateJournal::Trial { generation, seen, new: files(new)? },
-            None if self.is_return => UpdateJournal::Return { generation, seen },
-            None => UpdateJournal::Trees { generation, seen },
+            Some(new) => UpdateIntent::Trial { generation, seen, new: files(new)? },
+            None if self.is_return => UpdateIntent::Return { generation, seen },
+            None => UpdateIntent::Trees { generation, seen },
         })
     }
 }

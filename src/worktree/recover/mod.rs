@@ -7,7 +7,7 @@ mod set_aside;
 
 use ecconfigd_base::time::timed;
 
-use self::intent::UpdateJournal;
+use self::intent::UpdateIntent;
 use self::remove_tree::discard_other_tree;
 use crate::swap::exchange::{exchange_trees, sync_exchange};
 use crate::swap::single_file::FileSwap;
@@ -18,7 +18,7 @@ pub struct RecoveredUpdate {
     /// The backup files created for conflicting edits.
     pub set_aside: Vec<Vec<u8>>,
     /// Whether new files were live without having been accepted, and the previous ones were restored.
-    pub has_gone_back: bool,
+    pub has_reverted: bool,
 }
 
 impl Updater<'_> {
@@ -27,22 +27,22 @@ impl Updater<'_> {
     /// # Errors
     /// [`Error::File`] or [`Error::Git`] if the working copy cannot be read or written.
     pub fn recover(&mut self) -> Result<RecoveredUpdate, Error> {
-        let has_gone_back = self.undo_trial()?;
+        let has_reverted = self.undo_trial()?;
         let (current, checkouts) =
             (self.working_copy.generation, self.working_copy.checkouts.len());
-        let set_aside = match UpdateJournal::read(&self.working_copy.paths)? {
+        let set_aside = match UpdateIntent::read(&self.working_copy.paths)? {
             Some(
-                UpdateJournal::Trees { generation, seen }
-                | UpdateJournal::Return { generation, seen },
+                UpdateIntent::Trees { generation, seen }
+                | UpdateIntent::Return { generation, seen },
             ) if current == Some(generation) && seen.len() == checkouts => {
                 self.carry_over_edits(&seen)?
             }
-            Some(UpdateJournal::SingleTrial { generation, change, is_return: true, .. })
+            Some(UpdateIntent::SingleTrial { generation, change, is_return: true, .. })
                 if current == Some(generation) && change.checkout < checkouts =>
             {
                 FileSwap::new(self.working_copy, change).carry_over_edit()?
             }
-            Some(UpdateJournal::SingleFile(generation, change))
+            Some(UpdateIntent::SingleFile(generation, change))
                 if current == Some(generation) && change.checkout < checkouts =>
             {
                 FileSwap::new(self.working_copy, change).recover()?
@@ -50,11 +50,11 @@ impl Updater<'_> {
             _ => Vec::new(),
         };
         // This also deletes an incomplete record, which means that nothing was swapped.
-        UpdateJournal::clear(&self.working_copy.paths)?;
+        UpdateIntent::clear(&self.working_copy.paths)?;
         self.working_copy.checkouts.iter().try_for_each(Checkout::remove_stale_lock)?;
         self.working_copy.paths.clear_staged_file()?;
         discard_other_tree(&self.working_copy.paths)?;
-        Ok(RecoveredUpdate { set_aside, has_gone_back })
+        Ok(RecoveredUpdate { set_aside, has_reverted })
     }
 
     /// Restores the old tree or file if live validation failed or was interrupted, and returns whether it did. The
@@ -66,13 +66,13 @@ impl Updater<'_> {
         if !self.working_copy.paths.other_tree.exists() {
             return Ok(false);
         }
-        match UpdateJournal::read(&self.working_copy.paths)? {
-            Some(UpdateJournal::Trial { generation, new, .. }) if generation == current => {
-                UpdateJournal::Return { generation: before, seen: new }
+        match UpdateIntent::read(&self.working_copy.paths)? {
+            Some(UpdateIntent::Trial { generation, new, .. }) if generation == current => {
+                UpdateIntent::Return { generation: before, seen: new }
                     .write(&self.working_copy.paths)?;
             }
-            Some(UpdateJournal::Return { generation, .. }) if generation == before => {}
-            Some(UpdateJournal::SingleTrial { generation, change, waiting, is_return })
+            Some(UpdateIntent::Return { generation, .. }) if generation == before => {}
+            Some(UpdateIntent::SingleTrial { generation, change, waiting, is_return })
                 if generation == current && change.checkout < self.working_copy.checkouts.len() =>
             {
                 return FileSwap::new(self.working_copy, change).undo_trial(waiting, is_return);

@@ -36,16 +36,16 @@ pub fn remove_tree(tree: &Path) -> Result<(), Error> {
 /// # Errors
 /// [`Error::File`] if it cannot be moved either.
 pub fn discard_other_tree(paths: &WorkingCopyPaths) -> Result<(), Error> {
-    let remains = paths.remains();
-    if remains.exists() {
+    let leftovers = paths.leftovers();
+    if leftovers.exists() {
         // Any failure was already reported when the files were moved here.
-        let _ = remove_tree(&remains);
+        let _ = remove_tree(&leftovers);
     }
     let Err(error) = remove_tree(&paths.other_tree) else { return Ok(()) };
-    fs::create_dir_all(&remains).map_err(Error::file(&remains))?;
+    fs::create_dir_all(&leftovers).map_err(Error::file(&leftovers))?;
     let is_free = |path: &PathBuf| path.symlink_metadata().is_err();
-    let mut destinations = (1..u32::MAX).map(|number| remains.join(number.to_string()));
-    let destination = destinations.find(is_free).unwrap_or(remains);
+    let mut destinations = (1..u32::MAX).map(|number| leftovers.join(number.to_string()));
+    let destination = destinations.find(is_free).unwrap_or(leftovers);
     fs::rename(&paths.other_tree, &destination).map_err(Error::file(&paths.other_tree))?;
     let error = match error {
         Error::File { path, source } => {

@@ -9,7 +9,7 @@ use crate::swap::builder::duplicate;
 use crate::{Error, LocalChange, TreeEditor};
 
 /// Maximum number of backups of one file before the user must clean up.
-const MAX_KEPT: u32 = 20;
+const MAX_BACKUPS: u32 = 20;
 
 impl TreeEditor<'_> {
     /// Backs up a changed file, unless an identical backup exists. Returns the backup's tree path, or
@@ -24,40 +24,40 @@ impl TreeEditor<'_> {
         if metadata.is_dir() {
             return Ok(None);
         }
-        let last = name_beside(&root, &change.path, MAX_KEPT)?;
+        let last = backup_name(&root, &change.path, MAX_BACKUPS)?;
         if disk::file_at(&root, &last)?.is_some() {
             return Err(Error::TooManyEdits {
                 tree: self.working_copy.paths.tree.clone(),
                 path: self.working_copy.path_of(change),
-                count: MAX_KEPT,
+                count: MAX_BACKUPS,
             });
         }
         let edited = disk::version(&disk::join(&root, &change.path), &metadata)?;
-        let is_kept = |file: &Path, found: &Metadata| Ok(disk::version(file, found)? == edited);
-        let name = set_aside(&root, &root, &change.path, is_kept)?;
+        let is_saved = |file: &Path, found: &Metadata| Ok(disk::version(file, found)? == edited);
+        let name = set_aside(&root, &root, &change.path, is_saved)?;
         Ok(Some(checkout.tree_path(&name)))
     }
 }
 
-/// Links a file from the tree `old` into the tree `new` under a backup name, and returns that name. `is_kept` decides
+/// Links a file from the tree `old` into the tree `new` under a backup name, and returns that name. `is_saved` decides
 /// whether an existing backup already holds this edit.
 pub fn set_aside(
     old: &Path,
     new: &Path,
     path: &[u8],
-    is_kept: impl Fn(&Path, &Metadata) -> Result<bool, Error>,
+    is_saved: impl Fn(&Path, &Metadata) -> Result<bool, Error>,
 ) -> Result<Vec<u8>, Error> {
     let mut number = 0;
     loop {
         number += 1;
-        let name = name_beside(new, path, number)?;
+        let name = backup_name(new, path, number)?;
         let file = disk::join(new, &name);
         match disk::path_state(new, &name)? {
             PathState::Free => match link_file(old, new, path, &name) {
                 Err(error) if is_occupied(&error) => continue,
                 linked => linked.map_err(Error::file(&file))?,
             },
-            PathState::Occupied(found) if is_kept(&file, &found)? => {}
+            PathState::Occupied(found) if is_saved(&file, &found)? => {}
             _ => continue,
         }
         return Ok(name);
@@ -65,7 +65,7 @@ pub fn set_aside(
 }
 
 /// `FILE.mine`, `FILE.mine2` and so on, or `DIRECTORY.mine/FILE` if a non-directory has replaced the parent.
-fn name_beside(tree: &Path, path: &[u8], number: u32) -> Result<Vec<u8>, Error> {
+fn backup_name(tree: &Path, path: &[u8], number: u32) -> Result<Vec<u8>, Error> {
     let end = match disk::path_state(tree, path)? {
         PathState::Blocked(end) => end,
         _ => path.len(),

@@ -88,7 +88,7 @@ impl WorkingCopy {
     ///
     /// # Errors
     /// [`Error::Conflicts`] names the files.
-    pub fn refuse_conflicts(&self) -> Result<(), Error> {
+    pub fn ensure_no_conflicts(&self) -> Result<(), Error> {
         let mut paths = Vec::new();
         for checkout in &self.checkouts {
             let index = checkout.index(self.generation)?;

@@ -15,7 +15,7 @@ use crate::{Error, disk};
 const FILE: &[u8] = b".gitignore";
 
 /// Temporary and backup files of editors and package managers. A `.gitignore` can override these patterns.
-pub const LEFT_BY_PROGRAMS: &str = r"*~
+pub const DEFAULT_IGNORE_PATTERNS: &str = r"*~
 .*.sw?
 \#*#
 .#*
@@ -33,7 +33,7 @@ pub const LEFT_BY_PROGRAMS: &str = r"*~
 /// The ignore patterns of one checkout.
 pub struct IgnoreRules<'a> {
     root: &'a Path,
-    /// [`LEFT_BY_PROGRAMS`] and the repository's `info/exclude`.
+    /// [`DEFAULT_IGNORE_PATTERNS`] and the repository's `info/exclude`.
     general: Vec<Pattern>,
     /// Each directory's patterns, loaded on demand.
     by_directory: HashMap<Vec<u8>, Vec<Pattern>>,
@@ -42,7 +42,7 @@ pub struct IgnoreRules<'a> {
 impl<'a> IgnoreRules<'a> {
     /// `root` is the checkout's root, and `repository` its git directory.
     pub fn new(root: &'a Path, repository: &Path) -> Result<Self, Error> {
-        let mut general = parse(LEFT_BY_PROGRAMS.as_bytes());
+        let mut general = parse(DEFAULT_IGNORE_PATTERNS.as_bytes());
         general.extend(read(&repository.join("info/exclude"))?);
         Ok(Self { root, general, by_directory: HashMap::new() })
     }

@@ -119,8 +119,8 @@ impl<'a> TreeBuilder<'a> {
         self.create_parents(path)?;
         let content = self.repository.find_blob(version.id)?.content().to_vec();
         let scanned = self.scanned;
-        let was_there = scanned.tracked.contains_key(path) || scanned.untracked.contains_key(path);
-        let before = match was_there {
+        let existed = scanned.tracked.contains_key(path) || scanned.untracked.contains_key(path);
+        let before = match existed {
             true => disk::file_at(self.old, path)?.filter(fs::Metadata::is_file),
             false => None,
         };

@@ -35,9 +35,9 @@ impl Updater<'_> {
         &mut self,
         targets: &[Oid],
         strategy: MergeStrategy,
-        judges: Judges<'_>,
+        validators: Validators<'_>,
     ) -> Result<UpdateOutcome, Error> {
-        match self.update_if_accepted(targets, strategy, judges) {
+        match self.update_if_accepted(targets, strategy, validators) {
             Err(Error::Rejected(why)) => {
                 let set_aside = self.recover()?.set_aside;
                 Ok(UpdateOutcome::Rejected { why, set_aside })
@@ -50,22 +50,22 @@ impl Updater<'_> {
         &mut self,
         targets: &[Oid],
         strategy: MergeStrategy,
-        judges: Judges<'_>,
+        validators: Validators<'_>,
     ) -> Result<UpdateOutcome, Error> {
         if !self.working_copy.is_moving
-            && let Some(updated) = FileSwap::update(self.working_copy, targets, judges)?
+            && let Some(updated) = FileSwap::update(self.working_copy, targets, validators)?
         {
             return Ok(UpdateOutcome::Updated(updated));
         }
         let plan = self.working_copy.plan(targets, strategy)?;
         let has_conflicts = !plan.conflicts.is_empty();
-        if strategy == MergeStrategy::Refuse && has_conflicts {
+        if strategy == MergeStrategy::Abort && has_conflicts {
             return Ok(UpdateOutcome::Conflicted(plan.conflicts));
         }
         // A tree with conflict markers is never valid, and the mail server is not reloaded for it.
         let needs_validation = !has_conflicts && !plan.file_statuses(self.working_copy).is_empty();
-        let judges = if needs_validation { judges } else { Judges::default() };
-        Ok(UpdateOutcome::Updated(self.apply(plan, judges)?))
+        let validators = if needs_validation { validators } else { Validators::default() };
+        Ok(UpdateOutcome::Updated(self.apply(plan, validators)?))
     }
 }
 
@@ -99,12 +99,12 @@ pub struct UpdatedFiles {
 }
 
 /// Accepts or rejects the new tree before an update is final.
-pub trait TreeJudge {
+pub trait TreeValidator {
     /// Validates the tree at this path.
     ///
     /// # Errors
     /// If the tree is rejected.
-    fn judge(&self, tree: &Path) -> Result<(), TreeRejection>;
+    fn validate(&self, tree: &Path) -> Result<(), TreeRejection>;
 }
 
 /// Why a new tree must not stay.
@@ -129,16 +129,16 @@ pub enum RejectedBy {
 
 /// The validators for an update.
 #[derive(Clone, Copy, Default)]
-pub struct Judges<'a> {
+pub struct Validators<'a> {
     /// Runs before the tree is visible.
-    pub hidden: Option<&'a dyn TreeJudge>,
+    pub hidden: Option<&'a dyn TreeValidator>,
     /// These run in order once the tree is live. If one rejects it, the old tree is restored.
-    pub live: &'a [&'a dyn TreeJudge],
+    pub live: &'a [&'a dyn TreeValidator],
 }
 
-impl Judges<'_> {
+impl Validators<'_> {
     /// Runs the live validators, stopping at the first rejection.
-    pub(crate) fn judge_live(&self, tree: &Path) -> Result<(), TreeRejection> {
+    pub(crate) fn validate_live(&self, tree: &Path) -> Result<(), TreeRejection> {
         self.live.iter().try_for_each(|validator| validator.validate(tree))
     }
 }

@@ -67,7 +67,7 @@ impl WorkingCopy {
         let head = checkout.head(self.generation)?;
         let base = checkout.files(head)?;
         let upstream = checkout.files(Some(target))?;
-        refuse_obstacles(checkout, &upstream)?;
+        ensure_safe_paths(checkout, &upstream)?;
         let index = checkout.index(self.generation)?;
         let mut scanned = timed(format_args!("scan the files of {}", checkout.subcluster), || {
             checkout.scan(&self.paths.tree, &base, &index)
@@ -83,8 +83,8 @@ impl WorkingCopy {
                 true => Ok(MergeResult { files: upstream.clone(), conflicts: Vec::new() }),
                 false => merge(&checkout.repository, trees, strategy),
             })?;
-        if strategy != MergeStrategy::Refuse || merged.conflicts.is_empty() {
-            refuse_file_in_place_of_directory(&self.paths.tree, checkout, &merged, &scanned)?;
+        if strategy != MergeStrategy::Abort || merged.conflicts.is_empty() {
+            ensure_no_file_directory_conflict(&self.paths.tree, checkout, &merged, &scanned)?;
         }
         Ok(CheckoutPlan { target, base, upstream, scanned, local_tree, local_files, merged })
     }
@@ -121,7 +121,7 @@ impl CheckoutPlan {
 }
 
 /// Where one side has a file and the other a directory, only one of them can be in the tree.
-fn refuse_file_in_place_of_directory(
+fn ensure_no_file_directory_conflict(
     tree: &Path,
     checkout: &Checkout,
     merged: &MergeResult,
@@ -142,7 +142,7 @@ fn refuse_file_in_place_of_directory(
 }
 
 /// Rejects unsafe paths in a revision that was pushed before the server checked for them.
-fn refuse_obstacles(checkout: &Checkout, upstream: &TreeFiles) -> Result<(), Error> {
+fn ensure_safe_paths(checkout: &Checkout, upstream: &TreeFiles) -> Result<(), Error> {
     for (path, version) in upstream {
         let link = match version.is_link() {
             true => Some(checkout.repository.find_blob(version.id)?),

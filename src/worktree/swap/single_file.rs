@@ -21,15 +21,15 @@ use super::builder::duplicate;
 use super::new_file::NewFile;
 use crate::generation::Generation;
 use crate::recover::concurrent_edits;
-use crate::recover::intent::{SingleFileChange, UpdateJournal};
+use crate::recover::intent::{SingleFileChange, UpdateIntent};
 use crate::recover::remove_tree::discard_other_tree;
 use crate::scan::{FileStat, walk};
 use crate::tree_files::{
     Difference, TreeFiles, difference, is_git_internal, parent_directories, read_directory,
 };
 use crate::{
-    Checkout, Error, FileStatus, Judges, TreeJudge, UpdatedFiles, WorkingCopy, WorkingCopyPaths,
-    disk,
+    Checkout, Error, FileStatus, TreeValidator, UpdatedFiles, Validators, WorkingCopy,
+    WorkingCopyPaths, disk,
 };
 
 /// Swaps one file in a locked working copy.
@@ -54,26 +54,26 @@ impl<'a> FileSwap<'a> {
     pub fn update(
         working_copy: &'a WorkingCopy,
         targets: &[Oid],
-        judges: Judges<'_>,
+        validators: Validators<'_>,
     ) -> Result<Option<UpdatedFiles>, Error> {
         let change = single_change(working_copy, targets)?;
-        change.map_or(Ok(None), |change| Self::new(working_copy, change).apply(judges))
+        change.map_or(Ok(None), |change| Self::new(working_copy, change).apply(validators))
     }
 
-    fn apply(&self, judges: Judges<'_>) -> Result<Option<UpdatedFiles>, Error> {
+    fn apply(&self, validators: Validators<'_>) -> Result<Option<UpdatedFiles>, Error> {
         if let Some(validator) = validators.hidden
             && !self.validator_copy(validator)?
         {
             return Ok(None);
         }
-        let is_trial = !judges.live.is_empty();
+        let is_trial = !validators.live.is_empty();
         let exchanged = timed("swap one file", || self.exchange_file(is_trial));
         let Ok(Some(directory)) = exchanged else {
             // If the problem also prevents a full swap, that will report it.
             exchanged
                 .inspect_err(|error| tracing::debug!("cannot swap the single file: {error}"))
                 .ok();
-            UpdateJournal::clear(self.paths)?;
+            UpdateIntent::clear(self.paths)?;
             discard_other_tree(self.paths)?;
             return Ok(None);
         };
@@ -81,13 +81,13 @@ impl<'a> FileSwap<'a> {
         // The swap must be durable before anything on disk records it as done.
         directory.sync_all().map_err(Error::file(&self.paths.tree))?;
         if is_trial {
-            judges.judge_live(&self.paths.tree)?;
-            UpdateJournal::SingleFile(generation, self.change.clone()).write(self.paths)?;
+            validators.validate_live(&self.paths.tree)?;
+            UpdateIntent::SingleFile(generation, self.change.clone()).write(self.paths)?;
         }
         generation.install_index(repository)?;
         generation.install_head(repository)?;
         let set_aside = timed("check for a concurrent edit", || self.carry_over_edit())?;
-        UpdateJournal::clear(self.paths)?;
+        UpdateIntent::clear(self.paths)?;
         discard_other_tree(self.paths)?;
         let path = self.checkout.tree_path(&self.change.path);
         let files = vec![(FileStatus::Updated, path)];
@@ -107,9 +107,7 @@ impl<'a> FileSwap<'a> {
         generation.prepare_head(repository, self.change.target)?;
         match is_trial {
             true => self.write_trial(false)?,
-            false => {
-                UpdateJournal::SingleFile(generation, self.change.clone()).write(self.paths)?
-            }
+            false => UpdateIntent::SingleFile(generation, self.change.clone()).write(self.paths)?,
         }
         // The directory may have been moved while waiting for the disk.
         let Some(directory) = self.open_directory()? else { return Ok(None) };
@@ -170,9 +168,9 @@ impl<'a> FileSwap<'a> {
     /// Writes the new file durably, outside the tree.
     fn write_new_file(&self, metadata: Metadata) -> Result<PathBuf, Error> {
         discard_other_tree(self.paths)?;
-        let file = self.waiting_file();
+        let file = self.spare_file();
         let directory = file.parent().expect("every file in a tree has a parent");
-        create_waiting_directory(directory)?;
+        create_private_directory(directory)?;
         let content = self.checkout.repository.find_blob(self.change.after.id)?.content().to_vec();
         let replaces = Some((self.file_on_disk(), metadata));
         NewFile { file: file.clone(), version: self.change.after, content, replaces }.write()?;
@@ -181,7 +179,7 @@ impl<'a> FileSwap<'a> {
     }
 
     /// The file outside the tree: the new one before the swap, and the old one after it.
-    fn waiting_file(&self) -> PathBuf {
+    fn spare_file(&self) -> PathBuf {
         let root = self.checkout.root_in(&self.paths.other_tree);
         disk::join(&root, &self.change.path)
     }
@@ -219,7 +217,7 @@ impl<'a> FileSwap<'a> {
 
     /// Finishes an update that was killed after the swap. Does nothing if it was killed before.
     pub fn recover(&self) -> Result<Vec<Vec<u8>>, Error> {
-        let replaced = self.waiting_file();
+        let replaced = self.spare_file();
         let is_exchanged = match disk::metadata(&replaced)? {
             _ if self.change.is_directory() => true,
             None => false,
@@ -241,7 +239,7 @@ impl<'a> FileSwap<'a> {
     ///
     /// # Errors
     /// [`Error::Rejected`] if validation fails, [`Error::File`] or [`Error::Git`] if the copy cannot be written.
-    fn validate_copy(&self, validator: &dyn TreeJudge) -> Result<bool, Error> {
+    fn validate_copy(&self, validator: &dyn TreeValidator) -> Result<bool, Error> {
         let Some(metadata) = self.unchanged_file()? else { return Ok(false) };
         self.write_new_file(metadata)?;
         let result =
@@ -273,34 +271,34 @@ impl<'a> FileSwap<'a> {
     /// Records the intent to swap in the file outside the tree, either to start a trial or to undo one.
     fn write_trial(&self, is_return: bool) -> Result<(), Error> {
         let (generation, _) = self.git_state();
-        let waiting = self.waiting_inode()?.unwrap_or_default();
+        let waiting = self.spare_inode()?.unwrap_or_default();
         let change = self.change.clone();
-        UpdateJournal::SingleTrial { generation, change, waiting, is_return }.write(self.paths)
+        UpdateIntent::SingleTrial { generation, change, waiting, is_return }.write(self.paths)
     }
 
     /// Restores the old file, unless that has already happened or the new one was never swapped in. `waiting` and
     /// `is_return` come from the intent record. Returns whether the new file was ever live.
     pub fn undo_trial(&self, waiting: u64, is_return: bool) -> Result<bool, Error> {
-        let Some(inode) = self.waiting_inode()? else { return Ok(is_return) };
+        let Some(inode) = self.spare_inode()? else { return Ok(is_return) };
         let is_exchanged = inode != waiting;
         if is_exchanged == is_return {
             return Ok(is_return);
         }
         if is_return {
-            return self.put_file_back().map(|()| true);
+            return self.restore_old_file().map(|()| true);
         }
         let target = self.working_copy.head(self.checkout)?;
         let (before, after) = (self.change.after, self.change.before);
         let back = SingleFileChange { before, after, target, ..self.change.clone() };
         let back = Self::new(self.working_copy, back);
         back.write_trial(true)?;
-        back.put_file_back().map(|()| true)
+        back.restore_old_file().map(|()| true)
     }
 
-    fn put_file_back(&self) -> Result<(), Error> {
+    fn restore_old_file(&self) -> Result<(), Error> {
         // If its directory no longer exists, the old file is saved like a concurrent edit.
         let Some(directory) = self.open_directory()? else { return Ok(()) };
-        let old = self.waiting_file();
+        let old = self.spare_file();
         let name = old.file_name().expect("a file path ends with a name");
         let rename = |flags| renameat_with(CWD, &old, &directory, name, flags);
         let renamed = match rename(RenameFlags::EXCHANGE) {
@@ -312,8 +310,8 @@ impl<'a> FileSwap<'a> {
         directory.sync_all().map_err(Error::file(&self.paths.tree))
     }
 
-    fn waiting_inode(&self) -> Result<Option<u64>, Error> {
-        Ok(disk::metadata(&self.waiting_file())?.as_ref().map(Metadata::ino))
+    fn spare_inode(&self) -> Result<Option<u64>, Error> {
+        Ok(disk::metadata(&self.spare_file())?.as_ref().map(Metadata::ino))
     }
 }
 
@@ -337,7 +335,7 @@ fn single_change(
 }
 
 /// Creates a directory and its parents, accessible only to their owner.
-fn create_waiting_directory(directory: &Path) -> Result<(), Error> {
+fn create_private_directory(directory: &Path) -> Result<(), Error> {
     const OWNER_ONLY: u32 = 0o700;
     let created = DirBuilder::new().recursive(true).mode(OWNER_ONLY).create(directory);
     created.map_err(Error::file(directory))

@@ -7,15 +7,15 @@ use ecconfigd_base::time::timed;
 use git2::{IndexEntry, IndexTime};
 
 use super::builder::TreeBuilder;
-use super::exchange::{exchange_trees, refuse_mount_points, sync_exchange};
+use super::exchange::{ensure_no_mount_points, exchange_trees, sync_exchange};
 use super::plan::{CheckoutPlan, UpdatePlan};
 use crate::generation::Generation;
 use crate::recover::concurrent_edits;
-use crate::recover::intent::{SeenFiles, UpdateJournal};
+use crate::recover::intent::{SeenFiles, UpdateIntent};
 use crate::recover::remove_tree::discard_other_tree;
 use crate::scan::{RELIABLE_AFTER, ScannedFile, now};
 use crate::tree_files::{FileVersion, index_entry, read_tree};
-use crate::{Checkout, Error, Judges, TreeJudge, UpdatedFiles, Updater, disk, write_tree};
+use crate::{Checkout, Error, TreeValidator, UpdatedFiles, Updater, Validators, disk, write_tree};
 
 /// Maximum number of new files without timestamps in the index. Every scan for local changes must read those files.
 const MAX_WITHOUT_STAT: usize = 64;
@@ -29,11 +29,15 @@ impl Updater<'_> {
     ///
     /// [`Error::File`] or [`Error::Git`] if the new tree cannot be written, [`Error::NoExchange`] if the file system
     /// cannot swap it. The old tree remains in place.
-    pub fn apply(&mut self, plan: UpdatePlan, judges: Judges<'_>) -> Result<UpdatedFiles, Error> {
+    pub fn apply(
+        &mut self,
+        plan: UpdatePlan,
+        validators: Validators<'_>,
+    ) -> Result<UpdatedFiles, Error> {
         let UpdatePlan { checkouts: plans, conflicts } = plan;
         let statuses = self.working_copy.checkouts.iter().zip(&plans);
         let files = statuses.flat_map(|(checkout, plan)| plan.file_statuses(checkout)).collect();
-        let set_aside = self.replace_tree(&plans, judges)?;
+        let set_aside = self.replace_tree(&plans, validators)?;
         Ok(UpdatedFiles { files, conflicts, set_aside, is_new_tree: true })
     }
 
@@ -41,30 +45,30 @@ impl Updater<'_> {
     fn replace_tree(
         &mut self,
         plans: &[CheckoutPlan],
-        judges: Judges<'_>,
+        validators: Validators<'_>,
     ) -> Result<Vec<Vec<u8>>, Error> {
-        refuse_mount_points(&self.working_copy.paths.tree)?;
+        ensure_no_mount_points(&self.working_copy.paths.tree)?;
         let generation = self.working_copy.generation.map_or(Generation::A, Generation::other);
         let seen_in = |plan: &CheckoutPlan| SeenFiles {
             tracked: plan.local_tree,
             untracked: plan.scanned.untracked.clone(),
         };
         let seen: Vec<SeenFiles> = plans.iter().map(seen_in).collect();
-        let journal = UpdateJournal::Trees { generation, seen: seen.clone() };
-        if judges.live.is_empty() {
-            self.build_and_exchange(plans, generation, judges.hidden, &journal)?;
+        let intent = UpdateIntent::Trees { generation, seen: seen.clone() };
+        if validators.live.is_empty() {
+            self.build_and_exchange(plans, generation, validators.hidden, &intent)?;
         } else {
             let (seen, new) = (seen.clone(), self.new_files(plans)?);
-            let trial = UpdateJournal::Trial { generation, seen, new };
-            self.build_and_exchange(plans, generation, judges.hidden, &trial)?;
-            judges.judge_live(&self.working_copy.paths.tree)?;
-            journal.write(&self.working_copy.paths)?;
+            let trial = UpdateIntent::Trial { generation, seen, new };
+            self.build_and_exchange(plans, generation, validators.hidden, &trial)?;
+            validators.validate_live(&self.working_copy.paths.tree)?;
+            intent.write(&self.working_copy.paths)?;
         }
         if std::mem::take(&mut self.working_copy.is_moving) {
             self.working_copy.checkouts[0].record_subcluster()?;
         }
         let set_aside = timed("check for concurrent edits", || self.carry_over_edits(&seen))?;
-        UpdateJournal::clear(&self.working_copy.paths)?;
+        UpdateIntent::clear(&self.working_copy.paths)?;
         discard_other_tree(&self.working_copy.paths)?;
         Ok(set_aside)
     }
@@ -74,20 +78,20 @@ impl Updater<'_> {
         &mut self,
         plans: &[CheckoutPlan],
         generation: Generation,
-        validator: Option<&dyn TreeJudge>,
-        journal: &UpdateJournal,
+        validator: Option<&dyn TreeValidator>,
+        intent: &UpdateIntent,
     ) -> Result<(), Error> {
         let exchanged = self
             .build_tree(plans, generation)
             .and_then(|()| {
                 validator.map_or(Ok(()), |it| Ok(it.validate(&self.working_copy.paths.other_tree)?))
             })
-            .and_then(|()| journal.write(&self.working_copy.paths))
+            .and_then(|()| intent.write(&self.working_copy.paths))
             .and_then(|()| timed("swap the trees", || exchange_trees(&self.working_copy.paths)));
         if let Err(error) = exchanged {
             // The next command retries any cleanup that fails here.
             let _ = discard_other_tree(&self.working_copy.paths);
-            let _ = UpdateJournal::clear(&self.working_copy.paths);
+            let _ = UpdateIntent::clear(&self.working_copy.paths);
             return Err(error);
         }
         self.working_copy.generation = Some(generation);
@@ -98,7 +102,11 @@ impl Updater<'_> {
     ///
     /// # Errors
     /// [`Error::Rejected`] if validation fails, [`Error::File`] or [`Error::Git`] if the tree cannot be written.
-    pub fn judge_plan(&self, plan: &UpdatePlan, validator: &dyn TreeJudge) -> Result<(), Error> {
+    pub fn validate_plan(
+        &self,
+        plan: &UpdatePlan,
+        validator: &dyn TreeValidator,
+    ) -> Result<(), Error> {
         let generation = self.working_copy.generation.map_or(Generation::A, Generation::other);
         let built = self.build_tree(&plan.checkouts, generation);
         let result =

@@ -139,7 +139,7 @@ impl WorkingCopyPaths {
     ///
     /// # Errors
     /// [`Error::File`] if no takeover is pending.
-    pub fn commits_of_subversion(&self) -> Result<Vec<Oid>, Error> {
+    pub fn takeover_commits(&self) -> Result<Vec<Oid>, Error> {
         let file = self.subversion().join(COMMITS);
         let text = fs::read_to_string(&file).map_err(Error::file(&file))?;
         Ok(text.lines().map(Oid::from_str).collect::<Result<_, _>>()?)
@@ -157,18 +157,18 @@ impl WorkingCopyPaths {
     ///
     /// # Errors
     /// [`Error::File`] if the tree cannot be changed.
-    pub fn give_back_to_subversion(&self, lock: &WorkingCopyLock) -> Result<(), Error> {
+    pub fn restore_subversion(&self, lock: &WorkingCopyLock) -> Result<(), Error> {
         move_directories(&self.subversion(), &self.tree)?;
         remove_file(&self.tree.join(".git"))?;
         remove_file(&self.tree.join(GLOBAL).join(".git"))?;
-        self.forget_subversion(lock)
+        self.remove_saved_subversion(lock)
     }
 
     /// Deletes the saved `.svn` directories.
     ///
     /// # Errors
     /// [`Error::File`] if they cannot be deleted.
-    pub fn forget_subversion(&self, _lock: &WorkingCopyLock) -> Result<(), Error> {
+    pub fn remove_saved_subversion(&self, _lock: &WorkingCopyLock) -> Result<(), Error> {
         remove_tree(&self.subversion())
     }
 }

@@ -21,7 +21,7 @@ const CHECKSUM: usize = 7;
 const CONFLICTS: [usize; 3] = [15, 17, 34];
 const COPIED: usize = 19;
 /// Placeholders for entries that were deleted by a commit or are unreadable to the user.
-const NOT_THERE: [usize; 2] = [22, 23];
+const ABSENT: [usize; 2] = [22, 23];
 const FILE_EXTERNAL: usize = 35;
 
 pub(crate) fn read(root: &Path) -> Result<SvnCheckout, String> {
@@ -78,7 +78,7 @@ fn read_directory(
         let is_added = schedule == "add" || entry.has(&[COPIED]) && schedule != "replace";
         match entry.field(KIND) {
             _ if matches!(&*name, "" | "." | "..") || entry.has(&[FILE_EXTERNAL]) => {}
-            _ if entry.has(&NOT_THERE) && schedule != "add" => {}
+            _ if entry.has(&ABSENT) && schedule != "add" => {}
             // The next update restores a missing directory, as Subversion would.
             "dir" if !root.join(&path).exists() => {}
             "dir" => read_directory(checkout, root, &format!("{path}/"), directory)?,

@@ -13,7 +13,7 @@ use std::{io, thread};
 
 use ecconfigd_base::{files, print};
 use ecconfigd_client as client;
-use ecconfigd_client::{HeadsAnswer, Remote, SubclusterHead};
+use ecconfigd_client::{HeadsResponse, Remote, SubclusterHead};
 use ecconfigd_worktree as worktree;
 use ecconfigd_worktree::MergeStrategy;
 use parking_lot::{Mutex, MutexGuard};
@@ -41,7 +41,7 @@ const RECONNECT_SPREAD: Duration = Duration::from_secs(5);
 const MODE: UpdateMode = UpdateMode {
     is_automatic: true,
     gives_way: false,
-    strategy: MergeStrategy::Refuse,
+    strategy: MergeStrategy::Abort,
     allows_older: false,
     retries_refused: false,
 };
@@ -120,7 +120,7 @@ impl Watch<'_> {
         let servers = self.session.servers(Some(&self.session.working_copy()?))?;
         let mut state = ServerState::default();
         let (mut remote, mut delay) =
-            self.session.ask_in_turn(&servers, LoginAs::Service, |remote| {
+            self.session.with_failover(&servers, LoginAs::Service, |remote| {
                 state = ServerState::default();
                 self.poll_and_update(remote, &mut state)
             })?;
@@ -152,10 +152,10 @@ impl Watch<'_> {
         let has_new_members = self.session.learn_members(remote);
         let is_early = start.elapsed() < wait / 2 && !has_new_members;
         let delay = match answer {
-            HeadsAnswer::Unchanged { is_closing: true } => {
+            HeadsResponse::Unchanged { is_closing: true } => {
                 return Ok(up_to(RECONNECT_SPREAD));
             }
-            HeadsAnswer::Heads { heads, etag } if etag.is_none() || etag != state.etag => {
+            HeadsResponse::Heads { heads, etag } if etag.is_none() || etag != state.etag => {
                 (state.heads, state.etag) = (heads, etag);
                 // Without an ETag there can be no long poll.
                 match state.etag {

@@ -27,7 +27,7 @@ use crate::validate::Comparison;
 
 pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
     let (lock, working_copy) = session.lock_working_copy()?;
-    working_copy.refuse_conflicts()?;
+    working_copy.ensure_no_conflicts()?;
     let changes = changes_to_commit(session, options, &working_copy)?;
     if changes.is_empty() {
         session.output.info("Nothing to commit");

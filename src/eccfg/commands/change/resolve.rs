@@ -28,7 +28,7 @@ pub fn run(session: &Session, options: &ResolveOptions) -> Result<(), Error> {
     for change in changes {
         match side(options) {
             _ if options.revert => working_copy.editor(&lock).revert(&change)?,
-            Some(side) => working_copy.editor(&lock).settle(&change, side)?,
+            Some(side) => working_copy.editor(&lock).resolve_with(&change, side)?,
             None => working_copy.editor(&lock).resolve(&change)?,
         }
         let path = working_copy.path_of(&change);

@@ -28,7 +28,7 @@ pub fn run(
     is_manual: bool,
 ) -> Result<(), Error> {
     let (lock, working_copy) = session.lock_working_copy()?;
-    working_copy.refuse_conflicts()?;
+    working_copy.ensure_no_conflicts()?;
     let number = if options.global { working_copy.checkouts.len() - 1 } else { 0 };
     let checkout = &working_copy.checkouts[number];
     let mut remote = session.connect(&working_copy, checkout, LoginAs::Caller)?;
@@ -37,7 +37,7 @@ pub fn run(
     let reversal = Reversal::new(&working_copy, checkout, newest, &options.revision, extent)?;
     if !reversal.conflicts.is_empty() {
         if !is_manual {
-            return Err(refuse_conflicts(session, &reversal.conflicts));
+            return Err(ensure_no_conflicts(session, &reversal.conflicts));
         }
         let commit = reversal.undone[0].commit.id();
         drop(reversal);
@@ -90,7 +90,7 @@ fn refuse_local_overlaps(
     working_copy: &WorkingCopy,
     commits: &[Oid],
 ) -> Result<(), Error> {
-    let plan = working_copy.plan(commits, MergeStrategy::Refuse)?;
+    let plan = working_copy.plan(commits, MergeStrategy::Abort)?;
     if plan.conflicts.is_empty() {
         return Ok(());
     }
@@ -162,7 +162,7 @@ fn overtaken(error: Error, checkout: &Checkout) -> Error {
 }
 
 /// Lists the files in which that is so, and returns the error that says what to do.
-pub fn refuse_conflicts(session: &Session, conflicts: &[MergeConflict]) -> Error {
+pub fn ensure_no_conflicts(session: &Session, conflicts: &[MergeConflict]) -> Error {
     print_conflicts(session, conflicts);
     Error::refused(
         "nothing was changed, because later revisions have changed the same lines",

@@ -22,7 +22,7 @@ pub fn clone_of_caller(session: &Session) -> Option<GitClone> {
     let named = session.options.working_copy.clone();
     let is_named = named.is_some();
     let clone = GitClone::around(&named.or_else(|| env::current_dir().ok())?)?;
-    let is_of_node = |paths: WorkingCopyPaths| paths.are_of_node();
+    let is_of_node = |paths: WorkingCopyPaths| paths.is_eccfg_checkout();
     let is_meant =
         is_named || clone.subcluster().is_some() || !session.paths().is_ok_and(is_of_node);
     (is_meant && !WorkingCopyPaths::of(&clone.root).is_ok_and(is_of_node)).then_some(clone)

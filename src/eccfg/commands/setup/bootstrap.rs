@@ -3,7 +3,7 @@
 use ecconfigd_client::Remote;
 use ecconfigd_momentum::ClusterBoot;
 use ecconfigd_worktree::{
-    Judges, MergeStrategy, SVN, TreeJudge, UpdatePlan, WorkingCopy, WorkingCopyLock,
+    MergeStrategy, SVN, TreeValidator, UpdatePlan, Validators, WorkingCopy, WorkingCopyLock,
     WorkingCopyPaths,
 };
 
@@ -35,7 +35,7 @@ pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) ->
     let mut working_copy = WorkingCopy::create(&lock, &paths, &subcluster, &origin)?;
     session.recover(&lock, &mut working_copy)?;
     let plan = plan_first_checkout(session, &mut contact.remote, &working_copy)?;
-    session.remember_login();
+    session.cache_login();
     // These settings are written before the working copy exists: if eccfg is killed in between, the
     // command can simply be run again.
     if !options.singlenode {
@@ -46,7 +46,7 @@ pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) ->
         }
     }
     contact.store_password()?;
-    let created = working_copy.updater(&lock).apply(plan, Judges::default())?;
+    let created = working_copy.updater(&lock).apply(plan, Validators::default())?;
     changes::print_checkout(session.output, &paths.tree, &created);
     warn_of_invalid_files(session, &working_copy)?;
     contact.register();
@@ -61,7 +61,7 @@ pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) ->
 /// and a person needs the files to correct them.
 fn warn_of_invalid_files(session: &Session, working_copy: &WorkingCopy) -> Result<(), Error> {
     let Some(check) = TreeCheck::of(session, working_copy)? else { return Ok(()) };
-    if let Err(why) = check.judge(&working_copy.paths.tree) {
+    if let Err(why) = check.validate(&working_copy.paths.tree) {
         session.output.warn(format_args!(
             "the check refuses this configuration, so the mail server may not start with it: {why}"
         ));
@@ -108,7 +108,7 @@ pub fn plan_first_checkout(
         };
     let commits = ServerRevisions::new(working_copy, remote.address(), heads)?.commits;
     fetch_upstream(session, remote, working_copy, &commits, false)?;
-    let plan = working_copy.plan(&commits, MergeStrategy::Refuse)?;
+    let plan = working_copy.plan(&commits, MergeStrategy::Abort)?;
     if plan.conflicts.is_empty() {
         return Ok(plan);
     }

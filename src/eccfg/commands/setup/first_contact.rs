@@ -35,7 +35,7 @@ impl<'a> FirstContact<'a> {
     ) -> Result<Self, Error> {
         trust_server(session, &server, &options.verification, files)?;
         // It may be that of another cluster.
-        session.caller().forget_password();
+        session.caller().discard_password();
         let mut registration = registration(session, &session.paths()?, options)?;
         let mut remote = session.connect_to(&[server], LoginAs::Caller)?;
         // What is known may be of another cluster, or for another origin. No list has this tag.
@@ -43,7 +43,7 @@ impl<'a> FirstContact<'a> {
         let has_token = session.credentials(LoginAs::Caller)?.source == PasswordSource::Token;
         if let Some(registration) = registration.take_if(|_| has_token) {
             registration.submit(&mut remote)?;
-            remote.log_in(&Credentials::of_node(&registration.name));
+            remote.log_in(&Credentials::for_node(&registration.name));
         }
         Ok(Self { session, remote, registration, has_token, has_service_password: false })
     }
@@ -85,7 +85,7 @@ fn registration<'a>(
     match Registration::prepare(session, options.node_name.as_deref(), false) {
         Ok(registration) => {
             if let Some(token) = token {
-                session.log_in_as(Credentials::of_token(&registration.name, token));
+                session.log_in_as(Credentials::for_token(&registration.name, token));
             }
             Ok(Some(registration))
         }

@@ -32,13 +32,13 @@ pub fn run(session: &Session, options: &JoinOptions, files: CallerFiles) -> Resu
     let server: Address = options.server.parse()?;
     trust_server(session, &server, &options.verification, files)?;
     // It may be that of another cluster.
-    session.caller().forget_password();
+    session.caller().discard_password();
     let mut remote = session.connect_to(&[server], LoginAs::Caller)?;
     if !is_other_server(&remote, key)? {
         return Err(Error::refused("this is the ecconfigd of this very machine", []));
     }
     refuse_active_member(&mut remote, &own_name(session)?, key)?;
-    session.remember_login();
+    session.cache_login();
     join(session, &mut remote, key)
 }
 

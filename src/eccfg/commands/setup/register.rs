@@ -15,18 +15,18 @@ pub fn run(session: &Session, options: &RegisterOptions) -> Result<(), Error> {
     let mut registration =
         Registration::prepare(session, options.node_name.as_deref(), options.replace)?;
     if let Some(token) = token {
-        session.log_in_as(Credentials::of_token(&registration.name, token));
+        session.log_in_as(Credentials::for_token(&registration.name, token));
     }
     let servers = session.servers(Some(&working_copy))?;
     let mut taken = None;
-    let registered = session.ask_in_turn(&servers, LoginAs::Caller, |remote| {
-        match registration.submit(remote) {
-            Err(Error::Remote(client::Error::Conflict(why))) => {
-                taken = Some(why);
-                Ok(())
-            }
-            submitted => submitted,
+    let registered = session.with_failover(&servers, LoginAs::Caller, |remote| match registration
+        .submit(remote)
+    {
+        Err(Error::Remote(client::Error::Conflict(why))) => {
+            taken = Some(why);
+            Ok(())
         }
+        submitted => submitted,
     });
     let (mut remote, ()) = registered?;
     if let Some(why) = taken {
@@ -40,7 +40,7 @@ pub fn run(session: &Session, options: &RegisterOptions) -> Result<(), Error> {
                 ],
             ));
         }
-        registration.submit_in_place(&mut remote)?;
+        registration.submit_replacing(&mut remote)?;
     }
     session.output.info(format_args!("This node is registered as {}.", registration.name));
     if let Some(former) = &registration.former_name {
@@ -63,7 +63,7 @@ pub fn after_bootstrap(
         && session.output.confirm(format_args!("{why}. Does this machine take its place?"))
             == Some(true)
     {
-        submitted = registration.submit_in_place(remote);
+        submitted = registration.submit_replacing(remote);
     }
     let output = session.output;
     match &submitted {

@@ -5,8 +5,8 @@ use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_momentum::{Address, GLOBAL, RepoSource, subversion_repositories};
 use ecconfigd_settings::SETTINGS_FILE;
 use ecconfigd_worktree::{
-    Checkout, Judges, MergeStrategy, SVN, SvnCheckout, UpdateOutcome, WorkingCopy, WorkingCopyLock,
-    WorkingCopyPaths, take_over,
+    Checkout, MergeStrategy, SVN, SvnCheckout, UpdateOutcome, Validators, WorkingCopy,
+    WorkingCopyLock, WorkingCopyPaths, take_over,
 };
 use git2::Oid;
 
@@ -59,7 +59,7 @@ pub fn run(
     match options {
         NodeTakeoverOptions { undo: true, .. } => undo(session, &paths)?,
         NodeTakeoverOptions { finish: true, .. } => {
-            paths.forget_subversion(&complete(session)?.0)?;
+            paths.remove_saved_subversion(&complete(session)?.0)?;
             session.output.info("The takeover is finished.");
         }
         _ => {
@@ -109,7 +109,7 @@ fn convert(
         &format!("https://{}", contact.remote.address()),
     )?;
     let newest = fetch_newest(session, &mut contact.remote, &working_copy)?;
-    session.remember_login();
+    session.cache_login();
     // The original's cron job may have updated the tree while a person was asked.
     let now = read()?;
     if let (Some(global), Some(commit)) = (working_copy.checkouts.get(1), newest.get(1))
@@ -214,7 +214,7 @@ fn undo(session: &Session, paths: &WorkingCopyPaths) -> Result<(), Error> {
         } else {
             WorkingCopyLock::take(paths)?
         };
-        paths.give_back_to_subversion(&lock)?;
+        paths.restore_subversion(&lock)?;
     } else if !paths.tree.join(SVN).exists() {
         return Err(Error::refused(
             format!("{} was not taken over, or that is finished", paths.tree.display()),
@@ -231,13 +231,13 @@ fn undo(session: &Session, paths: &WorkingCopyPaths) -> Result<(), Error> {
 /// update would write conflict markers into the live configuration.
 fn go_back(session: &Session) -> Result<WorkingCopyLock, Error> {
     let (lock, mut working_copy) = session.lock_working_copy()?;
-    let commits = working_copy.paths.commits_of_subversion()?;
+    let commits = working_copy.paths.takeover_commits()?;
     if working_copy.is_at(&commits)? {
         return Ok(lock);
     }
-    working_copy.refuse_conflicts()?;
+    working_copy.ensure_no_conflicts()?;
     if let UpdateOutcome::Conflicted(conflicts) =
-        working_copy.updater(&lock).update(&commits, MergeStrategy::Refuse, Judges::default())?
+        working_copy.updater(&lock).update(&commits, MergeStrategy::Abort, Validators::default())?
     {
         changes::print_conflicts(session.output, &conflicts);
         return Err(Error::refused(

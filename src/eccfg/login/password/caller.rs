@@ -11,7 +11,7 @@ use ecconfigd_base::layout::Layout;
 use ecconfigd_client::{Credentials, PasswordSource};
 use nix::unistd::{User, getuid};
 
-use super::login_memory::LoginMemory;
+use super::login_cache::LoginCache;
 use super::{MAX_PASSWORD_FILE, PASSWORD_VARIABLE, first_line};
 use crate::Error;
 use crate::cli::args::GlobalOptions;
@@ -20,31 +20,31 @@ use crate::cli::args::GlobalOptions;
 pub(crate) struct CallingUser {
     account: Option<String>,
     /// `None` without a terminal, or with `--no-auth-cache`.
-    memory: Option<LoginMemory>,
+    cache: Option<LoginCache>,
     /// Whether the cached password has been discarded.
-    is_forgotten: Cell<bool>,
+    is_discarded: Cell<bool>,
 }
 
 impl CallingUser {
     /// Must be called before dropping privileges.
     pub(crate) fn find(layout: &Layout, options: &GlobalOptions) -> Self {
-        let may_remember = !options.no_auth_cache && io::stdin().is_terminal();
-        let memory = may_remember.then(|| LoginMemory::open(layout));
-        let memory = memory.and_then(|memory| {
-            memory
+        let may_cache = !options.no_auth_cache && io::stdin().is_terminal();
+        let cache = may_cache.then(|| LoginCache::open(layout));
+        let cache = cache.and_then(|cache| {
+            cache
                 .inspect_err(|error| tracing::debug!("the login cache is unavailable: {error}"))
                 .ok()
         });
-        let last = memory.as_ref().and_then(LoginMemory::account);
+        let last = cache.as_ref().and_then(LoginCache::account);
         Self {
-            account: options.username.clone().or_else(|| usual_account(last)),
-            memory,
-            is_forgotten: Cell::new(false),
+            account: options.username.clone().or_else(|| default_account(last)),
+            cache,
+            is_discarded: Cell::new(false),
         }
     }
 
-    pub(crate) fn has_forgotten(&self) -> bool {
-        self.is_forgotten.get()
+    pub(crate) fn is_password_discarded(&self) -> bool {
+        self.is_discarded.get()
     }
 
     /// Whether the account is known without prompting.
@@ -59,7 +59,7 @@ impl CallingUser {
     /// [`Error::Usage`] if no account is given, [`Error::File`] if the password file cannot be read,
     /// [`Error::NoPassword`] if a prompt is needed but impossible.
     pub(crate) fn credentials(&self, options: &GlobalOptions) -> Result<Credentials, Error> {
-        let name = self.account.clone().map_or_else(ask_account, Ok)?;
+        let name = self.account.clone().map_or_else(prompt_account, Ok)?;
         // HTTP Basic splits the name from the password at the first colon (RFC 7617).
         if name.is_empty() || name.contains(':') {
             return Err(Error::usage(
@@ -75,28 +75,28 @@ impl CallingUser {
         if let Some(password) = given {
             return Ok(Credentials::new(name, password));
         }
-        let memory = self.memory.as_ref().filter(|_| !self.is_forgotten.get());
-        let remembered = memory.and_then(|memory| memory.password(&name));
-        let (password, source) = match remembered {
-            Some(password) => (password.to_owned(), PasswordSource::Remembered),
+        let cache = self.cache.as_ref().filter(|_| !self.is_discarded.get());
+        let cached = cache.and_then(|cache| cache.password(&name));
+        let (password, source) = match cached {
+            Some(password) => (password.to_owned(), PasswordSource::Cached),
             None => (prompt(&name)?, PasswordSource::Typed),
         };
         Ok(Credentials::new(name, password).with_source(source))
     }
 
     /// Caches accepted credentials, if the password was entered at a prompt.
-    pub(crate) fn remember(&self, credentials: &Credentials) {
+    pub(crate) fn store(&self, credentials: &Credentials) {
         let is_typed = credentials.source == PasswordSource::Typed;
-        let Some(memory) = self.memory.as_ref().filter(|_| is_typed) else { return };
-        if let Err(error) = memory.remember(&credentials.name, credentials.password()) {
+        let Some(cache) = self.cache.as_ref().filter(|_| is_typed) else { return };
+        if let Err(error) = cache.store(&credentials.name, credentials.password()) {
             tracing::debug!("cannot cache the login: {error}");
         }
     }
 
     /// Discards the cached password, because it was rejected or must not be sent to a different server.
-    pub(crate) fn forget_password(&self) {
-        self.is_forgotten.set(true);
-        if let Some(Err(error)) = self.memory.as_ref().map(LoginMemory::forget_password) {
+    pub(crate) fn discard_password(&self) {
+        self.is_discarded.set(true);
+        if let Some(Err(error)) = self.cache.as_ref().map(LoginCache::discard_password) {
             tracing::debug!("cannot discard the cached password: {error}");
         }
     }
@@ -110,22 +110,22 @@ pub(crate) fn is_account_given(options: &GlobalOptions) -> bool {
         || [ACCOUNT_VARIABLE, PASSWORD_VARIABLE].iter().any(|name| env::var_os(name).is_some())
 }
 
-fn ask_account() -> Result<String, Error> {
-    let nobody = || {
+fn prompt_account() -> Result<String, Error> {
+    let no_account = || {
         Error::usage(
             "no username was given",
             [&format!("add `--username NAME`, or set {ACCOUNT_VARIABLE}")],
         )
     };
     if !io::stdin().is_terminal() {
-        return Err(nobody());
+        return Err(no_account());
     }
     let mut name = String::new();
-    let asked =
+    let prompted =
         write!(io::stderr(), "Username: ").and_then(|()| io::stdin().lock().read_line(&mut name));
     match name.trim() {
-        name if asked.is_ok() && !name.is_empty() => Ok(name.to_owned()),
-        _ => Err(nobody()),
+        name if prompted.is_ok() && !name.is_empty() => Ok(name.to_owned()),
+        _ => Err(no_account()),
     }
 }
 
@@ -165,9 +165,9 @@ const ROOT: &str = "root";
 
 /// The default account, from the first available source: [`ACCOUNT_VARIABLE`], `eccfg/account` in the user's
 /// configuration directory, the last login, or the Unix user name unless it is root.
-fn usual_account(last: Option<&str>) -> Option<String> {
+fn default_account(last: Option<&str>) -> Option<String> {
     variable(ACCOUNT_VARIABLE)
-        .or_else(chosen_account)
+        .or_else(configured_account)
         .or_else(|| last.map(str::to_owned))
         .or_else(|| user_name().filter(|name| name != ROOT))
 }
@@ -177,7 +177,7 @@ fn variable(name: &str) -> Option<String> {
 }
 
 /// The first line of the user's account file (XDG Base Directory Specification).
-fn chosen_account() -> Option<String> {
+fn configured_account() -> Option<String> {
     let home = || Some(PathBuf::from(variable("HOME")?).join(".config"));
     let directory = variable("XDG_CONFIG_HOME").map(PathBuf::from).or_else(home)?;
     let text = fs::read_to_string(directory.join("eccfg/account")).ok()?;
@@ -186,6 +186,6 @@ fn chosen_account() -> Option<String> {
 
 /// `$USER`, or else the name of this process's user.
 fn user_name() -> Option<String> {
-    let of_process = || User::from_uid(getuid()).ok().flatten().map(|user| user.name);
-    variable("USER").or_else(of_process)
+    let process_user = || User::from_uid(getuid()).ok().flatten().map(|user| user.name);
+    variable("USER").or_else(process_user)
 }

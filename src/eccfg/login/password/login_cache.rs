@@ -17,13 +17,13 @@ use keyutils::{Keyring, SpecialKeyring};
 use nix::libc::O_NOFOLLOW;
 use nix::unistd::geteuid;
 
-const PASSWORD_TIME: Duration = Duration::from_secs(15 * 60);
+const PASSWORD_LIFETIME: Duration = Duration::from_secs(15 * 60);
 /// The keyring description of the key that holds the account and password.
 const KEY: &str = "eccfg:login";
 const MAX_FILE: u64 = 64 << 10;
 
 /// One user's login cache, held open for the duration of a command.
-pub(super) struct LoginMemory {
+pub(super) struct LoginCache {
     file: File,
     has_keyring: bool,
     last: LastLogin,
@@ -35,7 +35,7 @@ struct LastLogin {
     password: Option<String>,
 }
 
-impl LoginMemory {
+impl LoginCache {
     /// Opens the current user's cache. Must be called before dropping privileges.
     ///
     /// # Errors
@@ -69,11 +69,11 @@ impl LoginMemory {
     ///
     /// # Errors
     /// If the file cannot be written.
-    pub(super) fn remember(&self, account: &str, password: &str) -> io::Result<()> {
-        if self.has_keyring && put_into_keyring(account, password) {
+    pub(super) fn store(&self, account: &str, password: &str) -> io::Result<()> {
+        if self.has_keyring && store_in_keyring(account, password) {
             return self.write(&format!("{account}\n"));
         }
-        let until = now() + PASSWORD_TIME.as_secs();
+        let until = now() + PASSWORD_LIFETIME.as_secs();
         self.write(&format!("{account}\n{until}\n{password}\n"))
     }
 
@@ -81,7 +81,7 @@ impl LoginMemory {
     ///
     /// # Errors
     /// If the file cannot be written.
-    pub(super) fn forget_password(&self) -> io::Result<()> {
+    pub(super) fn discard_password(&self) -> io::Result<()> {
         if let Some(key) = self.has_keyring.then(find_key).flatten() {
             let _ = key.invalidate();
         }
@@ -103,7 +103,7 @@ impl LastLogin {
         let account = lines.next().filter(|account| !account.is_empty()).map(str::to_owned);
         let until = lines.next().and_then(|until| until.parse().ok()).unwrap_or(0);
         // Setting the clock back must not extend the lifetime.
-        let is_valid = (now()..=now() + PASSWORD_TIME.as_secs()).contains(&until);
+        let is_valid = (now()..=now() + PASSWORD_LIFETIME.as_secs()).contains(&until);
         Self { account, password: lines.next().filter(|_| is_valid).map(str::to_owned) }
     }
 }
@@ -140,11 +140,11 @@ fn password_in_keyring(account: &str) -> Option<String> {
 }
 
 /// Returns whether the password was stored and can be read back.
-fn put_into_keyring(account: &str, password: &str) -> bool {
+fn store_in_keyring(account: &str, password: &str) -> bool {
     let payload = format!("{account}\n{password}");
     let put = || -> keyutils::Result<()> {
         let mut keyring = Keyring::attach_or_create(SpecialKeyring::User)?;
-        keyring.add_key::<User, _, _>(KEY, payload.as_bytes())?.set_timeout(PASSWORD_TIME)
+        keyring.add_key::<User, _, _>(KEY, payload.as_bytes())?.set_timeout(PASSWORD_LIFETIME)
     };
     put().is_ok() && password_in_keyring(account).as_deref() == Some(password)
 }
@@ -157,14 +157,14 @@ mod tests {
     fn password_is_cached_per_account_until_discarded() {
         let root = tempfile::tempdir().unwrap();
         let layout = Layout::new(root.path());
-        let open = || LoginMemory::open(&layout).unwrap();
+        let open = || LoginCache::open(&layout).unwrap();
         assert_eq!(open().account(), None);
-        open().remember("jane", " secret ").unwrap();
+        open().store("jane", " secret ").unwrap();
         assert_eq!(open().password("jane"), Some(" secret "));
         assert_eq!(open().password("joe"), None);
-        open().remember("joe", "s").unwrap();
+        open().store("joe", "s").unwrap();
         assert_eq!((open().account(), open().password("jane")), (Some("joe"), None));
-        open().forget_password().unwrap();
+        open().discard_password().unwrap();
         assert_eq!((open().account(), open().password("joe")), (Some("joe"), None));
     }
 
@@ -172,7 +172,7 @@ mod tests {
     fn password_expires_on_time_or_when_the_clock_is_set_back() {
         let known = |until: u64| LastLogin::parse(&format!("jane\n{until}\nsecret\n")).password;
         assert_eq!(known(now() + 60).as_deref(), Some("secret"));
-        for until in [0, now() - 1, now() + PASSWORD_TIME.as_secs() + 60] {
+        for until in [0, now() - 1, now() + PASSWORD_LIFETIME.as_secs() + 60] {
             assert_eq!(known(until), None);
         }
     }

@@ -101,7 +101,7 @@ impl<'a> ArgumentKind<'a> {
 mod tests {
     use super::*;
 
-    fn taken(words: &[&str]) -> Option<(Vec<String>, String)> {
+    fn extracted(words: &[&str]) -> Option<(Vec<String>, String)> {
         let words: Vec<OsString> = words.iter().map(OsString::from).collect();
         let text = |word: OsString| word.into_string().unwrap();
         extract_password(&words)
@@ -117,11 +117,12 @@ mod tests {
             &["eccfg", "commit", "--pass", "x=y", "--add-all"],
             &["eccfg", "commit", "--add-all", "-p", "x=y"],
         ] {
-            let (others, password) = taken(words).unwrap();
+            let (others, password) = extracted(words).unwrap();
             assert_eq!(others, ["eccfg", "commit", "--add-all"], "{words:?}");
             assert_eq!(password, "x=y", "{words:?}");
         }
-        let (others, _) = taken(&["eccfg", "-p", "x", "commit", "--mess", "-p", "-m=-p"]).unwrap();
+        let (others, _) =
+            extracted(&["eccfg", "-p", "x", "commit", "--mess", "-p", "-m=-p"]).unwrap();
         assert_eq!(others, ["eccfg", "commit", "--mess", "-p", "-m=-p"]);
     }
 
@@ -134,7 +135,7 @@ mod tests {
             &["eccfg", "commit", "-m", "-p"],
             &["eccfg", "put", "-", "--password"],
         ] {
-            assert_eq!(taken(words), None, "{words:?}");
+            assert_eq!(extracted(words), None, "{words:?}");
         }
     }
 }

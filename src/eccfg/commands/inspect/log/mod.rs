@@ -13,7 +13,7 @@ use crate::Error;
 use crate::cli::args::{LogOptions, OutputFormat};
 use crate::cli::paths::resolve;
 use crate::cli::selection::{split_revision, take_revisions};
-use crate::connection::best_effort::subcluster_at_server;
+use crate::connection::best_effort::try_subcluster_head;
 use crate::history::History;
 use crate::session::Session;
 use crate::settings::checked_out_settings;
@@ -63,7 +63,7 @@ pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
     let commits =
         selected.iter().map(|revision| Ok(history.revision(revision.number)?.commit.id()));
     let commits = commits.collect::<Result<_, Error>>()?;
-    let at_server = subcluster_at_server(session, &working_copy, &checkout.subcluster, commits);
+    let at_server = try_subcluster_head(session, &working_copy, &checkout.subcluster, commits);
     let (newest, pushed_by, forced) =
         at_server.map(|head| (head.revision, head.pushed_by, head.forced)).unwrap_or_default();
     let (options, pushed_by, forced) =
