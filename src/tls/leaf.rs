@@ -214,12 +214,12 @@ mod tests {
     #[test]
     fn fingerprint_parses_in_all_common_formats() {
         let fingerprint = Fingerprint::of(&CertificateDer::from(b"".as_slice()));
-        let text = fingerprint.to_string();
-        let bare = text["SHA256:".len()..].replace(':', "");
-        for text in [&text, &bare, &bare.to_lowercase(), &format!("sha256:{bare}")] {
+        let displayed = fingerprint.to_string();
+        let bare = displayed["SHA256:".len()..].replace(':', "");
+        for text in [&displayed, &bare, &bare.to_lowercase(), &format!("sha256:{bare}")] {
             assert_eq!(text.parse(), Ok(fingerprint), "{text}");
         }
-        let openssl = format!("sha256 Fingerprint={}", &text["SHA256:".len()..]);
+        let openssl = format!("sha256 Fingerprint={}", &displayed["SHA256:".len()..]);
         assert_eq!(openssl.parse(), Ok(fingerprint));
         for text in ["", "SHA256:", &bare[1..], &format!("{bare}00"), &format!("SHA1:{bare}"), "é"]
         {

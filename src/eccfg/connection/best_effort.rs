@@ -65,7 +65,7 @@ fn try_request<T: Send + 'static>(
     let credentials = known_credentials(session)?;
     let servers = session.servers(Some(working_copy)).ok()?;
     let tls = session.tls(&credentials).ok()?;
-    let (sender, result) = channel();
+    let (sender, receiver) = channel();
     let spawned = thread::Builder::new().spawn(move || {
         let result = Remote::connect(&servers, tls).and_then(|mut remote| {
             remote.log_in(&credentials);
@@ -75,7 +75,7 @@ fn try_request<T: Send + 'static>(
         let _ = sender.send(result);
     });
     spawned.ok()?;
-    let result = result.recv_timeout(TIMEOUT).ok()?;
+    let result = receiver.recv_timeout(TIMEOUT).ok()?;
     result.inspect_err(|error| tracing::debug!("optional request failed: {error}")).ok()
 }
 

@@ -65,7 +65,7 @@ impl Session {
     /// Runs `request` against each server until one succeeds. Returns that connection and the result.
     ///
     /// # Errors
-    /// The error from `request` if another server would fail the same way, otherwise the combined errors of all servers.
+    /// The error from `request` if another server would fail the same way, otherwise all servers' errors.
     pub fn with_failover<T>(
         &self,
         servers: &[Address],

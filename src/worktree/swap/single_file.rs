@@ -62,7 +62,7 @@ impl<'a> FileSwap<'a> {
 
     fn apply(&self, validators: Validators<'_>) -> Result<Option<UpdatedFiles>, Error> {
         if let Some(validator) = validators.hidden
-            && !self.validator_copy(validator)?
+            && !self.validate_copy(validator)?
         {
             return Ok(None);
         }
