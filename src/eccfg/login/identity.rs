@@ -29,7 +29,7 @@ impl NodeIdentity {
     /// This node's identity, or `None` if it is not registered.
     ///
     /// # Errors
-    /// [`Error::File`] if the file cannot be read, [`Error::Refused`] if it is invalid.
+    /// [`Error::File`] if the file cannot be read or is invalid.
     pub fn load(layout: &Layout) -> Result<Option<Self>, Error> {
         read(&key_file(layout))
     }
@@ -89,11 +89,11 @@ fn read(path: &Path) -> Result<Option<NodeIdentity>, Error> {
     };
     let name = text.lines().find_map(|line| line.strip_prefix(NAME));
     let identity = name.zip(NodePrivateKey::from_pem(&text));
-    let damaged = || {
-        Error::refused(
-            format!("{} does not contain a valid node key", path.display()),
-            ["to create and register a new key, run `eccfg register --replace`"],
-        )
+    let damaged = || Error::File {
+        path: path.to_owned(),
+        source: io::Error::other(
+            "not a valid node key\nhint: to create and register a new key, run `eccfg register --replace`",
+        ),
     };
     let (name, key) = identity.ok_or_else(damaged)?;
     Ok(Some(NodeIdentity { name: name.trim().to_owned(), key }))
