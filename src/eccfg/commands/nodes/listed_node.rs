@@ -1,0 +1,72 @@
+//! The server lists each node once per subcluster. This joins those rows.
+
+use std::collections::HashMap;
+
+use ecconfigd_api::{NodeState, NodeStatus};
+use ecconfigd_momentum::GLOBAL;
+
+/// One machine in the response to `GET /nodes`.
+pub struct ListedNode<'a> {
+    /// The row of its own subcluster, or that of `global` if it has no other.
+    pub own: &'a NodeStatus,
+    pub global: Option<&'a NodeStatus>,
+    /// How many machines have its name. A clone may have kept it.
+    namesakes: usize,
+}
+
+impl<'a> ListedNode<'a> {
+    /// Relies on the server's order: a machine's `global` row directly follows its other row.
+    pub fn all(rows: &'a [NodeStatus]) -> Vec<Self> {
+        let is_same_machine = |own: &NodeStatus, next: &NodeStatus| {
+            own.subcluster != GLOBAL
+                && next.subcluster == GLOBAL
+                && (&own.node, own.from, own.seen) == (&next.node, next.from, next.seen)
+        };
+        let mut namesakes: HashMap<&str, usize> = HashMap::new();
+        for machine in rows.chunk_by(is_same_machine) {
+            *namesakes.entry(&machine[0].node).or_default() += 1;
+        }
+        let nodes = rows.chunk_by(is_same_machine).map(|machine| Self {
+            own: &machine[0],
+            global: machine.get(1),
+            namesakes: namesakes[&*machine[0].node],
+        });
+        nodes.collect()
+    }
+
+    pub fn rows(&self) -> impl Iterator<Item = &'a NodeStatus> + use<'a> {
+        std::iter::once(self.own).chain(self.global)
+    }
+
+    /// The worst state in any of its subclusters.
+    pub fn state(&self) -> NodeState {
+        self.global.map_or(self.own.state, |global| global.state.min(self.own.state))
+    }
+
+    /// A node that reloads no mail server is not called `ok`, because its files may not be in use.
+    pub fn state_word(&self) -> &'static str {
+        match self.state() {
+            NodeState::Ok if self.own.reload.is_none() => "no-reload",
+            state => state.word(),
+        }
+    }
+
+    pub fn error(&self) -> Option<&'a str> {
+        self.rows().find_map(|row| row.error.as_deref())
+    }
+
+    pub fn name_clash(&self) -> Option<String> {
+        let address = self.own.from.map(|address| format!(", at {address}")).unwrap_or_default();
+        (self.namesakes > 1)
+            .then(|| format!("one of {} nodes with this name{address}", self.namesakes))
+    }
+}
+
+pub fn duration(seconds: u64) -> String {
+    match seconds {
+        0..120 => format!("{seconds} s"),
+        120..7200 => format!("{} min", seconds / 60),
+        7200..172_800 => format!("{} h", seconds / 3600),
+        _ => format!("{} days", seconds / 86400),
+    }
+}

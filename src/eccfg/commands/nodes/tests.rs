@@ -1,0 +1,118 @@
+//! Snapshots of the node table and of the details of one node.
+
+use ecconfigd_api::{
+    FailureStage, NodeFailure, NodeState, NodeStatus, ReloadResult, SubclusterRevision,
+};
+
+use super::details::details;
+use super::listed_node::ListedNode;
+use super::table::{WIDTH, node_table};
+
+/// Both rows of a healthy node.
+fn node(name: &str) -> [NodeStatus; 2] {
+    [("default", 14), ("global", 3)].map(|(subcluster, revision)| NodeStatus {
+        node: name.into(),
+        from: Some([10, 0, 4, 17].into()),
+        subcluster: subcluster.into(),
+        state: NodeState::Ok,
+        revision: Some(revision),
+        newest: Some(revision),
+        author: Some("postmaster".into()),
+        since: Some(1000),
+        seen: 1597,
+        age: 3,
+        reload: Some(ReloadResult::Ok),
+        version: Some("5.1.0".into()),
+        ..NodeStatus::default()
+    })
+}
+
+fn failed_node(name: &str) -> [NodeStatus; 2] {
+    let failure = NodeFailure {
+        stage: FailureStage::Health,
+        revisions: vec![SubclusterRevision { subcluster: "default".into(), revision: 14 }],
+        command: "/usr/local/bin/probe-smtp".into(),
+        exit_status: Some(1),
+        output: vec![
+            "cannot bind 10.0.4.17:587: Address already in use".into(),
+            "giving up".into(),
+        ],
+        ..NodeFailure::default()
+    };
+    let [own, global] = node(name).map(|row| NodeStatus {
+        state: NodeState::Failed,
+        error: Some(failure.reason()),
+        failure: Some(Box::new(failure.clone())),
+        ..row
+    });
+    [NodeStatus { revision: Some(13), is_behind: true, ..own }, global]
+}
+
+fn table(rows: &[NodeStatus]) -> Vec<String> {
+    let nodes = ListedNode::all(rows);
+    node_table(&Vec::from_iter(&nodes), &nodes)
+}
+
+#[test]
+fn table_has_one_row_per_node_then_problems_then_totals() {
+    let edited = node("mta3").map(|row| NodeStatus {
+        state: NodeState::Drift,
+        uncommitted: Some("default/common.conf".into()),
+        ..row
+    });
+    let rows = [node("mta1"), failed_node("mta2"), edited, node("mta4")].concat();
+    let expected = "\
+NODE  SUBCLUSTER  REVISION  GLOBAL  SEEN     STATE
+mta1  default     14        3       3 s ago  ok
+mta2  default     13 of 14  3       3 s ago  failed
+mta3  default     14        3       3 s ago  drift
+mta4  default     14        3       3 s ago  ok
+
+mta2: revision 14 failed its health check
+  cannot bind 10.0.4.17:587: Address already in use
+mta3: uncommitted changes: default/common.conf
+
+4 nodes: 1 failed, 1 drift, 2 ok";
+    assert_eq!(table(&rows).join("\n"), expected);
+}
+
+#[test]
+fn details_show_the_failed_command_and_its_output() {
+    let rows = failed_node("mta2");
+    let expected = "\
+Node:         mta2
+State:        failed
+Subcluster:   default
+Revision:     13 by postmaster, installed 10 min ago (newest is 14)
+Global:       3 by postmaster, installed 10 min ago
+Last seen:    3 s ago from 10.0.4.17
+Version:      5.1.0
+Error:        revision 14 failed its health check
+Command:      /usr/local/bin/probe-smtp
+Result:       exited with status 1
+Output:
+  cannot bind 10.0.4.17:587: Address already in use
+  giving up";
+    assert_eq!(details(&ListedNode::all(&rows)[0]).join("\n"), expected);
+}
+
+#[test]
+fn report_without_failure_fields_shows_its_error_text() {
+    let rows = failed_node("mta2").map(|row| NodeStatus { failure: None, ..row });
+    let error = "health check failed: cannot bind 10.0.4.17:587: Address already in use";
+    assert!(table(&rows).contains(&format!("mta2: {error};...")), "{:?}", table(&rows));
+    assert!(details(&ListedNode::all(&rows)[0]).last().unwrap().contains(error));
+}
+
+#[test]
+fn table_fits_80_columns_with_long_names_and_many_failures() {
+    let long_names = |number| {
+        let mut rows = failed_node(&format!("{}{number:02}", "outbound-relay.".repeat(8)));
+        rows[0].subcluster = "transactional-".repeat(4);
+        rows
+    };
+    let lines = table(&(0..30).flat_map(long_names).collect::<Vec<_>>());
+    assert!(lines.iter().all(|line| line.chars().count() <= WIDTH), "{lines:#?}");
+    assert!(lines[30].starts_with("outbound") && lines[30].contains("relay.29  "), "{lines:#?}");
+    assert_eq!(lines[lines.len() - 3..], ["(and 20 more nodes)", "", "30 nodes: 30 failed"]);
+}
