@@ -1,6 +1,6 @@
 //! The state of a node, from its report, its assignment and the time.
 //!
-//! `eccfg nodes`, `nodes wait`, the console, metrics, notifications, delivery times and rollouts all ask here.
+//! `eccfg nodes`, `nodes wait`, the console, metrics, notifications, delivery times and rollouts all use this.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::rollout::{Rollout, Rollouts, Target};
 /// A node that has not polled for longer than this is offline.
 pub const OFFLINE_AFTER: Duration = Duration::from_secs(900);
 
-/// What one node should run of one subcluster. The default is that of a subcluster without revisions.
+/// The revision of one subcluster that a node should run. The default describes a subcluster without revisions.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NodeAssignment<'a> {
     /// The newest revision.
@@ -23,7 +23,7 @@ pub struct NodeAssignment<'a> {
     pub target: Option<Target>,
     /// Whether a rollout or a hold has chosen `target`.
     pub in_waves: bool,
-    /// Whether an administrator keeps the node on `target`.
+    /// Whether an administrator has pinned the node to `target`.
     pub is_held: bool,
     /// The newest rollout that is not complete, whether it has reached the node or not.
     pub rollout: Option<&'a Rollout>,
@@ -32,7 +32,7 @@ pub struct NodeAssignment<'a> {
 }
 
 impl<'a> NodeAssignment<'a> {
-    /// `node` may be in any case. Without `rollouts` every node should run `newest`.
+    /// `node` is case-insensitive. Without `rollouts`, every node should run `newest`.
     pub fn of(node: &str, newest: Option<Target>, rollouts: Option<&'a Rollouts>) -> Self {
         let Some(rollouts) = rollouts else {
             return Self { newest, target: newest, ..Self::default() };
@@ -54,12 +54,12 @@ impl<'a> NodeAssignment<'a> {
     }
 }
 
-/// What a node's mail server has made of the files that the node has.
+/// How a node's mail server is doing with the node's current files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MailServerState {
     /// It has reloaded them and is healthy, or the node has no mail server to reload.
     Running,
-    /// It is unhealthy, or has not been asked yet.
+    /// It is unhealthy, or has not been checked yet.
     Unconfirmed,
     /// The reload failed, but it was unhealthy before, so the files may not be the cause.
     Down,
@@ -68,7 +68,7 @@ pub enum MailServerState {
 }
 
 impl MailServerState {
-    /// A report that does not mention confirmation is taken at its word about the reload.
+    /// If a report omits `confirmed`, the result of the reload decides.
     pub fn of(report: &NodeReport) -> Self {
         match report.reload {
             _ if report.no_reload => Self::Running,
@@ -79,7 +79,7 @@ impl MailServerState {
         }
     }
 
-    /// Whether the last reload failed, for whatever cause.
+    /// Whether the last reload failed, regardless of the cause.
     pub fn has_failed(self) -> bool {
         matches!(self, Self::Down | Self::ReloadFailed)
     }
@@ -94,13 +94,13 @@ pub struct NodeAssessment<'a> {
     pub mail_server: MailServerState,
     /// Whether the node rejected or reverted the newest or its assigned revision, and will not retry by itself.
     pub has_rejected: bool,
-    /// Why it has failed, even if it has gone offline since.
+    /// Why it failed, even if it has gone offline since.
     pub failure: Option<&'a str>,
 }
 
 /// The state of a node in the subcluster `part` of its `report`, which arrived at `seen`.
 ///
-/// A node has one mail server and one working copy, so their troubles count in each of its subclusters.
+/// A node has one mail server and one working copy, so their problems count in each of its subclusters.
 pub fn node_state<'a>(
     (report, seen): (&'a NodeReport, Timestamp),
     part: &ReportedSubcluster,
@@ -117,8 +117,8 @@ pub fn node_state<'a>(
     let has_rejected = newest.into_iter().chain(assignment.target).any(is_rejected);
     let mail_server = MailServerState::of(report);
     let failure = (report.error.as_deref())
-        .or(mail_server.has_failed().then_some("its mail server did not reload"))
-        .or(has_rejected.then_some("it rejected a newer revision that failed there"));
+        .or(mail_server.has_failed().then_some("reload failed"))
+        .or(has_rejected.then_some("rejected a newer revision"));
     // A commit made on the node, or `pull --now`, puts it ahead of its assignment.
     let is_withdrawn = part.commit.is_some_and(|commit| assignment.withdrawn.contains(&commit));
     let is_current = has(assignment.target) || has(assignment.newest) && !is_withdrawn;
@@ -142,16 +142,16 @@ pub fn runs(report: &NodeReport, subcluster: &str, commit: Id) -> bool {
         && MailServerState::of(report) == MailServerState::Running
 }
 
-/// What one node means to somebody who waits until all run a revision.
+/// A node's progress, for a command that waits until all nodes run a revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WaitState {
     /// It is offline or held, and does not count.
     Skipped,
     /// It runs the revision or a later one.
     Runs,
-    /// It may still do so.
+    /// It may still update.
     Waiting,
-    /// It will not: it has rejected the newest revision.
+    /// It has rejected the newest revision and will not update.
     Rejected,
 }
 
@@ -179,7 +179,7 @@ mod tests {
     use crate::rollout::tests::{NEW, OLD, begun, plan};
     use crate::rollout::{Order, Wave};
 
-    /// Changes to the query of a healthy node that has `NEW`. The first value of a parameter counts.
+    /// The report of a healthy node that has `NEW`, with the parameters in `query` overriding its defaults.
     fn report(query: &str) -> NodeReport {
         let query = query.replace("OLD", &OLD.commit.to_string());
         let commit = if query.contains("commit=") { "" } else { "&commit=NEW" };
@@ -254,7 +254,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_node_is_ok_only_if_it_runs_the_newest_revision_and_reports_no_trouble(
+        fn node_is_ok_only_if_it_runs_the_newest_revision_and_reports_no_problem(
             troubles in proptest::sample::subsequence(vec![
                 "commit=OLD", "confirmed=no", "reload=failed", "error=x", "edited=x", "differs=x", "restart=x",
             ], 0..=3),

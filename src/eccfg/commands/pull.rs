@@ -17,10 +17,11 @@ const LISTED: usize = 3;
 pub fn run(session: &Session, options: &PullOptions) -> Result<(), Error> {
     if let Some(revision) = &options.revision {
         return Err(Error::usage(
-            "nodes always have the newest revision",
-            [&format!(
-                "eccfg rollback {revision} goes back for all of them, and eccfg restore -r {revision} FILE brings older files here"
-            )],
+            "cannot pull a specific revision: nodes always follow the newest",
+            [
+                &format!("to roll back all nodes, run `eccfg rollback {revision}`"),
+                &format!("to restore an old file here, run `eccfg restore -r {revision} FILE`"),
+            ],
         ));
     }
     let strategy = match options {
@@ -41,7 +42,7 @@ pub fn run(session: &Session, options: &PullOptions) -> Result<(), Error> {
         retries_refused: options.retry,
     };
     pull(session, mode)?;
-    // For people only: scripts know the output as it is.
+    // Only on a terminal: scripts depend on the original's output.
     if !session.output.can_prompt() {
         return Ok(());
     }
@@ -49,8 +50,8 @@ pub fn run(session: &Session, options: &PullOptions) -> Result<(), Error> {
     warn_of_missing_files(session)
 }
 
-/// Subversion's update brings missing files back. Here they are a change that the next commit makes for all
-/// nodes, if the person agrees.
+/// Subversion's update restores missing files. Here they count as deletions, which the next commit offers to make on
+/// all nodes.
 fn warn_of_missing_files(session: &Session) -> Result<(), Error> {
     let working_copy = session.working_copy()?;
     let mut missing = working_copy.changes()?;
@@ -58,7 +59,7 @@ fn warn_of_missing_files(session: &Session) -> Result<(), Error> {
     let paths: Vec<Vec<u8>> = missing.iter().map(|change| working_copy.path_of(change)).collect();
     if !paths.is_empty() {
         session.output.warn(format_args!(
-            "missing here: {}; eccfg revert FILE brings a file back",
+            "missing from the working copy: {}\nhint: to restore a file, run `eccfg revert FILE`",
             printable_truncated_list(&paths, LISTED)
         ));
     }

@@ -1,4 +1,4 @@
-//! `eccfg rollout`: shows how far the newest revision is on its way to the nodes, and changes its course.
+//! `eccfg rollout`: shows and controls the rollout of the newest revision.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use ecconfigd_api::{RolloutAction, RolloutPhase, RolloutRequest, RolloutStatus};
 use ecconfigd_client as client;
 use ecconfigd_client::{Remote, percent_encode, sanitize};
+use ecconfigd_fleet::WaitState;
 use hyper::Method;
 
 use super::nodes::awaited_revision;
@@ -14,7 +15,7 @@ use crate::cli::args::{OutputFormat, RolloutCommand, RolloutOptions};
 use crate::login::LoginAs;
 use crate::session::Session;
 
-/// The pause between two questions.
+/// The delay between two requests.
 const PAUSE: Duration = Duration::from_millis(500);
 
 pub fn run(session: &Session, options: &RolloutOptions) -> Result<(), Error> {
@@ -32,13 +33,13 @@ pub fn run(session: &Session, options: &RolloutOptions) -> Result<(), Error> {
             let status: RolloutStatus = remote.get(&path)?;
             match format {
                 OutputFormat::Json => session.output.print_json(&status),
-                OutputFormat::Text => session.output.print(text(&status)),
+                OutputFormat::Text => session.output.print(describe(&mut remote, &subcluster, &status)),
             }
             return Ok(());
         }
         RolloutCommand::Wait { timeout, revision } => {
             let revision = awaited_revision(&mut remote, &subcluster, revision.as_deref())?;
-            return wait(session, remote, &path, revision, timeout);
+            return wait(session, remote, &subcluster, &path, revision, timeout);
         }
         RolloutCommand::Pause => RolloutAction::Pause,
         RolloutCommand::Resume => RolloutAction::Resume,
@@ -47,13 +48,14 @@ pub fn run(session: &Session, options: &RolloutOptions) -> Result<(), Error> {
         RolloutCommand::Retry => RolloutAction::Retry,
     };
     let status = remote.send(Method::POST, &path, &RolloutRequest { command, node: None })?;
-    session.output.info(text(&status));
+    session.output.info(describe(&mut remote, &subcluster, &status));
     Ok(())
 }
 
 fn wait(
     session: &Session,
     mut remote: Remote,
+    subcluster: &str,
     path: &str,
     revision: u64,
     timeout: u64,
@@ -63,49 +65,64 @@ fn wait(
     let status = loop {
         let is_time_over = begun.elapsed().as_secs() >= timeout;
         match remote.get(path) {
-            // A rollout takes long, and goes on without the server that was asked.
+            // A rollout takes a long time and survives the loss of this server.
             Err(client::Error::Connection(_)) if !is_time_over => {
                 remote = session.connect_to_any(LoginAs::Reader).map_or(remote, |(other, _)| other);
             }
-            answer => {
-                let status: RolloutStatus = answer?;
+            response => {
+                let status: RolloutStatus = response?;
                 let has_stopped =
                     status.state == RolloutPhase::Stopped && status.revision >= Some(revision);
                 if status.completed >= Some(revision) {
                     break status;
                 } else if has_stopped {
-                    return Err(Error::refused(text(&status), []));
-                } else if is_time_over {
-                    return Err(Error::refused(format!("the time is over: {}", text(&status)), []));
-                }
-                let over = status.wave.unwrap_or_default().saturating_sub(1);
-                display.show_steps(text(&status), over as u64, status.waves.unwrap_or(1) as u64);
+    let message = format!("rollout of {}", progress(&status));
+    return Err(Error::refused(message, [&failed_nodes_hint(subcluster)]));
             }
         }
         sleep(PAUSE);
     };
     drop(display);
     session.output.info(match status.completed == status.revision {
-        true => text(&status),
-        false => format!("Revision {revision} is for all nodes."),
+        true => describe(&mut remote, subcluster, &status),
+        false => format!("Rollout of revision {revision} is complete."),
     });
     Ok(())
-}
-
-fn text(status: &RolloutStatus) -> String {
-    let revision = status.revision.unwrap_or_default();
-    let wave = match (status.wave, status.waves) {
-        (Some(wave), Some(waves)) => format!("in wave {wave} of {waves}"),
-        _ => "about to go out".to_owned(),
-    };
-    match status.state {
-        RolloutPhase::None => format!("Revision {revision} is for all nodes: there are no waves."),
-        RolloutPhase::Complete => format!("Revision {revision} is for all nodes."),
-        RolloutPhase::Paused => format!("Revision {revision} is {wave}, and paused."),
-        RolloutPhase::Stopped => {
-            let reason = sanitize(status.reason.as_deref().unwrap_or_default().as_bytes());
-            format!("revision {revision} has stopped {wave}: {reason}")
-        }
-        _ => format!("Revision {revision} is {wave}."),
     }
-}
+
+    /// The status as a sentence. For a complete rollout it adds how many nodes run the revision, if the server responds.
+    fn describe(remote: &mut Remote, subcluster: &str, status: &RolloutStatus) -> String {
+        let revision = status.revision.unwrap_or_default();
+        match status.state {
+            RolloutPhase::None => {
+                format!("Revision {revision} is available to all nodes (no waves are configured).")
+            }
+            RolloutPhase::Complete => {
+                let counts = remote.nodes(Some(subcluster)).map(|list| {
+                    let states = list.rows.iter().map(|node| WaitState::of(node, revision));
+                    let running = states.filter(|state| *state == WaitState::Runs).count();
+                    format!(" ({running} of {} nodes)", list.rows.len())
+                });
+                format!("Rollout of {}{}.", progress(status), counts.unwrap_or_default())
+            }
+            RolloutPhase::Stopped => format!("Rollout of {}", progress(status)),
+            _ => format!("Rollout of {}.", progress(status)),
+        }
+    }
+
+    /// Completes the phrase "rollout of".
+    fn progress(status: &RolloutStatus) -> String {
+        let revision = status.revision.unwrap_or_default();
+        let wave = status.wave.zip(status.waves).map(|(wave, waves)| format!("in wave {wave} of {waves}"));
+        let position = wave.as_deref().unwrap_or("before its first wave");
+        match status.state {
+            RolloutPhase::None | RolloutPhase::Complete => format!("revision {revision} is complete"),
+            RolloutPhase::Paused => format!("revision {revision} is paused {position}"),
+            RolloutPhase::Stopped => {
+                let reason = sanitize(status.reason.as_deref().unwrap_or_default().as_bytes());
+                format!("revision {revision} stopped {position}: {reason}")
+            }
+            _ if wave.is_none() => format!("revision {revision} is pending"),
+            _ => format!("revision {revision} is {position}"),
+        }
+    }

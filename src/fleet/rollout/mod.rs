@@ -1,11 +1,11 @@
-//! Changes that go out in waves: which revision each node is to run, and what happens next. Only decisions, from the
-//! replicated state and from what nodes report; nothing here reads or sends anything.
+//! Rollouts in waves: which revision each node should run, and what happens next. Decisions only, based on the
+//! replicated state and the nodes' reports.
 //!
-//! | file | what it knows |
+//! | file | contents |
 //! |---|---|
-//! | `plan` | in which waves a revision goes out, and what stops it |
-//! | `rollouts` | the replicated state of one subcluster, how orders change it, and what clients see of it |
-//! | `progress` | how far each node is, and when it has timed out |
+//! | `plan` | the waves of a rollout, and its failure threshold |
+//! | `rollouts` | the replicated state of one subcluster, its changes, and the status that clients see |
+//! | `progress` | each node's progress and timeout |
 //! | `wave_end` | when a wave ends, and what else the leader does next |
 
 mod plan;

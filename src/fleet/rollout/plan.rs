@@ -5,31 +5,33 @@ use ecconfigd_settings::{SETTINGS_FILE, Settings, wave_share};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-/// Seconds that a node has beyond the time of its mail server. Its check may take half of them.
+/// Seconds that a node gets on top of its mail server's timeouts. Its check may use half of them.
 const NODE_PATIENCE: u32 = 60;
 
-/// In which waves a revision goes out, and what stops it. It is fixed when the rollout begins.
+/// The waves of a rollout and the conditions that stop it. Fixed when the rollout starts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
     /// The waves, in their order.
     pub waves: Vec<Wave>,
-    /// How many seconds a wave is watched after all of its nodes run the revision.
+    /// The bake time: seconds to wait after all nodes of a wave run the revision.
     pub bake: u32,
     /// With more failed nodes than this the rollout stops.
     pub max_failed: u32,
-    /// How many nodes may change over at the same moment.
+    /// How many nodes may update concurrently.
     pub at_once: u32,
-    /// How many seconds a node may take to say that it runs the revision, from when it was told to.
+    /// Seconds that a node has to report the revision, from when it learns of its assignment.
+    #[serde(rename = "patience")]
     pub patience: u32,
-    /// Whether the nodes that have the revision go back when the rollout stops.
+    /// Whether updated nodes revert when the rollout stops.
+    #[serde(rename = "goes_back")]
     pub goes_back: bool,
-    /// Whether no revision goes out for now.
+    /// Whether rollouts are frozen.
     #[serde(default)]
     pub is_frozen: bool,
 }
 
 impl Plan {
-    /// The plan for new revisions of a subcluster; `None` if they go to all nodes at once.
+    /// The plan for new revisions of a subcluster. `None` if it has no waves.
     pub fn of(settings: &Settings, subcluster: &str) -> Option<Self> {
         Self::requested(settings, subcluster, &PlanRequest::default()).ok()
     }
@@ -76,16 +78,16 @@ impl Plan {
     }
 }
 
-/// Why a [`PlanRequest`] does not fit the settings.
+/// Why a [`PlanRequest`] is invalid under the current settings.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PlanError {
-    /// The start of the word that names no nodes.
+    /// The start of the name that matches no nodes.
     #[error(
-        "the wave {0:?} is neither a share of the nodes, such as 10%, nor a group of {SETTINGS_FILE}"
+        "invalid wave {0:?}: expected a percentage such as 10%, or a group defined in {SETTINGS_FILE}"
     )]
     UnknownWave(String),
     /// Neither the request nor the settings have waves.
-    #[error("{SETTINGS_FILE} has no waves to be watched: name them, too")]
+    #[error("a bake time requires waves, but none were given and {SETTINGS_FILE} defines none")]
     NoWaves,
 }
 
@@ -96,7 +98,7 @@ pub fn groups_of(settings: &Settings, node: &str) -> Vec<String> {
     groups.map(|(name, _)| name.clone()).collect()
 }
 
-/// What the author of one revision wants in place of the settings.
+/// Overrides of the settings for one revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PlanRequest {
     /// Shares of the nodes, such as `10%`, and names of groups. Empty if the settings decide.
@@ -124,15 +126,14 @@ impl Wave {
     }
 }
 
-/// The place of a node among all: the same at every server and for every rollout, and spread evenly. Nodes get a
-/// revision in the order of their places.
+/// A node's hash bucket: stable across servers and rollouts, and evenly distributed. Nodes update in this order.
 pub fn place_of(node: &str) -> u32 {
     let hash = Sha256::digest(node.to_ascii_lowercase());
     let (first, _) = hash.split_first_chunk().expect("the hash has 32 bytes");
     u32::from_be_bytes(*first)
 }
 
-/// Whether a name has this form, in upper or lower case.
+/// Case-insensitive glob match.
 fn matches(pattern: &str, name: &str) -> bool {
     glob::matches(&pattern.to_ascii_lowercase(), &name.to_ascii_lowercase())
 }
@@ -142,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_plan_has_the_waves_in_their_order_and_ends_with_all() {
+    fn plan_keeps_the_order_of_waves_and_ends_with_all_nodes() {
         let read_plan = |file: &[u8], name| Plan::of(&Settings::parse(file).unwrap(), name);
         let file = br#"
             rollout { waves = ( "canary" "10%" ) bake = 60 }
@@ -164,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_star_stands_for_any_text() {
+    fn star_matches_any_text() {
         for (pattern, name, expected) in [
             ("mta1", "MTA1", true),
             ("mta1", "mta11", false),

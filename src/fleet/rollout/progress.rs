@@ -1,15 +1,18 @@
-//! How far each node is with the revision of a rollout.
+//! Each node's progress in a rollout.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use ecconfigd_api::{NodeReport, NodeState, Timestamp};
+use ecconfigd_base::message::shorten;
 
 use super::rollouts::Rollout;
 use crate::{MailServerState, NodeAssignment, node_state};
 
 /// A node without a long poll polls within this time.
 pub(super) const NEXT_POLL: Duration = Duration::from_secs(120);
+/// In characters. The reason for a stop is stored in the replicated state.
+const MAX_REASON: usize = 300;
 
 /// One node in a rollout.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,9 +27,9 @@ pub(super) enum Progress {
     Waiting,
     /// Its mail server runs the revision.
     Confirmed,
-    /// It has the revision, but its mail server proves nothing about it. Nobody waits for such a node.
+    /// It has the revision, but its mail server proves nothing about it. The rollout does not wait for it.
     Unproven,
-    /// It went offline before it had the revision. Nobody waits for it either.
+    /// It went offline before it had the revision. The rollout does not wait for it either.
     Offline,
     /// It has rejected or reverted the revision, or has timed out, for this reason.
     Failed(String),
@@ -56,7 +59,11 @@ impl Deadlines {
         let assignment =
             NodeAssignment { target, rollout: Some(rollout), ..NodeAssignment::default() };
         let node = node_state((report, seen), part, &assignment, now.1);
-        let failed = || Progress::Failed(node.failure.unwrap_or_default().to_owned());
+        let failed = || {
+            let details =
+                report.failure.as_ref().map(|failure| shorten(&failure.reason(), MAX_REASON));
+            Progress::Failed(details.unwrap_or_else(|| node.failure.unwrap_or_default().to_owned()))
+        };
         let patience = Duration::from_secs(rollout.plan.patience.into());
         let progress = match (part.commit == Some(rollout.target.commit), node.mail_server) {
             (true, MailServerState::Running) => Progress::Confirmed,
@@ -64,14 +71,14 @@ impl Deadlines {
             (true, MailServerState::Unconfirmed | MailServerState::Down) => Progress::Unproven,
             _ if node.has_rejected => failed(),
             _ if node.state == NodeState::Offline => {
-                // Its time starts again when it comes back.
+                // Its timeout restarts when it is back.
                 self.0.remove(&report.node);
                 Progress::Offline
             }
             _ if rollout.reaches(&report.node)
                 && self.overdue(&report.node, seen, now) > patience =>
             {
-                Progress::Failed("it has not said that it runs it".to_owned())
+                Progress::Failed("timed out before reporting the revision".to_owned())
             }
             _ => Progress::Waiting,
         };

@@ -1,4 +1,4 @@
-//! The replicated state of what goes out to the nodes of one subcluster.
+//! The replicated rollout state of one subcluster.
 
 use std::collections::BTreeMap;
 
@@ -8,14 +8,13 @@ use serde::{Deserialize, Serialize};
 
 use super::plan::{Plan, place_of};
 
-/// Maximum number of revisions that are on their way at once. With one more, the nodes of the oldest get the next
-/// one in their turn.
+/// Maximum number of unfinished rollouts. Beyond it, the oldest is dropped and its nodes wait for a later one.
 const MAX_ROLLOUTS: usize = 6;
-/// Maximum number of revisions that are remembered as withdrawn. The oldest go first.
+/// Maximum number of revisions that are remembered as withdrawn. The oldest are dropped first.
 const MAX_WITHDRAWN: usize = 32;
-/// Maximum number of nodes that are held at once.
+/// Maximum number of held nodes.
 const MAX_HELD: usize = 1000;
-/// Maximum number of plans for commits that are being pushed. The oldest go first.
+/// Maximum number of plans for commits that are being pushed. The oldest are dropped first.
 const MAX_REQUESTED: usize = 16;
 
 /// A revision that nodes are to run.
@@ -30,18 +29,18 @@ pub struct Target {
 /// Which revisions the nodes of a subcluster are to run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rollouts {
-    /// Counts the changes of this state: of two servers that decide at once, one is too late.
+    /// Incremented by each change, so that one of two concurrent changes is rejected.
     pub serial: u64,
     /// The revision of the nodes that no rollout has reached. None if all nodes are to run the newest one.
     pub stable: Option<Target>,
-    /// The revisions on their way, the newest last. Only that one goes on.
+    /// The unfinished rollouts, newest last. Only the newest advances.
     pub underway: Vec<Rollout>,
-    /// Revisions that nodes are to leave, because their rollout has stopped.
+    /// Revisions that nodes must revert because their rollout has stopped.
     pub withdrawn: Vec<Id>,
     /// Nodes that an administrator holds, by their names in lower case, with the revision that each keeps.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub held: BTreeMap<String, Target>,
-    /// Plans that authors have asked for. Each is here before its commit is, so that no node gets that too early.
+    /// Plans requested by authors. Each is stored before its commit, so that no node gets the commit too early.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub requested: Vec<RequestedPlan>,
 }
@@ -53,35 +52,35 @@ pub struct RequestedPlan {
     pub after: Id,
     /// The commit.
     pub commit: Id,
-    /// How it goes out.
+    /// The requested plan.
     pub plan: Plan,
 }
 
-/// One revision on its way.
+/// The rollout of one revision.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rollout {
     /// The revision.
     pub target: Target,
-    /// How it goes out.
+    /// Its waves and limits.
     pub plan: Plan,
-    /// For each wave that has begun, the last place of a node that is to run the revision; see `place_of`.
+    /// For each wave that has started, the highest hash bucket that has been released. See `place_of`.
     pub released: Vec<Option<u32>>,
-    /// Whether it goes on.
+    /// Running, paused or stopped.
     pub state: RolloutState,
-    /// How often it has begun again after it had stopped.
+    /// How often it has been retried.
     #[serde(default)]
     pub attempt: u32,
-    /// How many nodes were known when it began. If fewer are, the others may have told only a server that is away.
+    /// How many nodes were known at its start. If fewer are now, the rest may report only to an unreachable server.
     #[serde(default)]
     pub fleet: u32,
 }
 
-/// Whether a rollout goes on.
+/// Whether a rollout is advancing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RolloutState {
-    /// It does.
+    /// It is advancing.
     Running,
-    /// An administrator has halted it.
+    /// An administrator has paused it.
     Paused,
     /// It has stopped, for this reason.
     Stopped(String),
@@ -90,25 +89,25 @@ pub enum RolloutState {
 /// A change of the state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Order {
-    /// A new revision begins to go out, while so many nodes are known.
+    /// Starts the rollout of a new revision, with the number of known nodes.
     Begin(Target, Plan, u32),
-    /// Further nodes of the current wave are to run the revision: those up to this place.
+    /// Releases the revision to the nodes of the current wave up to this hash bucket.
     Release(u32),
-    /// The current wave is over.
+    /// Starts the next wave.
     NextWave,
     /// All nodes are to run the newest revision.
     Promote,
-    /// The newest revision goes no further. Its nodes go back if the plan says so.
+    /// Stops the newest rollout. Its nodes revert if the plan says so.
     Stop(String),
-    /// The newest revision waits.
+    /// Pauses the newest rollout.
     Pause,
-    /// It goes on.
+    /// Resumes it.
     Resume,
-    /// It begins again with its first wave.
+    /// Restarts it from the first wave.
     Retry,
-    /// A node keeps the revision that it has.
+    /// Pins a node to a revision.
     Hold(String, Target),
-    /// It no longer does.
+    /// Releases a held node.
     Unhold(String),
 }
 
@@ -119,8 +118,7 @@ impl Rollouts {
         Self { serial: self.serial + 1, stable, held, requested, ..Self::default() }
     }
 
-    /// The state in which no node gets what is pushed upon the revision `newest` before its turn. None if it is so
-    /// already.
+    /// The state in which a commit pushed on top of `newest` waits for its waves. `None` if nothing has to change.
     pub fn before_push(&self, newest: Target, request: Option<RequestedPlan>) -> Option<Self> {
         let mut next = match (self.newest(), &request) {
             (None, _) => self.all_at(Some(newest)),
@@ -132,12 +130,12 @@ impl Rollouts {
         Some(next)
     }
 
-    /// The plan that the author of a commit has asked for.
+    /// The plan that the commit's author requested.
     pub fn requested_for(&self, commit: Id) -> Option<&Plan> {
         self.requested.iter().rfind(|request| request.commit == commit).map(|it| &it.plan)
     }
 
-    /// The state in which the revision `newest` goes to all nodes at once. None if it is so already.
+    /// The state in which `newest` goes to all nodes without waves. `None` if nothing has to change.
     pub fn without_waves(&self, newest: Target) -> Option<Self> {
         let mut next = self.all_at(None);
         next.requested.retain(|request| request.after == newest.commit);
@@ -155,7 +153,7 @@ impl Rollouts {
         reached.map(|rollout| rollout.target).or(self.stable)
     }
 
-    /// The newest revision of which this state knows, whether it is still on its way or not.
+    /// The newest revision in this state, whether or not its rollout is complete.
     pub fn newest(&self) -> Option<Target> {
         self.underway.last().map(|rollout| rollout.target).or(self.stable)
     }
@@ -165,7 +163,7 @@ impl Rollouts {
         self.underway.last()
     }
 
-    /// The state after an order. None if that makes no sense now.
+    /// The state after a change. `None` if the change does not apply in this state.
     pub fn after(&self, order: Order) -> Option<Self> {
         let mut next = Self { serial: self.serial + 1, ..self.clone() };
         match order {
@@ -235,7 +233,7 @@ impl Rollout {
         Self { target, plan, released, state, attempt: 0, fleet }
     }
 
-    /// Whether a node at this place is to run the revision.
+    /// Whether the revision has been released to a node in this hash bucket.
     pub(super) fn has_reached(&self, node: &str, place: u32) -> bool {
         if self.is_stopped() && self.plan.goes_back {
             return false;
@@ -264,7 +262,7 @@ impl Rollout {
 /// How far the revision `newest` is. `rollouts` is `None` if the subcluster has never had waves.
 pub fn rollout_status(newest: Option<Target>, rollouts: Option<&Rollouts>) -> RolloutStatus {
     let commit = newest.map(|it| it.commit);
-    // How the revision before has fared says nothing of one that the leader has not taken up yet.
+    // The previous rollout's state does not apply to a revision that the leader has not started yet.
     let current =
         rollouts.and_then(Rollouts::current).filter(|it| Some(it.target.commit) == commit);
     let (state, reason) = match (current.map(|it| &it.state), rollouts.and_then(Rollouts::newest)) {

@@ -1,81 +1,92 @@
 //! The arguments of `eccfg nodes`.
 
 use clap::{Args, Subcommand};
+use ecconfigd_base::help::examples;
 
 use super::OutputFormat;
 
 #[derive(Debug, Args)]
 pub struct NodesOptions {
-    /// Only nodes whose last update or reload has failed. The exit code is 1 if there is one.
+    /// List only nodes whose last update or reload failed, and exit with status 1 if there are any.
     #[arg(long)]
     pub failed: bool,
-    /// Only nodes that do not have the newest revision. The exit code is 1 if there is one.
+    /// List only nodes that lack the newest revision, and exit with status 1 if there are any.
     #[arg(long)]
     pub behind: bool,
-    /// For people, or for programs.
+    /// Output format.
     #[arg(long, value_name = "FORMAT", value_enum, default_value_t)]
     pub format: OutputFormat,
-    /// Only the nodes of this subcluster, or this node.
+    /// List the nodes of this subcluster, or show the details of this node.
     #[arg(value_name = "SUBCLUSTER|NODE")]
     pub wanted: Option<String>,
 }
 
 #[derive(Debug, Subcommand)]
 pub enum NodesCommand {
-    /// Wait until all nodes run a revision, or a later one.
+    /// Wait until all nodes run a revision.
     ///
-    /// Nodes that are gone are not waited for. The exit code is 1 as soon as a node has refused the revision or
-    /// has taken it back, and when the time is over. Those that do not run it are listed then.
+    /// A later revision also counts. Offline and held nodes are skipped. Exits with status 1 as soon as a node rejects
+    /// the revision, or on timeout, and lists the nodes that are not running it.
+    #[command(after_help = examples(&["eccfg nodes wait", "eccfg nodes wait 47 west --timeout 300"]))]
     Wait(WaitOptions),
-    /// Show how long the last revisions took from the server to the nodes.
+    /// Show how long recent revisions took to reach the nodes.
     ///
-    /// The time ends when the mail server of a node has taken the revision.
+    /// Each time runs from the commit until the node's mail server is running the revision.
+    #[command(after_help = examples(&["eccfg nodes times", "eccfg nodes times global"]))]
     Times(TimesOptions),
-    /// Have all servers forget a node that is there no more, and its key. One that still asks with the nodes'
-    /// shared password appears again.
-    Forget {
-        /// Its name, as the list has it.
-        node: String,
-    },
-    /// Have a node keep the revisions that it has, whatever goes out to the others.
-    Hold {
-        /// Its name, as the list has it.
-        node: String,
-    },
-    /// Let a node that was held have the newest revisions again.
-    Unhold {
-        /// Its name, as the list has it.
-        node: String,
-    },
-    /// List which nodes have a key of their own, and which need the password that all share.
+    /// Remove a decommissioned node and revoke its key.
     ///
-    /// The exit code is 1 if any needs it.
+    /// A node that still polls with the shared password will reappear.
+    #[command(alias = "forget", after_help = examples(&["eccfg nodes remove mta7"]))]
+    Remove {
+        /// Name of the node.
+        node: String,
+    },
+    /// Keep a node on its current revisions.
+    #[command(after_help = examples(&["eccfg nodes hold mta1"]))]
+    Hold {
+        /// Name of the node.
+        node: String,
+    },
+    /// Let a held node update again.
+    #[command(after_help = examples(&["eccfg nodes unhold mta1"]))]
+    Unhold {
+        /// Name of the node.
+        node: String,
+    },
+    /// List which nodes have their own key.
+    ///
+    /// Exits with status 1 if any node still depends on the shared password.
+    #[command(after_help = examples(&["eccfg nodes keys"]))]
     Keys,
-    /// Have all servers refuse the key of a node, which may have been stolen. eccfg register gives it another.
+    /// Revoke a node's key on all servers.
+    ///
+    /// Use this if the key may have been stolen. To create a new key, run `eccfg register` on the node.
+    #[command(after_help = examples(&["eccfg nodes revoke mta1"]))]
     Revoke {
-        /// Its name, as the list has it.
+        /// Name of the node.
         node: String,
     },
 }
 
 #[derive(Debug, Args)]
 pub struct TimesOptions {
-    /// For people, or for programs.
+    /// Output format.
     #[arg(long, value_name = "FORMAT", value_enum, default_value_t)]
     pub format: OutputFormat,
-    /// The subcluster [default: the one of the working copy].
+    /// Subcluster to show [default: the working copy's].
     #[arg(value_name = "SUBCLUSTER")]
     pub cluster: Option<String>,
 }
 
 #[derive(Debug, Args)]
 pub struct WaitOptions {
-    /// How long to wait at most.
+    /// Maximum time to wait.
     #[arg(long, value_name = "SECONDS", default_value_t = 120)]
     pub timeout: u64,
-    /// The number of the revision, or HEAD [default: the newest].
+    /// Revision number, or HEAD [default: HEAD].
     pub revision: Option<String>,
-    /// The subcluster that it is of [default: the one of the working copy].
+    /// Subcluster of the revision [default: the working copy's].
     #[arg(value_name = "SUBCLUSTER")]
     pub cluster: Option<String>,
 }

@@ -1,12 +1,13 @@
 //! The arguments of `eccfg rollout`.
 
 use clap::{Args, Subcommand};
+use ecconfigd_base::help::examples;
 
 use super::OutputFormat;
 
 #[derive(Debug, Args)]
 pub struct RolloutOptions {
-    /// The subcluster [default: the one of the working copy].
+    /// Subcluster to act on [default: the working copy's].
     #[arg(long, value_name = "NAME", global = true)]
     pub subcluster: Option<String>,
     #[command(subcommand)]
@@ -15,30 +16,39 @@ pub struct RolloutOptions {
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum RolloutCommand {
-    /// Tell how far the newest revision is. This is the default.
+    /// Show the progress of the newest revision (default).
+    #[command(after_help = examples(&["eccfg rollout status", "eccfg rollout status --subcluster global"]))]
     Status {
-        /// For people, or for programs.
+        /// Output format.
         #[arg(long, value_name = "FORMAT", value_enum, default_value_t)]
         format: OutputFormat,
     },
-    /// Wait until a revision, or a later one, is for all nodes.
+    /// Wait until the rollout of a revision is complete.
     ///
-    /// The exit code is 1 if it has stopped, and when the time is over.
+    /// A later revision also counts. Exits with status 1 if the rollout stops, or on timeout.
+    #[command(after_help = examples(&["eccfg rollout wait", "eccfg rollout wait 47 --timeout 600"]))]
     Wait {
-        /// How long to wait at most.
+        /// Maximum time to wait.
         #[arg(long, value_name = "SECONDS", default_value_t = 3600)]
         timeout: u64,
-        /// The number of the revision, or HEAD [default: the newest].
+        /// Revision number, or HEAD [default: HEAD].
         revision: Option<String>,
     },
-    /// Let no further node have the revision for now.
+    /// Pause the rollout.
+    #[command(after_help = examples(&["eccfg rollout pause"]))]
     Pause,
-    /// Go on after a pause.
+    /// Resume a paused rollout.
+    #[command(after_help = examples(&["eccfg rollout resume"]))]
     Resume,
-    /// Stop, and have the nodes go back that have the revision.
+    /// Stop the rollout and revert the updated nodes.
+    ///
+    /// With `on_failure = stop` in the settings, updated nodes keep the revision.
+    #[command(after_help = examples(&["eccfg rollout abort"]))]
     Abort,
-    /// Let all nodes have the revision at once.
+    /// Skip the remaining waves and update all nodes.
+    #[command(after_help = examples(&["eccfg rollout promote"]))]
     Promote,
-    /// Begin again with the first wave after it has stopped.
+    /// Retry a stopped rollout from the first wave.
+    #[command(after_help = examples(&["eccfg rollout retry"]))]
     Retry,
 }

@@ -1,4 +1,4 @@
-//! `eccfg nodes keys`: lists which nodes have a key of their own; and `nodes revoke`, which ends one.
+//! `eccfg nodes keys` and `eccfg nodes revoke`.
 
 use std::collections::BTreeMap;
 
@@ -7,14 +7,15 @@ use ecconfigd_base::time::format_utc;
 use ecconfigd_client::{percent_encode, sanitize};
 use hyper::Method;
 
+use super::table::fitted_lines;
 use crate::Error;
 use crate::login::LoginAs;
 use crate::session::Session;
 
-/// Lists all nodes that have a key, and those that have reported and have none.
+/// Lists the nodes that have a key, and those that have reported without one.
 ///
 /// # Errors
-/// [`Error::Refused`] if a node has none: it needs the password that all share.
+/// [`Error::Refused`] if a node has no key and so depends on the shared password.
 pub fn list_keys(session: &Session) -> Result<(), Error> {
     let (mut remote, _) = session.connect_to_any(LoginAs::Reader)?;
     let keys: Vec<RegisteredKey> = remote.get("/node-keys")?;
@@ -22,15 +23,16 @@ pub fn list_keys(session: &Session) -> Result<(), Error> {
     let mut nodes: BTreeMap<String, Option<RegisteredKey>> =
         reported.into_iter().map(|reported| (reported.node, None)).collect();
     nodes.extend(keys.into_iter().map(|key| (key.node.clone(), Some(key))));
-    session.output.print(format_args!("{:<32}  {:<10}  BY", "NODE", "KEY SINCE"));
-    for (node, key) in &nodes {
-        let (since, by) = match key {
+    let heading = ["NODE", "REGISTERED", "BY"].map(str::to_owned).to_vec();
+    let rows = nodes.iter().map(|(node, key)| {
+        let (date, by) = match key {
             Some(key) => (format_utc("%F", key.when), sanitize(key.by.as_bytes())),
             None => ("no key".to_owned(), String::new()),
         };
-        let line = format!("{:<32}  {since:<10}  {by}", sanitize(node.as_bytes()));
-        session.output.print(line.trim_end());
-    }
+        vec![sanitize(node.as_bytes()), date, by]
+    });
+    let rows = std::iter::once(heading).chain(rows).collect();
+    fitted_lines(rows, &[0, 2]).iter().for_each(|line| session.output.print(line.trim_end()));
     match nodes.values().filter(|key| key.is_none()).count() {
         0 => Ok(()),
         without => Err(Error::refused(
@@ -39,15 +41,17 @@ pub fn list_keys(session: &Session) -> Result<(), Error> {
                 nodes.len(),
                 if without == 1 { "has" } else { "have" }
             ),
-            ["eccfg register gives it one"],
+            ["to create a key, run `eccfg register` on the node"],
         )),
     }
 }
 
-/// Has all servers refuse the key of a node.
+/// Revokes a node's key on all servers.
 pub fn revoke(session: &Session, node: &str) -> Result<(), Error> {
     let (mut remote, _) = session.connect_to_any(LoginAs::Caller)?;
     remote.call::<Done>(Method::DELETE, &format!("/nodes/{}/key", percent_encode(node)))?;
-    session.output.info(format_args!("No server accepts the key of {node} any more."));
+    session.output.info(format_args!(
+        "Revoked the key of node {node}. To create a new one, run `eccfg register` there."
+    ));
     Ok(())
 }

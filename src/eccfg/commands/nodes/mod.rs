@@ -1,20 +1,24 @@
-//! `eccfg nodes`: lists which node has which revision, tells how long revisions took, waits for them, and has nodes forgotten.
+//! `eccfg nodes` and its subcommands.
 
+mod details;
 mod drift;
 mod keys;
+mod listed_node;
 mod table;
+#[cfg(test)]
+mod tests;
 mod times;
 mod wait;
-
-use std::collections::BTreeMap;
 
 use ecconfigd_api::{
     NodeRemoval, NodeState, NodeStatus, RolloutAction, RolloutRequest, RolloutStatus,
 };
-use ecconfigd_client::{NodeList, SubclusterHead, percent_encode};
+use ecconfigd_client::{NodeList, SubclusterHead, percent_encode, sanitize};
 use hyper::Method;
 
-use self::table::print_table;
+use self::details::details;
+use self::listed_node::ListedNode;
+use self::table::node_table;
 use crate::Error;
 use crate::cli::args::{NodesOptions, OutputFormat};
 use crate::login::LoginAs;
@@ -26,117 +30,112 @@ pub use self::table::lines;
 pub use self::times::times;
 pub use self::wait::{awaited_revision, wait};
 
-/// Lists all nodes, or those that the options choose.
+/// Lists the nodes that the options select, or shows the details of one node.
 pub fn run(session: &Session, options: &NodesOptions) -> Result<(), Error> {
     let (mut remote, subclusters) = session.connect_to_any(LoginAs::Reader)?;
     let mut list = remote.nodes(None)?;
-    if let Some(wanted) = &options.wanted {
-        keep_wanted(&mut list, wanted, &subclusters)?;
-    }
-    let all = &list.rows;
+    let is_one_node = match &options.wanted {
+        Some(wanted) => keep_wanted(&mut list, wanted, &subclusters)?,
+        None => false,
+    };
+    let is_filtered = options.failed || options.behind;
     let lacks_newest = |row: &NodeStatus| row.is_behind && !row.held;
-    let is_chosen = |row: &&NodeStatus| {
-        let chooses_all = !options.failed && !options.behind;
-        chooses_all
+    let is_selected = |row: &NodeStatus| {
+        !is_filtered
             || options.failed && row.state == NodeState::Failed
             || options.behind && lacks_newest(row)
     };
-    let rows: Vec<&NodeStatus> = all.iter().filter(is_chosen).collect();
+    let all = ListedNode::all(&list.rows);
+    let mut selected: Vec<_> = all.iter().filter(|node| node.rows().any(is_selected)).collect();
     match options.format {
-        OutputFormat::Json => session.output.print_json(&rows),
-        OutputFormat::Text if all.is_empty() => session.output.info("No node has asked yet."),
-        OutputFormat::Text if rows.is_empty() => session.output.info("There is no such node."),
-        OutputFormat::Text => print_table(session, &rows, all),
+        OutputFormat::Json => {
+            let rows: Vec<_> = list.rows.iter().filter(|row| is_selected(row)).collect();
+            session.output.print_json(&rows);
+        }
+        OutputFormat::Text if all.is_empty() => session.output.info("No nodes have reported yet."),
+        OutputFormat::Text if selected.is_empty() => session.output.info("No nodes match."),
+        OutputFormat::Text if is_one_node => {
+            let blocks: Vec<_> = selected.iter().map(|node| details(node).join("\n")).collect();
+            session.output.print(blocks.join("\n\n"));
+        }
+        OutputFormat::Text => session.output.print(node_table(&selected, &all).join("\n")),
     }
     warn_of_silent_members(session, &list.silent);
-    let late = match (options.failed, options.behind) {
-        (false, false) => all.iter().filter(|row| lacks_newest(row) || !row.running).collect(),
-        _ => rows,
-    };
-    let (count, total) = (count_nodes(late), count_nodes(all));
-    let (does, has, is) = if count == 1 { ("does", "has", "is") } else { ("do", "have", "are") };
-    let what = match (options.failed, options.behind) {
-        _ if count == 0 => return Ok(()),
-        (false, false) => format!("{does} not run the newest revision"),
+    if !is_filtered {
+        selected.retain(|node| node.rows().any(|row| lacks_newest(row) || !row.running));
+    }
+    let Some(worst) = selected.iter().min_by_key(|node| node.state()) else { return Ok(()) };
+    let (has, is) = if selected.len() == 1 { ("has", "is") } else { ("have", "are") };
+    let problem = match (options.failed, options.behind) {
+        (false, false) => format!("{is} not running the newest revision"),
         (true, false) => format!("{has} failed"),
         (false, true) => format!("{is} behind"),
         (true, true) => format!("{is} behind or {has} failed"),
     };
-    Err(Error::refused(format!("{count} of {total} nodes {what}"), []))
+    let subject = match &all[..] {
+        [only] => format!("node {}", sanitize(only.own.node.as_bytes())),
+        _ => format!("{} of {} nodes", selected.len(), all.len()),
+    };
+    let message = format!("{subject} {problem}");
+    Err(match is_one_node {
+        true => Error::refused(message, []),
+        false => Error::refused(message, [&details_hint(worst)]),
+    })
 }
 
-/// Keeps the rows of the subcluster with this name, or else those of the node with this name.
+fn details_hint(node: &ListedNode<'_>) -> String {
+    format!("to see the details, run `eccfg nodes {}`", sanitize(node.own.node.as_bytes()))
+}
+
+const LIST_HINT: &str = "to list all nodes, run `eccfg nodes`";
+
+/// Keeps the rows of the subcluster with this name, or else those of the node. Returns whether it is a node's name.
 fn keep_wanted(
     list: &mut NodeList,
     wanted: &str,
     subclusters: &[SubclusterHead],
-) -> Result<(), Error> {
+) -> Result<bool, Error> {
     let is_subcluster = subclusters.iter().any(|subcluster| subcluster.name == wanted);
     list.rows.retain(|row| {
         if is_subcluster { &row.subcluster } else { &row.node }.eq_ignore_ascii_case(wanted)
     });
     match list.rows.is_empty() && !is_subcluster {
-        false => Ok(()),
-        true => Err(Error::refused(
-            format!("no node {wanted} has asked yet, and there is no subcluster with this name"),
-            ["eccfg nodes lists all nodes"],
-        )),
+        false => Ok(!is_subcluster),
+        true => Err(Error::refused(format!("unknown node or subcluster {wanted:?}"), [LIST_HINT])),
     }
 }
 
-/// Says which servers have not told what they know.
 fn warn_of_silent_members(session: &Session, silent: &[String]) {
     if !silent.is_empty() {
         session.output.warn(format_args!(
-            "{} did not answer: what nodes have told only there is missing here",
-            silent.join(" and ")
+            "no response from {}\nnote: nodes that report only there may be missing or out of date",
+            silent.join(", ")
         ));
     }
 }
 
-/// How many machines share each pair of node name and subcluster.
-fn namesakes<'a>(
-    rows: impl IntoIterator<Item = &'a NodeStatus>,
-) -> BTreeMap<(&'a str, &'a str), usize> {
-    let mut counts = BTreeMap::new();
-    for row in rows {
-        *counts.entry((&*row.node, &*row.subcluster)).or_default() += 1;
-    }
-    counts
-}
-
-/// How many machines these rows are about. Each has a row for each of its subclusters.
-fn count_nodes<'a>(rows: impl IntoIterator<Item = &'a NodeStatus>) -> usize {
-    let mut nodes: BTreeMap<&str, usize> = BTreeMap::new();
-    for ((node, _), rows) in namesakes(rows) {
-        let machines = nodes.entry(node).or_default();
-        *machines = rows.max(*machines);
-    }
-    nodes.values().sum()
-}
-
-/// Has all servers forget a node.
-pub fn forget(session: &Session, node: &str) -> Result<(), Error> {
+/// Removes a node and its key from all servers.
+pub fn remove(session: &Session, node: &str) -> Result<(), Error> {
     let (mut remote, _) = session.connect_to_any(LoginAs::Caller)?;
     let path = format!("/nodes/{}", percent_encode(node));
     let NodeRemoval { known, missed } = remote.call(Method::DELETE, &path)?;
-    match known {
-        true => session.output.info(format_args!("{node} is forgotten.")),
-        false => session.output.info(format_args!("{} has not heard of {node}.", remote.address())),
-    }
+    session.output.info(match known {
+        true => format!("Removed node {node}."),
+        false => format!("{} has no report from node {node}.", remote.address()),
+    });
     match missed.is_empty() {
         true => Ok(()),
         false => Err(Error::refused(
-            format!("{} could not be told and may still list {node}", missed.join(", ")),
-            ["repeat this when they answer"],
+            format!("cannot reach {}, which may still list node {node}", missed.join(", ")),
+            [&format!("when all servers are back, run `eccfg nodes remove {node}` again")],
         )),
     }
 }
 
-/// Holds a node in all of its subclusters, or lets it go.
+/// Holds or releases a node in all of its subclusters.
 ///
 /// # Errors
-/// [`Error::Refused`] if no node of this name has asked yet.
+/// [`Error::Refused`] if no node with this name has reported.
 pub fn hold(session: &Session, node: &str, is_held: bool) -> Result<(), Error> {
     let (mut remote, _) = session.connect_to_any(LoginAs::Caller)?;
     let list = remote.nodes(None)?;
@@ -145,10 +144,7 @@ pub fn hold(session: &Session, node: &str, is_held: bool) -> Result<(), Error> {
     subclusters.sort_unstable();
     subclusters.dedup();
     if subclusters.is_empty() {
-        return Err(Error::refused(
-            format!("no node {node} has asked yet"),
-            ["eccfg nodes lists all nodes"],
-        ));
+        return Err(Error::refused(format!("unknown node {node:?}"), [LIST_HINT]));
     }
     let command = if is_held { RolloutAction::Hold } else { RolloutAction::Unhold };
     let request = RolloutRequest { command, node: Some(node.to_owned()) };
@@ -157,8 +153,8 @@ pub fn hold(session: &Session, node: &str, is_held: bool) -> Result<(), Error> {
         remote.send::<RolloutStatus>(Method::POST, &path, &request)?;
     }
     session.output.info(match is_held {
-        true => format!("{node} keeps what it has: eccfg nodes unhold {node} lets it go."),
-        false => format!("{node} gets the newest revisions again."),
+        true => format!("Node {node} is held at its current revisions. To release it, run `eccfg nodes unhold {node}`."),
+        false => format!("Node {node} is no longer held and will update at its next poll."),
     });
     Ok(())
 }

@@ -1,105 +1,143 @@
-//! The table of nodes, for people.
+//! The node table, and the layout that the other tables share.
+
+use std::collections::BTreeMap;
 
 use ecconfigd_api::{NodeState, NodeStatus};
+use ecconfigd_base::message::shorten;
 use ecconfigd_client::sanitize;
+use ecconfigd_validation::counted;
 
-use super::namesakes;
-use crate::history::with_account;
-use crate::session::Session;
+use super::listed_node::{ListedNode, duration};
 
-const HEADING: [&str; 10] = [
-    "NODE",
-    "SUBCLUSTER",
-    "REVISION",
-    "BEHIND",
-    "SINCE",
-    "AUTHOR",
-    "VERSION",
-    "SEEN",
-    "GROUP",
-    "STATE",
-];
-/// The column that is left out where no node is in a group.
-const GROUP_COLUMN: usize = 8;
+/// The maximum width of a line.
+pub const WIDTH: usize = 80;
+/// A column of names is never narrowed below this.
+const MIN_NAME_WIDTH: usize = 10;
+/// The maximum width of the name in front of a problem.
+const PROBLEM_NAME_WIDTH: usize = 32;
+/// How many nodes have their problems listed below the table.
+const MAX_PROBLEM_NODES: usize = 10;
 
-type Cells = [String; HEADING.len()];
+const HEADING: [&str; 6] = ["NODE", "SUBCLUSTER", "REVISION", "GLOBAL", "SEEN", "STATE"];
+/// Omitted when only one subcluster is listed.
+const GLOBAL_COLUMN: usize = 3;
 
-/// Prints a line for each of these rows. `all` are those of all nodes.
-pub fn print_table(session: &Session, rows: &[&NodeStatus], all: &[NodeStatus]) {
-    let namesakes = namesakes(all);
-    let has_groups = all.iter().any(|row| !row.groups.is_empty());
-    let heading = std::iter::once(HEADING.map(str::to_owned));
-    let mut cells: Vec<Vec<String>> = heading
-        .chain(rows.iter().map(|row| cells(row, namesakes[&(&*row.node, &*row.subcluster)])))
-        .map(Vec::from)
-        .collect();
-    if !has_groups {
-        cells.iter_mut().for_each(|row| _ = row.remove(GROUP_COLUMN));
+/// One row for each of `shown`, then their problems, then the totals of `all`.
+pub fn node_table(shown: &[&ListedNode<'_>], all: &[ListedNode<'_>]) -> Vec<String> {
+    let heading = std::iter::once(HEADING.map(str::to_owned).to_vec());
+    let mut rows: Vec<Vec<String>> = heading.chain(shown.iter().map(|node| cells(node))).collect();
+    if shown.iter().all(|node| node.global.is_none()) {
+        rows.iter_mut().for_each(|row| _ = row.remove(GLOBAL_COLUMN));
     }
-    lines(&cells).iter().for_each(|line| session.output.print(line));
+    let sections = [fitted_lines(rows, &[0, 1]), problem_list(shown), totals(all)];
+    let sections: Vec<_> = sections.into_iter().filter(|section| !section.is_empty()).collect();
+    sections.join(&String::new())
 }
 
-/// The line of a row.
-fn cells(row: &NodeStatus, namesakes: usize) -> Cells {
-    let unknown = || "?".to_owned();
-    let number = |number: Option<u64>| number.map_or_else(unknown, |it| it.to_string());
-    let author = row.author.as_ref();
-    let author = author.map(|author| with_account(author, row.pushed_by.as_ref()));
-    [
-        row.node.clone(),
-        row.subcluster.clone(),
-        number(row.revision),
-        number(row.behind),
-        row.since.map_or_else(unknown, |since| {
-            duration(row.seen.saturating_add(row.age).saturating_sub(since))
-        }),
-        author.unwrap_or_else(unknown),
-        row.version.clone().unwrap_or_else(unknown),
-        format!("{} ago", duration(row.age)),
-        if row.groups.is_empty() { "-".to_owned() } else { row.groups.join(",") },
-        state(row, namesakes),
+fn cells(node: &ListedNode<'_>) -> Vec<String> {
+    vec![
+        sanitize(node.own.node.as_bytes()),
+        sanitize(node.own.subcluster.as_bytes()),
+        revision(node.own),
+        node.global.map_or_else(|| "-".to_owned(), revision),
+        format!("{} ago", duration(node.own.age)),
+        node.state_word().to_owned(),
     ]
-    .map(|cell| sanitize(cell.as_bytes()))
 }
 
-/// The state first, then whatever else is known.
-fn state(row: &NodeStatus, namesakes: usize) -> String {
-    let mut state = match row.state {
-        NodeState::Ok if row.reload.is_none() => "no reload".to_owned(),
-        state => state.word().to_owned(),
+/// `14`, or `13 of 14` if there is a newer revision. `?` stands for a commit that is not a revision on the server.
+fn revision(row: &NodeStatus) -> String {
+    let own = row.revision.map_or_else(|| "?".to_owned(), |number| number.to_string());
+    match row.newest.filter(|_| row.is_behind) {
+        Some(newest) => format!("{own} of {newest}"),
+        None => own,
+    }
+}
+
+/// The problems of the nodes in the worst states.
+fn problem_list(nodes: &[&ListedNode<'_>]) -> Vec<String> {
+    let mut listed: Vec<_> = nodes.iter().map(|node| (node.state(), problems(node))).collect();
+    listed.retain(|(_, lines)| !lines.is_empty());
+    listed.sort_by_key(|(state, _)| *state);
+    let omitted = listed.len().saturating_sub(MAX_PROBLEM_NODES);
+    let omitted = (omitted > 0).then(|| format!("(and {})", counted(omitted, "more node")));
+    listed.into_iter().take(MAX_PROBLEM_NODES).flat_map(|(_, lines)| lines).chain(omitted).collect()
+}
+
+fn problems(node: &ListedNode<'_>) -> Vec<String> {
+    let own = node.own;
+    let name = elide(&sanitize(own.node.as_bytes()), PROBLEM_NAME_WIDTH);
+    let line = |prefix: &str, text: &str| {
+        shorten(&format!("{prefix} {}", sanitize(text.as_bytes())), WIDTH)
     };
-    if row.held && row.state != NodeState::Held {
-        state += ", held";
+    let named = |text: &str| line(&format!("{name}:"), text);
+    let mut lines = Vec::new();
+    match &own.failure {
+        Some(failure) => {
+            lines.push(named(&failure.summary()));
+            lines.extend(failure.details().first().map(|detail| line(" ", detail)));
+        }
+        None => lines.extend(node.error().map(named)),
     }
-    if namesakes > 1 {
-        let from = row.from.map_or("an unknown address".to_owned(), |from| from.to_string());
-        state += &format!(", one of {namesakes} with this name, from {from}");
-    }
-    state.extend(row.error.iter().map(|error| format!(": {error}")));
-    let details = [
-        ("drift: uncommitted changes", &row.uncommitted),
-        ("drift: running options", &row.drift),
-        ("restart needed", &row.restart),
+    let is_hold_hidden = node.rows().any(|row| row.held) && node.state() != NodeState::Held;
+    let others = [
+        own.uncommitted.as_ref().map(|paths| format!("uncommitted changes: {paths}")),
+        own.drift.as_ref().map(|options| format!("changed running options: {options}")),
+        own.restart.as_ref().map(|changes| format!("restart needed: {changes}")),
+        is_hold_hidden.then(|| "held at its current revisions".to_owned()),
+        node.name_clash(),
     ];
-    let details =
-        details.iter().filter_map(|(label, text)| Some(format!("{label}: {}", text.as_ref()?)));
-    let mut parts: Vec<String> = details.collect();
-    if parts.first().is_none_or(|first| !first.starts_with(&state)) {
-        parts.insert(0, state);
-    }
-    parts.join("; ")
+    lines.extend(others.iter().flatten().map(|text| named(text)));
+    lines
 }
 
-fn duration(seconds: u64) -> String {
-    match seconds {
-        0..120 => format!("{seconds} s"),
-        120..7200 => format!("{} min", seconds / 60),
-        7200..172_800 => format!("{} h", seconds / 3600),
-        _ => format!("{} days", seconds / 86400),
+/// Such as `12 nodes: 1 failed, 11 ok`. Continues on a second line if many states occur.
+fn totals(nodes: &[ListedNode<'_>]) -> Vec<String> {
+    let mut counts: BTreeMap<(NodeState, &str), usize> = BTreeMap::new();
+    for node in nodes {
+        *counts.entry((node.state(), node.state_word())).or_default() += 1;
     }
+    let (mut lines, mut line) = (Vec::new(), format!("{}:", counted(nodes.len(), "node")));
+    for ((_, word), count) in counts {
+        let item = format!(" {count} {word},");
+        if line.len() + item.len() > WIDTH {
+            lines.push(std::mem::replace(&mut line, " ".to_owned()));
+        }
+        line += &item;
+    }
+    lines.push(line.trim_end_matches(',').to_owned());
+    lines
 }
 
-/// The rows as lines. Each column but the last is as wide as its widest cell.
+/// Like [`lines`], but narrows the widest of the `name_columns` until the table fits [`WIDTH`].
+pub fn fitted_lines(mut rows: Vec<Vec<String>>, name_columns: &[usize]) -> Vec<String> {
+    let columns = rows.first().map_or(0, Vec::len);
+    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
+    let mut widths: Vec<usize> = (0..columns).filter_map(width).collect();
+    let total = widths.iter().sum::<usize>() + 2 * columns.saturating_sub(1);
+    for _ in WIDTH..total {
+        let widest = name_columns.iter().copied().max_by_key(|column| widths[*column]);
+        let Some(column) = widest.filter(|column| widths[*column] > MIN_NAME_WIDTH) else { break };
+        widths[column] -= 1;
+    }
+    for row in &mut rows {
+        row.iter_mut().zip(&widths).for_each(|(cell, width)| *cell = elide(cell, *width));
+    }
+    lines(&rows)
+}
+
+/// Drops the middle of a long name: host names tend to differ at the start or at the end.
+fn elide(name: &str, width: usize) -> String {
+    let chars: Vec<char> = name.chars().collect();
+    if chars.len() <= width {
+        return name.to_owned();
+    }
+    let kept = width.saturating_sub(3);
+    let (start, end) = (&chars[..kept.div_ceil(2)], &chars[chars.len() - kept / 2..]);
+    format!("{}...{}", String::from_iter(start), String::from_iter(end))
+}
+
+/// Pads each column but the last to the width of its widest cell.
 pub fn lines(rows: &[impl AsRef<[String]>]) -> Vec<String> {
     let rows: Vec<&[String]> = rows.iter().map(AsRef::as_ref).collect();
     let last = rows.first().map_or(0, |row| row.len() - 1);

@@ -3,15 +3,15 @@
 use ecconfigd_api::DeliveryTimes;
 use ecconfigd_client::{percent_encode, sanitize};
 
-use super::table::lines;
+use super::table::fitted_lines;
 use crate::Error;
 use crate::cli::args::{OutputFormat, TimesOptions};
 use crate::login::LoginAs;
 use crate::session::Session;
 
-const HEADING: [&str; 6] = ["REVISION", "NODES", "HALF", "95 %", "ALL", "SLOWEST"];
+const HEADING: [&str; 6] = ["REVISION", "NODES", "MEDIAN", "P95", "MAX", "SLOWEST"];
 
-/// Lists the last revisions of a subcluster.
+/// Lists the delivery times of a subcluster's recent revisions.
 pub fn times(session: &Session, options: &TimesOptions) -> Result<(), Error> {
     let subcluster = session.subcluster_or_own(options.cluster.as_deref())?;
     let (mut remote, _) = session.connect_to_any(LoginAs::Reader)?;
@@ -23,14 +23,13 @@ pub fn times(session: &Session, options: &TimesOptions) -> Result<(), Error> {
     }
     if times.is_empty() {
         session.output.info(format_args!(
-            "{subcluster} has no new revision since its servers were started: they remember the times only while \
-             they run."
+            "No revisions of {subcluster} since the servers started. Delivery times are not kept across restarts."
         ));
         return Ok(());
     }
     let heading = std::iter::once(HEADING.map(str::to_owned));
-    let rows: Vec<_> = heading.chain(times.iter().map(row)).collect();
-    lines(&rows).iter().for_each(|line| session.output.print(line));
+    let rows = heading.chain(times.iter().map(row)).map(Vec::from).collect();
+    fitted_lines(rows, &[HEADING.len() - 1]).iter().for_each(|line| session.output.print(line));
     Ok(())
 }
 

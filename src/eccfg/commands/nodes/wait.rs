@@ -1,29 +1,29 @@
-//! `eccfg nodes wait`: for scripts that go on when all nodes run a revision.
+//! `eccfg nodes wait`: lets a script wait until all nodes run a revision.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use ecconfigd_api::NodeStatus;
 use ecconfigd_client as client;
 use ecconfigd_client::{NodeList, Remote};
 use ecconfigd_fleet::WaitState;
 
-use super::table::print_table;
-use super::warn_of_silent_members;
+use super::listed_node::ListedNode;
+use super::table::node_table;
+use super::{details_hint, warn_of_silent_members};
 use crate::Error;
 use crate::cli::args::WaitOptions;
 use crate::login::LoginAs;
 use crate::session::Session;
 
-/// The shortest pause between two questions.
+/// The minimum delay between two requests.
 const MIN_PAUSE: Duration = Duration::from_millis(250);
-/// The pause between two requests, as a multiple of the time that an answer takes: the server has other work.
+/// The delay between two requests as a multiple of the response time, which limits the load on the server.
 const PAUSE_FACTOR: u32 = 10;
 
-/// Returns when all nodes that are there run a revision, or a later one.
+/// Returns when all online nodes run a revision or a later one.
 ///
 /// # Errors
-/// [`Error::Refused`] as soon as a node has refused it or taken it back, and when the time is over.
+/// [`Error::Refused`] as soon as a node rejects or reverts the revision, and on timeout.
 pub fn wait(session: &Session, options: &WaitOptions) -> Result<(), Error> {
     let begun = Instant::now();
     let (mut remote, _) = session.connect_to_any(LoginAs::Reader)?;
@@ -48,42 +48,42 @@ pub fn wait(session: &Session, options: &WaitOptions) -> Result<(), Error> {
     }
 }
 
-/// The number of the revision that was named, or of the newest.
+/// The number of the named revision, or of the newest.
 ///
 /// # Errors
-/// If there is no such revision yet.
+/// If the revision does not exist yet.
 pub fn awaited_revision(
     remote: &mut Remote,
     subcluster: &str,
     named: Option<&str>,
 ) -> Result<u64, Error> {
-    // The revision may have been made through another server a moment ago.
+    // The revision may just have been committed through another server.
     let heads = remote.confirmed_subclusters(&[subcluster], None)?;
     let newest = heads.first().and_then(|head| head.revision).unwrap_or_default();
     let revision = match named {
         None => newest,
         Some(head) if head.eq_ignore_ascii_case("HEAD") => newest,
         Some(number) => number.trim_start_matches('r').parse().map_err(|_| {
-            Error::usage(format!("{number} is not the number of a revision, nor HEAD"), [])
+            Error::usage(format!("invalid revision {number:?}: expected a number or HEAD"), [])
         })?,
     };
     match revision > newest {
         true => Err(Error::refused(
-            format!("there is no revision {revision} of {subcluster} yet: the newest is {newest}"),
+            format!("revision {revision} of {subcluster} does not exist (the newest is {newest})"),
             [],
         )),
         false => Ok(revision),
     }
 }
 
-/// What is waited for.
+/// The revision to wait for.
 struct Target {
     subcluster: String,
     revision: u64,
 }
 
 impl Target {
-    /// How the waiting ends, if it does.
+    /// The result of the command, or `None` to keep waiting.
     fn judge(
         &self,
         session: &Session,
@@ -91,36 +91,43 @@ impl Target {
         is_time_over: bool,
     ) -> Option<Result<(), Error>> {
         let Self { subcluster, revision } = self;
-        let state = |node: &NodeStatus| WaitState::of(node, *revision);
-        let nodes: Vec<_> =
-            list.rows.iter().filter(|node| state(node) != WaitState::Skipped).collect();
+        let state = |node: &ListedNode<'_>| WaitState::of(node.own, *revision);
+        let all = ListedNode::all(&list.rows);
+        let nodes: Vec<_> = all.iter().filter(|node| state(node) != WaitState::Skipped).collect();
         let late: Vec<_> =
             nodes.iter().copied().filter(|node| state(node) != WaitState::Runs).collect();
-        let refused = late.iter().filter(|node| state(node) == WaitState::Rejected).count();
+        let rejections = late.iter().filter(|node| state(node) == WaitState::Rejected).count();
         let total = nodes.len();
-        let why = match (total, refused) {
+        let message = match (total, rejections) {
             (1.., _) if late.is_empty() => {
                 warn_of_silent_members(session, &list.silent);
                 session.output.info(match total {
-                    1 => format!("The only node of {subcluster} runs revision {revision}."),
-                    _ => format!("All {total} nodes of {subcluster} run revision {revision}."),
+                    1 => format!("The only node of {subcluster} is running revision {revision}."),
+                    _ => format!(
+                        "All {total} nodes of {subcluster} are running revision {revision}."
+                    ),
                 });
                 return Some(Ok(()));
             }
-            (_, 1..) => format!(
-                "{refused} of {total} nodes did not accept revision {revision} of {subcluster}"
-            ),
+            (_, 1..) => {
+                format!(
+                    "{rejections} of {total} nodes rejected revision {revision} of {subcluster}"
+                )
+            }
             _ if !is_time_over => return None,
-            (0, _) => format!("no node of {subcluster} has asked within the last minutes"),
+            (0, _) => format!("timed out: all nodes of {subcluster} are offline or held"),
             _ => format!(
-                "{} of {total} nodes still do not run revision {revision} of {subcluster}",
+                "timed out waiting for {} of {total} nodes to run revision {revision} of {subcluster}",
                 late.len()
             ),
         };
         if !late.is_empty() {
-            print_table(session, &late, &list.rows);
+            session.output.print(node_table(&late, &all).join("\n"));
         }
         warn_of_silent_members(session, &list.silent);
-        Some(Err(Error::refused(why, [])))
+        Some(Err(match late.iter().min_by_key(|node| node.state()) {
+            Some(worst) => Error::refused(message, [&details_hint(worst)]),
+            None => Error::refused(message, []),
+        }))
     }
 }
