@@ -1,4 +1,4 @@
-//! Where a webhook may connect. Services on this host and the metadata of clouds trust whoever reaches them.
+//! Restricts webhook destinations (SSRF): local services and cloud metadata endpoints trust any caller.
 
 use std::net::{IpAddr, Ipv6Addr};
 
@@ -8,23 +8,25 @@ use tokio::time::timeout;
 
 use super::TIME_LIMIT;
 
-/// Connects to the first address of a host that is allowed and answers. The name is resolved once, so that it cannot
-/// lead elsewhere after the check.
+/// Connects to the host's first allowed and reachable address. The name is resolved only once, so that it cannot
+/// change after the check.
 pub(super) async fn connect(host: &str, port: u16, listed: &[IpNet]) -> Result<TcpStream, String> {
-    let addresses = lookup_host((host, port)).await.map_err(|error| format!("{host}: {error}"))?;
+    let addresses = lookup_host((host, port))
+        .await
+        .map_err(|error| format!("cannot resolve {host}: {error}"))?;
     let (mut refusal, mut failure) = (format!("{host} has no address"), None);
     for address in addresses {
         let ip = address.ip().to_canonical();
         if is_internal(ip) && !listed.iter().any(|network| network.contains(&ip)) {
             refusal = format!(
-                "{ip} is a loopback, link-local or metadata address: if that is meant, add allow = ( \"{ip}\" )"
+                "{ip} is a loopback, link-local or metadata address; to permit it, add allow = ( \"{ip}\" )"
             );
             continue;
         }
         match timeout(TIME_LIMIT / 3, TcpStream::connect(address)).await {
             Ok(Ok(stream)) => return Ok(stream),
-            Ok(Err(error)) => failure = Some(format!("{address}: {error}")),
-            Err(_) => failure = Some(format!("{address} does not answer")),
+            Ok(Err(error)) => failure = Some(format!("cannot connect to {address}: {error}")),
+            Err(_) => failure = Some(format!("connection to {address} timed out")),
         }
     }
     Err(failure.unwrap_or(refusal))
@@ -32,7 +34,7 @@ pub(super) async fn connect(host: &str, port: u16, listed: &[IpNet]) -> Result<T
 
 fn is_internal(address: IpAddr) -> bool {
     match address {
-        // The last three are the metadata of Alibaba, Azure and Oracle. That of the others is link-local.
+        // The last three are the metadata endpoints of Alibaba, Azure and Oracle. The others are link-local.
         IpAddr::V4(address) => matches!(
             address.octets(),
             [0 | 127, ..]
@@ -42,9 +44,9 @@ fn is_internal(address: IpAddr) -> bool {
                 | [192, 0, 0, 192]
         ),
         IpAddr::V6(address) => match address.segments() {
-            // The metadata of Amazon and Google.
+            // The metadata endpoints of Amazon and Google.
             [0xfd00, 0xec2, ..] | [0xfd20, 0xce, ..] => true,
-            // NAT64 (RFC 6052) leads to the address at the end.
+            // NAT64 (RFC 6052) forwards to the embedded IPv4 address.
             [0x64, 0xff9b, ..] => is_internal(IpAddr::V4((address.to_bits() as u32).into())),
             _ => address <= Ipv6Addr::LOCALHOST || address.is_unicast_link_local(),
         },
@@ -56,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn this_host_and_the_metadata_are_internal_and_the_own_network_is_not() {
+    fn loopback_and_metadata_addresses_are_internal_but_private_networks_are_not() {
         let is = |text: &str| is_internal(text.parse::<IpAddr>().unwrap().to_canonical());
         let internal = "0.0.0.0 127.8.0.1 169.254.169.254 :: ::1 ::ffff:127.0.0.1 fe80::1 fd00:ec2::254 64:ff9b::a9fe:a9fe";
         internal.split(' ').for_each(|address| assert!(is(address), "{address}"));

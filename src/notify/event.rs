@@ -3,12 +3,13 @@
 use std::time::UNIX_EPOCH;
 
 use ecconfigd_api::Event;
+use ecconfigd_base::message::shorten;
 use ecconfigd_base::print::printable_char;
 
-/// Maximum number of characters of the sentence.
+/// Maximum length of an event's text, in characters.
 const MAX_TEXT: usize = 600;
 
-/// An event that this server notices now, with a new id.
+/// Creates an event with a new ID and the current time.
 pub fn new_event(kind: impl Into<&'static str>, server: &str, text: &str) -> Event {
     let now = UNIX_EPOCH.elapsed().unwrap_or_default();
     Event {
@@ -16,7 +17,7 @@ pub fn new_event(kind: impl Into<&'static str>, server: &str, text: &str) -> Eve
         event: kind.into().to_owned(),
         time: now.as_secs().cast_signed(),
         server: server.to_owned(),
-        text: text.chars().map(printable_char).take(MAX_TEXT).collect(),
+        text: shorten(&text.chars().map(printable_char).collect::<String>(), MAX_TEXT),
         ..Event::default()
     }
 }

@@ -1,10 +1,10 @@
-//! Tells people of events, by webhook and by mail. `docs/notifications.md` has the formats.
+//! Delivers events by webhook and by mail. `docs/notifications.md` describes the formats.
 //!
-//! | file | what it knows |
+//! | file | contents |
 //! |---|---|
-//! | `event` | what can be told |
-//! | `webhook`, `destination` | a signed request over TLS, and to which addresses none goes |
-//! | `mail` | a message by SMTP |
+//! | `event` | creates events |
+//! | `webhook`, `destination` | a signed request over TLS, and the addresses that are blocked |
+//! | `mail` | a message over SMTP |
 //!
 //! Invariant: a webhook connects only to addresses that `destination` allows, over verified TLS, and every wait for a
 //! receiver has a time limit. Retries are up to the caller.
@@ -19,19 +19,21 @@ mod webhook;
 use std::time::Duration;
 
 use ecconfigd_api::Event;
+use ecconfigd_base::message::shorten;
+use ecconfigd_base::print::printable_char;
 use ecconfigd_settings::{EventChannel, EventReceiver};
 
 pub use self::event::new_event;
 
-/// Time limit for a request to a webhook, and for each answer of a mail server.
+/// The timeout of a webhook request, and of each SMTP response.
 const TIME_LIMIT: Duration = Duration::from_secs(10);
-/// Maximum number of characters of a reason for a failure: it may quote the other side.
+/// Maximum length of an error, in characters. It may quote the receiver.
 const MAX_REASON: usize = 300;
 
-/// Sends an event once. `details` is what only a mail has room for; it may block.
+/// Makes one attempt to send an event. `details` is called only for a mail, and may block.
 ///
 /// # Errors
-/// A sentence that says why the receiver has not taken it, without any secret.
+/// Why delivery failed, on one line and without secrets.
 pub async fn send(
     receiver: &EventReceiver,
     event: Event,
@@ -51,5 +53,5 @@ async fn blocking<T: Send + 'static>(
 ) -> Result<T, String> {
     tokio::task::spawn_blocking(work)
         .await
-        .map_err(|_| "a worker of the server failed".to_owned())?
+        .map_err(|_| "internal error in the delivery task".to_owned())?
 }

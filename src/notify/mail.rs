@@ -1,5 +1,6 @@
-//! Sends an event by SMTP, to a mail server that relays for this host.
+//! Sends an event over SMTP to a mail server that relays for this host.
 
+use ecconfigd_base::message::shorten;
 use ecconfigd_settings::Mail;
 use lettre::address::Envelope;
 use lettre::message::header::{ContentType, HeaderName, HeaderValue};
@@ -8,7 +9,7 @@ use lettre::{Message, SmtpTransport, Transport};
 
 use super::{Event, TIME_LIMIT};
 
-/// Maximum number of characters of the sentence that the subject has.
+/// How many characters of the event's text go into the subject.
 const MAX_SUBJECT: usize = 120;
 
 /// Blocks.
@@ -17,8 +18,8 @@ pub(super) fn send(mail: &Mail, event: &Event, details: &str) -> Result<(), Stri
         mail.server.as_ref().map_or(("localhost", 25), |it| (&it.host, it.port.unwrap_or(25)));
     let transport = SmtpTransport::builder_dangerous(host).port(port).timeout(Some(TIME_LIMIT));
     let transport = transport.hello_name(ClientId::Domain(event.server.clone())).build();
-    let message =
-        message(mail, event, details).map_err(|error| format!("no mail can be made: {error}"))?;
+    let message = message(mail, event, details)
+        .map_err(|error| format!("cannot compose the mail: {error}"))?;
     match transport.send(&message) {
         Err(error)
             if error.is_permanent() && mail.to.len() > 1 && send_to_each(&transport, &message) =>
@@ -36,20 +37,20 @@ fn message(
 ) -> Result<Message, Box<dyn std::error::Error>> {
     let Event { id, server, text, .. } = event;
     let from = mail.from.clone().map_or_else(|| format!("ecconfigd@{server}").parse(), Ok)?;
-    // RFC 3834: nobody answers that they are on holiday.
+    // RFC 3834: suppresses out-of-office replies.
     let automatic =
         HeaderValue::new(HeaderName::new_from_ascii_str("Auto-Submitted"), "auto-generated".into());
     let message = mail.to.iter().cloned().fold(Message::builder(), |message, to| message.to(to));
     Ok(message
         .from(from)
-        .subject(format!("[ecconfigd] {text:.MAX_SUBJECT$}"))
+        .subject(format!("[ecconfigd] {}", shorten(text, MAX_SUBJECT)))
         .message_id(Some(format!("<{id}@{server}>")))
         .raw_header(automatic)
         .header(ContentType::TEXT_PLAIN)
         .body(format!("{text}\n\n{details}"))?)
 }
 
-/// lettre gives up at the first recipient who is refused. Returns whether anybody has got the mail.
+/// lettre gives up at the first rejected recipient. Returns whether any recipient accepted the mail.
 fn send_to_each(transport: &SmtpTransport, message: &Message) -> bool {
     let (all, mut is_sent) = (message.envelope(), false);
     for to in all.to() {
@@ -57,7 +58,7 @@ fn send_to_each(transport: &SmtpTransport, message: &Message) -> bool {
             Envelope::new(all.from().cloned(), vec![to.clone()]).expect("it has a recipient");
         match transport.send_raw(&envelope, &message.formatted()) {
             Ok(_) => is_sent = true,
-            Err(error) => tracing::warn!("a notification for {to} was refused: {error}"),
+            Err(error) => tracing::warn!("cannot deliver a notification to {to}: {error}"),
         }
     }
     is_sent

@@ -1,5 +1,5 @@
-//! Sends an event to a webhook: one request over verified TLS. Redirections are not followed, and only the status of
-//! the answer is read.
+//! Sends an event to a webhook in one request over verified TLS. Redirects are not followed, and only the status of
+//! the response is read.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -27,7 +27,7 @@ use tokio_rustls::TlsConnector;
 
 use super::{Event, TIME_LIMIT, blocking, destination};
 
-/// Maximum number of bytes that are read of a file that the settings name.
+/// How many bytes are read from a file that the settings name.
 const MAX_FILE: u64 = 1 << 20;
 
 pub(super) async fn send(webhook: Webhook, event: &Event) -> Result<(), String> {
@@ -38,7 +38,7 @@ pub(super) async fn send(webhook: Webhook, event: &Event) -> Result<(), String> 
     })
     .await?;
     let sent = timeout(TIME_LIMIT, exchange(&url, request, tls, &allow)).await;
-    sent.map_err(|_| format!("it has not answered within {} seconds", TIME_LIMIT.as_secs()))?
+    sent.map_err(|_| format!("timed out after {} seconds", TIME_LIMIT.as_secs()))?
 }
 
 fn url(webhook: &Webhook) -> Result<Uri, String> {
@@ -46,11 +46,11 @@ fn url(webhook: &Webhook) -> Result<Uri, String> {
     let text = text.and_then(|text| String::from_utf8(text).ok()).or(webhook.url.clone());
     text.filter(|text| Webhook::is_url(text))
         .and_then(|text| text.trim().parse().ok())
-        .ok_or_else(|| "it has no address of the form https://HOST/PATH".to_owned())
+        .ok_or_else(|| "invalid URL: expected https://HOST/PATH".to_owned())
 }
 
 fn request(webhook: &Webhook, url: &Uri, event: &Event) -> Result<Request<Full<Bytes>>, String> {
-    // Chats take these three for links and mentions.
+    // Chat services interpret these three characters as links and mentions.
     let text = event.text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
     let body = if webhook.is_text { json!({ "text": text }) } else { json!(event) }.to_string();
     let mut request = Request::post(url.path_and_query().map_or("/", |path| path.as_str()))
@@ -60,8 +60,8 @@ fn request(webhook: &Webhook, url: &Uri, event: &Event) -> Result<Request<Full<B
         .header("x-ecconfigd-event", &event.event)
         .header("x-ecconfigd-id", &event.id);
     if let Some(file) = &webhook.secret_file {
-        let mac =
-            Hmac::<Sha256>::new_from_slice(read(file)?.trim_ascii()).expect("any length is a key");
+        let mac = Hmac::<Sha256>::new_from_slice(read(file)?.trim_ascii())
+            .expect("HMAC accepts any key length");
         let digits = HEXLOWER.encode(&mac.chain_update(&body).finalize().into_bytes());
         request = request.header("x-ecconfigd-signature", format!("sha256={digits}"));
     }
@@ -88,20 +88,20 @@ async fn exchange(
 ) -> Result<(), String> {
     let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
     let name =
-        ServerName::try_from(host.to_owned()).map_err(|_| format!("{host} is no host name"))?;
+        ServerName::try_from(host.to_owned()).map_err(|_| format!("invalid host name {host:?}"))?;
     let stream = destination::connect(host, url.port_u16().unwrap_or(443), allow).await?;
     let stream = TlsConnector::from(Arc::new(tls)).connect(name, stream).await;
     let stream = stream.map_err(|error| {
-        format!("TLS with {host} failed ({error}): ca_file names the authorities to trust")
+        format!("TLS handshake with {host} failed ({error}); to trust a private CA, set ca_file")
     })?;
-    let failed = |error: hyper::Error| format!("{host} gave no answer of HTTP: {error}");
+    let failed = |error: hyper::Error| format!("invalid HTTP response from {host}: {error}");
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(failed)?;
-    // The connection ends with the set, whatever the other side still sends.
+    // Dropping the set closes the connection, even if the peer is still sending.
     let mut running = JoinSet::new();
     running.spawn(connection);
     match sender.send_request(request).await.map_err(failed)?.status() {
         status if status.is_success() => Ok(()),
-        status => Err(format!("{host} answered {status}")),
+        status => Err(format!("{host} returned {status}")),
     }
 }
 
@@ -110,7 +110,7 @@ fn read(path: &str) -> Result<Vec<u8>, String> {
     let mut content = Vec::new();
     let read = fs::metadata(path).and_then(|file| match file.is_file() && file.len() > 0 {
         true => File::open(path)?.take(MAX_FILE).read_to_end(&mut content),
-        false => Err(io::Error::other("it is empty, or no regular file")),
+        false => Err(io::Error::other("file is empty or not a regular file")),
     });
-    read.map(|_| content).map_err(|error| format!("{path} cannot be read: {error}"))
+    read.map(|_| content).map_err(|error| format!("cannot read {path}: {error}"))
 }

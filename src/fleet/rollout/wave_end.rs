@@ -12,7 +12,7 @@ use super::plan::{Wave, place_of};
 use super::progress::{Deadlines, NEXT_POLL, NodeProgress, Progress};
 use super::rollouts::{Order, Rollout, RolloutState, Target};
 
-/// How many names of failed nodes a reason has.
+/// How many failed nodes the reason for a stop names.
 const NAMED: usize = 3;
 
 /// The timers of one subcluster's rollout. They are the leader's own, so a new leader starts them again.
@@ -48,7 +48,7 @@ impl RolloutWatch {
         self.baking = self.baking.filter(|_| step == Step::Watch);
         match step {
             Step::Do(order @ Order::Stop(_)) => Some(order),
-            // Nodes that have failed may have reported only to a member that is away.
+            // Failed nodes may have reported only to an unreachable member.
             _ if self.incomplete.is_some_and(|since| now.0 - since <= NEXT_POLL) => None,
             Step::Do(order) => Some(order),
             Step::Watch => {
@@ -69,9 +69,9 @@ pub fn count_nodes(reports: &[(&NodeReport, Timestamp)], subcluster: &str) -> us
 /// What to do next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Step {
-    /// Nothing until the nodes have said more.
+    /// Wait for more reports.
     Wait,
-    /// All nodes of the wave run the revision. It is over when they have done so for as long as the plan says.
+    /// All nodes of the wave run the revision, so the bake time is running.
     Watch,
     Do(Order),
 }
@@ -81,7 +81,7 @@ pub(super) fn decide(rollout: &Rollout, nodes: &[NodeProgress]) -> Step {
         return Step::Wait;
     }
     if nodes.is_empty() {
-        // If there were nodes, the servers have lost their reports, and they will ask again.
+        // If there were nodes, the servers have lost their reports. They will poll again.
         return if rollout.fleet == 0 { Step::Do(Order::Promote) } else { Step::Wait };
     }
     let mut places: Vec<(u32, &NodeProgress)> =
@@ -105,10 +105,10 @@ pub(super) fn decide(rollout: &Rollout, nodes: &[NodeProgress]) -> Step {
     let pending = count(&Progress::Waiting);
     let free = (rollout.plan.at_once as usize).saturating_sub(pending);
     match next.get(..free.min(next.len())).and_then(<[u32]>::last) {
-        // Nodes that come later are told at once, too.
+        // Release the whole wave, so that nodes that appear later are included.
         Some(_) if next.len() <= free => Step::Do(Order::Release(last)),
         Some(place) => Step::Do(Order::Release(*place)),
-        // A revision that no mail server has confirmed goes no further.
+        // A revision that no mail server has confirmed does not advance.
         None if !next.is_empty() || pending > 0 || count(&Progress::Confirmed) == 0 => Step::Wait,
         // All nodes of this wave were in an earlier one.
         None if rollout.released.last() == Some(&None) => Step::Do(over(rollout)),
@@ -116,7 +116,7 @@ pub(super) fn decide(rollout: &Rollout, nodes: &[NodeProgress]) -> Step {
     }
 }
 
-/// The order that ends the current wave.
+/// The change that ends the current wave.
 pub(super) fn over(rollout: &Rollout) -> Order {
     match rollout.wave() + 1 < rollout.plan.waves.len() {
         true => Order::NextWave,
@@ -124,8 +124,8 @@ pub(super) fn over(rollout: &Rollout) -> Order {
     }
 }
 
-/// The last place in a wave. Shares are cut by the place and not by the number of nodes, so that a node is in the same
-/// wave of all its subclusters; and one node is in it at least.
+/// The highest hash bucket of a wave. Percentages apply to buckets rather than to node counts, so that a node is in the
+/// same wave in all its subclusters. A wave has at least one node.
 fn last_place(wave: &Wave, places: &[(u32, &NodeProgress)]) -> u32 {
     let Wave::Share(percent @ 0..100) = wave else { return u32::MAX };
     let last = u32::MAX / 100 * u32::from(*percent);
@@ -141,7 +141,7 @@ fn failure(node: &NodeProgress) -> Option<String> {
 
 fn reason(mut failed: Vec<String>) -> String {
     if failed.len() > NAMED {
-        let more = format!("{} more", failed.len() - NAMED);
+        let more = format!("and {} more", failed.len() - NAMED);
         failed.truncate(NAMED);
         failed.push(more);
     }

@@ -1,4 +1,4 @@
-//! Rollouts over simulated nodes, which do as they are told.
+//! Rollouts over simulated nodes that always follow their assignment.
 
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
@@ -29,8 +29,8 @@ pub(crate) fn begun(plan: Plan) -> Rollouts {
     all_at(OLD).after(Order::Begin(NEW, plan, 0)).unwrap()
 }
 
-/// Goes on until nothing more happens. A node whose name has the word `bad` fails. Returns the final state, and how
-/// many nodes had been told to run the revision at each step.
+/// Runs the rollout until it stalls or ends. A node whose name contains `bad` fails. Returns the final state, and how
+/// many nodes were assigned the revision at each step.
 fn run(mut rollouts: Rollouts, names: &[String]) -> (Rollouts, Vec<usize>) {
     let mut told = Vec::new();
     for _ in 0..10_000 {
@@ -76,7 +76,7 @@ fn a_good_revision_reaches_all_nodes_wave_by_wave() {
 }
 
 #[test]
-fn a_bad_one_stops_after_its_first_wave_and_is_taken_back() {
+fn bad_revision_stops_after_its_first_wave_and_is_reverted() {
     let mut nodes = names(49);
     nodes.push("bad".into());
     let waves = vec![Wave::Nodes(vec!["bad".into(), "mta1".into()]), Wave::Share(100)];
@@ -90,7 +90,7 @@ fn a_bad_one_stops_after_its_first_wave_and_is_taken_back() {
 }
 
 #[test]
-fn a_revision_that_no_mail_server_has_confirmed_goes_no_further() {
+fn unconfirmed_revision_does_not_advance() {
     let waves = vec![Wave::Nodes(vec!["mta1".into()]), Wave::Share(100)];
     let rollouts = begun(plan(waves, 10, 0)).after(Order::Release(u32::MAX)).unwrap();
     let decided = |progress| {
@@ -106,7 +106,7 @@ fn a_revision_that_no_mail_server_has_confirmed_goes_no_further() {
 }
 
 #[test]
-fn a_newer_revision_begins_from_what_the_nodes_run() {
+fn newer_rollout_starts_from_each_nodes_current_revision() {
     let waves = vec![Wave::Nodes(vec!["mta1".into()]), Wave::Share(100)];
     let first = begun(plan(waves.clone(), 10, 0)).after(Order::Release(u32::MAX)).unwrap();
     let newer = target(3);
@@ -122,7 +122,7 @@ fn a_newer_revision_begins_from_what_the_nodes_run() {
 }
 
 #[test]
-fn a_node_that_is_held_keeps_what_it_has_until_it_is_let_go() {
+fn held_node_keeps_its_revision_until_released() {
     let held = begun(plan(vec![Wave::Share(100)], 10, 0));
     let held = held.after(Order::Hold("MTA1".into(), OLD)).unwrap();
     let promoted = held.after(Order::Promote).unwrap();
@@ -157,7 +157,7 @@ fn a_wave_ends_when_a_mail_server_has_run_the_revision_for_the_bake_time() {
 
 proptest! {
     #[test]
-    fn no_more_nodes_change_over_at_once_than_allowed_and_all_get_there(
+    fn rollout_respects_the_concurrency_limit_and_completes(
         count in 1_usize..200, share in 1_u8..100, at_once in 1_u32..30,
     ) {
         let waves = vec![Wave::Share(share), Wave::Share(100)];
