@@ -222,7 +222,7 @@ impl App {
             .state()
             .pushers
             .get(subcluster, facts.commit)
-            .map(|account| format!(" (by {account})"));
+            .map(|account| format!(" (via {account})"));
         format!("{}{}", facts.author, by.unwrap_or_default())
     }
 

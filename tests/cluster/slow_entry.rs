@@ -73,7 +73,7 @@ fn it_is_applied_after_a_kill() {
     let mut machines = with_west(Machines::alone(1));
     commit(&machines, 0, "west", "# one\n");
     let reply = machines.curl(0, "/config/west/boot/").send().text();
-    assert!(reply.contains("Jane (by admin)"), "{reply}");
+    assert!(reply.contains("Jane (via admin)"), "{reply}");
     let slow = SlowPush::begin(&machines, 0, "default");
     machines.kill(0);
     assert!(!slow.end());

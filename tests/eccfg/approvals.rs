@@ -49,7 +49,7 @@ fn a_commit_becomes_a_proposal_that_only_another_administrator_lets_go_live() {
     server.wait_for_log(&format!("approved the proposal {name} for default"));
     node.ok("pull");
     node.assert_clean();
-    assert!(node.ok("log -l 1").contains("admin (by second)"));
+    assert!(node.ok("log -l 1").contains("admin (via second)"));
 }
 
 #[test]

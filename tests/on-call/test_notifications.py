@@ -31,7 +31,7 @@ class Notifications(TestCase):
         server.configure(receiver.stanza("ok", f'secret_file = "{secret}"') + f"""webhook "chat" {{
             url_file = "{url}" ca_file = "{receiver.certificate}" allow = ( "127.0.0.1" ) format = text events = ( commit ) }}""")
         [failed] = until("the node is told of", lambda: receiver.events("ok", event="node_failed"))
-        self.assertEqual([failed[field] for field in ("nodes", "revision", "author")], [["mta1"], 3, "hostmaster (by admin)"])
+        self.assertEqual([failed[field] for field in ("nodes", "revision", "author")], [["mta1"], 3, "hostmaster (via admin)"])
         self.assertEqual(failed.keys(), SCHEMA["properties"].keys())
         server.commit("default", {"a": "a"}, "Hello <!channel>")
         self.assertEqual(until("the chat is told", lambda: receiver.events("ok/hidden-token")),

@@ -16,7 +16,7 @@ PAGES = {
     "files?s=default&path=default": "ecelerity.conf",
     f"files?{FILE}&r=2": "mx.example.com",
     f"history?{FILE}": "Add the gateway",
-    f"blame?{FILE}": "r3 hostmaster (by admin)",
+    f"blame?{FILE}": "r3 hostmaster (via admin)",
     "search?s=default&q=RELAY.example": "default/relay.conf:3",
     "nodes?state=failed": "unknown gateway",
     "node?name=mta1": "default r3 by hostmaster",
@@ -66,7 +66,7 @@ class Pages(TestCase):
 
     def test_two_links_lead_to_the_failed_node_the_change_and_its_author(self):
         browser = Browser(self.addCleanup, self.server).log_in("postmaster").press("mta1").press("default r3")
-        self.assertIn("hostmaster (by admin)", browser.text)
+        self.assertIn("hostmaster (via admin)", browser.text)
         self.assertEqual([mark.text for mark in browser.all("mark")][:2], ["mx.", "relay."])
         removed, added = browser.all(".pair del, .pair ins")[:2]
         self.assertEqual(removed.rect["y"], added.rect["y"])

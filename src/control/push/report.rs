@@ -67,7 +67,7 @@ fn committed(
         0 => String::new(),
         more => format!(" and {more} more"),
     };
-    format!("{committed}{label}: {}{more} (by {account})\n", named.join(", "))
+    format!("{committed}{label}: {}{more} (via {account})\n", named.join(", "))
 }
 
 /// The revisions of a push that name another author than the account, if there are any.

@@ -210,9 +210,9 @@ pub fn format_time(time: git2::Time) -> String {
     format!("{local} {sign}{:02}{:02}", minutes / 60, minutes % 60)
 }
 
-/// The author of a revision, with the account that pushed it if that is another: `jane (by admin)`.
+/// The author of a revision, with the account that pushed it if that is another: `jane (via admin)`.
 pub fn with_account(author: &str, account: Option<&String>) -> String {
-    account.map_or_else(|| author.to_owned(), |account| format!("{author} (by {account})"))
+    account.map_or_else(|| author.to_owned(), |account| format!("{author} (via {account})"))
 }
 
 /// Decodes a text of a commit as its header `encoding` says (i18n.commitEncoding in git-config(1)).

@@ -53,7 +53,7 @@ mod tests {
     fn diagnostics_are_not_repeated() {
         let one = "warning[comma]: one\n  --> a.conf:1:1\n";
         let two = "error[comma]: two\n  --> b.conf:1:1\n";
-        let said = format!("{one}\n{two}\nCommitted revision 2.\nAuthor: Jane (by admin)\n");
+        let said = format!("{one}\n{two}\nCommitted revision 2.\nAuthor: Jane (via admin)\n");
         assert_eq!(unknown(&said, ""), format!("{one}\n{two}").trim_end());
         assert_eq!(unknown(&said, &format!("{one}\n1 warning in 1 file\n")), two.trim_end());
         assert_eq!(unknown(&said, &format!("{one}\n{two}\n")), "");

@@ -16,28 +16,28 @@ fn who_pushes_the_commits_of_others_is_told_wherever_the_author_is() {
     succeeds(clone.git(&["commit", "--quiet", "--author=Joe <joe@example.com>", "-m", "Of Joe"]));
     let answer = text(&clone.git(&["push"]));
     assert!(answer.contains("remote: Committed revision 3."), "{answer}");
-    assert!(answer.contains("remote: Authors: Jane, Joe (by admin)"), "{answer}");
+    assert!(answer.contains("remote: Authors: Jane, Joe (via admin)"), "{answer}");
 
     let machine = Machine::new(&server);
     machine.write_etc("cluster.boot", "cluster_name=default\nnode_name=mta1\n");
     machine.bootstrap("");
     machine.ok("pull");
     let log = machine.ok("log");
-    assert!(log.contains("r3 | Joe (by admin) | ") && log.contains("r2 | Jane (by admin) | "));
-    assert!(!log.lines().any(|line| line.starts_with("r1 ") && line.contains("(by ")), "{log}");
-    assert!(machine.ok("log -r 2").contains("r2 | Jane (by admin) | "));
-    assert!(machine.ok("log --oneline -1").contains(" Joe (by admin): Of Joe\n"));
+    assert!(log.contains("r3 | Joe (via admin) | ") && log.contains("r2 | Jane (via admin) | "));
+    assert!(!log.lines().any(|line| line.starts_with("r1 ") && line.contains("(via ")), "{log}");
+    assert!(machine.ok("log -r 2").contains("r2 | Jane (via admin) | "));
+    assert!(machine.ok("log --oneline -1").contains(" Joe (via admin): Of Joe\n"));
     let revisions = checked_json("eccfg log", &machine.ok("log --format json"));
     let pushed_by = [0, 1, 2].map(|index| revisions[index]["pushed_by"].clone());
     assert_eq!(pushed_by, [json!("admin"), json!("admin"), json!(null)]);
-    assert!(machine.ok("nodes default").contains("  Joe (by admin)  "));
+    assert!(machine.ok("nodes default").contains("  Joe (via admin)  "));
     let nodes = checked_json("eccfg nodes", &machine.ok("nodes default --format json"));
     assert_eq!([&nodes[0]["author"], &nodes[0]["pushed_by"]], ["Joe", "admin"]);
-    assert!(page(&server, "default", "").contains("<p>Revision 3: Joe (by admin)</p>"));
-    assert!(page(&server, "default", "?r=2").contains("<p>Revision 2: Jane (by admin)</p>"));
+    assert!(page(&server, "default", "").contains("<p>Revision 3: Joe (via admin)</p>"));
+    assert!(page(&server, "default", "?r=2").contains("<p>Revision 2: Jane (via admin)</p>"));
 
     let server = server.restart();
-    assert!(page(&server, "default", "").contains("<p>Revision 3: Joe (by admin)</p>"));
+    assert!(page(&server, "default", "").contains("<p>Revision 3: Joe (via admin)</p>"));
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn a_copy_with_its_history_says_who_pushed_that() {
         "secret of joe\n",
     ));
     server.git().clone_of("default").push_file("new.conf", "of Jane\n");
-    let told = "<p>Revision 2: Jane (by admin)</p>";
+    let told = "<p>Revision 2: Jane (via admin)</p>";
     eventually("the push is recorded", || page(&server, "default", "").contains(told));
     assert_eq!(copy(&server, "east", true).status, 201);
     eventually("the copy is recorded", || page(&server, "east", "").contains(told));

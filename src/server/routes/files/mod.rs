@@ -142,7 +142,7 @@ fn heading(app: &App, subcluster: &Subcluster, place: &ResolvedRevision, author:
         None => format!("Commit {:.7}", place.commit),
     };
     let account = app.log.state().pushers.get(subcluster.name().as_str(), place.commit);
-    let account = account.map(|account| format!(" (by {account})")).unwrap_or_default();
+    let account = account.map(|account| format!(" (via {account})")).unwrap_or_default();
     format!("{revision}: {author}{account}")
 }
 
