@@ -21,7 +21,7 @@ pub enum Ink {
 /// Whether output is colored.
 #[derive(Clone, Copy, Debug)]
 pub struct Colours {
-    is_on: bool,
+    pub(super) is_on: bool,
 }
 
 impl Colours {

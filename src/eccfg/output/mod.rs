@@ -11,7 +11,7 @@ mod progress;
 use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};
 
-use ecconfigd_base::message::Label;
+use ecconfigd_base::message::{Label, Message};
 use ecconfigd_base::print;
 use serde::Serialize;
 
@@ -27,11 +27,16 @@ pub struct Output {
     pub is_quiet: bool,
     /// The colors for standard output.
     pub colours: Colours,
+    is_terminal: bool,
 }
 
 impl Output {
     pub fn new(is_quiet: bool) -> Self {
-        Self { is_quiet, colours: Colours::on(&io::stdout()) }
+        Self {
+            is_quiet,
+            colours: Colours::on(&io::stdout()),
+            is_terminal: io::stdout().is_terminal(),
+        }
     }
 
     /// Prints a line of the command's result, even with `--quiet`.
@@ -53,9 +58,12 @@ impl Output {
         }
     }
 
-    /// Prints background information to standard error, so that it does not mix with the result.
+    /// Prints background information. It goes to standard error so that it does not mix with the result, except on a
+    /// terminal, where the pager would scroll it out of sight.
     pub fn note(&self, text: impl Display) {
-        if !self.is_quiet {
+        if self.is_terminal {
+            self.info(Message::new(text).render(Label::Note, self.colours.is_on));
+        } else if !self.is_quiet {
             print::message(Label::Note, text);
         }
     }
