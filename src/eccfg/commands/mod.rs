@@ -1,4 +1,4 @@
-//! One file for each command, except that `eccfg watch` is in `agent`.
+//! One file per command. `eccfg watch` is in `agent`.
 
 mod change;
 mod inspect;
@@ -26,8 +26,8 @@ use crate::history::reversal::Extent;
 use crate::login::privileges::drop_privileges;
 use crate::session::Session;
 
-/// Runs a command. If root calls it, it runs as the service's user, who could otherwise make root
-/// read and write any file by putting links into the working copy.
+/// Runs a command. Root first switches to the service user, who could otherwise plant links in the working copy to make
+/// root read or write any file.
 pub fn run(session: &Session, command: EccfgCommand) -> Result<(), Error> {
     let files = CallerFiles::read(&command)?;
     if matches!(command, EccfgCommand::Log(_) | EccfgCommand::Diff(_) | EccfgCommand::Blame(_)) {

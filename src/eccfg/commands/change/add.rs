@@ -1,4 +1,4 @@
-//! `eccfg add`: takes new files into the next commit.
+//! `eccfg add`: schedules new files for the next commit.
 
 use std::path::PathBuf;
 
@@ -25,8 +25,8 @@ pub fn run(session: &Session, options: &AddOptions) -> Result<(), Error> {
         session.output.info(format_args!("A    {}", printable(&path)));
     }
     session.output.info(match changes.is_empty() {
-        true => "There is nothing new to add: eccfg commit takes changed files by itself.",
-        false => "eccfg commit sends them to the server.",
+        true => "Nothing to add. Changes to tracked files are committed automatically by `eccfg commit`.",
+        false => "To commit the new files, run `eccfg commit`.",
     });
     Ok(())
 }

@@ -3,18 +3,20 @@
 use std::path::PathBuf;
 
 use ecconfigd_base::print::{printable, printable_list, printable_truncated_list};
+use ecconfigd_client::Remote;
 use ecconfigd_policy::{approval, writers};
+use ecconfigd_settings::Settings;
 use ecconfigd_worktree::{
-    BOOT, Checkout, FileEdits, FileStatus, FileVersion, LocalChange, TreeFiles, WorkingCopy,
-    WorkingCopyLock, blocking_file, with_edits,
+    BOOT, Checkout, FileEdits, FileStatus, FileVersion, GLOBAL, LocalChange, TreeFiles,
+    WorkingCopy, WorkingCopyLock, blocking_file, with_edits,
 };
 use git2::Oid;
 
 use crate::Error;
-use crate::agent::heads::fetch_newest;
+use crate::agent::heads::{fetch_commit, fetch_newest, request_heads};
 use crate::agent::reload::reload_command;
 use crate::agent::report::is_of_node;
-use crate::cli::args::CommitOptions;
+use crate::cli::args::{CommitOptions, GoingLiveOptions};
 use crate::cli::paths::{is_within, resolve};
 use crate::cli::selection::selected_changes;
 use crate::commit::message::message_or_prompt;
@@ -22,7 +24,7 @@ use crate::commit::{NewCommit, commit_and_push, print_revision};
 use crate::login::LoginAs;
 use crate::output::diagnostics::tell_mistakes;
 use crate::session::Session;
-use crate::settings::settings_in;
+use crate::settings::{settings_at, settings_in};
 use crate::validate::Comparison;
 
 pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
@@ -41,7 +43,7 @@ pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
         false => (message_or_prompt(session, message, default, &summary)?, lock, working_copy),
         true => {
             let heads = working_copy.heads()?;
-            // Updates need not wait while a person writes.
+            // Do not block updates while the user is typing.
             drop(lock);
             let message = message_or_prompt(session, None, default, &summary)?;
             let (lock, working_copy) = session.lock_working_copy()?;
@@ -55,23 +57,25 @@ pub fn run(session: &Session, options: &CommitOptions) -> Result<(), Error> {
     parts.retain(|changes| !changes.is_empty());
     let needs_approval = parts.len() > 1 && check_all_parts(session, &working_copy, &parts)?;
     session.proposes.set(options.propose || needs_approval);
-    let mut proposals = Vec::new();
+    let (mut proposals, mut next_steps) = (Vec::new(), Vec::new());
     for changes in parts {
         match commit_checkout(session, options, &lock, &working_copy, &changes, &message) {
             Err(Error::Proposed { proposals: new, .. }) => proposals.extend(new),
-            committed => committed?,
+            committed => next_steps.extend(committed?),
         }
     }
+    next_steps.dedup();
+    next_steps.iter().for_each(|step| session.output.info(step));
     match proposals.is_empty() {
         true => tell_how_to_reload(session, &working_copy),
         false => Err(Error::Proposed { proposals, options: options.going_live.as_typed() }),
     }
 }
 
-/// Shows the mistakes in the changes.
+/// Validates the changes and prints the diagnostics.
 ///
 /// # Errors
-/// [`Error::InvalidCommit`] if the mail server could not read them, unless the person wants that.
+/// [`Error::InvalidCommit`] if there are errors and `--force-invalid` was not given.
 fn judge_changes(
     session: &Session,
     options: &CommitOptions,
@@ -79,7 +83,7 @@ fn judge_changes(
     changes: &[LocalChange],
 ) -> Result<(), Error> {
     let comparison = Comparison::of_changes(working_copy, changes)?;
-    // The server rejects this too, but by then the changes of the other subcluster would be live.
+    // The server rejects this too, but by then the changes to the other subcluster would be live.
     if let Some(report) = comparison.settings_errors()? {
         tell_mistakes(session, &comparison, &report);
         return Err(Error::InvalidSettings);
@@ -96,30 +100,30 @@ fn refuse_update(heads: &[Option<Oid>], working_copy: &WorkingCopy) -> Result<()
     match working_copy.heads()? == heads {
         true => Ok(()),
         false => Err(Error::refused(
-            "nothing was committed, because an update came while the reason was written",
-            ["look at eccfg status, and repeat the command with --message"],
+            "commit aborted: the working copy was updated while you were writing the message",
+            ["review the changes with `eccfg status`, and commit again with --message"],
         )),
     }
 }
 
-/// The other nodes reload by themselves. The one on which somebody commits does not, as in the original: whoever
-/// has tried the change there has told the mail server already.
+/// As in the original, the committing node does not reload its mail server: the user has usually done that already to
+/// test the change.
 fn tell_how_to_reload(session: &Session, working_copy: &WorkingCopy) -> Result<(), Error> {
-    // For people only: scripts know the output as it is.
+    // Only for interactive use.
     if session.output.can_prompt()
         && is_of_node(session, working_copy)?
         && let Some(command) = reload_command(session)?
     {
         session.output.info(format_args!(
-            "The mail server of this node reads the change when it reloads: {command}"
+            "The mail server on this node was not reloaded. To reload it, run `{command}`."
         ));
     }
     Ok(())
 }
 
-/// Refuses changes of several checkouts, each of which gets a commit of its own, if one of them overlaps
-/// with what others have committed or is not for this account to make: half of the change would go live. For the
-/// same reason all of them wait for approval if one does; returns whether one does.
+/// Checks a change that spans several checkouts before any part is pushed, so that half of it cannot go live. Fails if
+/// a part conflicts with newer commits or the account may not write it. Returns whether any part needs approval, in
+/// which case all parts become proposals.
 fn check_all_parts(
     session: &Session,
     working_copy: &WorkingCopy,
@@ -140,7 +144,7 @@ fn check_all_parts(
         let paths: Vec<String> =
             edits.keys().map(|path| String::from_utf8_lossy(path).into()).collect();
         if let Err(reason) = writers::check(&settings, subcluster, session.author(), &paths) {
-            return Err(Error::refused(format!("nothing was committed, because {reason}"), []));
+            return Err(Error::refused(format!("commit aborted: {reason}"), []));
         }
         needs_approval |=
             paths.iter().any(|path| approval::required(&settings, subcluster, path) > 0);
@@ -148,14 +152,14 @@ fn check_all_parts(
     Ok(needs_approval)
 }
 
-/// What is recorded as the reason where nobody can be asked: the first of the changed files.
+/// The commit message if there is no terminal to prompt on.
 fn default_message(working_copy: &WorkingCopy, changes: &[LocalChange]) -> String {
     const LISTED: usize = 3;
     let paths: Vec<_> = changes.iter().map(|change| working_copy.path_of(change)).collect();
     format!("Change {}", printable_truncated_list(&paths, LISTED))
 }
 
-/// The changes as `eccfg status` lists them, for the person to see what the reason is asked for.
+/// The changes in the format of `eccfg status`, shown when prompting for the message.
 fn summary(working_copy: &WorkingCopy, changes: &[LocalChange]) -> Vec<String> {
     let line = |change: &LocalChange| {
         let status = match change.status {
@@ -168,7 +172,7 @@ fn summary(working_copy: &WorkingCopy, changes: &[LocalChange]) -> Vec<String> {
     changes.iter().map(line).collect()
 }
 
-/// Commits the changes of one checkout.
+/// Commits the changes of one checkout. Returns a description of what happens next, if one is to be printed.
 fn commit_checkout(
     session: &Session,
     options: &CommitOptions,
@@ -176,14 +180,14 @@ fn commit_checkout(
     working_copy: &WorkingCopy,
     changes: &[&LocalChange],
     message: &str,
-) -> Result<(), Error> {
+) -> Result<Option<String>, Error> {
     let checkout = &working_copy.checkouts[changes[0].checkout];
     let base = checkout.files(Some(working_copy.head(checkout)?))?;
     let edits = store_edits(working_copy, changes)?;
     let mut remote = session.connect(working_copy, checkout, LoginAs::Caller)?;
     remote.push_options = options.going_live.push_options();
     let new = NewCommit { checkout, branch: BOOT, message };
-    // It changes these files whatever the others are, which is not so for a rollback or a copy.
+    // Unlike a rollback or a copy, this change does not depend on the other files.
     remote.may_rebase = true;
     let mut is_printed = false;
     let pushed = commit_and_push(session, &mut remote, &new, |newest| {
@@ -194,20 +198,63 @@ fn commit_checkout(
         Ok(files)
     })?;
     let Some(pushed) = pushed else {
-        session.output.info("Nothing to commit: the server has these changes already");
-        return Ok(working_copy.editor(lock).record_commit(checkout, &edits, None)?);
+        session.output.info("Nothing to commit: the server already has these changes");
+        working_copy.editor(lock).record_commit(checkout, &edits, None)?;
+        return Ok(None);
     };
-    // If others have committed as well, the new commit holds files that this node does not have
-    // until the next pull. It cannot be recorded as the one that is checked out.
+    // If others have committed in the meantime, the new commit contains files that this node has not pulled, so it
+    // cannot be recorded as checked out.
     let head = (pushed.before == base && !pushed.is_rebased).then_some(pushed.commit);
     working_copy.editor(lock).record_commit(checkout, &edits, head)?;
     if let Some(revision) = pushed.revision {
         print_revision(session.output, checkout, revision);
     }
     if head.is_none() {
-        session.output.info("Others have committed as well: eccfg pull brings their changes here.");
+        session
+            .output
+            .info("The server also has changes from others. To get them, run `eccfg pull`.");
     }
-    Ok(())
+    if session.output.is_quiet {
+        return Ok(None);
+    }
+    let settings = latest_settings(session, &mut remote, working_copy);
+    Ok(Some(next_step(&options.going_live, settings.as_ref(), checkout)))
+}
+
+/// The settings in effect on the server. The checked-out copy may be out of date, especially during a freeze. This
+/// takes one small request on the open connection, plus a fetch if `global` has changed.
+fn latest_settings(
+    session: &Session,
+    remote: &mut Remote,
+    working_copy: &WorkingCopy,
+) -> Option<Settings> {
+    let global = working_copy.checkouts.iter().find(|checkout| checkout.subcluster == GLOBAL)?;
+    let commit = Oid::from(request_heads(remote, &[GLOBAL]).ok()?.first()?.commit?);
+    fetch_commit(session, remote, global, commit).ok()?;
+    Some(settings_at(&global.repository, commit))
+}
+
+/// Describes how a new revision reaches the other nodes.
+fn next_step(
+    options: &GoingLiveOptions,
+    settings: Option<&Settings>,
+    checkout: &Checkout,
+) -> String {
+    let name = &checkout.subcluster;
+    let Some(rollout) = settings.map(|settings| settings.rollout.of(name)) else {
+        return "To see which nodes have the change, run `eccfg nodes`.".to_owned();
+    };
+    let has_waves = options.waves.is_some() || !rollout.waves.is_empty();
+    if rollout.is_frozen && !options.now {
+        format!(
+            "Rollouts of {name} are frozen. Other nodes will get the change when the freeze is lifted."
+        )
+    } else if has_waves && !options.now {
+        let option = if checkout.prefix.is_empty() { "" } else { " --subcluster global" };
+        format!("The change will roll out in waves. To follow it, run `eccfg rollout{option}`.")
+    } else {
+        "Other nodes will apply the change on their next pull (see `eccfg nodes`).".to_owned()
+    }
 }
 
 fn print_changes(session: &Session, working_copy: &WorkingCopy, changes: &[&LocalChange]) {
@@ -226,14 +273,13 @@ fn verb(status: FileStatus) -> &'static str {
     }
 }
 
-/// Writes the changed files into the repository.
+/// Writes the changed files to the object database.
 fn store_edits(working_copy: &WorkingCopy, changes: &[&LocalChange]) -> Result<FileEdits, Error> {
     let edit = |change: &&LocalChange| Ok((change.path.clone(), working_copy.store(change)?));
     changes.iter().map(edit).collect()
 }
 
-/// The newest files with the edits applied. Fails if somebody else has changed the same files since
-/// `base`, the commit that is checked out.
+/// Applies the edits to the latest files. Fails if the same files have changed since `base`, the checked-out commit.
 fn apply_edits(
     checkout: &Checkout,
     base: &TreeFiles,
@@ -251,23 +297,24 @@ fn apply_edits(
     if !overlapping.is_empty() {
         return Err(Error::refused(
             format!(
-                "nothing was committed, for the server has newer changes to the same files: {}",
+                "commit aborted: the server has newer changes to the same files\n{}",
                 printable_list(overlapping.iter().map(Vec::as_slice))
             ),
             [
                 "eccfg pull brings them here, or eccfg pull --now --retry if they are not for this node yet",
+                "if their rollout has not reached this node or failed here, run `eccfg pull --now --retry`",
             ],
         ));
     }
     Ok(with_edits(newest, edits))
 }
 
-/// The changes to commit. For new and missing files, the options or the person decide. A file that is
-/// named on the command line is meant, even if it is ignored otherwise.
+/// Selects the changes to commit. New and missing files need an option or the user's confirmation. A file named on the
+/// command line is always included, even if it is ignored.
 ///
 /// # Errors
-/// [`Error::Undecided`] if there are new or missing files and nobody can be asked: without them, half of
-/// a change could go live.
+/// [`Error::Undecided`] if there are new or missing files and no terminal. Skipping them could deploy half of a
+/// change.
 pub fn changes_to_commit(
     session: &Session,
     options: &CommitOptions,
@@ -280,7 +327,7 @@ pub fn changes_to_commit(
     if !named.is_empty() {
         changes.extend(working_copy.ignored_files()?.into_iter().filter(is_named));
     }
-    // A directory that is new, or gone as a whole, is meant with all that is in it.
+    // Naming a new or entirely deleted directory selects everything in it.
     let tracked = working_copy.tracked_files()?;
     let is_whole = |directory: &&Vec<u8>| {
         !working_copy.exists(directory) || !tracked.iter().any(|file| is_within(file, directory))
@@ -312,14 +359,13 @@ pub fn changes_to_commit(
     }
 }
 
-/// What the person is asked.
+/// Asks the user about new and missing files.
 struct Questions<'a> {
     session: &'a Session,
     working_copy: &'a WorkingCopy,
-    /// The last new file or directory, and the answer: a new directory is asked about once, and not for
-    /// each of its files.
+    /// The last new path and the user's decision, so that a new directory needs only one prompt.
     last: Option<(Vec<u8>, bool)>,
-    /// What could not be asked about, because there is no terminal.
+    /// The paths that could not be confirmed because there is no terminal.
     undecided: Vec<Vec<u8>>,
 }
 

@@ -12,12 +12,12 @@ use crate::login::LoginAs;
 use crate::output::require_consent;
 use crate::session::Session;
 
-/// What happens to files that only the destination has.
+/// What happens to files that exist only in the destination.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum ExtraFiles {
-    /// They are deleted: `eccfg clone`.
+    /// `eccfg clone`
     Delete,
-    /// They stay: `eccfg overlay`.
+    /// `eccfg overlay`
     Keep,
 }
 
@@ -34,7 +34,7 @@ pub fn run(
     if checkout.prefix != other_checkout.prefix || from.is_empty() || to.is_empty() || from == to {
         return Err(Error::usage(
             format!(
-                "{} and {} must be two directories of the same repository",
+                "{} and {} must be different directories in the same repository",
                 printable(&source),
                 printable(&destination)
             ),
@@ -45,7 +45,7 @@ pub fn run(
         if is_within(inner, outer) {
             return Err(Error::usage(
                 format!(
-                    "{} lies in {}: neither can become like the other",
+                    "cannot copy between nested directories: {} is inside {}",
                     printable(inner),
                     printable(outer)
                 ),
@@ -65,10 +65,10 @@ pub fn run(
         if is_replaced && copied != *files {
             let (from, to) = (printable(&source), printable(&destination));
             let loss = match extra {
-                ExtraFiles::Delete => ", and delete what only it has",
+                ExtraFiles::Delete => " and delete the files that {from} does not have",
                 ExtraFiles::Keep => "",
             };
-            let question = format_args!("{to} is there already: copy {from} over it{loss}?");
+            let question = format_args!("{to} already exists. Copy {from} over it{loss}?");
             require_consent(session, is_agreed, question)?;
             is_agreed = true;
         }
@@ -80,15 +80,15 @@ pub fn run(
         let global = if checkout.prefix.is_empty() { "" } else { "--global " };
         session.output.info(match is_replaced {
             true => format!(
-                "Changed {destination}, which was there. To undo it: eccfg revert-revision {global}{revision}"
+                "Updated {destination}. To undo this, run `eccfg revert-revision {global}{revision}`."
             ),
-            false => format!("Made {destination}: eccfg pull brings it here."),
+            false => format!("Created {destination}. To get it on this node, run `eccfg pull`."),
         });
     }
     Ok(())
 }
 
-/// `files` with a copy of the directory `from` in the directory `to`.
+/// Returns `files` with the directory `from` copied to `to`.
 fn copy_directory(
     files: &TreeFiles,
     from: &[u8],
@@ -104,7 +104,7 @@ fn copy_directory(
     let copies: TreeFiles = files.iter().filter_map(copy).collect();
     if copies.is_empty() {
         return Err(Error::refused(
-            format!("the newest revision has no directory {}", printable(from)),
+            format!("directory {} not found in the latest revision", printable(from)),
             [],
         ));
     }
@@ -113,7 +113,7 @@ fn copy_directory(
     for (path, version) in copies {
         if let Some(other) = blocking_file(&result, &path) {
             return Err(Error::refused(
-                format!("{} cannot be made, for {} is there", printable(&path), printable(other)),
+                format!("cannot create {}: {} is in the way", printable(&path), printable(other)),
                 [],
             ));
         }

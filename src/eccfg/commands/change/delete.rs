@@ -25,25 +25,28 @@ pub fn run(session: &Session, files: &[PathBuf]) -> Result<(), Error> {
     Ok(())
 }
 
-/// The tracked files at or below a path. Fails if a file there holds something that no revision
-/// has.
+/// The tracked files at or below a path. Fails if deleting them would lose uncommitted changes.
 fn files_to_delete(working_copy: &WorkingCopy, path: &[u8]) -> Result<Vec<Vec<u8>>, Error> {
-    let refuse = |why: &str| Err(Error::refused(format!("{} {why}", printable(path)), []));
+    let name = printable(path);
     if path.is_empty() {
-        return refuse("the whole working copy cannot be deleted");
+        return Err(Error::refused("cannot delete the entire working copy", []));
     }
     let tracked = working_copy.tracked_files()?;
     let files: Vec<_> = tracked.into_iter().filter(|file| is_within(file, path)).collect();
     if files.is_empty() {
-        return refuse("is not under version control: remove it with rm");
+        return Err(Error::refused(
+            format!("{name} is not under version control"),
+            ["to delete an untracked file, use rm"],
+        ));
     }
     for change in working_copy.changes()? {
         let changed = working_copy.path_of(&change);
         let would_be_lost = !matches!(change.status, FileStatus::Missing | FileStatus::Deleted);
         if would_be_lost && is_within(&changed, path) {
-            return refuse(&format!(
-                "is not deleted: {} has changes that no revision has; revert or remove it first",
-                printable(&changed)
+            let changed = printable(&changed);
+            return Err(Error::refused(
+                format!("cannot delete {name}: {changed} has uncommitted changes"),
+                ["revert or remove the file first"],
             ));
         }
     }

@@ -1,4 +1,4 @@
-//! `eccfg mv` and `eccfg cp`: rename or copy files, and take the result into the next commit.
+//! `eccfg mv` and `eccfg cp`: rename or copy files, and schedule the result for the next commit.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -13,12 +13,12 @@ use crate::Error;
 use crate::cli::paths::{is_within, resolve};
 use crate::session::Session;
 
-/// Paths of the tree.
+/// A validated move or copy. The paths are relative to the root of the working copy.
 pub struct Transfer {
     pub from: Vec<u8>,
-    /// Nothing is there yet.
+    /// Does not exist yet.
     pub to: Vec<u8>,
-    /// The files of the source that are under version control.
+    /// The tracked files in the source.
     pub tracked: Vec<Vec<u8>>,
 }
 
@@ -37,22 +37,28 @@ impl Transfer {
         let refuse =
             |path: &[u8], why: &str| Err(Error::refused(format!("{} {why}", printable(path)), []));
         if !working_copy.exists(&from) {
-            return refuse(&from, "is not there: eccfg restore brings deleted files back");
+            return refuse(
+                &from,
+                "does not exist\nhint: to restore a deleted file, run `eccfg restore FILE`",
+            );
         }
         if from == GLOBAL.as_bytes() && working_copy.checkouts.len() > 1 {
             return refuse(
                 &from,
-                "is a repository of its own and cannot be renamed or copied: name the files in it",
+                "is a separate repository and cannot be moved or copied\nhint: specify the files in it instead",
             );
         }
         if from.is_empty() || is_within(&to, &from) {
-            return refuse(&from, "cannot be put into itself");
+            return refuse(&from, "cannot be moved or copied into itself");
         }
         if has_link_above(working_copy, &to) {
-            return refuse(&to, "is behind a symbolic link: name the directory itself");
+            return refuse(
+                &to,
+                "is behind a symbolic link\nhint: specify the real directory instead",
+            );
         }
         if working_copy.exists(&to) {
-            return refuse(&to, "is there already: move it away first");
+            return refuse(&to, "already exists");
         }
         let mut tracked = working_copy.tracked_files()?;
         let added = working_copy.changes()?.into_iter().filter(|it| it.status == FileStatus::Added);
@@ -62,7 +68,7 @@ impl Transfer {
     }
 }
 
-/// Whether a directory above this path is a link, behind which nothing is committed.
+/// Whether a parent directory is a symbolic link. Files behind a link are never committed.
 fn has_link_above(working_copy: &WorkingCopy, path: &[u8]) -> bool {
     let above = Path::new(OsStr::from_bytes(path)).ancestors().skip(1);
     above.into_iter().any(|directory| working_copy.paths.tree.join(directory).is_symlink())
@@ -80,7 +86,7 @@ pub fn mv(session: &Session, source: &Path, destination: &Path) -> Result<(), Er
     for path in &tracked {
         session.output.info(format_args!("D    {}", printable(path)));
     }
-    // What nobody has committed before is moved along, and stays as unknown as it was.
+    // Untracked files move too, but remain untracked.
     let moved = |file: &Vec<u8>| [&to[..], &file[from.len()..]].concat();
     let moved: BTreeSet<Vec<u8>> = tracked.iter().map(moved).collect();
     for change in working_copy.changes()?.into_iter().chain(working_copy.ignored_files()?) {
@@ -100,7 +106,7 @@ pub fn cp(session: &Session, source: &Path, destination: &Path) -> Result<(), Er
     if tracked.is_empty() {
         return Err(Error::refused(
             format!("{} is not under version control", printable(&from)),
-            ["copy it with cp"],
+            ["to copy an untracked file, use cp"],
         ));
     }
     for file in tracked {
