@@ -25,7 +25,7 @@ pub fn run(session: &Session, options: &AddOptions) -> Result<(), Error> {
         session.output.info(format_args!("A    {}", printable(&path)));
     }
     session.output.info(match changes.is_empty() {
-        true => "Nothing to add. Changes to tracked files are committed automatically by `eccfg commit`.",
+        true => "Nothing to add. `eccfg commit` always includes changes to tracked files.",
         false => "To commit the new files, run `eccfg commit`.",
     });
     Ok(())

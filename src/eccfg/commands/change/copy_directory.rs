@@ -65,7 +65,7 @@ pub fn run(
         if is_replaced && copied != *files {
             let (from, to) = (printable(&source), printable(&destination));
             let loss = match extra {
-                ExtraFiles::Delete => " and delete the files that {from} does not have",
+                ExtraFiles::Delete => " and delete its extra files",
                 ExtraFiles::Keep => "",
             };
             let question = format_args!("{to} already exists. Copy {from} over it{loss}?");
