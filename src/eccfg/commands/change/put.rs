@@ -1,4 +1,4 @@
-//! `eccfg put`: puts a file, or the running configuration of the mail server, into the repository.
+//! `eccfg put`: commits a single file or the mail server's running configuration.
 
 use std::path::Path;
 use std::process::Output;
@@ -20,19 +20,21 @@ use crate::commit::{NewCommit, RUNNING, commit_and_push, print_result};
 use crate::login::LoginAs;
 use crate::session::Session;
 
-/// What the mail server's console is asked, so that it prints the running configuration. `config show`
-/// leaves out what nested scopes hold.
+/// The console command that prints the running configuration. `config show` would omit nested scopes.
 const REQUEST: &str = "config showrecurse";
-/// The variable that replaces the command, in the environment or the file `environment`.
+/// Overrides the command. Read from the process environment or the `environment` file.
 const VARIABLE: &str = "ECCFG_RUNNING";
 
-/// `content` is that of the source file.
+/// `content` is the contents of the source file.
 pub fn run(session: &Session, options: &PutOptions, content: &[u8]) -> Result<(), Error> {
     match &options.destination {
         None if options.source == Path::new("running") => put_running(session, options),
         None => Err(Error::usage(
-            format!("where is {} to be put?", options.source.display()),
-            ["eccfg put SOURCE DESTINATION, or eccfg put running"],
+            format!("missing destination for {}", options.source.display()),
+            [
+                "to commit a file, run `eccfg put SOURCE DESTINATION`",
+                "to save the running configuration, run `eccfg put running`",
+            ],
         )),
         Some(destination) => put_file(session, options, destination, content),
     }
@@ -50,7 +52,7 @@ fn put_file(
     if path.is_empty() {
         return Err(Error::usage(
             format!("{} is a directory", destination.display()),
-            ["name the file that is to be there"],
+            ["include the file name in the destination"],
         ));
     }
     let mut remote = session.connect(&working_copy, checkout, LoginAs::Caller)?;
@@ -60,7 +62,7 @@ fn put_file(
     put(session, &mut remote, &new, path, content)
 }
 
-/// Saves the running configuration, if it differs from the one that was saved last.
+/// Saves the running configuration if it has changed since it was last saved.
 fn put_running(session: &Session, options: &PutOptions) -> Result<(), Error> {
     let heads = session.working_copy()?.heads()?;
     let command = match (&options.running_command, session.variable(VARIABLE)?) {
@@ -71,22 +73,22 @@ fn put_running(session: &Session, options: &PutOptions) -> Result<(), Error> {
     let has_printed = |output: &Output| has_succeeded(output) && !output.stdout.is_empty();
     let output = ShellCommand::new(session, "running configuration", &command).run(has_printed);
     let not_saved =
-        |why| Error::refused(format!("the running configuration was not saved: {why}"), []);
+        |why| Error::refused(format!("cannot save the running configuration: {why}"), []);
     let content = output.map_err(not_saved)?.stdout;
     let login = if session.is_unattended() { LoginAs::Service } else { LoginAs::Caller };
-    // A node with a key may write to the directory of the name with which it is registered.
+    // A node with a key can write only to the directory of its registered name.
     let name = match session.credentials(login)? {
         node if node.source == PasswordSource::NodeKey => node.name.clone(),
         _ => configured_name(session)?,
     };
     let path = format!("{name}/{RUNNING_FILE}");
     let working_copy = session.working_copy()?;
-    // During an update nobody knows which of two revisions the mail server has printed.
+    // During an update, the output could belong to either revision.
     if !working_copy.paths.is_updating()
         && working_copy.heads()? == heads
         && let Err(error) = compare_running(session, &working_copy, &name, &content)
     {
-        tracing::debug!("the running configuration was not compared: {error}");
+        tracing::debug!("cannot compare the running configuration: {error}");
     }
     if options.message.is_none() {
         let checkout = &working_copy.checkouts[0];
@@ -119,12 +121,12 @@ fn put(
     let pushed = commit_and_push(session, remote, new, |files| {
         let mut files: TreeFiles = files.clone();
         if new.branch == RUNNING {
-            // An imported history may have a running configuration in the file `NODE`.
+            // An imported history may store the running configuration in a file named after the node.
             parent_directories(path).for_each(|node| _ = files.remove(node));
         }
         if let Some(other) = blocking_file(&files, path) {
             return Err(Error::refused(
-                format!("{} cannot be made, for {} is there", printable(path), printable(other)),
+                format!("cannot create {}: {} is in the way", printable(path), printable(other)),
                 [],
             ));
         }

@@ -1,4 +1,4 @@
-//! `eccfg resolve`: ends the conflicts that `eccfg pull --manual` has left.
+//! `eccfg resolve`: resolves the conflicts left by `eccfg pull --manual`.
 
 use ecconfigd_base::print::printable;
 use ecconfigd_worktree::{ConflictSide, FileStatus, LocalChange, WorkingCopy};
@@ -8,7 +8,7 @@ use crate::cli::args::{AcceptedSide, ResolveOptions};
 use crate::cli::selection::selected_changes;
 use crate::session::Session;
 
-/// The first line of a conflict in a file.
+/// The marker that opens a conflict.
 const MARKER: &[u8] = b"<<<<<<< local";
 
 pub fn run(session: &Session, options: &ResolveOptions) -> Result<(), Error> {
@@ -17,12 +17,12 @@ pub fn run(session: &Session, options: &ResolveOptions) -> Result<(), Error> {
     changes.retain(|change| change.status == FileStatus::Conflict);
     if changes.is_empty() {
         session.output.info(
-            "No file is marked as in conflict. If a pull was refused because changes overlap, repeat it \
-             with --mine, --theirs or --manual.",
+            "No conflicts to resolve. If a pull was aborted by a conflict, run it again with --mine, \
+             --theirs or --manual.",
         );
     }
     if side(options).is_none() && !options.revert {
-        // Before anything is resolved: half of it would be taken for all.
+        // Check all files first, so that a partial result is not mistaken for a complete one.
         changes.iter().try_for_each(|change| refuse_markers(&working_copy, change))?;
     }
     for change in changes {
@@ -32,12 +32,11 @@ pub fn run(session: &Session, options: &ResolveOptions) -> Result<(), Error> {
             None => working_copy.editor(&lock).resolve(&change)?,
         }
         let path = working_copy.path_of(&change);
-        session.output.info(format_args!("Resolved conflict of {}", printable(&path)));
+        session.output.info(format_args!("Resolved conflict in {}", printable(&path)));
     }
     Ok(())
 }
 
-/// Refuses a file in which a person has not decided yet.
 fn refuse_markers(working_copy: &WorkingCopy, change: &LocalChange) -> Result<(), Error> {
     let content = working_copy.content(change)?.unwrap_or_default();
     if !content.split(|&byte| byte == b'\n').any(|line| line.starts_with(MARKER)) {
@@ -45,16 +44,14 @@ fn refuse_markers(working_copy: &WorkingCopy, change: &LocalChange) -> Result<()
     }
     let path = working_copy.path_of(change);
     Err(Error::refused(
-        format!("{0} still has the markers of the conflict", printable(&path)),
-        [&format!(
-            "edit it until it is right and resolve it again, or take one side of what overlaps with eccfg \
-             resolve --mine {0} or --theirs {0}",
-            printable(&path)
-        )],
+        format!("{} still contains conflict markers", printable(&path)),
+        [
+            &format!("edit the file, then run `eccfg resolve {}`", printable(&path)),
+            "to keep one side instead, add --mine or --theirs",
+        ],
     ))
 }
 
-/// The side that the command line names.
 fn side(options: &ResolveOptions) -> Option<ConflictSide> {
     match options {
         ResolveOptions { mine: true, .. }

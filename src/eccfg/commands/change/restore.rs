@@ -1,4 +1,4 @@
-//! `eccfg restore`: brings deleted and older files back, as local changes.
+//! `eccfg restore`: restores deleted files and earlier versions as local changes.
 
 use ecconfigd_base::print::printable;
 use ecconfigd_worktree::{FileStatus, WorkingCopy, WorkingCopyLock};
@@ -15,7 +15,10 @@ pub fn run(session: &Session, options: &RestoreOptions) -> Result<(), Error> {
     let mut files = options.files.clone();
     let revision = options.revision.clone().or_else(|| take_revisions(&working_copy, &mut files));
     if files.is_empty() {
-        return Err(Error::usage("name the files", ["eccfg restore REVISION FILE"]));
+        return Err(Error::usage(
+            "no file specified",
+            ["to restore a file, run `eccfg restore -r REVISION FILE`"],
+        ));
     }
     for file in &files {
         let path = resolve_to_change(&working_copy, file)?;
@@ -28,8 +31,8 @@ pub fn run(session: &Session, options: &RestoreOptions) -> Result<(), Error> {
     Ok(())
 }
 
-/// Brings back what is gone at or below a path, and undoes the changes of a file that is named itself. Returns
-/// whether there was anything to do.
+/// Restores uncommitted deletions at or below `path`, and reverts `path` itself if it is a modified file. Returns
+/// whether anything changed.
 fn revert_changes(
     session: &Session,
     lock: &WorkingCopyLock,
@@ -52,7 +55,7 @@ fn revert_changes(
     Ok(!changes.is_empty())
 }
 
-/// Writes the files at or below a path as they are at a revision, or at the last one that has them.
+/// Writes the files at or below a path from the given revision, or from the last revision that contains them.
 fn restore_version(
     session: &Session,
     lock: &WorkingCopyLock,
@@ -65,10 +68,7 @@ fn restore_version(
     let history = History::of(working_copy, checkout)?;
     let last = history.last_with(path, history.newest())?.ok_or_else(|| {
         Error::refused(
-            format!(
-                "there is no {}, and no revision that this node knows has had it",
-                printable(tree_path)
-            ),
+            format!("{} not found in any revision known to this node", printable(tree_path)),
             [],
         )
     })?;
@@ -81,17 +81,13 @@ fn restore_version(
     let mut files = checkout.files(Some(revision.commit.id()))?;
     files.retain(|file, _| is_within(file, path));
     if files.is_empty() {
-        let earlier = history.last_with(path, found)?;
-        let (which, number) = match earlier {
-            Some(earlier) => ("the last one before it", earlier.number),
-            None => ("the last revision", last_number),
-        };
+        let number = history.last_with(path, found)?.map_or(last_number, |earlier| earlier.number);
+        let name = printable(tree_path);
         return Err(Error::refused(
-            format!(
-                "there is no {0} in revision {found}; {which} that has it is {number}",
-                printable(tree_path)
-            ),
-            [&format!("eccfg restore -r {number} {0}", printable(tree_path))],
+            format!("{name} not found in revision {found}"),
+            [&format!(
+                "to restore it from revision {number}, run `eccfg restore -r {number} {name}`"
+            )],
         ));
     }
     refuse_unsaved_changes(working_copy, &history, tree_path)?;
@@ -105,19 +101,20 @@ fn restore_version(
         session.output.info(format_args!("{status}    {}", printable(&path)));
     }
     session.output.info(match files.is_empty() {
-        true => format!("{} is as in revision {found} already.", printable(tree_path)),
-        false => format!("This is of revision {found}: eccfg commit sends it to all nodes."),
+        true => format!("{} already matches revision {found}.", printable(tree_path)),
+        false => format!("Restored from revision {found}. To deploy it, run `eccfg commit`."),
     });
     if let Some(Revision { number, .. }) = history.deleted_before(path, &revision)? {
-        session.output.hint(format_args!(
-            "Another {0} was deleted after revision {number}. To restore that one: eccfg restore -r {number} {0}",
+        session.output.note(format_args!(
+            "an earlier file named {0} was deleted after revision {number}\n\
+             hint: to restore that file instead, run `eccfg restore -r {number} {0}`",
             printable(tree_path)
         ));
     }
     Ok(())
 }
 
-/// Refuses to replace what no revision has.
+/// Fails if restoring would overwrite contents that are not in any revision.
 fn refuse_unsaved_changes(
     working_copy: &WorkingCopy,
     history: &History<'_>,
@@ -132,7 +129,7 @@ fn refuse_unsaved_changes(
             };
         if is_lost {
             return Err(Error::refused(
-                format!("{} has changes that no revision has", printable(&changed)),
+                format!("{} has uncommitted changes", printable(&changed)),
                 ["commit or revert them first"],
             ));
         }

@@ -1,4 +1,4 @@
-//! `eccfg revert`: undoes local changes.
+//! `eccfg revert`: discards local changes.
 
 use std::path::PathBuf;
 
@@ -17,7 +17,7 @@ pub fn run(session: &Session, files: &[PathBuf]) -> Result<(), Error> {
     let mut changes = changes.map_err(|error| with_advice(error, files))?;
     files.iter().try_for_each(|file| resolve_to_change(&working_copy, file).map(drop))?;
     refuse_untracked(&working_copy, files)?;
-    // In a directory, unknown files are left alone: there is no earlier version of them.
+    // Untracked files in a directory have no earlier version to revert to.
     changes.retain(|change| change.status != FileStatus::Unknown);
     if changes.is_empty() {
         session.output.info("Nothing to revert");
@@ -30,7 +30,7 @@ pub fn run(session: &Session, files: &[PathBuf]) -> Result<(), Error> {
     Ok(())
 }
 
-/// Git's command of this name takes a revision: whoever gives one is told the command for that.
+/// `git revert` takes a revision, so point a user who passes one to `eccfg revert-revision`.
 fn with_advice(error: Error, files: &[PathBuf]) -> Error {
     let mut names = files.iter().filter_map(|file| file.to_str());
     match (error, names.find(|name| is_revision(name))) {
@@ -41,7 +41,7 @@ fn with_advice(error: Error, files: &[PathBuf]) -> Error {
     }
 }
 
-/// Refuses files that were never committed: whoever names one expects something to happen.
+/// Fails if an untracked file is named explicitly, because the user expects something to happen to it.
 fn refuse_untracked(working_copy: &WorkingCopy, files: &[PathBuf]) -> Result<(), Error> {
     let mut untracked = working_copy.changes()?;
     untracked.retain(|change| change.status == FileStatus::Unknown);
@@ -51,7 +51,7 @@ fn refuse_untracked(working_copy: &WorkingCopy, files: &[PathBuf]) -> Result<(),
         if untracked.iter().any(|change| working_copy.path_of(change) == path) {
             return Err(Error::refused(
                 format!(
-                    "nothing was reverted, because {} was never committed, so there is no earlier version",
+                    "cannot revert {}: it is not under version control\nnote: nothing was reverted",
                     printable(&path)
                 ),
                 ["to delete it, use rm"],

@@ -1,4 +1,4 @@
-//! `eccfg rollback` and `eccfg revert-revision`: undo revisions with a new one, and pull.
+//! `eccfg rollback` and `eccfg revert-revision`: commit a revision that undoes earlier ones, and pull it.
 
 use ecconfigd_base::print::printable;
 use ecconfigd_client as client;
@@ -20,7 +20,7 @@ use crate::output::{changes, require_consent};
 use crate::session::Session;
 use crate::validate::Comparison;
 
-/// With `is_manual`, conflicts are left to the person, in the files on disk.
+/// With `is_manual`, conflicts are written to the working copy for the user to resolve.
 pub fn run(
     session: &Session,
     options: &UndoOptions,
@@ -54,10 +54,10 @@ pub fn run(
     let commit = create_commit(session, &new, Some(newest), &reversal.after)?;
     commits[number] = commit;
     refuse_local_overlaps(session, &working_copy, &commits)?;
-    // Other commands need not wait while a person reads.
+    // Do not block other commands while waiting for confirmation.
     drop(lock);
     tell_of_other_half(session, &working_copy, number, &reversal, &commits)?;
-    // What was live before is never refused: it may be needed again at once.
+    // Validation errors do not block a rollback: this configuration was live before and may be needed urgently.
     let comparison = Comparison::of_commits(&working_copy, &before, &commits)?;
     tell_mistakes(session, &comparison, &comparison.judge_change()?);
     confirm(session, &working_copy, checkout, &reversal, options.yes)?;
@@ -69,22 +69,20 @@ pub fn run(
     pull_new_revision(session)
 }
 
-/// Brings the new revision here. Whatever hinders that, the other nodes get it.
+/// Pulls the new revision. The other nodes receive it even if this fails.
 fn pull_new_revision(session: &Session) -> Result<(), Error> {
-    // As after a commit, whoever has made it has it first.
+    // As with a commit, the author's node does not wait for its wave.
     session.skips_waves.set(true);
     pull(session, UpdateMode::default()).inspect_err(|error| {
         if !matches!(error, Error::Reload(_)) {
-            session.output.error(
-                "the new revision is committed and goes live on the other nodes; only this node does \
-                 not have it yet, because:",
+            session.output.warn(
+                "the new revision was committed and will reach the other nodes, but this node could not pull it",
             );
         }
     })
 }
 
-/// Refuses to go on if the new revision could not be checked out here because of local changes.
-/// `commits` are those to check out.
+/// Fails if local changes would prevent checking out `commits` on this node.
 fn refuse_local_overlaps(
     session: &Session,
     working_copy: &WorkingCopy,
@@ -96,12 +94,12 @@ fn refuse_local_overlaps(
     }
     changes::print_conflicts(session.output, &plan.conflicts);
     Err(Error::refused(
-        "nothing was committed, because local changes are in the way",
-        ["commit them, or undo them with eccfg revert FILE"],
+        "cannot undo: the result conflicts with local changes\nnote: nothing was committed",
+        ["commit the local changes, or discard them with `eccfg revert FILE`"],
     ))
 }
 
-/// Names the revisions of the other repositories that were committed together with those that are undone.
+/// Warns about revisions in the other repository that were committed together with the undone ones.
 fn tell_of_other_half(
     session: &Session,
     working_copy: &WorkingCopy,
@@ -114,16 +112,16 @@ fn tell_of_other_half(
         for revision in other_half(&reversal.undone, other, *newest)? {
             let (name, option) = (&other.subcluster, if number == 0 { "--global " } else { "" });
             session.output.warn(format_args!(
-                "revision {revision} of {name} was committed together with this, and stays as it is; to undo it, \
-                 too: eccfg revert-revision {option}{revision}"
+                "revision {revision} of {name} was part of the same change and will not be undone\n\
+                 hint: to undo it too, run `eccfg revert-revision {option}{revision}`"
             ));
         }
     }
     Ok(())
 }
 
-/// Shows what is undone, and asks. With `--yes` nobody looks at it: then only revisions are undone that
-/// this node has, because whoever gives the command cannot know of others.
+/// Shows what will be undone and asks for confirmation. With `--yes`, only revisions that this node has can be undone,
+/// because the user may not know about newer ones.
 fn confirm(
     session: &Session,
     working_copy: &WorkingCopy,
@@ -140,33 +138,36 @@ fn confirm(
     }
     if is_agreed && !unknown_here.is_empty() {
         return Err(Error::refused(
-            "nothing was committed, because this would undo revisions that this node does not have yet",
-            ["eccfg pull --now brings them here, or leave out --yes to be asked"],
+            "--yes cannot undo revisions that this node has not pulled\nnote: nothing was committed",
+            [
+                "to review them, run the command again without --yes",
+                "to pull them, run `eccfg pull --now`",
+            ],
         ));
     }
-    require_consent(session, is_agreed, "Undo this?")
+    require_consent(session, is_agreed, "Undo these changes?")
 }
 
-/// Somebody else may have committed while the question was open.
+/// Explains a push that failed because of a commit made during the confirmation prompt.
 fn overtaken(error: Error, checkout: &Checkout) -> Error {
     match error {
         Error::Remote(client::Error::Stale { .. }) => Error::refused(
             format!(
-                "nothing was committed, because somebody has just committed to {}",
+                "cannot undo: {} has just received a new revision\nnote: nothing was committed",
                 checkout.subcluster
             ),
-            ["repeat the command to see what it would undo now"],
+            ["run the command again to see what it would undo now"],
         ),
         error => error,
     }
 }
 
-/// Lists the files in which that is so, and returns the error that says what to do.
+/// Lists the conflicting files and returns the error to report.
 pub fn ensure_no_conflicts(session: &Session, conflicts: &[MergeConflict]) -> Error {
     print_conflicts(session, conflicts);
     Error::refused(
-        "nothing was changed, because later revisions have changed the same lines",
-        ["with eccfg revert-revision --manual you decide in the files"],
+        "cannot undo: later revisions changed the same lines\nnote: nothing was changed",
+        ["to resolve the conflicts by hand, run `eccfg revert-revision --manual REVISION`"],
     )
 }
 
@@ -176,11 +177,11 @@ fn print_conflicts(session: &Session, conflicts: &[MergeConflict]) {
     }
 }
 
-/// Undoes the revision `commit` in the files on disk alone, for the person to decide about conflicts.
-/// `newest` are the newest revisions, which must be checked out.
+/// Undoes `commit` in the working copy only, so that the user can resolve the conflicts. `newest` are the latest
+/// commits, which must be checked out.
 ///
 /// # Errors
-/// Always: [`Error::Refused`] tells the person what to do next, if nothing else fails.
+/// Always fails. If nothing else goes wrong, [`Error::Refused`] explains the next step.
 pub fn reverse_on_disk(
     session: &Session,
     lock: &WorkingCopyLock,
@@ -191,18 +192,15 @@ pub fn reverse_on_disk(
 ) -> Result<(), Error> {
     if !working_copy.is_at(newest)? {
         return Err(Error::refused(
-            "nothing was changed, because this node does not have the newest revision",
-            ["eccfg pull brings it here"],
+            "--manual requires the latest revision, which this node does not have",
+            ["to update the working copy, run `eccfg pull`"],
         ));
     }
     let updated = working_copy.updater(lock).reverse(number, commit)?;
     changes::print_files(session.output, &updated);
     print_conflicts(session, &updated.conflicts);
     Err(Error::refused(
-        "nothing was committed",
-        [
-            "edit the files with C until they are right, then run eccfg resolve and eccfg commit; the mail \
-             server was not told to reload",
-        ],
+        "the files marked C have conflicts\nnote: nothing was committed, and the mail server was not reloaded",
+        ["edit the files, then run `eccfg resolve` and `eccfg commit`"],
     ))
 }

@@ -1,4 +1,4 @@
-//! `eccfg blame`: shows who changed each line of a file last.
+//! `eccfg blame`: shows who last changed each line of a file.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -15,7 +15,7 @@ use crate::cli::selection::take_revisions;
 use crate::history::{History, decode, format_time};
 use crate::session::Session;
 
-/// Who has changed lines that no revision has.
+/// Shown as the author of uncommitted lines.
 const NOBODY: &str = "(not committed)";
 
 pub fn run(session: &Session, options: &BlameOptions) -> Result<(), Error> {
@@ -23,7 +23,7 @@ pub fn run(session: &Session, options: &BlameOptions) -> Result<(), Error> {
     let mut files = options.files.clone();
     let revision = options.revision.clone().or_else(|| take_revisions(&working_copy, &mut files));
     let [file] = &files[..] else {
-        return Err(Error::usage("name one file", ["eccfg blame FILE"]));
+        return Err(Error::usage("blame takes exactly one file", []));
     };
     let tree_path = resolve(&working_copy, file)?;
     let (number, path) = working_copy.locate_index(&tree_path);
@@ -39,11 +39,8 @@ pub fn run(session: &Session, options: &BlameOptions) -> Result<(), Error> {
     let blob = tree.get_path(file).and_then(|entry| checkout.repository.find_blob(entry.id()));
     let blob = blob.map_err(|_| {
         Error::refused(
-            format!(
-                "there is no file {} under version control in this revision",
-                printable(&tree_path)
-            ),
-            [&format!("eccfg log {} shows when it was there", printable(&tree_path))],
+            format!("file {} not found in this revision", printable(&tree_path)),
+            [&format!("to see its history, run `eccfg log {}`", printable(&tree_path))],
         )
     })?;
     let mut lines = blamed_lines(checkout, &history, file, newest)?;
@@ -67,8 +64,8 @@ pub fn run(session: &Session, options: &BlameOptions) -> Result<(), Error> {
     session.output.print_bytes(&shown)
 }
 
-/// The commit to begin with: a revision that has the file as it is here, or else one that is made for this in
-/// memory, on top of the revision that is checked out.
+/// The commit to start from: a revision that has the file's current contents, or else an in-memory commit on top of the
+/// checked-out revision.
 fn commit_of_current_file(
     working_copy: &WorkingCopy,
     number: usize,
@@ -89,7 +86,7 @@ fn commit_of_current_file(
     Ok(repository.commit(None, &who, &who, "", &tree, &[&parent])?)
 }
 
-/// Revision, author and date of each line.
+/// The revision, author and date of each line.
 fn blamed_lines(
     checkout: &Checkout,
     history: &History<'_>,
@@ -97,7 +94,7 @@ fn blamed_lines(
     newest: Oid,
 ) -> Result<Vec<(String, String, String)>, Error> {
     let mut options = git2::BlameOptions::new();
-    // Only these commits are revisions.
+    // Only first-parent commits are revisions.
     options.newest_commit(newest).first_parent(true);
     let blame = checkout.repository.blame_file(file, Some(&mut options))?;
     let mut lines = Vec::new();
@@ -117,15 +114,19 @@ fn blamed_lines(
     Ok(lines)
 }
 
-/// The first and the last line to show, counted from 1.
+/// The first and last line to show, starting at 1.
 fn line_range(text: Option<&str>, count: usize) -> Result<(usize, usize), Error> {
     let Some(text) = text else { return Ok((1, count)) };
     let (first, last) = text.split_once(',').unwrap_or((text, text));
     match (first.parse(), last.parse()) {
-        (Ok(first @ 1..), Ok(last)) if first <= last && first > count => {
-            Err(Error::refused(format!("there is no line {first}: the last one is {count}"), []))
-        }
+        (Ok(first @ 1..), Ok(last)) if first <= last && first > count => Err(Error::refused(
+            format!("line {first} is out of range: the last line is {count}"),
+            [],
+        )),
         (Ok(first @ 1..), Ok(last)) if first <= last => Ok((first, last)),
-        _ => Err(Error::usage(format!("{text} are no lines"), ["write 12 or 12,20"])),
+        _ => Err(Error::usage(
+            format!("invalid line range {text:?}"),
+            ["use a form such as 12 or 12,20"],
+        )),
     }
 }

@@ -1,4 +1,4 @@
-//! `eccfg cat`: prints a file as it is at a revision.
+//! `eccfg cat`: prints a file at a given revision.
 
 use std::path::Path;
 
@@ -26,8 +26,8 @@ pub fn run(session: &Session, revision: Option<&str>, file: &Path) -> Result<(),
     let files = checkout.files(Some(commit))?;
     let version = files.get(path).ok_or_else(|| {
         let revision =
-            revision.map_or("the working copy's revision".to_owned(), |r| format!("revision {r}"));
-        Error::refused(format!("there is no file {} in {revision}", printable(&tree_path)), [])
+            revision.map_or("the checked-out revision".to_owned(), |r| format!("revision {r}"));
+        Error::refused(format!("file {} not found in {revision}", printable(&tree_path)), [])
     })?;
     let blob = checkout.repository.find_blob(version.id)?;
     session.output.print_bytes(blob.content())

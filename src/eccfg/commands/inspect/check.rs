@@ -1,4 +1,4 @@
-//! `eccfg check`: finds mistakes in the configuration before others get it.
+//! `eccfg check`: validates the configuration without committing it.
 
 use std::collections::BTreeMap;
 use std::env;
@@ -16,8 +16,8 @@ use crate::output::colours::Colours;
 use crate::session::Session;
 use crate::validate::{Comparison, GitClone, judge_file};
 
-/// The git clone that `--wc` names, or that the caller's shell stands in. On a node, that must be a clone of a
-/// subcluster: others have nothing to do with the configuration.
+/// The git clone that `--wc` names or that contains the current directory. On a node, a repository found through the
+/// current directory counts only if it is a clone of a subcluster.
 pub fn clone_of_caller(session: &Session) -> Option<GitClone> {
     let named = session.options.working_copy.clone();
     let is_named = named.is_some();
@@ -28,7 +28,6 @@ pub fn clone_of_caller(session: &Session) -> Option<GitClone> {
     (is_meant && !WorkingCopyPaths::of(&clone.root).is_ok_and(is_of_node)).then_some(clone)
 }
 
-/// Checks a clone.
 pub fn run_in_clone(
     session: &Session,
     options: &CheckOptions,
@@ -39,7 +38,7 @@ pub fn run_in_clone(
     check(session, options, &selection, Some(&clone.compare()?))
 }
 
-/// Checks the working copy of this node.
+/// Checks this node's working copy.
 pub fn run(session: &Session, options: &CheckOptions, files: &CallerFiles) -> Result<(), Error> {
     let are_readable = !options.files.is_empty() && files.checked.len() == options.files.len();
     if are_readable && !WorkingCopy::exists_at(&session.paths()?)? {
@@ -57,17 +56,17 @@ pub fn run(session: &Session, options: &CheckOptions, files: &CallerFiles) -> Re
     check(session, options, &selection, Some(&comparison))
 }
 
-/// What the command line names.
+/// The files selected on the command line.
 struct Selection<'f> {
-    /// Files and directories of the working copy. The empty path stands for all.
+    /// Paths in the working copy. The empty path selects everything.
     within: Vec<Vec<u8>>,
-    /// Files that are elsewhere, by name.
+    /// The contents of files outside the working copy, by name.
     elsewhere: BTreeMap<String, &'f [u8]>,
 }
 
 impl<'f> Selection<'f> {
-    /// `locate` returns the path of a file in the working copy; `None` if it is not there. Without files, all in
-    /// the directory `scope` is meant.
+    /// `locate` maps an argument to its path in the working copy, if it has one. Without file arguments, everything
+    /// in `scope` is selected.
     fn new(
         options: &CheckOptions,
         files: &'f CallerFiles,
@@ -85,7 +84,7 @@ impl<'f> Selection<'f> {
                 selection.elsewhere.insert(file.display().to_string(), content);
             } else {
                 let name = file.display();
-                return Err(Error::refused(format!("there is no {name} that can be read"), []));
+                return Err(Error::refused(format!("{name} not found or not readable"), []));
             }
         }
         Ok(selection)
@@ -133,10 +132,11 @@ fn check(
 fn nothing_found(count: usize, is_of_change: bool) -> String {
     match (count, is_of_change) {
         (0, true) => {
-            "No configuration file was changed here: eccfg check --all checks all.".to_owned()
+            "No configuration files have changed. To check all files, run `eccfg check --all`."
+                .to_owned()
         }
-        (0, false) => "None of these files can be checked.".to_owned(),
-        (_, true) => format!("No mistakes in {}.", counted(count, "changed file")),
-        (_, false) => format!("No mistakes in {}.", counted(count, "file")),
+        (0, false) => "None of these files has a format that can be checked.".to_owned(),
+        (_, true) => format!("No problems found in {}.", counted(count, "changed file")),
+        (_, false) => format!("No problems found in {}.", counted(count, "file")),
     }
 }

@@ -1,5 +1,5 @@
-//! `eccfg diff`: shows the local changes as `git diff HEAD` does, what differs between revisions, or what
-//! the server has beyond this node.
+//! `eccfg diff`: shows local changes (like `git diff HEAD`), the differences between revisions, or the changes on the
+//! server that this node has not pulled.
 
 use std::path::PathBuf;
 
@@ -24,16 +24,14 @@ pub fn run(session: &Session, options: DiffOptions) -> Result<(), Error> {
         _ => PatchForm::Lines,
     };
     let style = PatchStyle { colours: session.output.colours, form };
-    // This is how users of Subversion ask for what the server has.
+    // BASE:HEAD is how Subversion users ask for the server's changes.
     let is_of_server = options.server || options.revision == ["BASE:HEAD"];
-    // Their HEAD is that of the server. git's is written without `-r`.
+    // In Subversion, `-r HEAD` means the server's latest revision. git's HEAD is written without `-r`.
     if !is_of_server
         && options.revision.iter().chain(&options.change).any(|text| text.contains("HEAD"))
         && let Err(error) = fetch_head(session)
     {
-        session
-            .output
-            .warn(format_args!("HEAD is the newest revision that this node knows of: {error}"));
+        session.output.warn(format_args!("using the latest local revision as HEAD: {error}"));
     }
     let patch = match is_of_server {
         true => diff_with_server(session, &options.files, style)?,
@@ -49,7 +47,7 @@ fn fetch_head(session: &Session) -> Result<Vec<Oid>, Error> {
     fetch_newest(session, &mut remote, &working_copy)
 }
 
-/// Compares what this node has.
+/// Compares revisions and files that are available locally.
 fn diff_here(session: &Session, options: DiffOptions, style: PatchStyle) -> Result<Vec<u8>, Error> {
     let working_copy = session.working_copy()?;
     let mut files = options.files;
@@ -90,13 +88,13 @@ fn diff_here(session: &Session, options: DiffOptions, style: PatchStyle) -> Resu
     selection.patch(differences, style)
 }
 
-/// Shows what leads from the revisions that are checked out to the newest of the server.
+/// Compares the checked-out revisions with the server's latest.
 fn diff_with_server(
     session: &Session,
     files: &[PathBuf],
     style: PatchStyle,
 ) -> Result<Vec<u8>, Error> {
-    // What the server has is fetched into the repositories.
+    // Fetching writes to the repositories, which requires the lock.
     let (_lock, working_copy) = session.lock_working_copy()?;
     let selection = Selection::new(&working_copy, files)?;
     let mut remote = session.connect(&working_copy, &working_copy.checkouts[0], LoginAs::Reader)?;
@@ -110,10 +108,10 @@ fn diff_with_server(
     selection.patch(differences, style)
 }
 
-/// The files that the command line names.
+/// The files selected on the command line.
 struct Selection<'w> {
     working_copy: &'w WorkingCopy,
-    /// Their paths in the whole tree. The empty path stands for all files.
+    /// Relative to the root of the working copy. The empty path selects everything.
     paths: Vec<Vec<u8>>,
 }
 
@@ -127,19 +125,19 @@ impl<'w> Selection<'w> {
         Ok(Self { working_copy, paths })
     }
 
-    /// The checkout that all of the files lie in.
+    /// The checkout that contains all selected files.
     fn only_checkout(&self) -> Result<usize, Error> {
         let number = self.working_copy.locate_index(&self.paths[0]).0;
         match self.paths.iter().all(|path| self.working_copy.locate_index(path).0 == number) {
             true => Ok(number),
             false => Err(Error::usage(
-                "global has revisions of its own",
-                ["compare its files by themselves"],
+                "cannot mix files from global and the subcluster, which have separate revisions",
+                ["compare the files in global separately"],
             )),
         }
     }
 
-    /// The patch from the first to the second files of each checkout, as far as they are selected.
+    /// The patch between each checkout's two sets of files, limited to the selection.
     fn patch(
         &self,
         mut differences: Vec<(&Checkout, TreeFiles, TreeFiles)>,
@@ -158,7 +156,7 @@ impl<'w> Selection<'w> {
             if !is_known {
                 return Err(Error::refused(
                     format!(
-                        "there is no {}, neither here nor in what is compared",
+                        "{} not found in the working copy or the compared revisions",
                         printable(path)
                     ),
                     [],

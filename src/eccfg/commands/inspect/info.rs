@@ -1,4 +1,4 @@
-//! `eccfg info`: prints the lines that Subversion prints, for scripts that read them.
+//! `eccfg info`: prints the same lines as `svn info`, which scripts parse.
 
 use std::fmt::Display;
 
@@ -21,7 +21,7 @@ pub fn run(session: &Session) -> Result<(), Error> {
     print("URL", &format_args!("{origin}/boot"));
     print("Repository Root", &origin);
     let revisions = revisions(&checkout.repository, server_revision(&working_copy, checkout)?)?;
-    let oldest = revisions.last().expect("the list holds the newest revision at least");
+    let oldest = revisions.last().expect("the list includes at least the latest revision");
     print("Repository UUID", &oldest);
     print("Revision", &revisions.len());
     let commit: Commit<'_> = checkout.repository.find_commit(revisions[0])?;
@@ -32,8 +32,8 @@ pub fn run(session: &Session) -> Result<(), Error> {
     Ok(())
 }
 
-/// The revision that is checked out. If others have committed at the same time as this node, the
-/// node has a commit of its own on top of it, which the server does not know.
+/// The checked-out revision. After concurrent commits, the node may have a local commit on top of it that the server
+/// does not know.
 fn server_revision(working_copy: &WorkingCopy, checkout: &Checkout) -> Result<Oid, Error> {
     let head = working_copy.head(checkout)?;
     let Some(newest) = checkout.upstream() else { return Ok(head) };

@@ -24,9 +24,9 @@ pub fn run(session: &Session, options: &ListOptions) -> Result<(), Error> {
     if names.is_empty() && !directory.is_empty() {
         let revision = options.revision.as_ref();
         let revision =
-            revision.map_or("the working copy's revision".into(), |r| format!("revision {r}"));
+            revision.map_or("the checked-out revision".into(), |r| format!("revision {r}"));
         return Err(Error::refused(
-            format!("there is no {} in {revision}", printable(&directory)),
+            format!("{} not found in {revision}", printable(&directory)),
             [],
         ));
     }
@@ -34,7 +34,7 @@ pub fn run(session: &Session, options: &ListOptions) -> Result<(), Error> {
     Ok(())
 }
 
-/// All files of a revision of the directory's subcluster, or of the whole working copy.
+/// All files in a revision of the directory's subcluster or, without a revision, all tracked files.
 fn files(
     working_copy: &WorkingCopy,
     directory: &[u8],
@@ -47,8 +47,7 @@ fn files(
     Ok(files.keys().map(|path| checkout.tree_path(path)).collect())
 }
 
-/// The name of a file as seen from the directory that it lies in. Of one in a directory further below, that
-/// directory is named, unless `is_recursive` is set.
+/// The path of `file` relative to `directory`. Unless `is_recursive` is set, it is cut after the first subdirectory.
 fn name_below(file: &[u8], directory: &[u8], is_recursive: bool) -> Vec<u8> {
     let below = match file.strip_prefix(directory) {
         Some([b'/', below @ ..]) => below,

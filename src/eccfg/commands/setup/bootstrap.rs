@@ -1,4 +1,4 @@
-//! `eccfg bootstrap`: checks the configuration out of a server for the first time.
+//! `eccfg bootstrap`: checks out the configuration for the first time.
 
 use ecconfigd_client::Remote;
 use ecconfigd_momentum::ClusterBoot;
@@ -18,7 +18,7 @@ use crate::cli::caller_files::CallerFiles;
 use crate::output::changes;
 use crate::session::Session;
 
-/// The subcluster of an installation that has no others.
+/// The subcluster that every installation has.
 const DEFAULT_SUBCLUSTER: &str = "default";
 
 pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) -> Result<(), Error> {
@@ -30,14 +30,13 @@ pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) ->
     let mut contact = FirstContact::make(session, server, &options.contact, files)?;
     let lock = WorkingCopyLock::take(&paths)?;
     let origin = format!("https://{}", contact.remote.address());
-    // Another eccfg may have bootstrapped before this one got the lock.
+    // Another eccfg may have bootstrapped while this one waited for the lock.
     refuse_existing(&paths)?;
     let mut working_copy = WorkingCopy::create(&lock, &paths, &subcluster, &origin)?;
     session.recover(&lock, &mut working_copy)?;
     let plan = plan_first_checkout(session, &mut contact.remote, &working_copy)?;
     session.cache_login();
-    // These settings are written before the working copy exists: if eccfg is killed in between, the
-    // command can simply be run again.
+    // Write cluster.boot before the working copy exists, so that an interrupted bootstrap can simply be rerun.
     if !options.singlenode {
         let file = session.layout.cluster_boot();
         cluster_boot_file::set(&file, "cluster_name", &subcluster)?;
@@ -57,13 +56,13 @@ pub fn run(session: &Session, options: &BootstrapOptions, files: CallerFiles) ->
     }
 }
 
-/// Tells if the check refuses the first configuration. It stays all the same: there is no other to go back to,
-/// and a person needs the files to correct them.
+/// Warns if the first configuration fails validation. It stays in place, because there is nothing to revert to and the
+/// user needs the files to fix them.
 fn warn_of_invalid_files(session: &Session, working_copy: &WorkingCopy) -> Result<(), Error> {
     let Some(check) = TreeCheck::of(session, working_copy)? else { return Ok(()) };
     if let Err(why) = check.validate(&working_copy.paths.tree) {
         session.output.warn(format_args!(
-            "the check refuses this configuration, so the mail server may not start with it: {why}"
+            "this configuration failed validation, so the mail server may not start: {why}"
         ));
     }
     Ok(())
@@ -72,29 +71,31 @@ fn warn_of_invalid_files(session: &Session, working_copy: &WorkingCopy) -> Resul
 fn refuse_existing(paths: &WorkingCopyPaths) -> Result<(), Error> {
     match WorkingCopy::open(paths)? {
         None if paths.tree.join(SVN).exists() => Err(Error::refused(
-            format!("{} is a working copy of Subversion", paths.tree.display()),
-            ["eccfg takeover makes it one of this server, with its local changes"],
+            format!("{} is a Subversion working copy", paths.tree.display()),
+            ["to convert it and keep its local changes, run `eccfg takeover`"],
         )),
         None => Ok(()),
         Some(_) => Err(Error::refused(
-            format!("there is a working copy in {} already", paths.tree.display()),
-            ["eccfg pull brings it up to date, and eccfg restore FILE brings files back"],
+            format!("a working copy already exists in {}", paths.tree.display()),
+            [
+                "to update it, run `eccfg pull`",
+                "to restore deleted files, run `eccfg restore FILE`",
+            ],
         )),
     }
 }
 
-/// The subcluster that the command line names, or else cluster.boot.
+/// The subcluster from the command line, or else from cluster.boot.
 fn subcluster(options: &BootstrapOptions, boot: Option<&ClusterBoot>) -> String {
     let configured = boot.filter(|_| !options.singlenode).map(|boot| boot.cluster_name.clone());
     options.clustername.clone().or(configured).unwrap_or_else(|| DEFAULT_SUBCLUSTER.to_owned())
 }
 
-/// Fetches the revision that this node is to run for a new working copy and plans its first checkout. Files that are
-/// there already count as local changes. If they overlap with the server's files, the conflicts are
-/// printed and nothing is changed.
+/// Fetches the revision assigned to this node and plans the first checkout. Existing files count as local changes. If
+/// they conflict with the server's files, the conflicts are printed and nothing is changed.
 ///
 /// # Errors
-/// [`Error::Refused`] if files overlap, or another [`Error`] if the revision cannot be fetched.
+/// [`Error::Refused`] if files conflict, or another [`Error`] if the fetch fails.
 pub fn plan_first_checkout(
     session: &Session,
     remote: &mut Remote,
@@ -115,9 +116,9 @@ pub fn plan_first_checkout(
     changes::print_conflicts(session.output, &plan.conflicts);
     Err(Error::refused(
         format!(
-            "{} holds other files than the server under these names",
+            "existing files in {} conflict with the server's",
             working_copy.paths.tree.display()
         ),
-        ["move it away, bootstrap, and copy back what you need"],
+        ["move the directory aside, bootstrap again, and copy back the files that you need"],
     ))
 }

@@ -1,4 +1,4 @@
-//! Writes the names of the subcluster and of the node into cluster.boot.
+//! Writes the subcluster and node names to cluster.boot.
 
 use std::fs;
 use std::path::Path;
@@ -7,8 +7,7 @@ use ecconfigd_base::files::if_present;
 
 use crate::Error;
 
-/// Sets a key such as `cluster_name` in the file, which is created if it is missing. All other lines stay as they
-/// are.
+/// Sets a key such as `cluster_name`, creating the file if necessary. All other lines are preserved.
 pub fn set(file: &Path, key: &str, value: &str) -> Result<(), Error> {
     let before = if_present(fs::read_to_string(file)).map_err(Error::file(file))?;
     let before = before.unwrap_or_default();
@@ -37,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn other_lines_stay_where_they_are() {
+    fn other_lines_are_preserved() {
         let text = "# mine\nautoupdate=true\ncluster_name = old\necconfigd.1=scmgr\nodd=1\n";
         let named = text.replace("cluster_name = old", "cluster_name=west");
         assert_eq!(with(text, "cluster_name", "west"), named);

@@ -1,4 +1,4 @@
-//! What `bootstrap` and `takeover` have in common: the node comes to trust a server, and the server to know it.
+//! The steps shared by `bootstrap` and `takeover`: trusting a server and registering the node with it.
 
 use ecconfigd_client::{Credentials, PasswordSource, Remote};
 use ecconfigd_momentum::Address;
@@ -13,20 +13,19 @@ use crate::login::LoginAs;
 use crate::login::registration::{Registration, token};
 use crate::session::Session;
 
-const STORE_PASSWORD_HINT: &str = "For eccfg pull --auto, give this node the service account's \
-                                   password: eccfg store-password";
+const STORE_PASSWORD_HINT: &str = "To let `eccfg pull --auto` log in, run `eccfg store-password`.";
 
 pub struct FirstContact<'a> {
     session: &'a Session,
     pub remote: Remote,
-    /// The registration, unless a token has done it already.
+    /// The pending registration. `None` if a token has already completed it.
     registration: Option<Registration<'a>>,
     pub has_token: bool,
     has_service_password: bool,
 }
 
 impl<'a> FirstContact<'a> {
-    /// Verifies the server and logs in. A token registers the node at once.
+    /// Verifies the server and logs in. With a token, also registers the node.
     pub fn make(
         session: &'a Session,
         server: Address,
@@ -34,11 +33,11 @@ impl<'a> FirstContact<'a> {
         files: CallerFiles,
     ) -> Result<Self, Error> {
         trust_server(session, &server, &options.verification, files)?;
-        // It may be that of another cluster.
+        // A cached password may belong to another cluster.
         session.caller().discard_password();
         let mut registration = registration(session, &session.paths()?, options)?;
         let mut remote = session.connect_to(&[server], LoginAs::Caller)?;
-        // What is known may be of another cluster, or for another origin. No list has this tag.
+        // The cached members may belong to another cluster or origin. No member list has the tag 0.
         remote.track_members(0);
         let has_token = session.credentials(LoginAs::Caller)?.source == PasswordSource::Token;
         if let Some(registration) = registration.take_if(|_| has_token) {
@@ -48,7 +47,7 @@ impl<'a> FirstContact<'a> {
         Ok(Self { session, remote, registration, has_token, has_service_password: false })
     }
 
-    /// Keeps the password that has worked, if it is that of the service's account.
+    /// Stores the password that was used to log in, if it is the service account's.
     pub fn store_password(&mut self) -> Result<(), Error> {
         let session = self.session;
         self.has_service_password =
@@ -56,7 +55,7 @@ impl<'a> FirstContact<'a> {
         Ok(())
     }
 
-    /// Gives the node a key of its own, or says what it needs to update itself.
+    /// Registers the node's key, or explains what else the node needs for automatic updates.
     pub fn register(&mut self) {
         let register = |it| register::after_bootstrap(self.session, it, &mut self.remote);
         let is_registered = self.has_token || self.registration.take().is_some_and(register);
@@ -66,7 +65,7 @@ impl<'a> FirstContact<'a> {
     }
 }
 
-/// Prepares the registration of the node, unless this is another working copy than the node's. A token logs in.
+/// Prepares to register the node, unless `--wc` names a different working copy. Logs in with the token, if any.
 fn registration<'a>(
     session: &'a Session,
     paths: &WorkingCopyPaths,
@@ -76,9 +75,10 @@ fn registration<'a>(
     let is_wanted = token.is_some() || options.node_name.is_some();
     if paths.tree != WorkingCopyPaths::of(&session.layout.working_copy())?.tree {
         return match is_wanted {
-            true => {
-                Err(Error::usage("only the node's own working copy has a node and its key", []))
-            }
+            true => Err(Error::usage(
+                "--token and --node-name apply only to the node's own working copy",
+                [],
+            )),
             false => Ok(None),
         };
     }
@@ -89,7 +89,7 @@ fn registration<'a>(
             }
             Ok(Some(registration))
         }
-        // A host whose name is none of a node can be bootstrapped all the same.
+        // A host name that is not a valid node name does not prevent bootstrapping.
         Err(Error::InvalidNodeName(_)) if !is_wanted => Ok(None),
         Err(error) => Err(error),
     }

@@ -1,4 +1,4 @@
-//! `eccfg log`: shows the revisions, the newest first.
+//! `eccfg log`: shows the revision history, newest first.
 
 mod revision_text;
 mod selection;
@@ -21,7 +21,7 @@ use crate::settings::checked_out_settings;
 pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
     let working_copy = session.working_copy()?;
     if let Some(range) = take_revisions(&working_copy, &mut options.files) {
-        // One revision stands for itself and all before it, as with git.
+        // As in git, a single revision means that revision and all earlier ones.
         let is_range = range.contains(':') || range.contains("..");
         options.revision = Some(if is_range { range } else { format!("{range}:1") });
     }
@@ -30,8 +30,11 @@ pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
         && !resolve(&working_copy, file).is_ok_and(|path| working_copy.exists(&path))
     {
         return Err(Error::usage(
-            format!("eccfg cat -r {revision} {} prints the file as it was", path.display()),
-            [],
+            "log does not take REVISION:FILE or FILE@REVISION",
+            [&format!(
+                "to print the file at that revision, run `eccfg cat -r {revision} {}`",
+                path.display()
+            )],
         ));
     }
     let files = options.files.iter().map(|file| resolve(&working_copy, file));
@@ -42,8 +45,8 @@ pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
     let (number, _) = working_copy.locate_index(&paths[0]);
     if paths.iter().any(|path| working_copy.locate_index(path).0 != number) {
         return Err(Error::usage(
-            "global has revisions of its own",
-            ["look at its files by themselves"],
+            "cannot mix files from global and the subcluster, which have separate revisions",
+            ["show the log of the files in global separately"],
         ));
     }
     let checkout = &working_copy.checkouts[number];
@@ -54,8 +57,8 @@ pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
         let paths = printable_list(paths.iter().map(Vec::as_slice));
         return Err(Error::refused(
             match options.is_limited() || paths.is_empty() {
-                true => "no revision that this node knows is like that".to_owned(),
-                false => format!("no revision knows {paths}"),
+                true => "no revision known to this node matches".to_owned(),
+                false => format!("no revision contains {paths}"),
             },
             [],
         ));
@@ -78,7 +81,7 @@ pub fn run(session: &Session, mut options: LogOptions) -> Result<(), Error> {
     let newest = newest.filter(|_| options.revision.is_none());
     session.show_pages()?;
     let newer = newest.and_then(|newest| newer_at_server(newest, checkout, &history));
-    newer.into_iter().for_each(|hint| session.output.hint(hint));
+    newer.into_iter().for_each(|note| session.output.note(note));
     print(&text, &history, &selected)
 }
 
@@ -97,23 +100,24 @@ fn print(
         session.output.print(SEPARATOR);
     }
     if checkout.repository.is_shallow() && selected.iter().any(|revision| revision.number == 1) {
-        session.output.hint(
-            "The history of this node begins here, and the numbers count from here: the server has \
-             older revisions.",
+        session.output.note(
+            "this node has a shallow history, and revision numbers count from its start\n\
+             the server has older revisions",
         );
     }
     Ok(())
 }
 
-/// Says what the server, whose newest revision is `there`, has beyond the history of this node.
+/// A note about unpulled revisions, if the server is ahead of this node.
 fn newer_at_server(there: u64, checkout: &Checkout, history: &History<'_>) -> Option<String> {
     let here = history.newest();
     let there = usize::try_from(there).ok()?;
     let count = there.checked_sub(here).filter(|count| *count > 0)?;
-    let revisions = if count == 1 { "revision" } else { "revisions" };
+    let revisions = if count == 1 { "newer revision" } else { "revisions" };
     Some(format!(
-        "This node knows {} up to revision {here}; the server has {count} {revisions} more: eccfg diff \
-         --server shows the difference, eccfg pull brings it here",
+        "this node has {} up to revision {here}, and the server has {count} {revisions}\n\
+         hint: to see the changes, run `eccfg diff --server`\n\
+         hint: to apply them, run `eccfg pull`",
         checkout.subcluster
     ))
 }

@@ -1,4 +1,4 @@
-//! What the log shows of a revision.
+//! Formats one revision for `eccfg log`.
 
 use std::collections::BTreeMap;
 
@@ -19,25 +19,24 @@ use crate::output::colours::Ink;
 use crate::output::patch::{PatchForm, PatchStyle};
 use crate::session::Session;
 
-/// Stands between revisions, as with Subversion.
+/// Separates revisions, as in Subversion.
 pub const SEPARATOR: &str =
     "------------------------------------------------------------------------";
 
-/// Writes revisions of a checkout as the options say.
+/// Formats the revisions of a checkout according to the options.
 pub struct RevisionText<'a> {
     pub checkout: &'a Checkout,
     pub session: &'a Session,
     pub options: &'a LogOptions,
-    /// By commit, the accounts that pushed revisions of other authors.
+    /// The account that pushed each commit, if it is not the author.
     pub pushed_by: &'a BTreeMap<Id, String>,
-    /// By commit, why revisions went live although they were invalid.
+    /// The reason given with `--force-invalid`, by commit.
     pub forced: &'a BTreeMap<Id, String>,
-    /// Whose keys are known.
+    /// Provides the known signing keys.
     pub settings: &'a Settings,
 }
 
 impl RevisionText<'_> {
-    /// The revision for people.
     pub fn text(
         &self,
         history: &History<'_>,
@@ -66,7 +65,7 @@ impl RevisionText<'_> {
             colours.paint(Ink::Revision, heading.as_bytes(), &mut text);
             if let Some(reason) = self.forced.get(&id) {
                 let reason = printable(reason.as_bytes());
-                text.extend(format!("Live although invalid: {reason}\n").bytes());
+                text.extend(format!("Validation overridden: {reason}\n").bytes());
             }
             if let Some(signature) = self.signature(&commit) {
                 text.extend(format!("Signature: {}\n", printable(signature.as_bytes())).bytes());
@@ -81,7 +80,7 @@ impl RevisionText<'_> {
         Ok(text)
     }
 
-    /// Who has signed a commit, if anybody has.
+    /// Describes the commit's signature, if it has one.
     fn signature(&self, commit: &Commit<'_>) -> Option<String> {
         signatures::describe(
             self.settings,
@@ -89,7 +88,6 @@ impl RevisionText<'_> {
         )
     }
 
-    /// One line for each changed file.
     fn changed_files(&self, commit: &Commit<'_>) -> Result<String, Error> {
         let line = |ChangedPath { status, path, renamed_from }: &ChangedPath| {
             let path = self.checkout.tree_path(path);
@@ -100,7 +98,7 @@ impl RevisionText<'_> {
         Ok(changed_paths(&self.checkout.repository, commit)?.iter().map(line).collect())
     }
 
-    /// What the commit changed in these files.
+    /// The commit's changes to these paths.
     fn patch(&self, commit: &Commit<'_>, paths: &[Vec<u8>]) -> Result<Vec<u8>, Error> {
         let before = commit.parents().next().map(|parent| parent.tree()).transpose()?;
         let after = commit.tree()?;
@@ -119,7 +117,6 @@ impl RevisionText<'_> {
         Ok(patch)
     }
 
-    /// The revision for programs.
     pub fn json(&self, history: &History<'_>, revision: &SelectedRevision) -> Result<Value, Error> {
         let commit = history.revision(revision.number)?.commit;
         let path =

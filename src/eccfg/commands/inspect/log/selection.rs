@@ -1,4 +1,4 @@
-//! Which revisions the log shows.
+//! Selects the revisions for `eccfg log`.
 
 use ecconfigd_worktree::Checkout;
 use git2::Commit;
@@ -7,14 +7,13 @@ use crate::Error;
 use crate::cli::args::LogOptions;
 use crate::history::{FollowedPath, History, RevisionRange, decode, parse_moment};
 
-/// A revision to show.
 pub struct SelectedRevision {
     pub number: usize,
-    /// The names that the wanted files have in it, if it changed them. The empty name stands for all files.
+    /// The selected files that this revision changed, under their names at the time. The empty path means all files.
     pub paths: Vec<Vec<u8>>,
 }
 
-/// Selects the revisions that the options and the paths ask for, in the order in which they are shown.
+/// Selects the revisions that match the options and paths, in display order.
 pub fn select(
     history: &History<'_>,
     checkout: &Checkout,
@@ -28,7 +27,7 @@ pub fn select(
         paths.iter().map(|path| FollowedPath::new(&checkout.repository, path)).collect();
     let is_of_all = paths.iter().any(|path| path.is_empty());
     let mut selected = Vec::new();
-    // Files are followed from the newest revision, whichever are shown.
+    // Renames are followed from the latest revision, even if it is outside the range.
     for number in (span.oldest..=history.newest()).rev() {
         if selected.len() == limit && !span.is_ascending {
             break;
@@ -53,7 +52,7 @@ pub fn select(
     Ok(selected)
 }
 
-/// The revisions of a range.
+/// A resolved revision range.
 struct Span {
     oldest: usize,
     newest: usize,
@@ -66,7 +65,7 @@ impl Span {
             return Ok(Self { oldest: 1, newest: history.newest(), is_ascending: false });
         };
         let from = match history.find(range.from) {
-            // A range may begin at a time before the first revision.
+            // A range may start at a date before the first revision.
             Err(Error::NoSuchRevision { .. })
                 if range.to.is_some() && range.from.starts_with('{') =>
             {
@@ -82,7 +81,6 @@ impl Span {
     }
 }
 
-/// What a commit must be like.
 struct Filter {
     author: Option<String>,
     message: Option<String>,
