@@ -55,7 +55,10 @@ pub fn recover(layout: &Layout) -> io::Result<Option<Recovered>> {
             let is_complete = database.get::<Option<LogId>>(LOST)?.flatten().is_none();
             let not_applied = apply_rest(layout, database, state.clone())?;
             leave_accounts(layout, &state.now()).map_err(io::Error::other)?;
-            node_keys::write_copy(&layout.node_keys(), &state.now().node_keys)?;
+            // A log that has applied nothing, as after an earlier `recover`, has not loaded the keys from the file yet.
+            if state.now().applied.is_some() {
+                node_keys::write_copy(&layout.node_keys(), &state.now().node_keys)?;
+            }
             new_log = Some(prepare_new_log(layout, state.now().for_new_log())?);
             is_complete.then_some(not_applied)
         }

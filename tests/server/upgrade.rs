@@ -148,6 +148,18 @@ fn assert_refuses_to_start(root: &Path) {
 }
 
 #[test]
+fn running_recover_twice_loses_nothing() {
+    let server = start(|root| {
+        unpack(root, "member-m0", "m0");
+        for _ in 0..2 {
+            succeeds(run(root, &["recover", "--force-new-cluster"]));
+        }
+    });
+    assert_content(&server, "# acknowledged 3\n", 3);
+    assert_audit(&server, "subcluster east3");
+}
+
+#[test]
 fn one_member_of_a_cluster_recovers_and_the_other_joins_again() {
     let first = start(|root| {
         unpack(root, "member-m0", "m0");
