@@ -113,7 +113,7 @@ fn newer_at_server(there: u64, checkout: &Checkout, history: &History<'_>) -> Op
     let here = history.newest();
     let there = usize::try_from(there).ok()?;
     let count = there.checked_sub(here).filter(|count| *count > 0)?;
-    let revisions = if count == 1 { "newer revision" } else { "revisions" };
+    let revisions = if count == 1 { "newer revision" } else { "newer revisions" };
     Some(format!(
         "this node has {} up to revision {here}, and the server has {count} {revisions}\n\
          hint: to see the changes, run `eccfg diff --server`\n\
