@@ -1,4 +1,4 @@
-//! `eccfg proposals`, `approve` and `reject`: changes that wait for other administrators.
+//! `eccfg proposals`, `approve` and `reject`: changes that await approval.
 
 use ecconfigd_api::{ApprovalRequest, Done, ProposalStatus};
 use ecconfigd_client as client;
@@ -27,7 +27,9 @@ pub fn run(session: &Session, options: &ProposalsOptions) -> Result<(), Error> {
     }
     match options.format {
         OutputFormat::Json => session.output.print_json(&all),
-        OutputFormat::Text if all.is_empty() => session.output.info("Nothing waits for approval."),
+        OutputFormat::Text if all.is_empty() => {
+            session.output.info("No proposals are awaiting approval.")
+        }
         OutputFormat::Text if options.name.is_some() => show(session, &all[0])?,
         OutputFormat::Text => {
             let heading = ["PROPOSAL", "SUBCLUSTER", "BY", "APPROVED", "FILES", "MESSAGE"];
@@ -39,24 +41,24 @@ pub fn run(session: &Session, options: &ProposalsOptions) -> Result<(), Error> {
     Ok(())
 }
 
-/// Shows a proposal, and approves the commit that was shown.
+/// Shows a proposal and approves exactly the commit that was shown.
 pub fn approve(session: &Session, options: &ApproveOptions) -> Result<(), Error> {
     let (mut remote, subclusters) = session.connect_to_any(LoginAs::Caller)?;
     let (path, shown) = find(&mut remote, &subclusters, &options.name)?;
     let commit = shown.commit.to_string();
     if options.commit.as_ref().is_some_and(|id| id.len() < 7 || !commit.starts_with(id)) {
         return Err(Error::refused(
-            format!("nothing was approved, because the proposal is the commit {commit} now"),
-            ["look at it again"],
+            format!("the proposal does not match --commit\nit is now at commit {commit}"),
+            [&format!("to review it again, run `eccfg proposals {}`", options.name)],
         ));
     }
     let is_asked = !options.yes && session.output.can_prompt();
     if is_asked || !session.output.is_quiet {
         show(session, &shown)?;
     }
-    require_consent(session, !is_asked, "Approve this?")?;
+    require_consent(session, !is_asked, "Approve this proposal?")?;
     if is_asked {
-        // The server has not kept the connection for as long as a person reads.
+        // The server may have closed the idle connection during the prompt.
         (remote, _) = session.connect_to_any(LoginAs::Caller)?;
     }
     let approval =
@@ -66,31 +68,32 @@ pub fn approve(session: &Session, options: &ApproveOptions) -> Result<(), Error>
     session.output.info(match approved.revision {
         Some(revision) => format!("Committed revision {revision} of {subcluster}."),
         None => format!(
-            "Approved: {approvals}. It waits for another administrator to say: eccfg approve {name}{}",
+            "Approved proposal {name}. Approvals: {approvals}.\n\
+             To deploy it, another administrator must run `eccfg approve {name}{}`.",
             options.going_live.as_typed()
         ),
     });
     Ok(())
 }
 
-/// Deletes a proposal.
 pub fn reject(session: &Session, name: &str) -> Result<(), Error> {
     let (mut remote, subclusters) = session.connect_to_any(LoginAs::Caller)?;
     let (path, _) = find(&mut remote, &subclusters, name)?;
     remote.call::<Done>(Method::DELETE, &path)?;
     session.output.info(format_args!(
-        "The proposal {name} is deleted. Where it was made on a node, eccfg revert undoes the local changes there."
+        "Rejected proposal {name}.\n\
+         If it came from a node, run `eccfg revert FILE` there to discard the local changes."
     ));
     Ok(())
 }
 
-/// The address of the proposal `NAME` or `SUBCLUSTER/NAME`, and what the server says of it.
+/// Finds the proposal `NAME` or `SUBCLUSTER/NAME`, and returns its URL path and status.
 fn find(
     remote: &mut Remote,
     subclusters: &[SubclusterHead],
     wanted: &str,
 ) -> Result<(String, ProposalStatus), Error> {
-    // git calls the branch so.
+    // Accept the branch name that git users see.
     let wanted = wanted.strip_prefix("proposals/").unwrap_or(wanted);
     let (only, name) =
         wanted.split_once('/').map_or((None, wanted), |(only, name)| (Some(only), name));
@@ -108,12 +111,12 @@ fn find(
     match found.len() {
         1 => Ok(found.remove(0)),
         0 => Err(Error::refused(
-            format!("there is no proposal {wanted}"),
-            ["eccfg proposals lists all"],
+            format!("proposal {wanted:?} does not exist"),
+            ["to list the proposals, run `eccfg proposals`"],
         )),
         _ => Err(Error::refused(
-            "several subclusters have such a proposal",
-            [&format!("say SUBCLUSTER/{name}")],
+            format!("proposal {name:?} exists in more than one subcluster"),
+            [&format!("specify it as SUBCLUSTER/{name}")],
         )),
     }
 }
@@ -138,13 +141,15 @@ fn show(session: &Session, proposal: &ProposalStatus) -> Result<(), Error> {
     let (commit, patch) = (&proposal.commit, proposal.patch.as_deref().unwrap_or_default());
     let message: String = proposal.message.lines().map(|line| format!("    {line}\n")).collect();
     let text = format!(
-        "Proposal {name} for {subcluster}, by {by}\nCommit: {commit}\nApproved: {approvals}\n\n{message}\n{patch}"
+        "Proposal {name} for {subcluster}, by {by}\nCommit: {commit}\nApprovals: {approvals}\n\n{message}\n{patch}"
     );
     session.output.print_bytes(&foreign_patch(&text, session.output.colours))?;
     if proposal.patch_is_whole == Some(false) {
-        session.output.error(format_args!(
-                "this is not all that it changes, because files are large or binary; in a clone, this shows the rest: git diff --text origin/boot...origin/proposals/{name}"
-            ));
+        // Printed even with `--quiet`, because approving an unseen change is dangerous.
+        ecconfigd_base::print::warning(format_args!(
+            "this diff is incomplete, because some files are large or binary\n\
+             hint: to see all of it, run `git diff --text origin/boot...origin/proposals/{name}` in a clone"
+        ));
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! `eccfg subcluster …`: shows and changes subclusters at the server.
+//! `eccfg subcluster`: lists and manages subclusters on the server.
 
 use ecconfigd_api::{
     CopyRequest, Done, Followers, Leader, NodeState, OverrideRequest, SubclusterDeletion,
@@ -19,23 +19,22 @@ pub fn run(session: &Session, command: &SubclusterCommand) -> Result<(), Error> 
         SubclusterCommand::Clusters => print_names(session, &subclusters),
         SubclusterCommand::Conflict { cluster } => {
             remote.call::<Done>(Method::PUT, &path(cluster, "/conflict"))?;
-            info(format!("{cluster} is in CONFLICT: updates and commits are refused"));
+            info(format!(
+                "Subcluster {cluster} is in CONFLICT. Pulls and commits will be rejected."
+            ));
         }
         SubclusterCommand::Resolve { cluster } => {
             remote.call::<Done>(Method::DELETE, &path(cluster, "/conflict"))?;
-            info(format!("{cluster} is no longer in CONFLICT"));
+            info(format!("Subcluster {cluster} is no longer in CONFLICT."));
         }
         SubclusterCommand::Create { cluster } => {
             remote.call::<Done>(Method::PUT, &path(cluster, ""))?;
-            info(format!("Created {cluster}"));
+            info(format!("Created subcluster {cluster}."));
         }
         SubclusterCommand::Delete { cluster, .. }
             if subclusters.iter().all(|head| head.name != *cluster) =>
         {
-            return Err(Error::refused(
-                format!("nothing was deleted, because there is no subcluster {cluster}"),
-                [],
-            ));
+            return Err(unknown_subcluster(cluster));
         }
         SubclusterCommand::Delete { yes, cluster } => {
             if !yes {
@@ -44,20 +43,18 @@ pub fn run(session: &Session, command: &SubclusterCommand) -> Result<(), Error> 
             let SubclusterDeletion { days_kept: days } =
                 remote.call(Method::DELETE, &path(cluster, ""))?;
             info(format!(
-                "Deleted {cluster}. For {days} days this brings it back: eccfg subcluster undelete {cluster}"
+                "Deleted subcluster {cluster}. To restore it within {days} days, run `eccfg subcluster \
+                 undelete {cluster}`."
             ));
         }
         SubclusterCommand::Undelete { cluster } => {
             remote.call::<Done>(Method::PUT, &path(cluster, "/undelete"))?;
-            info(format!("{cluster} is back, with its history"));
+            info(format!("Restored subcluster {cluster} with its history."));
         }
         SubclusterCommand::Copy { source, .. }
             if subclusters.iter().all(|head| head.name != *source) =>
         {
-            return Err(Error::refused(
-                format!("nothing was copied, because there is no subcluster {source}"),
-                [],
-            ));
+            return Err(unknown_subcluster(source));
         }
         SubclusterCommand::Copy { with_history, yes, source, destination } => {
             let existing = subclusters.iter().find(|head| head.name == *destination);
@@ -81,15 +78,24 @@ pub fn run(session: &Session, command: &SubclusterCommand) -> Result<(), Error> 
         SubclusterCommand::Override(PinOptions { cluster, node }) => {
             let body = OverrideRequest { node: node.clone() };
             remote.send::<Done>(Method::PUT, &path(cluster, "/override"), &body)?;
-            info(format!("{node} stays MASTER of {cluster}"));
+            info(format!("Pinned {node} as the leader of {cluster}."));
         }
         SubclusterCommand::Resume(PinOptions { cluster, node }) => {
             let body = OverrideRequest { node: node.clone() };
             remote.send::<Done>(Method::DELETE, &path(cluster, "/override"), &body)?;
-            info(format!("{node} is MASTER of {cluster} until another one is elected"));
+            info(format!(
+                "Resumed elections. {node} is the leader of {cluster} until the next one."
+            ));
         }
     }
     Ok(())
+}
+
+fn unknown_subcluster(name: &str) -> Error {
+    Error::refused(
+        format!("subcluster {name:?} does not exist"),
+        ["to list the subclusters, run `eccfg subcluster clusters`"],
+    )
 }
 
 fn login(command: &SubclusterCommand) -> LoginAs {
@@ -101,37 +107,36 @@ fn login(command: &SubclusterCommand) -> LoginAs {
     }
 }
 
-/// Has the person type the name of the subcluster again, and names the nodes that use it.
+/// Lists the nodes that use the subcluster, and asks the user to type its name.
 fn confirm_deletion(session: &Session, remote: &mut Remote, name: &str) -> Result<(), Error> {
     let nodes = remote.nodes(Some(name))?.rows;
     let online = nodes.iter().filter(|node| node.state != NodeState::Offline);
     let names: Vec<String> = online.map(|node| sanitize(node.node.as_bytes())).collect();
     let used = match names.is_empty() {
-        true => "No node uses it".to_owned(),
-        false => format!("These nodes use it, and get no updates any more: {}", names.join(", ")),
+        true => "No nodes use this subcluster".to_owned(),
+        false => format!("These nodes will stop receiving updates: {}", names.join(", ")),
     };
     let question = format_args!("{used}.\nType the name of the subcluster to delete it: ");
     match session.output.prompt(question) {
         Some(answer) if answer.trim() == name => Ok(()),
-        Some(_) => Err(Error::refused("nothing was deleted", [])),
+        Some(_) => Err(Error::refused("canceled\nnote: nothing was deleted", [])),
         None => Err(Error::refused(
-            "nothing was deleted, because there is no terminal to ask on",
-            ["with --yes it is done without a question"],
+            "cannot ask for confirmation without a terminal\nnote: nothing was deleted",
+            ["to proceed without confirmation, add --yes"],
         )),
     }
 }
 
-/// A subcluster to copy, and where to.
 struct Copy<'a> {
     source: &'a str,
     destination: &'a str,
     with_history: bool,
-    /// The destination as it is, if it is there.
+    /// The current state of the destination, if it exists.
     existing: Option<&'a SubclusterHead>,
 }
 
-/// Copies a subcluster to a new one, or its newest files over those of another one. At a terminal the
-/// person is asked before an existing one is changed.
+/// Creates the destination with the source's history, or copies the source's latest files over an existing
+/// destination. On a terminal, overwriting requires confirmation.
 fn copy_subcluster(
     session: &Session,
     remote: &mut Remote,
@@ -143,27 +148,25 @@ fn copy_subcluster(
     match (with_history, existing) {
         (true, Some(_)) => {
             return Err(Error::refused(
-                format!("nothing was copied, because {destination} is there already"),
-                [&format!(
-                    "without --with-history the newest files of {source} are copied over its files"
-                )],
+                format!("subcluster {destination:?} already exists"),
+                [&format!("to copy the latest files of {source} over it, omit --with-history")],
             ));
         }
         (false, None) if is_agreed || session.output.can_prompt() => {
             let question = format_args!(
-                "there is no subcluster {destination} yet: make it, with the history of {source}?"
+                "Subcluster {destination} does not exist. Create it with the history of {source}?"
             );
             require_consent(session, is_agreed, question)?;
         }
         (false, None) => {
             return Err(Error::refused(
-                format!("nothing was copied, because there is no subcluster {destination}"),
-                ["with --with-history it is made"],
+                format!("subcluster {destination:?} does not exist"),
+                ["to create it, add --with-history"],
             ));
         }
         (false, Some(_)) => {
             let question = format_args!(
-                "{destination} is there already, at revision {}: copy the files of {source} over its files?",
+                "Subcluster {destination} already exists, at revision {}. Copy the files of {source} over it?",
                 before.unwrap_or_default()
             );
             require_consent(session, is_agreed || !session.output.can_prompt(), question)?;
@@ -175,12 +178,12 @@ fn copy_subcluster(
     let SubclusterHead { revision, .. } =
         remote.send(Method::POST, &path(source, "/copy"), &body)?;
     session.output.info(match (with_history, revision) {
-        (true, _) => format!("Made {destination} from {source}, with its history."),
+        (true, _) => format!("Created subcluster {destination} with the history of {source}."),
         (false, Some(revision)) if Some(revision) != before => format!(
-            "Changed {destination}, which was there: revision {revision} has the files of {source}. To undo \
-             it, on a node of {destination}: eccfg revert-revision {revision}"
+            "Copied the files of {source} to {destination} as revision {revision}.\n\
+             To undo this, run `eccfg revert-revision {revision}` on a node of {destination}."
         ),
-        (false, _) => format!("{destination} has the files of {source} already."),
+        (false, _) => format!("Subcluster {destination} already has the files of {source}."),
     });
     Ok(())
 }
@@ -193,7 +196,6 @@ fn print_names(session: &Session, heads: &[SubclusterHead]) {
     session.output.print(names.join(" "));
 }
 
-/// The named subcluster, or else the one that every installation has.
 fn or_default(cluster: &Option<String>) -> String {
     cluster.clone().unwrap_or_else(|| "default".to_owned())
 }

@@ -1,4 +1,4 @@
-//! The message of a commit.
+//! Prompts for the commit message.
 
 use std::io::{self, IsTerminal};
 use std::os::unix::fs::MetadataExt;
@@ -12,17 +12,17 @@ use crate::login::password::PASSWORD_VARIABLE;
 use crate::output::Output;
 use crate::session::Session;
 
-/// What people type at a question that they take for the shell, besides the commands of eccfg.
+/// Words that users type when they mistake the prompt for a shell, in addition to eccfg's own commands.
 const SHELL_COMMANDS: [&str; 22] = [
     "cat", "cd", "ci", "clear", "exit", "git", "help", "less", "ls", "man", "n", "no", "q", "quit",
     "st", "svn", "sudo", "up", "vi", "vim", "y", "yes",
 ];
 
-/// The message from the command line, or what the person at the terminal writes, in the editor if the
-/// environment names one; `default` where there is no terminal. `changes` are shown to the person.
+/// The message from the command line or, on a terminal, from the editor or a prompt that shows `changes`. Without a
+/// terminal, returns `default`.
 ///
 /// # Errors
-/// [`Error::Usage`] if it is empty.
+/// [`Error::Usage`] if the message is empty.
 pub fn message_or_prompt(
     session: &Session,
     message: Option<&str>,
@@ -34,25 +34,30 @@ pub fn message_or_prompt(
         (None, _) if !session.output.can_prompt() => Some(default),
         (None, Some(editor)) => Some(without_comments(&edit(&editor, &template(changes))?)),
         (None, None) => {
-            session.output.print("What is sent:");
+            session.output.print("Changes to be committed:");
             changes.iter().for_each(|change| session.output.print(format_args!("    {change}")));
             prompt(session.output)
         }
     };
-    message
-        .filter(|message| !message.trim().is_empty())
-        .ok_or_else(|| Error::usage("a commit needs a reason", ["give it with --message TEXT"]))
+    message.filter(|message| !message.trim().is_empty()).ok_or_else(|| {
+        Error::usage(
+            "commit aborted: the commit message is empty",
+            ["provide one with --message TEXT"],
+        )
+    })
 }
 
-/// Asks until the answer is no command that was meant for the shell.
+/// Prompts again if the input looks like a shell command.
 fn prompt(output: Output) -> Option<String> {
     loop {
-        let answer = output.prompt("Why? ")?;
+        let answer = output.prompt("Commit message: ")?;
         let word = answer.trim();
         if !is_command(word) {
             return Some(answer);
         }
-        output.error(format_args!("{word} is a command, not a reason; Ctrl-C ends this"));
+        output.error(format_args!(
+            "{word:?} looks like a command, not a commit message\nhint: to cancel, press Ctrl-C"
+        ));
     }
 }
 
@@ -63,8 +68,12 @@ fn is_command(word: &str) -> bool {
 fn template(changes: &[String]) -> String {
     let changes: String = changes.iter().map(|change| format!("#     {change}\n")).collect();
     format!(
-        "\n# Why? Lines that begin with # are left out. Without a reason nothing is committed.\n#\n\
-         # What is sent:\n{changes}"
+        "\n\
+         # Enter the commit message. Lines starting with # are ignored, and an empty\n\
+         # message aborts the commit.\n\
+         #\n\
+         # Changes to be committed:\n\
+         {changes}"
     )
 }
 
@@ -73,13 +82,13 @@ fn without_comments(text: &str) -> String {
     lines.join("\n").trim().to_owned()
 }
 
-/// The name that git gives to such a file: editors know it.
+/// Editors recognize git's name for this file.
 const FILE_NAME: &str = "COMMIT_EDITMSG";
 
-/// The command that `VISUAL` or `EDITOR` names, if there is a terminal for it.
+/// The editor from `VISUAL` or `EDITOR`, if there is a terminal for it.
 ///
-/// There is none for an eccfg that root has called and that runs as the service's user: other processes
-/// of that user could make the editor type on root's terminal.
+/// No editor is used after root has switched to the service user, because that user's other processes could make the
+/// editor inject input into root's terminal.
 pub fn editor() -> Option<String> {
     let terminal = fs::metadata("/dev/stdin").ok()?;
     let is_own = geteuid().is_root() || terminal.uid() == geteuid().as_raw();
@@ -88,7 +97,7 @@ pub fn editor() -> Option<String> {
     (is_own && io::stdout().is_terminal()).then_some(command)
 }
 
-/// Has the person change this text in the editor, and returns what it has become.
+/// Opens the text in the editor and returns the result.
 ///
 /// # Errors
 /// [`Error::Refused`] if the editor fails, [`Error::File`] if the text cannot be written or read.
@@ -97,14 +106,14 @@ pub fn edit(editor: &str, text: &str) -> Result<String, Error> {
     let directory = directory.map_err(Error::file(&env::temp_dir()))?;
     let file = directory.path().join(FILE_NAME);
     fs::write(&file, text).map_err(Error::file(&file))?;
-    // The variable may hold options, too.
+    // The variable may include options.
     let mut shell = Command::new("/bin/sh");
     shell.args(["-c", &format!("{editor} \"$@\""), editor]).arg(&file);
     let status = shell.env_remove(PASSWORD_VARIABLE).status().map_err(Error::file(&file))?;
     if !status.success() {
         return Err(Error::refused(
-            format!("nothing was committed, because the editor failed ({status}): {editor}"),
-            ["--message TEXT does without it"],
+            format!("commit aborted: editor {editor:?} failed ({status})"),
+            ["to commit without an editor, use --message TEXT"],
         ));
     }
     fs::read_to_string(&file).map_err(Error::file(&file))
@@ -115,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_command_is_no_reason_and_a_sentence_is() {
+    fn commands_are_not_accepted_as_messages() {
         for word in ["status", "revert-revision", "ls", "quit"] {
             assert!(is_command(word), "{word}");
         }
@@ -125,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn the_template_alone_is_no_reason() {
+    fn unedited_template_is_an_empty_message() {
         let template = template(&["M    default/ecelerity.conf".to_owned()]);
         assert_eq!(without_comments(&template), "");
         assert_eq!(without_comments(&format!("Why\n\nBecause{template}")), "Why\n\nBecause");

@@ -1,4 +1,4 @@
-//! Makes a commit on top of the newest one of the server, and pushes it.
+//! Creates a commit on top of the server's latest one and pushes it.
 
 pub mod message;
 pub mod signer;
@@ -15,39 +15,36 @@ use crate::output::Output;
 use crate::output::diagnostics::tell_server_words;
 use crate::session::Session;
 
-/// How many times to start again because somebody else has committed meanwhile.
+/// How often a commit is attempted while concurrent commits keep moving the branch.
 const MAX_ATTEMPTS: usize = 20;
 
-/// The branch of the saved running configurations.
+/// The branch that holds the saved running configurations.
 pub const RUNNING: &str = "running";
 
-/// Where a commit goes, and what is recorded with it.
+/// The target and message of a commit.
 pub struct NewCommit<'a> {
-    /// The subcluster.
     pub checkout: &'a Checkout,
     /// [`BOOT`] or [`RUNNING`].
     pub branch: &'a str,
-    /// Why the commit is made.
     pub message: &'a str,
 }
 
-/// A commit that the server has taken.
+/// A commit that the server has accepted.
 pub struct PushedCommit {
-    /// The commit.
     pub commit: Oid,
-    /// The files of the branch before this commit.
+    /// The branch's files before this commit.
     pub before: TreeFiles,
-    /// Whether the server has put it on top of still newer ones.
+    /// Whether the server rebased it onto newer commits.
     pub is_rebased: bool,
-    /// The number of the revision, on the branch [`BOOT`].
+    /// The revision number. Only commits on [`BOOT`] have one.
     pub revision: Option<u64>,
 }
 
-/// Calls `edit` with the newest files, commits the files that it returns, and pushes the commit.
-/// Starts again if the branch has moved meanwhile. Returns `None` if `edit` changes nothing.
+/// Calls `edit` with the latest files, commits the result and pushes it. Retries if the branch has moved. Returns
+/// `None` if `edit` changes nothing.
 ///
 /// # Errors
-/// The error of `edit` or of the server; [`Error::Refused`] if others keep committing in between.
+/// An error from `edit` or the server, or [`Error::Refused`] after too many retries.
 pub fn commit_and_push(
     session: &Session,
     remote: &mut Remote,
@@ -78,7 +75,7 @@ pub fn commit_and_push(
         match push_commit(session, remote, new, parent, commit) {
             Ok(PushResult { revision, rebased }) => {
                 let commit = rebased.unwrap_or(commit);
-                // It is committed in any case, and the next pull fetches what cannot be fetched now.
+                // The commit has succeeded either way. If this fetch fails, the next pull repeats it.
                 if new.branch == BOOT && fetch_commit(session, remote, new.checkout, commit).is_ok()
                 {
                     new.checkout.set_upstream(commit)?;
@@ -96,18 +93,18 @@ pub fn commit_and_push(
     }
     Err(Error::refused(
         format!(
-            "others committed to {} {MAX_ATTEMPTS} times while this commit was on its way",
+            "commit aborted after {MAX_ATTEMPTS} attempts: {} keeps receiving concurrent commits",
             new.checkout.subcluster
         ),
         ["try again"],
     ))
 }
 
-/// Pushes a commit that was made on top of `parent`.
+/// Pushes a commit whose parent is `parent`, as a proposal if it needs approval.
 ///
 /// # Errors
-/// [`client::Error::Stale`] if the branch is not at `parent` any more, [`Error::Proposed`] if the commit has
-/// become a proposal, or the error of the server.
+/// [`client::Error::Stale`] if the branch is no longer at `parent`, [`Error::Proposed`] if the commit became a
+/// proposal, or another error from the server.
 pub fn push_commit(
     session: &Session,
     remote: &mut Remote,
@@ -124,7 +121,7 @@ pub fn push_commit(
     let name = format!("{commit:.7}");
     let proposal = NewCommit { branch: &format!("proposals/{name}"), ..*new };
     match push(session, remote, &proposal, None, commit) {
-        // The same command twice within a second makes the same commit.
+        // Running the same command twice within a second produces the same commit.
         Ok(_) | Err(client::Error::Stale { .. }) => Err(Error::Proposed {
             proposals: vec![(new.checkout.subcluster.clone(), name)],
             options: String::new(),
@@ -154,7 +151,7 @@ fn push(
     pushed
 }
 
-/// Prints which revision or commit was made, if any.
+/// Prints the new revision or commit, if any.
 pub fn print_result(output: Output, checkout: &Checkout, pushed: Option<&PushedCommit>) {
     match pushed {
         None => output.info("Nothing to commit"),
@@ -165,13 +162,12 @@ pub fn print_result(output: Output, checkout: &Checkout, pushed: Option<&PushedC
     }
 }
 
-/// Prints the number of a new revision.
 pub fn print_revision(output: Output, checkout: &Checkout, revision: u64) {
     let of = if checkout.prefix.is_empty() { "" } else { " of global" };
     output.info(format_args!("Committed revision {revision}{of}."));
 }
 
-/// Fetches the newest commit of the branch; `None` if there is no such branch yet.
+/// Fetches the branch's latest commit. Returns `None` if the branch does not exist yet.
 fn fetch_branch(
     session: &Session,
     remote: &mut Remote,
@@ -190,7 +186,7 @@ fn fetch_branch(
     Ok(newest)
 }
 
-/// Writes a commit with these files into the repository of the working copy.
+/// Writes a commit with these files to the working copy's repository.
 ///
 /// # Errors
 /// [`Error::Worktree`] if it cannot be written, [`Error::Refused`] if it cannot be signed.
@@ -213,13 +209,13 @@ pub fn create_commit(
     Ok(repository.commit_signed(&commit, &signer.sign(&commit)?, None)?)
 }
 
-/// The author, with the name of this machine and the current time.
+/// The author with this machine's host name and the current time.
 fn signature(author: &str) -> Result<Signature<'static>, Error> {
     let host = nix::unistd::gethostname().unwrap_or_else(|_| "localhost".into());
     Ok(Signature::now(author, &format!("{author}@{}", host.to_string_lossy()))?)
 }
 
-/// The commit and the number of a revision up to `newest` with the author, time, message and changes of `sent`.
+/// Finds the rebased copy of `sent` among the revisions up to `newest`, and returns its commit and number.
 pub fn find_rebased(
     repository: &Repository,
     sent: Oid,
@@ -257,7 +253,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_same_change_counts_whatever_came_before_and_after() {
+    fn rebased_commit_is_found_among_unrelated_commits() {
         let dir = tempfile::tempdir().unwrap();
         let repository = Repository::init_bare(&dir).unwrap();
         let who = git2::Signature::now("admin", "admin@localhost").unwrap();

@@ -1,4 +1,4 @@
-//! Signs commits with a person's SSH key, through ssh-keygen(1): it knows agents, passphrases and hardware keys.
+//! Signs commits with the user's SSH key. ssh-keygen(1) does the work: it handles agents, passphrases and hardware.
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
@@ -9,25 +9,25 @@ use ecconfigd_git::commit_signature::NAMESPACE;
 use crate::Error;
 use crate::login::password::PASSWORD_VARIABLE;
 
-/// The variable with the file of the key, in place of `--signing-key`.
+/// Names the key file if `--signing-key` is not given.
 const VARIABLE: &str = "ECCFG_SIGNING_KEY";
-/// Signs each text that comes behind a line with its length, and ends at the first failure.
+/// Signs each length-prefixed text on standard input, and exits at the first failure.
 const SCRIPT: &str = r#"while read -r length; do head -c "$length" | ssh-keygen -q -Y sign -n "$1" -f "$2" || exit; done"#;
 /// The last line of a signature.
 const END: &str = "-----END SSH SIGNATURE-----\n";
 
-/// A process of the person who has called eccfg, which waits until there is something to sign.
+/// A helper process that runs as the caller and signs commits on request.
 pub struct Signer {
     process: Child,
     key: PathBuf,
 }
 
 impl Signer {
-    /// Starts one if a key is named, here or in the environment. Must be called while eccfg still runs as the person:
-    /// the service's user can read neither root's key nor reach root's agent.
+    /// Starts the helper if a key is given here or in the environment. Must be called before dropping privileges,
+    /// because the service user can neither read root's key nor reach root's agent.
     ///
     /// # Errors
-    /// [`Error::File`] if there is no such file.
+    /// [`Error::File`] if the key file does not exist.
     pub fn start(key: Option<&Path>) -> Result<Option<Self>, Error> {
         let of_environment = std::env::var_os(VARIABLE).filter(|path| !path.is_empty());
         let Some(key) = key.or(of_environment.as_ref().map(Path::new)) else { return Ok(None) };
@@ -39,17 +39,14 @@ impl Signer {
         Ok(Some(Self { process: shell.spawn().map_err(Error::file("/bin/sh".as_ref()))?, key }))
     }
 
-    /// The signature of a commit, as its header `gpgsig` has it.
+    /// Returns the value for the commit's `gpgsig` header.
     ///
     /// # Errors
-    /// [`Error::Refused`] if ssh-keygen fails, which has told why.
+    /// [`Error::Refused`] if ssh-keygen fails. It prints the reason itself.
     pub fn sign(&mut self, commit: &str) -> Result<String, Error> {
         self.exchange(commit).map_err(|_| {
             let key = self.key.display();
-            Error::refused(
-                format!("nothing was committed, because ssh-keygen could not sign with {key}"),
-                [],
-            )
+            Error::refused(format!("commit aborted: ssh-keygen could not sign with {key}"), [])
         })
     }
 
@@ -69,7 +66,7 @@ impl Signer {
 
 impl Drop for Signer {
     fn drop(&mut self) {
-        // This closes its input first, with which it ends.
+        // `wait` closes the helper's input first, which makes it exit.
         let _ = self.process.wait();
     }
 }

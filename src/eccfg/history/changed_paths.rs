@@ -1,4 +1,4 @@
-//! The files that a revision changes, and one file followed through renames.
+//! Lists the files that a revision changed, and follows a file across renames.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -9,13 +9,11 @@ use git2::{
     Commit, Delta, DiffDelta, DiffFindOptions, DiffOptions, ObjectType, Oid, Repository, Tree,
 };
 
-/// What a revision did to a file.
+/// A file that a revision added, deleted or modified.
 pub struct ChangedPath {
-    /// Whether it was added, deleted or changed.
     pub status: FileStatus,
-    /// Its path in the repository.
+    /// Relative to the repository.
     pub path: Vec<u8>,
-    /// The name that it had before, if it was renamed.
     pub renamed_from: Option<Vec<u8>>,
 }
 
@@ -28,7 +26,7 @@ pub fn changed_paths(
     let before = commit.parents().next().map(|parent| parent.tree()).transpose()?;
     let mut diff = repository.diff_tree_to_tree(before.as_ref(), Some(&commit.tree()?), None)?;
     diff.find_similar(Some(DiffFindOptions::new().renames(true)))?;
-    // All empty files are equal, which does not make one of them the new name of another.
+    // All empty files are identical, so a match between them is not evidence of a rename.
     let empty = Oid::hash_object(ObjectType::Blob, b"")?;
     let mut changed = Vec::new();
     for delta in diff.deltas() {
@@ -51,7 +49,7 @@ pub fn changed_paths(
     Ok(changed)
 }
 
-/// The file of which a new one is a copy, by their similarity, as `git log --follow` finds it.
+/// Finds the source of a copied file by similarity, as `git log --follow` does.
 pub fn copied_from(
     repository: &Repository,
     commit: &Commit<'_>,
@@ -80,20 +78,20 @@ fn paths<'d>(delta: &DiffDelta<'d>) -> (&'d [u8], &'d [u8]) {
     (path(delta.old_file()), path(delta.new_file()))
 }
 
-/// A file or directory, under the name that it has in the revision that is looked at.
+/// A file or directory, tracked under the name that it has in the revision being visited.
 pub struct FollowedPath<'r> {
     repository: &'r Repository,
     path: Vec<u8>,
 }
 
 impl<'r> FollowedPath<'r> {
-    /// Follows the file that has this name in the newest revision, or had it last.
+    /// Follows the file that most recently had this name.
     pub fn new(repository: &'r Repository, path: &[u8]) -> Self {
         Self { repository, path: path.to_vec() }
     }
 
-    /// Its name in a commit, if the commit changed it. Commits have to be given from the newest to the oldest:
-    /// where one has renamed or copied the file, it has its old name from there on.
+    /// Returns the file's name if this commit changed it. Commits must be passed newest first, because a rename or
+    /// copy switches to the old name for all earlier commits.
     pub fn name_if_changed(&mut self, commit: &Commit<'_>) -> Result<Option<Vec<u8>>, git2::Error> {
         let before = commit.parents().next().map(|parent| parent.tree()).transpose()?;
         let before = before.and_then(|tree| self.version_in(&tree));

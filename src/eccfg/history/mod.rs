@@ -1,4 +1,4 @@
-//! Revisions: the commits of the live configuration along first parents, numbered from the oldest.
+//! Revisions: the first-parent commits of the live configuration, numbered from the oldest.
 
 pub mod changed_paths;
 mod range;
@@ -17,16 +17,14 @@ pub use self::changed_paths::{ChangedPath, FollowedPath, changed_paths};
 pub use self::range::{RevisionRange, is_revision, parse_moment};
 use crate::Error;
 
-/// A revision.
 pub struct Revision<'r> {
-    /// Its number; the oldest revision has the number 1.
+    /// Starts at 1.
     pub number: usize,
-    /// Its commit.
     pub commit: Commit<'r>,
 }
 
 impl Revision<'_> {
-    /// The content of a file or directory in this revision, if it has it. The empty path stands for all files.
+    /// The object ID of a file or directory in this revision. The empty path means the root.
     fn version_of(&self, path: &[u8]) -> Result<Option<Oid>, git2::Error> {
         let tree = self.commit.tree()?;
         match path {
@@ -38,17 +36,17 @@ impl Revision<'_> {
     }
 }
 
-/// The revisions of one subcluster that this node knows.
+/// The revisions of one subcluster that are known to this node.
 pub struct History<'r> {
     repository: &'r Repository,
-    /// Their commits, the newest first.
+    /// Newest first.
     commits: Vec<Oid>,
-    /// The position in `commits` of the revision that is checked out.
+    /// The index of the checked-out revision in `commits`.
     checked_out: usize,
 }
 
 impl<'r> History<'r> {
-    /// The history of a checkout of this working copy.
+    /// Loads the history of a checkout.
     ///
     /// # Errors
     /// [`Error::Worktree`] if the repository cannot be read.
@@ -56,8 +54,7 @@ impl<'r> History<'r> {
         let repository = &checkout.repository;
         let head = working_copy.head(checkout)?;
         let commits = revisions(repository, checkout.upstream().unwrap_or(head))?;
-        // If others have committed at the same time as this node, the node has a commit of its own on
-        // top of the revision that it has.
+        // After concurrent commits, the node may have a local commit on top of its revision.
         let mut checked_out = 0;
         for commit in first_parents(repository, head)? {
             let commit = commit?;
@@ -69,12 +66,11 @@ impl<'r> History<'r> {
         Ok(Self { repository, commits, checked_out })
     }
 
-    /// Finds a revision by its number, by seven digits or more of its commit's id, or by one of
-    /// Subversion's names: HEAD, BASE and PREV, and `{2026-12-31}` for the newest of that time. `~2` or `^`
-    /// behind it goes back from there.
+    /// Finds a revision by its number, by at least seven digits of its commit ID, or by a Subversion keyword: HEAD,
+    /// BASE, PREV, or `{2026-12-31}` for the latest revision at that time. A suffix `~2` or `^` selects an ancestor.
     ///
     /// # Errors
-    /// [`Error::NoSuchRevision`] if there is no such revision, [`Error::Usage`] if a time is none.
+    /// [`Error::NoSuchRevision`] if it does not exist, [`Error::Usage`] if a date is invalid.
     pub fn find(&self, text: &str) -> Result<Revision<'r>, Error> {
         let (name, steps) = range::split_steps(text);
         let position = match name.to_ascii_uppercase().as_str() {
@@ -95,7 +91,7 @@ impl<'r> History<'r> {
         self.at(position)
     }
 
-    /// The revision that is checked out.
+    /// The checked-out revision.
     ///
     /// # Errors
     /// [`Error::Worktree`] if its commit cannot be read.
@@ -103,12 +99,12 @@ impl<'r> History<'r> {
         self.at(self.checked_out)
     }
 
-    /// The number of the newest revision, and of all revisions.
+    /// The latest revision number, which is also the number of revisions.
     pub fn newest(&self) -> usize {
         self.commits.len()
     }
 
-    /// The revision with this number, which must be one of them.
+    /// The revision with this number, which must exist.
     ///
     /// # Errors
     /// [`Error::Worktree`] if its commit cannot be read.
@@ -116,13 +112,12 @@ impl<'r> History<'r> {
         self.at(self.commits.len() - number)
     }
 
-    /// The number of the revision with this commit.
     pub fn number_of(&self, commit: Oid) -> Option<usize> {
         let position = self.commits.iter().position(|other| *other == commit)?;
         Some(self.commits.len() - position)
     }
 
-    /// The last revision up to this number that has this file or directory.
+    /// The last revision up to `newest` that contains this file or directory.
     ///
     /// # Errors
     /// [`Error::Worktree`] if a commit cannot be read.
@@ -136,8 +131,8 @@ impl<'r> History<'r> {
         Ok(None)
     }
 
-    /// The last revision of another file or directory of this name, with other content, that was deleted before
-    /// this revision.
+    /// Finds an earlier file or directory with the same name and different contents that was deleted before
+    /// `revision`, and returns the last revision that contains it.
     ///
     /// # Errors
     /// [`Error::Worktree`] if a commit cannot be read.
@@ -159,7 +154,7 @@ impl<'r> History<'r> {
         Ok(None)
     }
 
-    /// Whether any revision has this content in the file.
+    /// Whether the file has these contents in any revision.
     ///
     /// # Errors
     /// [`Error::Worktree`] if a commit cannot be read.
@@ -179,7 +174,7 @@ impl<'r> History<'r> {
         Ok(Revision { number: self.commits.len() - position, commit })
     }
 
-    /// The position of the newest revision that there was at this time.
+    /// The index of the latest revision at this time.
     fn position_at(&self, moment: i64) -> Result<Option<usize>, Error> {
         for (position, commit) in self.commits.iter().enumerate() {
             if self.repository.find_commit(*commit)?.time().seconds() <= moment {
@@ -202,7 +197,7 @@ impl<'r> History<'r> {
     }
 }
 
-/// A time in the time zone that is recorded with it: `2026-11-22 18:03:02 +0000`.
+/// Formats a time in its own time zone: `2026-11-22 18:03:02 +0000`.
 pub fn format_time(time: git2::Time) -> String {
     let offset = time.offset_minutes();
     let local = format_utc("%F %T", time.seconds().saturating_add(i64::from(offset) * 60));
@@ -215,7 +210,7 @@ pub fn with_account(author: &str, account: Option<&String>) -> String {
     account.map_or_else(|| author.to_owned(), |account| format!("{author} (via {account})"))
 }
 
-/// Decodes a text of a commit as its header `encoding` says (i18n.commitEncoding in git-config(1)).
+/// Decodes commit text according to the commit's `encoding` header (i18n.commitEncoding in git-config(1)).
 pub fn decode(commit: &Commit<'_>, text: &[u8]) -> String {
     let name = commit.message_encoding().ok().flatten();
     let encoding = name.and_then(|name| Encoding::for_label(name.as_bytes())).unwrap_or(UTF_8);

@@ -1,4 +1,4 @@
-//! Ranges of revisions and points in time, as the command line names them.
+//! Parses revision ranges and dates from the command line.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -6,23 +6,22 @@ use parse_datetime::parse_datetime;
 
 use crate::Error;
 
-/// One revision or two, as they were typed.
+/// A single revision or a range, not yet resolved.
 #[derive(Debug, PartialEq, Eq)]
 pub struct RevisionRange<'t> {
-    /// The only revision, or the first.
     pub from: &'t str,
-    /// The second.
+    /// `None` for a single revision.
     pub to: Option<&'t str>,
-    /// Whether the first revision itself does not belong to the range, as with git.
+    /// Whether the range excludes `from`, as git's `3..5` does.
     pub excludes_from: bool,
 }
 
 impl<'t> RevisionRange<'t> {
-    /// Splits a range. What is missing is the oldest or the newest revision.
+    /// An omitted start means the first revision, and an omitted end the latest.
     pub fn parse(text: &'t str) -> Self {
         let (separator, excludes_from) =
             if text.contains("..") { ("..", true) } else { (":", false) };
-        // A time may hold colons: `{2026-12-31 10:00}:HEAD`.
+        // A date may contain colons: `{2026-12-31 10:00}:HEAD`.
         let behind_time = text.find('}').filter(|_| text.starts_with('{')).unwrap_or_default();
         let Some(position) = text[behind_time..].find(separator) else {
             return Self { from: text, to: None, excludes_from: false };
@@ -35,7 +34,7 @@ impl<'t> RevisionRange<'t> {
     }
 }
 
-/// Whether a text can only be one revision or a range of them, unless there is a file with this name.
+/// Whether the text has the form of a revision or range. The caller must check that no file has this name.
 pub fn is_revision(text: &str) -> bool {
     let range = RevisionRange::parse(text);
     text.contains(|c: char| c.is_ascii_alphanumeric())
@@ -50,7 +49,7 @@ fn is_name(text: &str) -> bool {
     ["HEAD", "BASE", "PREV"].contains(&name) || digits.parse::<usize>().is_ok() || is_id
 }
 
-/// Splits `HEAD~2` or `HEAD^^` into the name and how many revisions to go back from it.
+/// Splits `HEAD~2` or `HEAD^^` into the name and the number of steps back.
 pub fn split_steps(text: &str) -> (&str, usize) {
     let name = text.trim_end_matches('^');
     if name.len() < text.len() {
@@ -63,11 +62,11 @@ pub fn split_steps(text: &str) -> (&str, usize) {
     }
 }
 
-/// The time that a text means, in seconds since 1970: `2026-12-01`, `yesterday`, `2 weeks ago`. As with git,
-/// `2.weeks` is a time in the past, too.
+/// Parses a date such as `2026-12-01`, `yesterday` or `2 weeks ago` into Unix time. As in git, `2.weeks` also means a
+/// time in the past.
 ///
 /// # Errors
-/// [`Error::Usage`] if it means none.
+/// [`Error::Usage`] if the date is invalid.
 pub fn parse_moment(text: &str) -> Result<i64, Error> {
     let words = match text.contains(|c: char| c.is_ascii_alphabetic()) {
         true => text.replace('.', " "),
@@ -78,7 +77,10 @@ pub fn parse_moment(text: &str) -> Result<i64, Error> {
     let is_past = |moment: &i64| u64::try_from(*moment).is_ok_and(|moment| moment <= now);
     let past = parse(&words).filter(is_past).or_else(|| parse(&format!("{words} ago")));
     past.or_else(|| parse(&words)).ok_or_else(|| {
-        Error::usage(format!("{text} is no time"), ["write 2026-12-31, yesterday or '2 weeks ago'"])
+        Error::usage(
+            format!("invalid date {text:?}"),
+            ["use a form such as 2026-12-31, yesterday or '2 weeks ago'"],
+        )
     })
 }
 
@@ -87,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ranges_are_those_of_subversion_and_of_git() {
+    fn parses_subversion_and_git_ranges() {
         for (text, from, to, excludes_from) in [
             ("3", "3", None, false),
             ("3:5", "3", Some("5"), false),
@@ -103,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn names_of_files_are_no_revisions() {
+    fn file_names_are_not_revisions() {
         for text in ["3", "r12", "3:5", "HEAD~2", "PREV", "0123abcd", "3..HEAD^"] {
             assert!(is_revision(text), "{text}");
         }
@@ -113,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn times_are_those_that_git_takes() {
+    fn parses_dates_like_git() {
         let now = parse_moment("now").unwrap();
         for (text, days) in [("2 weeks ago", 14), ("2.weeks", 14), ("3 days", 3), ("yesterday", 1)]
         {

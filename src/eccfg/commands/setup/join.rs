@@ -1,4 +1,4 @@
-//! `eccfg join`: makes the ecconfigd of this machine a member of a server's cluster.
+//! `eccfg join`: adds this machine's ecconfigd to a cluster.
 
 use std::fs::{self, DirBuilder};
 use std::os::unix::fs::DirBuilderExt;
@@ -19,54 +19,54 @@ use crate::connection::trust::trust_server;
 use crate::login::LoginAs;
 use crate::session::Session;
 
-const RESTART_HINT: &str = "This machine's ecconfigd is admitted to the cluster. It joins when it is \
-                            started again: systemctl restart ecconfigd";
+const RESTART_HINT: &str = "This machine's ecconfigd was admitted to the cluster. To finish joining, run `systemctl restart ecconfigd`.";
 
 pub fn run(session: &Session, options: &JoinOptions, files: CallerFiles) -> Result<(), Error> {
     let Some(key) = own_key(session)? else {
         return Err(Error::refused(
-            format!("there is no certificate in {}", session.layout.certificates().display()),
-            ["start ecconfigd here once, which makes one: systemctl start ecconfigd"],
+            format!("no server certificate found in {}", session.layout.certificates().display()),
+            ["to have ecconfigd create one, run `systemctl start ecconfigd`"],
         ));
     };
     let server: Address = options.server.parse()?;
     trust_server(session, &server, &options.verification, files)?;
-    // It may be that of another cluster.
+    // A cached password may belong to another cluster.
     session.caller().discard_password();
     let mut remote = session.connect_to(&[server], LoginAs::Caller)?;
     if !is_other_server(&remote, key)? {
-        return Err(Error::refused("this is the ecconfigd of this very machine", []));
+        return Err(Error::refused(
+            "cannot join this machine's own ecconfigd",
+            ["specify another server of the cluster"],
+        ));
     }
     refuse_active_member(&mut remote, &own_name(session)?, key)?;
     session.cache_login();
     join(session, &mut remote, key)
 }
 
-/// Refuses to join again while this machine is a member that answers: a member that joins starts
-/// with an empty log, which would cost the cluster a vote. After a change of its key the machine
-/// must join again, even if the cluster still has connections with the old key.
+/// Fails if this machine is already a responsive member. A joining member starts with an empty log, which would cost
+/// the cluster a vote. After a key change, however, the machine must rejoin even if connections with the old key are
+/// still open.
 fn refuse_active_member(remote: &mut Remote, name: &str, key: KeyId) -> Result<(), Error> {
     let key = key.to_string();
     let MemberList { members, .. } = remote.get("/members")?;
     match members.iter().any(|it| it.name == name && it.key == key && it.own.is_some()) {
         true => Err(Error::refused(
-            format!(
-                "{name} is a member of that cluster and answers: there is nothing to do (ecconfigd members, on a \
-             server, lists all)"
-            ),
-            [],
+            format!("{name} is already an active member of that cluster"),
+            ["to list the members, run `ecconfigd members` on a server"],
         )),
         false => Ok(()),
     }
 }
 
-/// Joins the cluster at the end of `eccfg bootstrap`. Does nothing on a machine without an
-/// ecconfigd, and on one that is a member already.
+/// Joins the cluster at the end of `eccfg bootstrap`, unless this machine has no ecconfigd or is already a member.
 pub fn after_bootstrap(session: &Session, remote: &mut Remote) -> Result<(), Error> {
     let Some(key) = own_key(session)? else {
         if is_configured_server(session)? {
             session.output.info(format_args!(
-                "This machine is listed as a server of the cluster, but its ecconfigd was never started. To make it a member, as an administrator: systemctl start ecconfigd, then eccfg join {}",
+                "This machine is listed as a server of the cluster, but its ecconfigd has never been \
+                 started.\n\
+                 To add it, run `systemctl start ecconfigd` and then `eccfg join {}` as an administrator.",
                 remote.address(),
             ));
         }
@@ -78,7 +78,8 @@ pub fn after_bootstrap(session: &Session, remote: &mut Remote) -> Result<(), Err
     match join(session, remote, key) {
         Err(why @ Error::Refused { .. }) => {
             session.output.info(format_args!(
-                "This machine's ecconfigd stays alone ({why}). To make it a member, as an administrator: eccfg join {}",
+                "This machine's ecconfigd remains standalone ({why}).\n\
+                 To add it to the cluster, run `eccfg join {}` as an administrator.",
                 remote.address(),
             ));
             Ok(())
@@ -87,7 +88,7 @@ pub fn after_bootstrap(session: &Session, remote: &mut Remote) -> Result<(), Err
     }
 }
 
-/// The key of this machine's ecconfigd; `None` if it has no certificate yet.
+/// The key of this machine's ecconfigd, or `None` if it has no certificate yet.
 fn own_key(session: &Session) -> Result<Option<KeyId>, Error> {
     let directory = session.layout.certificates();
     match directory.join("server.crt").exists() {
@@ -96,7 +97,7 @@ fn own_key(session: &Session) -> Result<Option<KeyId>, Error> {
     }
 }
 
-/// Whether the connected server is not the one with this key.
+/// Whether the connected server has a key other than `key`.
 fn is_other_server(remote: &Remote, key: KeyId) -> Result<bool, Error> {
     let server = KeyId::of(remote.certificate()).map_err(|e| Error::refused(e, []))?;
     Ok(server != key)
@@ -110,8 +111,8 @@ fn own_name(session: &Session) -> Result<String, Error> {
     Ok(name.to_ascii_lowercase())
 }
 
-/// Whether the checked-out configuration lists this machine as a server. A file that cannot be
-/// understood lists nobody: the servers report what is wrong with it.
+/// Whether the checked-out configuration lists this machine as a server. An invalid file counts as empty, and the
+/// servers report its errors.
 fn is_configured_server(session: &Session) -> Result<bool, Error> {
     let global = session.paths()?.tree.join(GLOBAL);
     let [msgc_server, mbus] = peers::FILES.map(|name| fs::read(global.join(name)).ok());
@@ -120,14 +121,13 @@ fn is_configured_server(session: &Session) -> Result<bool, Error> {
     Ok(peers.iter().any(|peer| is_same_node(&peer.name.to_ascii_lowercase(), &name)))
 }
 
-/// Asks the cluster for an introduction and puts it where this machine's ecconfigd finds it at its
-/// next start.
+/// Requests an introduction from the cluster and stores it for this machine's ecconfigd to read at its next start.
 fn join(session: &Session, remote: &mut Remote, key: KeyId) -> Result<(), Error> {
     let body = AdmitRequest { name: own_name(session)?, key: key.to_string() };
-    // Only the server reads it.
+    // Opaque to eccfg.
     let introduction: Value = remote.send(Method::POST, "/members", &body)?;
     let (directory, file) = (session.layout.cluster(), session.layout.introduction());
-    // The log of an earlier membership does not count any more.
+    // The log of an earlier membership is obsolete.
     files::rename_aside(&directory, "before-joining").map_err(Error::file(&directory))?;
     DirBuilder::new().mode(0o700).create(&directory).map_err(Error::file(&directory))?;
     for file in [file, session.layout.cluster_members()] {

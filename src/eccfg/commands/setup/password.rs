@@ -1,4 +1,4 @@
-//! `eccfg store-password` stores the service account's password, and `eccfg passwd` changes the caller's.
+//! `eccfg store-password` stores the service account's password, and `eccfg passwd` changes the user's.
 
 use std::io::{IsTerminal, stdin};
 
@@ -15,18 +15,18 @@ use crate::session::Session;
 
 pub fn store(session: &Session) -> Result<(), Error> {
     let read = if stdin().is_terminal() {
-        rpassword::prompt_password(format!("Password of {SERVICE}: "))
+        rpassword::prompt_password(format!("Password for {SERVICE}: "))
     } else {
         let mut line = String::new();
         stdin().read_line(&mut line).map(|_| line.trim_end_matches(['\r', '\n']).to_owned())
     };
-    let password = read.map_err(Error::file("the standard input".as_ref()))?;
+    let password = read.map_err(Error::file("standard input".as_ref()))?;
     let credentials = Credentials::new(SERVICE, password);
     refuse_wrong_password(session, &credentials)?;
     session.store_if_service(&credentials).map(drop)
 }
 
-/// Asks the server, as a timer would fail at night otherwise. A server that cannot be asked is no obstacle.
+/// Verifies the password now, so that a timer does not fail later. An unreachable server is not an error.
 fn refuse_wrong_password(session: &Session, credentials: &Credentials) -> Result<(), Error> {
     let is_bootstrapped =
         session.paths().is_ok_and(|paths| matches!(WorkingCopy::open(&paths), Ok(Some(_))));
@@ -43,9 +43,10 @@ fn refuse_wrong_password(session: &Session, credentials: &Credentials) -> Result
 pub fn change(session: &Session) -> Result<(), Error> {
     let (mut remote, _) = session.connect_to_any(LoginAs::Caller)?;
     let password =
-        read_new_password(session.author()).map_err(Error::file("the standard input".as_ref()))?;
-    let password = password
-        .ok_or_else(|| Error::usage("the two passwords differ: nothing was changed", []))?;
+        read_new_password(session.author()).map_err(Error::file("standard input".as_ref()))?;
+    let password = password.ok_or_else(|| {
+        Error::usage("the passwords do not match\nnote: the password was not changed", [])
+    })?;
     remote.send::<Done>(
         Method::PUT,
         "/password",
@@ -53,8 +54,6 @@ pub fn change(session: &Session) -> Result<(), Error> {
     )?;
     let login = Credentials::new(session.author(), password).with_source(PasswordSource::Typed);
     session.caller().remember(&login);
-    session.output.info(
-        "Your password has been changed. The other servers of the cluster have it within seconds.",
-    );
+    session.output.info("Password changed. It will reach the other servers within seconds.");
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! `eccfg register`: gives this node a key of its own, by which the servers know it.
+//! `eccfg register`: creates the key that identifies this node to the servers.
 
 use ecconfigd_client as client;
 use ecconfigd_client::{Credentials, Remote};
@@ -30,13 +30,13 @@ pub fn run(session: &Session, options: &RegisterOptions) -> Result<(), Error> {
     });
     let (mut remote, ()) = registered?;
     if let Some(why) = taken {
-        let question = format_args!("{why}. Does this machine take its place?");
+        let question = format_args!("{why}\nReplace it with this machine?");
         if session.output.confirm(question) != Some(true) {
             return Err(Error::refused(
                 format!("{why}"),
                 [
-                    "if this machine takes its place, say eccfg register --replace",
-                    "else give it another name with --node-name",
+                    "if this machine replaces the other one, run `eccfg register --replace`",
+                    "otherwise, run `eccfg register --node-name NAME` with a different name",
                 ],
             ));
         }
@@ -45,14 +45,15 @@ pub fn run(session: &Session, options: &RegisterOptions) -> Result<(), Error> {
     session.output.info(format_args!("This node is registered as {}.", registration.name));
     if let Some(former) = &registration.former_name {
         session.output.info(format_args!(
-            "The servers still know {former}, too. If no other machine is {former}: eccfg nodes forget {former}"
+            "Its previous name, {former}, is still registered. If no other machine uses it, run `eccfg \
+             nodes remove {former}`."
         ));
     }
     Ok(())
 }
 
-/// Registers a node that has just been bootstrapped. Returns whether it is registered; if not, it works with the
-/// stored password.
+/// Registers a newly bootstrapped node and returns whether that succeeded. An unregistered node uses the stored
+/// password instead.
 pub fn after_bootstrap(
     session: &Session,
     mut registration: Registration<'_>,
@@ -60,7 +61,7 @@ pub fn after_bootstrap(
 ) -> bool {
     let mut submitted = registration.submit(remote);
     if let Err(Error::Remote(client::Error::Conflict(why))) = &submitted
-        && session.output.confirm(format_args!("{why}. Does this machine take its place?"))
+        && session.output.confirm(format_args!("{why}\nReplace it with this machine?"))
             == Some(true)
     {
         submitted = registration.submit_replacing(remote);
@@ -69,14 +70,15 @@ pub fn after_bootstrap(
     match &submitted {
         Ok(()) => output.info(format_args!("This node is registered as {}.", registration.name)),
         Err(Error::Remote(client::Error::Conflict(why))) => output.info(format_args!(
-            "This node has no key of its own: {why}. If this machine takes its place: eccfg register \
-             --replace. Else give it another name: eccfg register --node-name NAME"
+            "This node was not registered: {why}.\n\
+             If this machine replaces the other one, run `eccfg register --replace`.\n\
+             Otherwise, run `eccfg register --node-name NAME` with a different name."
         )),
         Err(Error::Remote(client::Error::Authentication(_))) => output.info(
-            "An administrator can give this node a key of its own, which needs no stored password: eccfg register",
+            "To give this node its own key instead of a stored password, run `eccfg register` as an administrator.",
         ),
         Err(why) => output.warn(format_args!(
-            "this node has no key of its own yet ({why}): eccfg register gives it one"
+            "cannot register this node: {why}\nhint: to try again, run `eccfg register`"
         )),
     }
     submitted.is_ok()

@@ -1,4 +1,4 @@
-//! `eccfg takeover`: makes a working copy of Subversion one of ours.
+//! `eccfg takeover`: converts a Subversion working copy in place.
 
 use ecconfigd_base::package_switch::{self, SwitchStep};
 use ecconfigd_base::print::printable_truncated_list;
@@ -23,7 +23,7 @@ use crate::session::Session;
 /// Maximum number of files that a warning lists.
 const MAX_LISTED: usize = 50;
 
-/// Prepares what root has to do afterwards, unless another working copy than the node's is meant.
+/// Prepares the package switch that root performs afterward. Not needed for a working copy named with `--wc`.
 pub fn prepare_switch(
     session: &Session,
     options: &NodeTakeoverOptions,
@@ -37,10 +37,10 @@ pub fn prepare_switch(
         NodeTakeoverOptions { finish: true, .. } => "node-finish",
         NodeTakeoverOptions { retire_server: false, .. } if has_server => {
             return Err(Error::refused(
-                "the original server has repositories on this host",
+                "the original server still has repositories on this host",
                 [
-                    "on the manager run ecconfigd takeover first",
-                    "if they are copies that no node needs any more, say --retire-server",
+                    "if this host is the manager, run `ecconfigd takeover` first",
+                    "if they are replicas that no node needs any longer, add --retire-server",
                 ],
             ));
         }
@@ -60,7 +60,7 @@ pub fn run(
         NodeTakeoverOptions { undo: true, .. } => undo(session, &paths)?,
         NodeTakeoverOptions { finish: true, .. } => {
             paths.remove_saved_subversion(&complete(session)?.0)?;
-            session.output.info("The takeover is finished.");
+            session.output.info("Takeover finished. It can no longer be undone.");
         }
         _ => {
             if !WorkingCopy::exists_at(&paths)? {
@@ -71,7 +71,7 @@ pub fn run(
     }
     switch
         .map_or(Ok(()), SwitchStep::run)
-        .map_err(|error| Error::refused(error, ["correct that, and run this command again"]))
+        .map_err(|error| Error::refused(error, ["fix the problem and run this command again"]))
 }
 
 fn convert(
@@ -83,12 +83,12 @@ fn convert(
     let read = || -> Result<[SvnCheckout; 2], Error> {
         let missing = || {
             Error::refused(
-                format!("{} is no working copy of Subversion", paths.tree.display()),
-                ["eccfg bootstrap HOST makes a new one"],
+                format!("{} is not a Subversion working copy", paths.tree.display()),
+                ["to create a new working copy, run `eccfg bootstrap HOST`"],
             )
         };
         let root = SvnCheckout::read(&paths.tree)?.ok_or_else(missing)?;
-        // Before Subversion 1.7, an empty directory of the subcluster has a `.svn` too.
+        // Before Subversion 1.7, an empty `global` directory of the subcluster has its own `.svn` too.
         let is_separate = |global: &SvnCheckout| global.url != format!("{}/{GLOBAL}", root.url);
         let global = SvnCheckout::read(&paths.tree.join(GLOBAL))?.filter(is_separate);
         Ok([root, global.unwrap_or_default()])
@@ -110,7 +110,7 @@ fn convert(
     )?;
     let newest = fetch_newest(session, &mut contact.remote, &working_copy)?;
     session.cache_login();
-    // The original's cron job may have updated the tree while a person was asked.
+    // The original's cron job may have updated the tree during a prompt.
     let now = read()?;
     if let (Some(global), Some(commit)) = (working_copy.checkouts.get(1), newest.get(1))
         && now[1].url.is_empty()
@@ -136,7 +136,9 @@ fn convert(
     }
     if !modes.kept.is_empty() {
         session.output.warn(format_args!(
-            "these scripts stay executable, although the repository has another mode: {}\nnote: that is a local change, which stops updates with autoupdate=ifunchanged\nhint: to keep the mode, run `eccfg commit FILE`",
+            "these scripts remain executable, unlike in the repository: {}\n\
+             note: this is a local change, which blocks updates with autoupdate=ifunchanged\n\
+             hint: to keep the mode, run `eccfg commit FILE`",
             printable_truncated_list(&modes.kept, MAX_LISTED)
         ));
     }
@@ -176,12 +178,12 @@ fn update_cluster_boot(
     }
     if !boot.repo.contains(&RepoSource::Auto) && !boot.repo.contains(&RepoSource::Server(server)) {
         cluster_boot_file::set(&file, "repo", "auto")?;
-        session.output.info("repo in cluster.boot did not name this server, and is auto now.");
+        session.output.info("Set repo=auto in cluster.boot, because it did not list this server.");
     }
     Ok(())
 }
 
-/// The last step, which a command that was killed may have left undone.
+/// The last step, which an interrupted takeover may have skipped.
 fn complete(session: &Session) -> Result<(WorkingCopyLock, WorkingCopy), Error> {
     let (lock, working_copy) = session.lock_working_copy()?;
     if working_copy.paths.tree.join(SVN).exists() {
@@ -194,14 +196,13 @@ fn print_result(session: &Session, working_copy: &WorkingCopy) -> Result<(), Err
     for checkout in &working_copy.checkouts {
         let history = History::of(working_copy, checkout)?;
         let (name, number) = (&checkout.subcluster, history.checked_out()?.number);
-        session.output.info(format_args!(
-            "{name} is taken over, at revision {number} of {}.",
-            history.newest()
-        ));
+        session
+            .output
+            .info(format_args!("Took over {name} at revision {number} of {}.", history.newest()));
     }
     if let count @ 1.. = working_copy.changes()?.len() {
         session.output.info(format_args!(
-            "Local changes and unknown files are kept ({count}): eccfg status lists them."
+            "Kept the local changes and untracked files ({count}). To list them, run `eccfg status`."
         ));
     }
     Ok(())
@@ -217,18 +218,21 @@ fn undo(session: &Session, paths: &WorkingCopyPaths) -> Result<(), Error> {
         paths.restore_subversion(&lock)?;
     } else if !paths.tree.join(SVN).exists() {
         return Err(Error::refused(
-            format!("{} was not taken over, or that is finished", paths.tree.display()),
+            format!(
+                "nothing to undo: {} was never taken over, or the takeover is finished",
+                paths.tree.display()
+            ),
             [],
         ));
     }
-    session
-        .output
-        .info("The working copy is Subversion's. Its next update brings what the original has.");
+    session.output.info(
+        "Returned the working copy to Subversion. Its next update comes from the original server.",
+    );
     Ok(())
 }
 
-/// Takes the files back to the revision that Subversion knows. It would take later ones for local changes, and its next
-/// update would write conflict markers into the live configuration.
+/// Reverts the files to the revision that Subversion knows. Otherwise Subversion would treat later revisions as local
+/// changes, and its next update would write conflict markers into the live configuration.
 fn go_back(session: &Session) -> Result<WorkingCopyLock, Error> {
     let (lock, mut working_copy) = session.lock_working_copy()?;
     let commits = working_copy.paths.takeover_commits()?;
@@ -241,10 +245,12 @@ fn go_back(session: &Session) -> Result<WorkingCopyLock, Error> {
     {
         changes::print_conflicts(session.output, &conflicts);
         return Err(Error::refused(
-            "these local changes build on revisions since the takeover",
-            ["save and revert them, and try again"],
+            "cannot undo the takeover: local changes depend on later revisions",
+            ["save a copy of the files marked C, run `eccfg revert FILE` on each, and try again"],
         ));
     }
-    session.output.info("The files are back at the revision of the takeover. The mail server was not told to reload.");
+    session.output.info(
+        "Reverted the files to the revision of the takeover. The mail server was not reloaded.",
+    );
     Ok(lock)
 }

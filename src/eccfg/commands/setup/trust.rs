@@ -1,4 +1,4 @@
-//! `eccfg trust`: accepts the key of a server.
+//! `eccfg trust`: trusts a server's key.
 
 use ecconfigd_momentum::Address;
 
@@ -14,6 +14,6 @@ pub fn run(session: &Session, options: &TrustOptions, files: CallerFiles) -> Res
         None => session.working_copy()?.origin()?,
     };
     trust_server(session, &server, &options.verification, files)?;
-    session.output.info(format_args!("{server} is trusted."));
+    session.output.info(format_args!("This node now trusts {server}."));
     Ok(())
 }
