@@ -1,10 +1,9 @@
-//! Changes of accounts that were made on this member of a cluster and are not committed to the
-//! cluster's log yet. They are in a file beside that of the accounts, which is a copy of the
-//! accounts in the log: other differences between the two are no changes that anybody has asked
-//! for.
+//! Account changes made on this cluster member that are not yet committed to the log.
 //!
-//! The file has a line for each account: the SHA-256 of the rest of the line, and the change in
-//! JSON.
+//! They have their own file because the accounts file is only a copy of the accounts in the log. Any other difference
+//! between that copy and the log is corruption, and must not be replicated.
+//!
+//! Each line holds the SHA-256 of the rest of the line, followed by one change as JSON.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -17,29 +16,29 @@ use sha2::{Digest, Sha256};
 
 use super::file::{StoredAccount, StoredAccounts};
 
-/// A change of one account.
+/// A change to one account.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccountChange {
-    /// The name of the account.
+    /// The account name.
     pub name: String,
-    /// The account before the change; none if there was none.
+    /// The previous value, or `None` if the change creates the account.
     pub from: Option<StoredAccount>,
-    /// The account after the change; none if it was deleted.
+    /// The new value, or `None` if the change deletes the account.
     pub account: Option<StoredAccount>,
 }
 
 impl AccountChange {
-    /// Whether the account is still as it was before the change.
+    /// Whether the account still has the value that this change was based on.
     pub fn applies_to(&self, accounts: &StoredAccounts) -> bool {
         accounts.get(&self.name) == self.from.as_ref()
     }
 
-    /// Whether the account is the same before and after.
+    /// Whether the change has no effect.
     pub fn is_empty(&self) -> bool {
         self.from == self.account
     }
 
-    /// Makes the change.
+    /// Applies the change without checking [`Self::applies_to`].
     pub fn apply(&self, accounts: &mut StoredAccounts) {
         match &self.account {
             Some(account) => drop(accounts.insert(self.name.clone(), account.clone())),
@@ -48,13 +47,11 @@ impl AccountChange {
     }
 }
 
-/// The path of the file of changes, beside that of the accounts.
 pub(super) fn path(accounts: &Path) -> PathBuf {
     accounts.with_extension("changes")
 }
 
-/// Reads all changes, oldest first. Damaged lines are skipped, as nobody may have asked for what
-/// they say.
+/// Reads all changes, oldest first. Skips corrupt lines, which could describe a change that no one requested.
 ///
 /// # Errors
 /// If the file exists and cannot be read.
@@ -66,7 +63,8 @@ pub(super) fn read(path: &Path) -> io::Result<Vec<AccountChange>> {
         match parse(line) {
             Some(change) => all.push(change),
             None => tracing::warn!(
-                "a line of {} is damaged, and the change of an account that it held is lost: set the password that was changed last on this server again (ecconfigd passwd NAME)",
+                "skipping a corrupt line in {}, so an account change is lost; repeat the most recent \
+                 `ecconfigd passwd NAME` or `ecconfigd users` command on this server",
                 path.display(),
             ),
         }
@@ -74,7 +72,7 @@ pub(super) fn read(path: &Path) -> io::Result<Vec<AccountChange>> {
     Ok(all)
 }
 
-/// Replaces all changes. Without any, the file is removed.
+/// Replaces all changes. An empty list removes the file.
 ///
 /// # Errors
 /// If the file cannot be written or removed.
@@ -91,12 +89,12 @@ pub(super) fn write(path: &Path, all: &[AccountChange]) -> io::Result<()> {
     files::replace_private(path, &text)
 }
 
-/// Adds a change. If the account has one already, the two become one.
+/// Adds a change, merging it with any pending change to the same account.
 pub(super) fn add(all: &mut Vec<AccountChange>, mut change: AccountChange) {
     if let Some(index) = all.iter().position(|other| other.name == change.name) {
         change.from = all.remove(index).from;
     }
-    // An account that was made and deleted again has not changed.
+    // Creating an account and deleting it again cancel out.
     if !change.is_empty() {
         all.push(change);
     }
@@ -125,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_are_read_and_damaged_lines_are_not() {
+    fn reading_skips_corrupt_lines() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("accounts.changes");
         assert_eq!(read(&path).unwrap(), []);
@@ -140,14 +138,14 @@ mod tests {
     }
 
     #[test]
-    fn two_changes_of_an_account_are_one() {
+    fn changes_to_the_same_account_are_merged() {
         let mut all = vec![change("jane", "a", "b"), change("joe", "c", "d")];
         add(&mut all, change("jane", "b", "e"));
         assert_eq!(all, [change("joe", "c", "d"), change("jane", "a", "e")]);
     }
 
     #[test]
-    fn an_account_that_was_made_and_deleted_again_is_no_change() {
+    fn creating_and_deleting_an_account_cancel_out() {
         let mut all = vec![AccountChange { from: None, ..change("jane", "a", "b") }];
         add(&mut all, AccountChange { account: None, ..change("jane", "b", "c") });
         assert_eq!(all, []);

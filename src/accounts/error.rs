@@ -1,9 +1,9 @@
-//! Failures with accounts.
+//! Account errors.
 
 use std::io;
 use std::path::PathBuf;
 
-/// Why accounts could not be read or changed, as a sentence for the administrator.
+/// Why accounts could not be read or changed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The file cannot be read or written.
@@ -11,55 +11,68 @@ pub enum Error {
     File {
         /// "read", "write" or "lock".
         action: &'static str,
-        /// Which file.
+        /// The affected file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: io::Error,
     },
-    /// The file of a member of a cluster is not there, or nothing is in it.
-    #[error("{} is gone or empty, and nothing was changed: start ecconfigd, which writes it again with what the cluster has, and try again", path.display())]
-    Gone {
-        /// Which file.
+    /// A cluster member's accounts file is missing or empty.
+    #[error("{} is missing or empty\n\
+         note: nothing was changed\n\
+         hint: to restore it from the cluster, run `systemctl start ecconfigd`, then try again", path.display())]
+    Missing {
+        /// The accounts file.
         path: PathBuf,
     },
     /// A line is not `NAME:ROLE:HASH`.
-    #[error("{} line {line}: expected NAME:ROLE:HASH; fix the line or remove it and run `ecconfigd passwd`", path.display())]
+    #[error("{} line {line}: expected NAME:ROLE:HASH\n\
+         hint: fix the line, or remove it and recreate the account with `ecconfigd users add NAME`", path.display())]
     BadLine {
-        /// Which file.
+        /// The accounts file.
         path: PathBuf,
-        /// Which line, from 1.
+        /// The line number, starting at 1.
         line: usize,
     },
-    /// The name cannot be an account's.
-    #[error("\"{0}\" cannot be an account's name: use letters, digits and . _ @ -, 64 at the most")]
-    BadName(String),
-    /// There is no account of this name in the file.
+    /// The name is empty, too long, or contains a forbidden character.
     #[error(
-        "there is no account {0}, and nothing was changed: `ecconfigd users` lists those that there are"
+        "invalid account name \"{0}\"\nhint: use 1 to 64 letters, digits or the characters . _ @ -"
     )]
+    BadName(String),
+    /// The file has no account with this name.
+    #[error("account \"{0}\" does not exist\nhint: to list the accounts, run `ecconfigd users`")]
     NoAccount(String),
-    /// The account is the only one that may change anything.
+    /// The change would leave the server without an administrator.
     #[error(
-        "{0} is the only administrator, and nothing was changed: make another one first (ecconfigd passwd --create --role administrator NAME)"
+        "account \"{0}\" is the only administrator\n\
+         note: nothing was changed\n\
+         hint: to add another administrator first, run `ecconfigd users add --role administrator NAME`"
     )]
     LastAdministrator(String),
-    /// The password of the account is in the original's file, which is not ours to write.
-    #[error("{name} stands in {}, and nothing was changed: take its line out of that file first, or its old password would be good again", path.display())]
+    /// The account is also in the original's password file, which this server never writes.
+    #[error("account \"{name}\" is also listed in {}\n\
+         note: nothing was changed, because its old password would become valid again\n\
+         hint: remove its line from that file first", path.display())]
     InHtDigest {
-        /// Whose account.
+        /// The account name.
         name: String,
-        /// Which file.
+        /// The original's password file.
         path: PathBuf,
     },
-    /// The password is empty or too long.
-    #[error("the password must have between 1 and {max} bytes and no control characters", max = super::MAX_PASSWORD)]
-    BadPassword,
-    /// The password is among the first that somebody would try.
+    /// On a cluster member, the account exists only in the original's password file.
     #[error(
-        "this password is easy to guess ({0}): take a longer one, such as four words that have nothing to do with each other"
+        "account \"{0}\" exists only in svn-auth.htdigest\nhint: log in with it once and try again, or first run \
+         `ecconfigd passwd {0}`"
+    )]
+    OnlyInHtDigest(String),
+    /// The password is empty, too long, or contains control characters.
+    #[error("the password must be 1 to {max} bytes long and contain no control characters", max = super::MAX_PASSWORD)]
+    BadPassword,
+    /// The password is among the first that an attacker would try.
+    #[error(
+        "the password is too easy to guess ({0})\nhint: choose a longer password, such as four unrelated words"
     )]
     WeakPassword(String),
-    /// The system gave no random numbers, or hashing failed.
-    #[error("the password could not be hashed: {0}")]
+    /// Random numbers are unavailable, or hashing failed.
+    #[error("cannot hash the password: {0}")]
     Hash(String),
 }

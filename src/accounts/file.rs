@@ -1,4 +1,4 @@
-//! The file of accounts: lines `NAME:ROLE:HASH`, and comments that begin with `#`.
+//! The accounts file: lines of the form `NAME:ROLE:HASH`, and comments that begin with `#`.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -14,22 +14,22 @@ use nix::unistd::geteuid;
 use serde::{Deserialize, Serialize};
 
 use super::changes::{self, AccountChange};
-use super::{Error, Role, htdigest, password};
+use super::{Error, REALM, Role, htdigest, password};
 
 const HEADER: &str =
     "# The accounts of ecconfigd: NAME:ROLE:HASH. Change them with `ecconfigd passwd`.\n";
 /// Maximum length of a name in bytes.
 const MAX_NAME: usize = 64;
 
-/// The file of accounts.
+/// A handle to the accounts file, which need not exist.
 #[derive(Clone, Debug)]
 pub struct AccountsFile {
     path: PathBuf,
-    /// Files that only members of a cluster have.
+    /// Files that exist only on cluster members.
     member_files: Vec<PathBuf>,
 }
 
-/// The lock on the accounts. Other programs cannot change them until this is dropped.
+/// An exclusive lock on the accounts file, released on drop.
 pub struct LockedAccounts<'a> {
     file: &'a AccountsFile,
     _lock: fs::File,
@@ -47,7 +47,7 @@ impl LockedAccounts<'_> {
     /// Removes pending changes that have been committed to the cluster's log.
     ///
     /// # Errors
-    /// If the file of changes cannot be read or written.
+    /// If the pending changes cannot be read or written.
     pub fn remove_changes(&self, committed: &[AccountChange]) -> Result<(), Error> {
         let mut all = self.file.pending_changes()?;
         all.retain(|change| !committed.contains(change));
@@ -67,19 +67,19 @@ impl LockedAccounts<'_> {
 }
 
 impl AccountsFile {
-    /// The file of accounts of this installation, which need not exist yet.
+    /// The accounts file of this installation.
     pub fn of(layout: &Layout) -> Self {
         let member_files = vec![layout.introduction()];
         Self { path: layout.accounts(), member_files }
     }
 
-    /// A file of accounts at another path, as in a backup.
+    /// An accounts file at another path, such as in a backup.
     pub fn at(path: PathBuf) -> Self {
         Self { path, member_files: Vec::new() }
     }
 
-    /// Whether the server is a member of a cluster or has been admitted to one. The file is a copy
-    /// of the cluster's accounts then.
+    /// Whether the server is a cluster member or has been admitted to a cluster. If so, the file is a copy of the
+    /// cluster's accounts.
     pub fn is_of_member(&self) -> bool {
         self.member_files.iter().any(|path| path.exists())
     }
@@ -89,7 +89,7 @@ impl AccountsFile {
         &self.path
     }
 
-    /// Reads all accounts; none if the file does not exist.
+    /// Reads all accounts. A missing file counts as empty.
     ///
     /// # Errors
     /// If the file cannot be read, or a line is malformed.
@@ -98,32 +98,69 @@ impl AccountsFile {
         self.parse(&text.map_err(|source| self.failed("read", source))?.unwrap_or_default())
     }
 
-    /// Makes an account or changes its password, and its role if one is given.
+    /// Creates an account or changes its password, and sets its role if one is given. Returns the resulting role.
     ///
     /// # Errors
-    /// If the name or the password cannot be used, or the file cannot be changed.
+    /// If the name or password is invalid, the only administrator would be demoted, or the file cannot be changed.
     pub fn set_password(
         &self,
         name: &str,
         role: Option<Role>,
         password: &str,
-    ) -> Result<(), Error> {
+    ) -> Result<Role, Error> {
         check_name(name)?;
         let hash = password::hash(password)?;
         self.change(name, |accounts| {
-            let present = accounts.get(name).map(|account| account.role);
-            let role = role.or(present).unwrap_or_else(|| Role::default_for(name));
+            let previous = accounts.get(name).map(|account| account.role);
+            let role = role.or(previous).unwrap_or_else(|| Role::default_for(name));
             accounts.insert(name.to_owned(), StoredAccount { role, hash });
-            Ok(())
+            if previous == Some(Role::Administrator) {
+                require_administrator(accounts, name)?;
+            }
+            Ok(role)
         })
     }
 
-    /// Changes the password of an account whose password is still `old`. It may have been changed, or the
-    /// account deleted, since somebody was let in with it.
+    /// Changes an account's role, keeps its password, and returns the previous role.
+    ///
+    /// A standalone server first imports an account that exists only in `htdigest`. A cluster member does not, because
+    /// its copy of that file may list an account that the cluster has since deleted.
     ///
     /// # Errors
-    /// [`Error::NoAccount`] if there is no account with that password, others if the new one cannot be used
-    /// or the file cannot be changed.
+    /// If the account does not exist, the only administrator would be demoted, or the file cannot be changed.
+    pub fn set_role(&self, name: &str, role: Role, htdigest: &Path) -> Result<Role, Error> {
+        check_name(name)?;
+        self.change(name, |accounts| {
+            let mut account = match accounts.remove(name) {
+                Some(account) => account,
+                None => self.import_from_htdigest(name, htdigest)?,
+            };
+            let previous = std::mem::replace(&mut account.role, role);
+            accounts.insert(name.to_owned(), account);
+            if previous == Role::Administrator {
+                require_administrator(accounts, name)?;
+            }
+            Ok(previous)
+        })
+    }
+
+    fn import_from_htdigest(&self, name: &str, path: &Path) -> Result<StoredAccount, Error> {
+        match htdigest::read(path)?.into_iter().find(|(user, _)| user == name) {
+            None => Err(Error::NoAccount(name.to_owned())),
+            Some(_) if self.is_of_member() => Err(Error::OnlyInHtDigest(name.to_owned())),
+            Some((_, digest)) => {
+                let hash = password::hash_digest(&format!("{name}:{REALM}"), &digest.0)?;
+                Ok(StoredAccount { role: Role::default_for(name), hash })
+            }
+        }
+    }
+
+    /// Changes an account's password only if it is still `old`. The password may have changed, or the account may have
+    /// been deleted, since the caller authenticated.
+    ///
+    /// # Errors
+    /// [`Error::NoAccount`] if the account does not exist or has another password. Other errors if `new` is invalid or
+    /// the file cannot be changed.
     pub fn replace_password(&self, name: &str, old: &str, new: &str) -> Result<(), Error> {
         let hash = password::hash(new)?;
         self.change(name, |accounts| match accounts.get_mut(name) {
@@ -138,9 +175,9 @@ impl AccountsFile {
     /// Deletes an account.
     ///
     /// # Errors
-    /// If there is none of this name, if it is the only administrator's, or if the file cannot be
-    /// changed. [`Error::InHtDigest`] if the name is in the original server's password file, too:
-    /// this server does not write that file, and the old password would be good again.
+    /// If the account does not exist or is the only administrator, or if the file cannot be changed.
+    /// [`Error::InHtDigest`] if the original's password file lists it too, because this server never writes that file
+    /// and the old password would become valid again.
     pub fn delete(&self, name: &str, htdigest: &Path) -> Result<(), Error> {
         check_name(name)?;
         if htdigest::read(htdigest)?.iter().any(|(other, _)| other == name) {
@@ -150,17 +187,14 @@ impl AccountsFile {
             if accounts.remove(name).is_none() {
                 return Err(Error::NoAccount(name.to_owned()));
             }
-            match accounts.values().any(|entry| entry.role == Role::Administrator) {
-                true => Ok(()),
-                false => Err(Error::LastAdministrator(name.to_owned())),
-            }
+            require_administrator(accounts, name)
         })
     }
 
-    /// Adds an account, unless there is one of this name already.
+    /// Adds an account unless it already exists.
     ///
     /// # Errors
-    /// As [`AccountsFile::set_password`].
+    /// If the name or password is invalid, or the file cannot be changed.
     pub fn add(&self, name: &str, role: Role, password: &str) -> Result<(), Error> {
         check_name(name)?;
         let hash = password::hash(password)?;
@@ -170,16 +204,16 @@ impl AccountsFile {
         })
     }
 
-    /// Changes that were made on this member and are not committed to the cluster's log yet.
+    /// Changes made on this member that are not yet committed to the cluster's log.
     ///
     /// # Errors
-    /// If the file of changes cannot be read.
+    /// If their file cannot be read.
     pub fn pending_changes(&self) -> Result<Vec<AccountChange>, Error> {
         let path = changes::path(&self.path);
         changes::read(&path).map_err(|source| Error::File { action: "read", path, source })
     }
 
-    /// Locks the accounts, and waits if another program has locked them. Blocks.
+    /// Locks the accounts, blocking while another process holds the lock.
     ///
     /// # Errors
     /// If the lock file cannot be used.
@@ -192,25 +226,25 @@ impl AccountsFile {
     }
 
     /// Changes one account under the lock, so that two programs do not undo each other's changes.
-    fn change(
+    fn change<T>(
         &self,
         name: &str,
-        work: impl FnOnce(&mut StoredAccounts) -> Result<(), Error>,
-    ) -> Result<(), Error> {
+        work: impl FnOnce(&mut StoredAccounts) -> Result<T, Error>,
+    ) -> Result<T, Error> {
         let locked = self.lock()?;
         let before = self.read()?;
         let mut after = before.clone();
-        work(&mut after)?;
+        let result = work(&mut after)?;
         if self.is_of_member() {
             if before.is_empty() {
-                return Err(Error::Gone { path: self.path.clone() });
+                return Err(Error::Missing { path: self.path.clone() });
             }
             let [from, account] = [&before, &after].map(|accounts| accounts.get(name).cloned());
             if from != account {
                 locked.add_change(AccountChange { name: name.to_owned(), from, account })?;
             }
         }
-        locked.write(&after)
+        locked.write(&after).map(|()| result)
     }
 
     fn write(&self, accounts: &StoredAccounts) -> io::Result<()> {
