@@ -1,5 +1,5 @@
-//! What `eccfg rollback` is about to undo: worked out and shown before anything is done. A change of both a
-//! subcluster and `global` is one revision in each repository, and whoever undoes one is told of the other.
+//! Computes and describes what `eccfg rollback` will undo, before anything is changed. A change to both a subcluster
+//! and `global` is one revision in each repository, so undoing one of them warns about the other.
 
 use std::collections::BTreeSet;
 
@@ -16,31 +16,31 @@ use crate::agent::state::AgentState;
 /// Which revisions are undone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Extent {
-    /// All that are later than the named one.
+    /// Every revision after the given one.
     LaterRevisions,
-    /// The named one alone.
+    /// Only the given revision.
     OneRevision,
 }
 
 /// A new revision that undoes others.
 pub struct Reversal<'r> {
-    /// The revisions that it undoes, the newest first.
+    /// Newest first.
     pub undone: Vec<Revision<'r>>,
-    /// The newest files.
+    /// The files of the latest revision.
     pub before: TreeFiles,
     /// The files of the new revision.
     pub after: TreeFiles,
-    /// Where later revisions have changed the same lines as the one that is undone.
+    /// Files in which later revisions changed the same lines as the undone one.
     pub conflicts: Vec<MergeConflict>,
-    /// The message of its commit, if the person gives none.
+    /// The default commit message.
     pub message: String,
 }
 
 impl<'r> Reversal<'r> {
-    /// Works out what undoes the revisions that `text` and `extent` mean. `newest` is the newest one.
+    /// Computes the reversal of the revisions that `text` and `extent` select, on top of the commit `newest`.
     ///
     /// # Errors
-    /// [`Error::NoSuchRevision`] if there is no such revision.
+    /// [`Error::NoSuchRevision`] if the revision does not exist.
     pub fn new(
         working_copy: &WorkingCopy,
         checkout: &'r Checkout,
@@ -72,8 +72,8 @@ impl<'r> Reversal<'r> {
         }
     }
 
-    /// The numbers of the undone revisions that the working copy does not have yet. One that the check has
-    /// refused here, or that was withdrawn from here, is known: it is not to come here before it is undone.
+    /// The undone revisions that this node has not pulled. A revision that failed here or was rolled back counts as
+    /// pulled, because the user must not have to install it again just to undo it.
     pub fn unknown_here(
         &self,
         working_copy: &WorkingCopy,
@@ -93,15 +93,19 @@ impl<'r> Reversal<'r> {
         Ok(unknown.map(|revision| revision.number).collect())
     }
 
-    /// The revisions and the files, a line for each.
+    /// One line per undone revision and changed file.
     pub fn description(&self, checkout: &Checkout, unknown_here: &[usize]) -> Vec<String> {
         let name = &checkout.subcluster;
-        let mut lines = vec![format!("Revisions of {name} that are undone:")];
+        let mut lines = vec![format!("Revisions of {name} to undo:")];
         lines.extend(self.undone.iter().map(|revision| {
             let is_unknown = unknown_here.contains(&revision.number);
-            format!("    {}{}", summary(revision), if is_unknown { " | not here yet" } else { "" })
+            format!(
+                "    {}{}",
+                summary(revision),
+                if is_unknown { " | not pulled yet" } else { "" }
+            )
         }));
-        lines.push("Files that change (A comes back, D goes, M changes):".to_owned());
+        lines.push("Files to change (A restored, D deleted, M modified):".to_owned());
         lines.extend(self.changes().into_iter().map(|(status, path)| {
             format!("    {status}    {}", printable(&checkout.tree_path(path)))
         }));
@@ -120,7 +124,7 @@ impl<'r> Reversal<'r> {
     }
 }
 
-/// A revision on one line, as `eccfg log` begins it.
+/// A one-line summary in the style of the `eccfg log` heading.
 fn summary(Revision { number, commit }: &Revision<'_>) -> String {
     let author = decode(commit, commit.author().name_bytes());
     let message = decode(commit, commit.message_bytes());
@@ -129,13 +133,12 @@ fn summary(Revision { number, commit }: &Revision<'_>) -> String {
     printable(text.as_bytes()).to_string()
 }
 
-/// Seconds that may lie between the two commits of one change.
+/// The maximum time between the two commits of one change.
 const MAX_SECONDS_APART: u64 = 60;
-/// How many of the newest revisions are looked at.
+/// How many of the latest revisions are searched.
 const SEARCHED: usize = 1000;
 
-/// The numbers of the revisions of `other` that were committed together with one of these. `newest` is the
-/// newest commit of `other`.
+/// The revisions of `other`, whose latest commit is `newest`, that were committed together with one of `undone`.
 ///
 /// # Errors
 /// [`Error::Worktree`] if the repository cannot be read.

@@ -1,5 +1,4 @@
-//! Finds out whether a change can need a restart of the mail server. Most changes do not, and then the other files
-//! need not be read.
+//! A quick test of whether a change might need a mail server restart. Most do not, which avoids reading other files.
 
 use ecconfigd_validation::{self as validation, Examined, Format, examine, examine_size};
 use ecconfigd_worktree::{FileVersion, WorkingCopy, difference};
@@ -7,8 +6,8 @@ use git2::{Oid, Repository};
 
 use crate::Error;
 
-/// Whether the files that differ between two commits of each checkout have other options that need a restart, or
-/// other includes. Only changed files with the name of a configuration file are read.
+/// Whether any include or any option that needs a restart differs between two commits of each checkout. Reads only the
+/// changed files that are named like configuration files.
 ///
 /// # Errors
 /// [`Error::Worktree`] if a commit cannot be read.
@@ -43,8 +42,7 @@ fn has_changed_options(
     Ok(false)
 }
 
-/// What is known of one side of a changed file. A file that is not there has no options, and a link has none of its
-/// own.
+/// Parses one side of a changed file. A missing file or a symbolic link has no options.
 fn examined(
     repository: &Repository,
     file: Option<FileVersion>,

@@ -1,4 +1,4 @@
-//! A git clone of a subcluster, such as administrators and build jobs have.
+//! A plain git clone of a subcluster, as used by administrators and CI jobs.
 
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
@@ -9,17 +9,17 @@ use git2::{ErrorCode, Repository, StatusOptions};
 use super::{Comparison, GLOBAL_PREFIX, Part};
 use crate::Error;
 
-/// A clone with its files.
+/// A non-bare clone.
 pub struct GitClone {
-    /// The directory of its files.
+    /// The working directory.
     pub root: PathBuf,
     repository: Repository,
-    /// A clone of `global`, if somebody has made one where the nodes have these files.
+    /// A clone of `global` in the `global` subdirectory, mirroring the layout on a node.
     global: Option<Box<Self>>,
 }
 
 impl GitClone {
-    /// The clone that a directory lies in, if there is one.
+    /// The clone that contains this directory, if any.
     pub fn around(directory: &Path) -> Option<Self> {
         let mut clone = Self::of(Repository::discover(directory).ok()?)?;
         let global = Repository::open(clone.root.join(GLOBAL)).ok();
@@ -39,7 +39,7 @@ impl GitClone {
         Some(name.trim_end_matches(".git").to_owned()).filter(|name| !name.contains('/'))
     }
 
-    /// Compares the commit that is checked out with the files on the disk.
+    /// Compares the checked-out commit with the files on disk.
     ///
     /// # Errors
     /// [`Error::Worktree`] if a file cannot be read.
@@ -55,7 +55,7 @@ impl GitClone {
 
     fn part<'r>(&'r self, prefix: &'r str) -> Result<Part<'r>, Error> {
         let repository = &self.repository;
-        // A command that only shows something must not change anything.
+        // A read-only command must not write objects to disk.
         repository.odb()?.add_new_mempack_backend(i32::MAX)?;
         let head = match repository.head() {
             Ok(head) => Some(head.peel_to_commit()?),
@@ -76,7 +76,7 @@ impl GitClone {
         Ok(Part { repository, prefix, base: head.map(|commit| commit.id()), before, after })
     }
 
-    /// The path of a file in the clone; `None` if it is not there.
+    /// The path of a file relative to the clone, or `None` if it is missing or outside.
     pub fn locate(&self, file: &Path) -> Option<Vec<u8>> {
         let (file, root) = (file.canonicalize().ok()?, self.root.canonicalize().ok()?);
         Some(file.strip_prefix(root).ok()?.as_os_str().as_bytes().to_vec())

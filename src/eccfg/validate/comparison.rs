@@ -1,4 +1,4 @@
-//! Judges the files before and after a change.
+//! Validates a change by comparing the files before and after it.
 
 use std::collections::BTreeMap;
 
@@ -13,20 +13,20 @@ use super::without_includes;
 use crate::Error;
 use crate::settings::settings_at;
 
-/// Where the nodes have the files of `global`.
+/// The directory of `global` in a node's working copy.
 pub const GLOBAL_PREFIX: &str = "global/";
 
 /// The files before and after a change.
 pub struct Comparison<'r> {
     subcluster: String,
-    /// Those that apply before the change.
+    /// The settings in effect before the change.
     settings: Settings,
     before: FilesByPath<'r>,
     after: FilesByPath<'r>,
 }
 
 impl<'r> Comparison<'r> {
-    /// Compares the files of these repositories, which are in one working copy of the subcluster.
+    /// Combines the repositories that make up one working copy of the subcluster.
     pub fn new(subcluster: &str, parts: &[Part<'r>]) -> Self {
         let (mut before, mut after) = (FilesByPath::new(), FilesByPath::new());
         for part in parts {
@@ -39,12 +39,12 @@ impl<'r> Comparison<'r> {
         Self { subcluster: subcluster.to_owned(), settings, before, after }
     }
 
-    /// Judges what the change brings, and what it breaks elsewhere.
+    /// Validates the changed files and their effect on other files.
     ///
     /// # Errors
     /// [`Error::Worktree`] if a file cannot be read.
     pub fn judge_change(&self) -> Result<Report, Error> {
-        // As at the server: a change does not decide how it is judged itself.
+        // As on the server, a change cannot alter the rules that it is validated by.
         let policy = self.settings.validation.of(&self.subcluster);
         if policy.is_off() && self.changed_settings()?.is_none() {
             return Ok(Report::default());
@@ -54,7 +54,7 @@ impl<'r> Comparison<'r> {
         Ok(self.reported(judge(&site(&self.before)?, &site(&self.after)?, policy)))
     }
 
-    /// Judges all files after the change, as if they were new.
+    /// Validates all files after the change as if they were new.
     ///
     /// # Errors
     /// [`Error::Worktree`] if a file cannot be read.
@@ -65,8 +65,7 @@ impl<'r> Comparison<'r> {
         Ok(self.reported(judge_all(&site(&self.after, &examinations, None)?, policy)))
     }
 
-    /// The options of which one mail server takes no notice before it is started again. It looks for files in the
-    /// directories `searched`.
+    /// The changed options that need a restart of a mail server whose search path is `searched`.
     ///
     /// # Errors
     /// [`Error::Worktree`] if a file cannot be read.
@@ -82,7 +81,7 @@ impl<'r> Comparison<'r> {
         Ok(needed)
     }
 
-    /// The paths of all files after the change that can be checked, or of those that it has changed.
+    /// The paths of all files that can be validated or, with `is_of_change`, only the changed ones.
     pub fn checked_files(&self, is_of_change: bool) -> impl Iterator<Item = &str> {
         let is_same = |path, id| self.before.get(path).is_some_and(|file| file.id == id);
         let files = self.after.iter().map(|(path, file)| (path.as_str(), file.id));
@@ -91,20 +90,19 @@ impl<'r> Comparison<'r> {
         wanted.map(|path| path.strip_prefix(self.hidden_prefix()).unwrap_or(path))
     }
 
-    /// The content of a file after the change.
+    /// The contents of a file after the change.
     pub fn content(&self, path: &str) -> Option<Vec<u8>> {
         let path = format!("{}{path}", self.hidden_prefix());
         self.after.get(&path)?.content().ok()
     }
 
-    /// The checks know the files of `global` by their paths on the nodes. In a working copy of `global` alone, these
-    /// begin with a directory that is not there.
+    /// Validation uses the paths on a node. In a working copy of only `global`, their `global/` prefix does not exist.
     fn hidden_prefix(&self) -> &'static str {
         if self.subcluster == GLOBAL { GLOBAL_PREFIX } else { "" }
     }
 
-    /// The report with the paths of the working copy, and without what cannot be known in a clone that lacks the
-    /// files of `global`.
+    /// Converts the report to working copy paths. In a clone without `global`, also drops the missing includes, which
+    /// cannot be verified there.
     fn reported(&self, mut report: Report) -> Report {
         for found in &mut report.diagnostics {
             if let Some(path) = found.file.strip_prefix(self.hidden_prefix()) {
@@ -117,7 +115,7 @@ impl<'r> Comparison<'r> {
         }
     }
 
-    /// The settings after the change; `None` if it leaves their file as it is.
+    /// The settings after the change, or `None` if the settings file is unchanged.
     fn changed_settings(&self) -> Result<Option<Result<Settings, InvalidSettings>>, Error> {
         let version =
             |files: &FilesByPath<'_>| files.get(SETTINGS_FILE).map(|it| (it.id, it.is_link));
@@ -134,10 +132,10 @@ impl<'r> Comparison<'r> {
         Ok(Some(Settings::from_file(&file)))
     }
 
-    /// The errors of the settings file, if the change edits it and leaves it invalid.
+    /// The errors in the settings file, if the change edits it and leaves it invalid.
     ///
     /// # Errors
-    /// [`Error::Git`] if the file cannot be read.
+    /// [`Error::Worktree`] if the file cannot be read.
     pub fn settings_errors(&self) -> Result<Option<Report>, Error> {
         Ok(self
             .changed_settings()?
@@ -161,25 +159,21 @@ pub type FilesByPath<'r> = BTreeMap<String, File<'r>>;
 /// A version of a file.
 #[derive(Clone, Copy)]
 pub struct File<'r> {
-    /// Where its content is.
+    /// The repository that contains the blob.
     pub repository: &'r Repository,
-    /// Its content.
     pub id: Oid,
-    /// A link has no content of its own.
+    /// Symbolic links are not validated.
     pub is_link: bool,
 }
 
-/// The files of a repository before and after a change.
+/// One repository's files before and after a change.
 pub struct Part<'r> {
-    /// The repository that has their content.
     pub repository: &'r Repository,
-    /// What their paths in the working copy begin with: nothing, or `global/`.
+    /// The prefix of its paths in the working copy: empty or `global/`.
     pub prefix: &'r str,
     /// The commit before the change, unless the repository is empty.
     pub base: Option<Oid>,
-    /// The files before the change.
     pub before: TreeFiles,
-    /// The files after it.
     pub after: TreeFiles,
 }
 
@@ -194,7 +188,7 @@ impl<'r> Part<'r> {
 }
 
 impl File<'_> {
-    /// Reads its content.
+    /// Reads the blob.
     ///
     /// # Errors
     /// If the repository is damaged.
@@ -204,8 +198,7 @@ impl File<'_> {
 }
 
 impl<'w> Comparison<'w> {
-    /// Compares the revision that is checked out with one that has these changes. Writes the changed files into
-    /// the repositories.
+    /// Compares the checked-out revision with the result of these changes. Writes the changed files as blobs.
     ///
     /// # Errors
     /// [`Error::Worktree`] if a file cannot be read.
@@ -249,7 +242,7 @@ impl<'w> Comparison<'w> {
     }
 }
 
-/// What the paths of a checkout begin with where the nodes have its files.
+/// The prefix of a checkout's paths on a node.
 fn prefix(checkout: &Checkout) -> &'static str {
     if checkout.subcluster == GLOBAL { GLOBAL_PREFIX } else { checkout.prefix }
 }

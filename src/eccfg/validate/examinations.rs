@@ -1,4 +1,4 @@
-//! Examines files, several at once.
+//! Parses files in parallel.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -12,22 +12,22 @@ use git2::Oid;
 
 use super::comparison::FilesByPath;
 
-/// The number of files that are examined faster than a thread is started.
+/// Parsing fewer files than this is faster than starting a thread.
 const FILES_OF_THREAD: usize = 100;
 
 type Contents = HashMap<(Oid, Format), Vec<u8>>;
 
-/// What is known of each content. Files with the same content share it.
+/// Parse results by blob ID, so that identical files are parsed once.
 #[derive(Default)]
 pub struct Examinations {
     examined: RefCell<HashMap<(Oid, Format), Arc<Examined>>>,
 }
 
 impl Examinations {
-    /// Examines all of these files that are checked.
+    /// Parses every file that has a known format.
     ///
     /// # Errors
-    /// If one cannot be read.
+    /// If a file cannot be read.
     pub fn of(sides: &[&FilesByPath<'_>]) -> Result<Self, git2::Error> {
         let mut contents = Contents::new();
         for (path, file) in sides.iter().flat_map(|files| files.iter()) {
@@ -63,13 +63,11 @@ fn examine_all(contents: Contents) -> HashMap<(Oid, Format), Arc<Examined>> {
     })
 }
 
-/// One side of a comparison, as the checks see it.
+/// One side of a comparison, in the form that validation needs.
 pub struct ExaminedSide<'f> {
-    /// The files.
     pub files: &'f FilesByPath<'f>,
-    /// What is known of their content.
     pub examinations: &'f Examinations,
-    /// The directories in which the mail server looks for files, if one node is meant.
+    /// The mail server's search path, when validating for one specific node.
     pub searched: Option<&'f [String]>,
 }
 
@@ -83,11 +81,11 @@ impl validation::Files for ExaminedSide<'_> {
     }
 
     fn examined(&self, path: &str, format: Format) -> io::Result<Arc<Examined>> {
-        // A link has no content of its own.
+        // Symbolic links are not validated.
         let Some(file) = self.files.get(path).filter(|file| !file.is_link) else {
             return Ok(Arc::default());
         };
-        // A file that others include is configuration, whatever its name, which is found out only now.
+        // An included file is configuration whatever its name, so it may not have been parsed yet.
         Ok(match self.examinations.examined.borrow_mut().entry((file.id, format)) {
             Entry::Occupied(known) => known.get().clone(),
             Entry::Vacant(new) => {

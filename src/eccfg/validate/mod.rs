@@ -1,6 +1,6 @@
-//! Checks the configuration where it is written: in the working copy of a node, in a git clone (`clone`), or in a
-//! file by itself. `comparison` validates a change, `examinations` parses its files in parallel, and
-//! `changed_options` finds out quickly whether it can need a restart of the mail server.
+//! Validates the configuration locally: in a node's working copy, in a git clone (`clone`), or as a single file.
+//! `comparison` validates a change, `examinations` parses its files in parallel, and `changed_options` quickly tests
+//! whether it might need a mail server restart.
 
 mod changed_options;
 mod clone;
@@ -19,13 +19,13 @@ pub use self::clone::GitClone;
 use self::comparison::GLOBAL_PREFIX;
 pub use self::comparison::{Comparison, Part};
 
-/// The report without includes that lead nowhere, because not all files are known.
+/// Drops the diagnostics about missing includes, for cases where not all files are available.
 fn without_includes(mut report: Report) -> Report {
     report.diagnostics.retain(|found| found.diagnostic.code != Code::MissingInclude);
     report
 }
 
-/// Any name of a configuration file.
+/// An arbitrary name that is recognized as a configuration file.
 const CONFIGURATION: &str = "file.conf";
 
 struct SingleFile<'f> {
@@ -43,12 +43,12 @@ impl Files for SingleFile<'_> {
     }
 }
 
-/// Judges a file. Whoever names it wants it checked, whatever it is called.
+/// Validates a single file. The user named it explicitly, so an unrecognized name is treated as configuration.
 pub fn judge_file(name: &str, content: &[u8]) -> Report {
     let base = name.rsplit('/').next().unwrap_or(name);
     let path = if Format::of(base).is_some() { base } else { CONFIGURATION };
     let site = Site::read(&SingleFile { path, content });
-    let site = site.expect("the content has been read already");
+    let site = site.expect("the contents are already in memory");
     let mut report = without_includes(judge_all(&site, &ValidationSettings::default()));
     for found in &mut report.diagnostics {
         name.clone_into(&mut found.file);
