@@ -133,6 +133,19 @@ fn a_mail_server_that_is_not_healthy_in_time_gets_its_earlier_files_back() {
 }
 
 #[test]
+fn a_node_that_rejected_the_newest_revision_still_reports_its_health() {
+    let site = Site::new(60);
+    site.clone.push_file("default/a.conf", "refused\n");
+    assert_eq!(site.pull("").status.code(), Some(9));
+    for (health, is_running) in [("true", true), ("false", false), ("true", true)] {
+        site.healthy_if(health);
+        assert!(site.pull("--auto").status.success());
+        let nodes = site.server.curl("/nodes?subcluster=default").send().json();
+        assert_eq!(nodes[0]["running"], is_running, "{health}: {nodes}");
+    }
+}
+
+#[test]
 fn a_mail_server_that_needs_a_moment_gets_it() {
     let site = Site::new(60);
     site.healthy_if("grep -q first $runs || if mkdir $runs.1 || mkdir $runs.2; then false; fi");

@@ -59,8 +59,7 @@ fn pull_from(
     working_copy: &mut WorkingCopy,
     older: OlderRevision,
 ) -> Result<(), Error> {
-    let has_failed = |it: &WorkingCopy| AgentState::load(&it.paths.state).failure.is_some();
-    let had_failed = has_failed(working_copy);
+    let state_before = AgentState::load(&working_copy.paths.state);
     let heads = match older {
         OlderRevision::TakenIfConfirmed => {
             let node = name_in_waves(update.session, working_copy)?;
@@ -70,13 +69,13 @@ fn pull_from(
     };
     let may_go_back = older != OlderRevision::Refused;
     let result = update.run(remote, working_copy, heads, may_go_back);
-    let has_recovered = had_failed && !has_failed(working_copy);
+    let has_state_changed = AgentState::load(&working_copy.paths.state) != state_before;
     let has_done_nothing = matches!(
         result,
         Ok(UpdateResult::UpToDate | UpdateResult::Postponed)
             | Err(Error::Rejected { is_repeat: true, .. })
     );
-    if has_recovered || !has_done_nothing {
+    if has_state_changed || !has_done_nothing {
         // Every poll carries the node's report.
         if let Err(error) = newest_heads(update.session, remote, working_copy) {
             tracing::debug!("cannot report the result of the update: {error}");

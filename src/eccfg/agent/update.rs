@@ -124,6 +124,10 @@ impl<'a> Update<'a> {
             let has_changed = is_due && check_health(self.session, working_copy)?;
             Ok(if has_changed { UpdateResult::Updated } else { result })
         });
+        // The node stays on its previous revision, which its report must still vouch for.
+        if self.reloads() && matches!(result, Err(Error::Rejected { is_repeat: true, .. })) {
+            check_health(self.session, working_copy)?;
+        }
         // Done last, so that it does not delay a new revision.
         if self.mode.is_automatic
             && !result.as_ref().is_err_and(Error::is_of_one_server)
