@@ -275,6 +275,14 @@ impl AccountsFile {
     }
 }
 
+/// Fails if the change to the account `changed` has left no administrator.
+fn require_administrator(accounts: &StoredAccounts, changed: &str) -> Result<(), Error> {
+    match accounts.values().any(|account| account.role == Role::Administrator) {
+        true => Ok(()),
+        false => Err(Error::LastAdministrator(changed.to_owned())),
+    }
+}
+
 fn parse_line(line: &str) -> Option<(String, StoredAccount)> {
     let (name, rest) = line.split_once(':')?;
     let (role, hash) = rest.split_once(':')?;
@@ -283,10 +291,10 @@ fn parse_line(line: &str) -> Option<(String, StoredAccount)> {
     Some((name.to_owned(), StoredAccount { role: role.parse().ok()?, hash: hash.to_owned() }))
 }
 
-/// Checks the name of an account.
+/// Validates an account name.
 ///
 /// # Errors
-/// [`Error::BadName`] if it cannot be one.
+/// [`Error::BadName`] if it is empty, too long, or contains a forbidden character.
 pub fn check_name(name: &str) -> Result<(), Error> {
     let allowed = |c: char| c.is_ascii_alphanumeric() || "._@-".contains(c);
     match !name.is_empty() && name.len() <= MAX_NAME && name.chars().all(allowed) {
@@ -295,21 +303,21 @@ pub fn check_name(name: &str) -> Result<(), Error> {
     }
 }
 
-/// One account as it is stored.
+/// An account as stored in the file and in the cluster's log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredAccount {
     /// What the account may do.
     pub role: Role,
-    /// The hash of its password, in the PHC string format.
+    /// The password hash in PHC string format.
     pub hash: String,
 }
 
 /// Stored accounts by name.
 pub type StoredAccounts = BTreeMap<String, StoredAccount>;
 
-/// Opens the lock file, and makes it if it is missing. A link in its place is not followed: the user
-/// that owns the directory could lead root, who runs `ecconfigd passwd`, to any file. The file gets
-/// the owner of the directory, as the server is not root.
+/// Opens or creates the lock file. Symbolic links are not followed, because the directory's owner could use one to
+/// point root, running `ecconfigd passwd`, at any file. The file gets the directory's owner, so that the unprivileged
+/// server can open it.
 ///
 /// # Errors
 /// If the file cannot be opened, or is a link.
@@ -318,7 +326,7 @@ fn open_lock(path: &Path) -> io::Result<File> {
     options.write(true).create(true).truncate(false).mode(0o640).custom_flags(O_NOFOLLOW);
     let file = options.open(path)?;
     if geteuid().is_root() {
-        let directory = path.parent().expect("a file lies in a directory");
+        let directory = path.parent().expect("the lock file has a parent directory");
         Owner::of(&fs::metadata(directory)?).chown(&file)?;
     }
     Ok(file)
@@ -339,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_password_keeps_the_role() {
+    fn changing_the_password_keeps_the_role() {
         let (_dir, file) = file();
         file.set_password("jane", Some(Role::Administrator), "one").unwrap();
         file.set_password("jane", None, "two").unwrap();
@@ -349,14 +357,42 @@ mod tests {
     }
 
     #[test]
-    fn nobody_else_may_read_the_file() {
+    fn only_administrator_cannot_be_demoted() {
+        let (dir, file) = file();
+        let htdigest = dir.path().join("missing");
+        file.set_password("admin", None, "one").unwrap();
+        let before = file.read().unwrap();
+        for result in [
+            file.set_role("admin", Role::Reader, &htdigest),
+            file.set_password("admin", Some(Role::Reader), "two"),
+        ] {
+            assert!(matches!(result, Err(Error::LastAdministrator(_))), "{result:?}");
+        }
+        assert_eq!(file.read().unwrap(), before);
+        file.set_password("postmaster", Some(Role::Administrator), "two").unwrap();
+        assert_eq!(file.set_role("admin", Role::Reader, &htdigest).unwrap(), Role::Administrator);
+        assert_eq!(file.read().unwrap()["admin"].hash, before["admin"].hash);
+    }
+
+    #[test]
+    fn member_does_not_import_an_account_from_htdigest_to_set_its_role() {
+        let (dir, file) = file();
+        let htdigest = dir.path().join("htdigest");
+        fs::write(&htdigest, format!("auditor:{REALM}:{}\n", "0".repeat(32))).unwrap();
+        file.set_password("admin", None, "one").unwrap();
+        fs::write(Layout::new(dir.path()).introduction(), "").unwrap();
+        let result = file.set_role("auditor", Role::Administrator, &htdigest);
+        assert!(matches!(result, Err(Error::OnlyInHtDigest(_))), "{result:?}");
+    }
+    #[test]
+    fn file_is_readable_only_by_its_owner() {
         let (_dir, file) = file();
         file.set_password("jane", None, "one").unwrap();
         assert_eq!(fs::metadata(file.path()).unwrap().permissions().mode() & 0o777, 0o600);
     }
 
     #[test]
-    fn a_bad_line_is_named() {
+    fn malformed_line_is_reported_with_its_number() {
         let (_dir, file) = file();
         fs::write(file.path(), "# fine\n\nadmin:king:$argon2id$v=19$\n").unwrap();
         let message = file.read().unwrap_err().to_string();
@@ -364,7 +400,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_on_a_member_is_pending_for_the_others() {
+    fn change_on_a_member_is_pending_until_committed() {
         let (dir, file) = file();
         file.set_password("admin", None, "one").unwrap();
         assert_eq!(file.pending_changes().unwrap(), []);
@@ -381,19 +417,19 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_changed_on_a_member_whose_file_is_gone() {
+    fn member_with_a_missing_file_rejects_changes() {
         let (dir, file) = file();
         fs::write(Layout::new(dir.path()).introduction(), "").unwrap();
         for content in [None, Some("")] {
             content.iter().for_each(|content| fs::write(file.path(), content).unwrap());
-            let refused = file.set_password("jane", None, "one");
-            assert!(matches!(refused, Err(Error::Gone { .. })), "{refused:?}");
+            let result = file.set_password("jane", None, "one");
+            assert!(matches!(result, Err(Error::Missing { .. })), "{result:?}");
             assert_eq!(file.pending_changes().unwrap(), []);
         }
     }
 
     #[test]
-    fn names_that_would_break_the_file_are_refused() {
+    fn names_that_would_break_the_file_format_are_rejected() {
         let (_dir, file) = file();
         for name in ["", "a:b", "a b", "a\nb", "é"] {
             assert!(matches!(file.set_password(name, None, "x"), Err(Error::BadName(_))), "{name}");

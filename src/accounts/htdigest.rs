@@ -1,5 +1,5 @@
-//! The password file of the original server: lines `user:realm:MD5(user:realm:password)`, as
-//! htdigest(1) of Apache writes them. This server reads it and never writes it.
+//! The original server's password file, in the format of Apache's htdigest(1): `user:realm:MD5(user:realm:password)`.
+//! This server only reads it.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -13,7 +13,7 @@ use super::{Error, REALM, Role, StoredAccount, password};
 
 /// A password's digest.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct HtDigest(String);
+pub(super) struct HtDigest(pub(super) String);
 
 impl HtDigest {
     /// Whether this is the digest of the user's password.
@@ -28,7 +28,7 @@ pub(super) fn digest(owner: &str, password: &str) -> String {
     HEXLOWER.encode(&digest)
 }
 
-/// The names in the password file of the original server; none if it cannot be read.
+/// The user names in the original's password file. An unreadable file counts as empty.
 pub fn htdigest_names(path: &Path) -> BTreeSet<String> {
     read(path).unwrap_or_default().into_iter().map(|(name, _)| name).collect()
 }
@@ -45,7 +45,7 @@ pub(super) fn read(path: &Path) -> Result<Vec<(String, HtDigest)>, Error> {
     }
 }
 
-/// The users of [`REALM`]. Lines of another form or for another realm are skipped.
+/// The users of [`REALM`]. Skips malformed lines and other realms.
 fn parse(text: &str) -> Vec<(String, HtDigest)> {
     htdigest_lines(text)
         .filter(|line| line.realm == REALM)
@@ -53,28 +53,28 @@ fn parse(text: &str) -> Vec<(String, HtDigest)> {
         .collect()
 }
 
-/// A line of the file.
+/// An entry of an htdigest file.
 #[derive(Debug, PartialEq)]
 pub struct HtDigestLine {
-    /// The name of the account.
+    /// The account name.
     pub user: String,
-    /// The realm for which the digest was made.
+    /// The realm that the digest includes.
     pub realm: String,
     digest: HtDigest,
 }
 
 impl HtDigestLine {
-    /// An account with the same password, which needs the file no longer.
+    /// Converts the entry to an account with the same password, which no longer depends on the file.
     ///
     /// # Errors
-    /// [`Error::Hash`] if the system gives no random numbers.
+    /// [`Error::Hash`] if random numbers are unavailable.
     pub fn account(&self, role: Role) -> Result<StoredAccount, Error> {
         let hash = password::hash_digest(&format!("{}:{}", self.user, self.realm), &self.digest.0)?;
         Ok(StoredAccount { role, hash })
     }
 }
 
-/// The lines of all realms. Comments and lines of another form are skipped.
+/// Parses the entries of all realms, skipping comments and malformed lines.
 pub fn htdigest_lines(text: &str) -> impl Iterator<Item = HtDigestLine> {
     text.lines().filter(|line| !line.starts_with('#')).filter_map(|line| {
         let (user, rest) = line.trim().split_once(':')?;
@@ -85,7 +85,7 @@ pub fn htdigest_lines(text: &str) -> impl Iterator<Item = HtDigestLine> {
     })
 }
 
-/// The users of other realms, and which these are.
+/// The user and realm of each entry outside [`REALM`].
 pub(super) fn other_realms(text: &str) -> Vec<(String, String)> {
     let lines = text.lines().filter(|line| !line.starts_with('#'));
     let users = lines.filter_map(|line| {
@@ -103,7 +103,7 @@ mod tests {
     const LINE: &str = "admin:ecconfigd repo:c4277675a62acd6808e8b2f45a96b763";
 
     #[test]
-    fn users_of_our_realm_are_found() {
+    fn parses_only_users_of_our_realm() {
         let text = format!("{LINE}\nother:another realm:{}\nnonsense\n", "0".repeat(32));
         let users = parse(&text);
         assert_eq!(users.len(), 1);
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn the_digest_matches_its_password_alone() {
+    fn digest_matches_only_its_user_and_password() {
         let users = parse(&format!(
             "eve:{REALM}:{}",
             digest(&format!("eve:{REALM}"), "secret").to_uppercase()

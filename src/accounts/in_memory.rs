@@ -1,4 +1,4 @@
-//! The accounts in the memory of a running server.
+//! A running server's in-memory accounts.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -15,7 +15,7 @@ use super::file::{AccountsFile, StoredAccount, StoredAccounts};
 use super::htdigest::{self, HtDigest};
 use super::{Error, MAX_PASSWORD, Role, password};
 
-/// An account whose password somebody has shown.
+/// An authenticated account.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Account {
     /// The account's name.
@@ -29,29 +29,27 @@ pub struct Account {
 pub struct ClusterAccounts {
     /// The accounts in the cluster's log.
     pub accounts: StoredAccounts,
-    /// Names that may log in with a password from the original server's file, which makes them
-    /// accounts of the cluster. Other names in that file may not: whoever can write the file, or
-    /// has an old copy of it, could make accounts for the whole cluster.
+    /// Names that may log in with a password from the original's file, which turns them into cluster accounts. Other
+    /// names in that file may not, or anyone with write access to it, or an old copy, could create accounts.
     pub htdigest_names: BTreeSet<String>,
 }
 
-/// All accounts at one moment, and the passwords that have been verified since.
+/// A snapshot of all accounts, with a cache of the passwords verified since it was taken.
 pub struct Accounts {
     passwords: BTreeMap<String, PasswordHash>,
-    /// Digests in the original server's file that do not count, as their accounts have passwords here.
+    /// Digests in the original's file that are ignored because the account has a password here.
     overridden: BTreeMap<String, HtDigest>,
-    /// The accounts that the cluster had, if the server is a member of one.
+    /// The cluster's accounts, if this server is a member.
     of_cluster: Option<ClusterAccounts>,
-    /// The two files when they were read.
+    /// The stamps of both files at the time they were read.
     stamps: [FileStamp; 2],
-    /// Makes tags with a random key that only this has.
+    /// Computes tags with a random key that is unique to this snapshot.
     mac: Hmac<Sha256>,
-    /// The tags of verified passwords by the names of their accounts.
+    /// The tags of verified passwords, by account name.
     verified: Mutex<HashMap<String, [u8; 32]>>,
 }
 
-/// The hash that the password for an unknown name is compared with, so that the time this takes
-/// does not tell which names are known.
+/// Passwords for unknown names are checked against this hash, so that timing does not reveal which names exist.
 static DECOY: LazyLock<String> =
     LazyLock::new(|| password::hash("decoy").expect("a short password can be hashed"));
 
@@ -61,8 +59,8 @@ enum PasswordHash {
 }
 
 impl Accounts {
-    /// Reads the file of accounts, and the original server's password file for names that are not
-    /// in it. A member of a cluster takes the cluster's accounts instead of the first file.
+    /// Reads the accounts file, and the original's password file for any other names. A cluster member passes the
+    /// cluster's accounts, which replace the accounts file.
     ///
     /// # Errors
     /// If a file cannot be read.
@@ -71,7 +69,7 @@ impl Accounts {
         htdigest: &Path,
         of_cluster: Option<ClusterAccounts>,
     ) -> Result<Self, Error> {
-        // Taken before the files are read. A change meanwhile makes the server read them once more.
+        // Stamping before reading ensures that a concurrent change triggers another reload.
         let stamps = [file.path(), htdigest].map(FileStamp::of);
         let entries = match &of_cluster {
             Some(of_cluster) => of_cluster.accounts.clone(),
@@ -92,11 +90,11 @@ impl Accounts {
         }
         let mut key = [0; 32];
         getrandom::fill(&mut key).map_err(|e| Error::Hash(e.to_string()))?;
-        let mac = Hmac::new_from_slice(&key).expect("any length is a key");
+        let mac = Hmac::new_from_slice(&key).expect("HMAC accepts keys of any length");
         Ok(Self { passwords, overridden, of_cluster, stamps, mac, verified: Mutex::default() })
     }
 
-    /// Whether the files and the cluster's accounts are still those that this was made of.
+    /// Whether neither the files nor the cluster's accounts have changed since this snapshot.
     pub fn are_current(
         &self,
         file: &AccountsFile,
@@ -107,8 +105,8 @@ impl Accounts {
             && self.of_cluster.as_ref() == of_cluster
     }
 
-    /// The accounts whose passwords somebody has changed in the original server's file since `before`,
-    /// where that has no effect any more.
+    /// The accounts whose password in the original's file has changed since `before`, although that entry is
+    /// overridden.
     pub fn changed_in_vain(&self, before: &Self) -> impl Iterator<Item = &str> {
         let is_new = |(name, digest): &(&String, &HtDigest)| {
             let was_there = matches!(before.passwords.get(*name), Some(PasswordHash::HtDigest(it)) if it == *digest);
@@ -117,12 +115,12 @@ impl Accounts {
         self.overridden.iter().filter(is_new).map(|(name, _)| name.as_str())
     }
 
-    /// Whether there is an account of this name.
+    /// Whether the account exists.
     pub fn contains(&self, name: &str) -> bool {
         self.passwords.contains_key(name)
     }
 
-    /// An account, and something that is another when its password is: for sessions, which must end then.
+    /// An account and a value that changes with its password, which sessions use to expire.
     pub fn with_stamp(&self, name: &str) -> Option<(Account, &str)> {
         let known = self.passwords.get(name)?;
         let stamp = match known {
@@ -133,28 +131,28 @@ impl Accounts {
         Some((Account { name: name.to_owned(), role: known.role(name) }, stamp))
     }
 
-    /// The names, the roles, and whether the password is an MD5 digest of the original server.
+    /// Each account's name and role, and whether its password is an MD5 digest from the original.
     pub fn list(&self) -> impl Iterator<Item = (&str, Role, bool)> {
         self.passwords.iter().map(|(name, known)| {
             (name.as_str(), known.role(name), matches!(known, PasswordHash::HtDigest(_)))
         })
     }
 
-    /// The account, if this password of it was verified before. Takes microseconds.
+    /// Returns the account if this password has already been verified. Takes microseconds.
     pub fn recall(&self, name: &str, password: &str) -> Option<Account> {
         let tag = *self.verified.lock().get(name)?;
         self.mac(name, password).verify_slice(&tag).ok()?;
         Some(Account { name: name.to_owned(), role: self.passwords.get(name)?.role(name) })
     }
 
-    /// Verifies a password, and remembers it by its tag. Takes tens of milliseconds. Also returns
-    /// whether the password is an MD5 digest of the original server.
+    /// Verifies a password and caches its tag. Takes tens of milliseconds. Also returns whether the password is stored
+    /// as an MD5 digest from the original.
     pub fn verify(&self, name: &str, password: &str) -> Option<(Account, bool)> {
         if password.len() > MAX_PASSWORD {
             return None;
         }
         let known = self.passwords.get(name);
-        let (is_right, is_md5) = match known {
+        let (is_valid, is_md5) = match known {
             Some(PasswordHash::Argon2(entry)) => (password::matches(password, &entry.hash), false),
             Some(PasswordHash::HtDigest(digest)) => {
                 password::matches(password, &DECOY);
@@ -166,14 +164,13 @@ impl Accounts {
             }
         };
         let account = Account { name: name.to_owned(), role: known?.role(name) };
-        is_right.then(|| {
+        is_valid.then(|| {
             self.verified.lock().insert(name.to_owned(), self.tag(name, password));
             (account, is_md5)
         })
     }
 
-    /// A tag that stands for a name and a password, and tells neither. It is valid for these
-    /// [`Accounts`] only.
+    /// An HMAC that identifies a name and password without revealing either. It is valid only for this snapshot.
     pub fn tag(&self, name: &str, password: &str) -> [u8; 32] {
         self.mac(name, password).finalize().into_bytes().into()
     }
@@ -213,8 +210,8 @@ impl CurrentAccounts {
         self.accounts.load_full()
     }
 
-    /// Replaces the accounts with the result of `read`, which gets the previous ones. Blocks while another
-    /// reload runs: a slow one could otherwise bring back an account that has been deleted since it read.
+    /// Replaces the accounts with the result of `read`, which receives the previous ones. Blocks while another reload
+    /// runs, because a slow reload could otherwise restore an account that was deleted after it read the file.
     ///
     /// # Errors
     /// The error of `read`. The previous accounts stay in use.
@@ -250,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_verified_password_is_recalled() {
+    fn only_verified_passwords_are_cached() {
         let accounts = accounts("");
         assert!(accounts.recall("admin", "new").is_none());
         assert!(accounts.verify("admin", "old").is_none());
@@ -262,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn the_original_file_serves_names_that_are_not_in_ours() {
+    fn htdigest_applies_only_to_names_missing_from_the_accounts_file() {
         // md5("ecuser:ecconfigd repo:secret"), md5("admin:ecconfigd repo:secret")
         let accounts = accounts(
             "ecuser:ecconfigd repo:5074a2e0f160d46268fd78d3b62f9604\nadmin:ecconfigd repo:c4277675a62acd6808e8b2f45a96b763\n",
@@ -273,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_reload_does_not_bring_back_a_deleted_account() {
+    fn slow_reload_does_not_restore_a_deleted_account() {
         let dir = tempfile::tempdir().unwrap();
         let layout = Layout::new(dir.path());
         fs::create_dir_all(layout.state()).unwrap();

@@ -1,5 +1,4 @@
-//! When each account was last used at this server, and from where. `ecconfigd users` shows it, so that
-//! accounts that nobody uses are found.
+//! The last login of each account on this server. `ecconfigd users` shows it, which reveals unused accounts.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -12,20 +11,20 @@ use ecconfigd_base::files;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-/// Seconds within which another request of the same account from the same address changes nothing, so
-/// that a busy account does not have the file written again and again.
+/// Requests from the same account and address within this many seconds are not recorded, so that a busy account does
+/// not cause constant writes.
 const PRECISION: u64 = 60;
 
 /// The last use of an account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastLogin {
-    /// When, in seconds since 1970.
+    /// The time in Unix seconds.
     pub when: u64,
-    /// The address of the client.
+    /// The client's address.
     pub from: IpAddr,
 }
 
-/// The last uses by the names of their accounts.
+/// The last logins by account name.
 pub struct LastLogins {
     by_name: Mutex<BTreeMap<String, LastLogin>>,
     is_unsaved: AtomicBool,
@@ -33,12 +32,11 @@ pub struct LastLogins {
 }
 
 impl LastLogins {
-    /// Those that this file has, which need not be there. They are no reason not to serve: without a
-    /// readable file they begin anew.
+    /// Loads the file. If it is missing or unreadable, starts empty instead of preventing the server from starting.
     pub fn load(path: PathBuf) -> Self {
         let by_name = read(&path).unwrap_or_else(|error| {
             tracing::warn!(
-                "when accounts were last used is forgotten, as {} cannot be read: {error}",
+                "discarding the last login times: cannot read {}: {error}",
                 path.display(),
             );
             BTreeMap::new()
@@ -46,7 +44,7 @@ impl LastLogins {
         Self { by_name: by_name.into(), is_unsaved: false.into(), path }
     }
 
-    /// Notes that an account is used now.
+    /// Records a login at the current time.
     pub fn note(&self, name: &str, from: IpAddr) {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let login = LastLogin { when: now, from };
@@ -64,7 +62,7 @@ impl LastLogins {
         self.by_name.lock().get(name).copied()
     }
 
-    /// Writes the file if anything has changed, without accounts that are no more. Blocks.
+    /// Writes the file if anything has changed, dropping deleted accounts. Blocks.
     pub fn save(&self, exists: impl Fn(&str) -> bool) {
         if !self.is_unsaved.swap(false, Ordering::Relaxed) {
             return;
@@ -74,15 +72,12 @@ impl LastLogins {
         let text = serde_json::to_string(&*logins).expect("names and times can be written as JSON");
         drop(logins);
         if let Err(error) = files::replace_private(&self.path, &text) {
-            tracing::warn!(
-                "when accounts were last used could not be written to {}: {error}",
-                self.path.display(),
-            );
+            tracing::warn!("cannot save the last login times to {}: {error}", self.path.display(),);
         }
     }
 }
 
-/// The last uses that a server has written; none without a file.
+/// Reads the last logins that a server has saved. A missing file counts as empty.
 ///
 /// # Errors
 /// If the file cannot be read.
@@ -96,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_saved_is_read_again_without_deleted_accounts() {
+    fn saving_drops_deleted_accounts() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("logins");
         let logins = LastLogins::load(path.clone());

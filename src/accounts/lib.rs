@@ -1,12 +1,11 @@
-//! Who may use the server: names, roles, and hashes of passwords.
+//! Account names, roles and password hashes.
 //!
-//! The accounts are in a file ([`AccountsFile`]), which `ecconfigd passwd` and the server change
-//! under a lock. A running server has them in memory as [`Accounts`], replaced as a whole when the
-//! file changes. In a cluster the file is a copy of the accounts that the cluster's log has. A
-//! change that is made on one member is pending in a file beside it ([`AccountChange`]) until it
-//! has been committed to the log.
+//! Accounts are stored in a file ([`AccountsFile`]) that commands such as `ecconfigd passwd` and the server change
+//! under a lock. A running server holds a snapshot ([`Accounts`]), which it replaces when the file changes. In a
+//! cluster, the file is a copy of the accounts in the replicated log, and a change made on one member waits in a
+//! second file ([`AccountChange`]) until it is committed.
 //!
-//! Invariant: the file has passwords only as hashes, and is changed only under its lock.
+//! Invariant: the file holds passwords only as hashes, and changes only under its lock.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
@@ -34,10 +33,9 @@ pub use svn_access::{SvnAccess, SvnRight};
 
 /// The name of the first administrator's account.
 pub const ADMIN: &str = "admin";
-/// The name of the account with which nodes pull, and of the user that the service runs as.
+/// The name of the account that nodes pull with, and of the Unix user that runs the service.
 pub const SERVICE: &str = "ecuser";
-/// The realm that browsers and git show when they ask for a password. It is a part of the digests
-/// in an htdigest file.
+/// The realm that browsers and git show in password prompts. htdigest digests include it.
 pub const REALM: &str = "ecconfigd repo";
 /// Maximum length of a password in bytes. Hashing longer ones would only cost time.
 pub const MAX_PASSWORD: usize = 1024;

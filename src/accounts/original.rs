@@ -1,5 +1,5 @@
-//! What the files of the original server say of accounts and this server does not go by. An administrator
-//! who moves here should learn it from the log, and not from a login that fails.
+//! Settings in the original's account files that this server does not honor. An administrator who is migrating should
+//! learn about them from the log instead of from a failed login.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -8,7 +8,7 @@ use ecconfigd_base::layout::Layout;
 
 use super::{Accounts, REALM, Role, SvnAccess, htdigest};
 
-/// A sentence for each account that can do less here than those files say.
+/// A warning for each account that has less access here than those files grant.
 pub fn differences(layout: &Layout, accounts: &Accounts) -> Vec<String> {
     let known: BTreeMap<&str, Role> = accounts.list().map(|(name, role, _)| (name, role)).collect();
     let path = layout.htdigest();
@@ -17,7 +17,8 @@ pub fn differences(layout: &Layout, accounts: &Accounts) -> Vec<String> {
     let locked_out = others.into_iter().filter(|(name, _)| !known.contains_key(name.as_str()));
     let locked_out = locked_out.map(|(name, realm)| {
         format!(
-            "{name} cannot log in: the line in {} is for the realm \"{realm}\" and not for \"{REALM}\"; set a password with ecconfigd passwd {name}",
+            "account {name} cannot log in: its entry in {} is for realm \"{realm}\" instead of \"{REALM}\"; \
+             to set a password, run `ecconfigd users add {name}`",
             path.display(),
         )
     });
@@ -28,7 +29,8 @@ pub fn differences(layout: &Layout, accounts: &Accounts) -> Vec<String> {
         known.keys().filter(|name| known[*name] == Role::Reader && access.lets_write(name));
     let demoted = demoted.map(|name| {
         format!(
-            "{name} is a reader here, though {} lets {name} write: that file is not read; to make {name} an administrator: ecconfigd passwd --role administrator {name}",
+            "account {name} is read-only, although {} grants it write access, because this server ignores \
+             that file; to let it commit, run `ecconfigd users set-role {name} administrator`",
             path.display(),
         )
     });

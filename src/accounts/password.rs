@@ -1,4 +1,4 @@
-//! Passwords: asking for a new one, checking its strength, generating and hashing.
+//! Prompting for, checking, generating and hashing passwords.
 
 use std::io::{self, IsTerminal, stdin};
 
@@ -10,24 +10,22 @@ use zxcvbn::{Score, zxcvbn};
 
 use super::{Error, MAX_PASSWORD, htdigest};
 
-/// The characters of generated passwords. Those that look alike are left out, as people type them
-/// from a screen.
+/// The alphabet of generated passwords. It omits look-alike characters, because people retype them from a screen.
 const ALPHABET: &[u8; 32] = b"abcdefghijkmnpqrstuvwxyz23456789";
-/// Characters of a generated password: 5 bits each, 120 bits in all.
+/// The length of a generated password: 5 bits per character, 120 bits in total.
 const GENERATED_LEN: usize = 24;
 
-/// A new random password.
+/// Generates a random password.
 ///
 /// # Errors
-/// [`Error::Hash`] if the system gives no random numbers.
+/// [`Error::Hash`] if random numbers are unavailable.
 pub fn generate() -> Result<String, Error> {
     let mut random = [0; GENERATED_LEN];
     getrandom::fill(&mut random).map_err(|e| Error::Hash(e.to_string()))?;
     Ok(random.iter().map(|byte| char::from(ALPHABET[usize::from(byte % 32)])).collect())
 }
 
-/// Hashes a password with argon2id and its recommended costs. Takes tens of milliseconds and 19
-/// MiB.
+/// Hashes a password with argon2id at the recommended cost, which takes tens of milliseconds and 19 MiB.
 ///
 /// # Errors
 /// [`Error::BadPassword`] and [`Error::Hash`].
@@ -37,15 +35,15 @@ pub(super) fn hash(password: &str) -> Result<String, Error> {
     hash.map(|hash| hash.to_string()).map_err(|e| Error::Hash(e.to_string()))
 }
 
-/// What the hash of a digest of the original server begins with. `USER:REALM` in base64 follows.
+/// The prefix of a hashed htdigest digest. `USER:REALM` follows in base64.
 const OF_DIGEST: &str = "$htdigest$";
 
-/// Hashes the MD5 digest of a password, which is then as hard to guess as any other. `owner` is `USER:REALM`.
+/// Hashes a password's MD5 digest, which makes it as expensive to crack as any other. `owner` is `USER:REALM`.
 pub(super) fn hash_digest(owner: &str, digest: &str) -> Result<String, Error> {
     Ok(format!("{OF_DIGEST}{}{}", BASE64_STANDARD.encode(owner), hash(digest)?))
 }
 
-/// The owner and the hash proper, if this is the hash of a digest.
+/// Splits a hashed digest into its owner and its argon2 hash.
 fn split_digest(hash: &str) -> Option<(String, &str)> {
     let rest = hash.strip_prefix(OF_DIGEST)?;
     let (owner, hash) = rest.split_at(rest.find('$')?);
@@ -72,16 +70,16 @@ pub(super) fn is_hash(text: &str) -> bool {
 /// # Errors
 /// [`Error::BadPassword`] if it cannot be used.
 pub fn check_password(password: &str) -> Result<(), Error> {
-    let good = !password.is_empty()
+    let is_valid = !password.is_empty()
         && password.len() <= MAX_PASSWORD
         && !password.chars().any(char::is_control);
-    if good { Ok(()) } else { Err(Error::BadPassword) }
+    if is_valid { Ok(()) } else { Err(Error::BadPassword) }
 }
 
-/// Words that somebody who attacks this server tries as well.
+/// Words that an attacker would also try against this server.
 const LOCAL_WORDS: [&str; 5] = ["ecconfigd", "ecelerity", "ecuser", "momentum", "config"];
 
-/// Checks that a new password of this account is not among the first million that somebody would try.
+/// Checks that a new password is not among an attacker's first million guesses.
 ///
 /// # Errors
 /// [`Error::WeakPassword`] with the reason.
@@ -93,22 +91,21 @@ pub fn check_strength(name: &str, password: &str) -> Result<(), Error> {
     }
     let warning = estimate.feedback().and_then(|feedback| feedback.warning());
     let warning = warning.map(|warning| warning.to_string().trim_end_matches('.').to_lowercase());
-    Err(Error::WeakPassword(warning.unwrap_or_else(|| "it is short or simple".into())))
+    Err(Error::WeakPassword(warning.unwrap_or_else(|| "it is too short or simple".into())))
 }
 
-/// Asks twice on a terminal, and otherwise reads the first line of the standard input. `None` if the two
-/// answers differ.
+/// Prompts twice on a terminal, or else reads the first line of standard input. `None` if the entries differ.
 ///
 /// # Errors
-/// If the terminal or the standard input cannot be read.
+/// If the terminal or standard input cannot be read.
 pub fn read_new_password(name: &str) -> io::Result<Option<String>> {
     if !stdin().is_terminal() {
         let mut line = String::new();
         stdin().read_line(&mut line)?;
         return Ok(Some(line.trim_end_matches(['\n', '\r']).to_owned()));
     }
-    let first = rpassword::prompt_password(format!("New password of {name}: "))?;
-    let again = rpassword::prompt_password("The same again: ")?;
+    let first = rpassword::prompt_password(format!("New password for {name}: "))?;
+    let again = rpassword::prompt_password("Retype new password: ")?;
     Ok((first == again).then_some(first))
 }
 
@@ -117,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_hash_is_argon2id_and_matches_its_password_alone() {
+    fn hash_is_argon2id_and_matches_only_its_password() {
         let hash = hash("correct horse").unwrap();
         assert!(hash.starts_with("$argon2id$"), "{hash}");
         assert!(matches("correct horse", &hash));
@@ -130,18 +127,18 @@ mod tests {
     }
 
     #[test]
-    fn empty_and_unreasonable_passwords_are_refused() {
+    fn empty_multiline_and_overlong_passwords_are_rejected() {
         for password in ["", "two\nlines", &"x".repeat(MAX_PASSWORD + 1)] {
             assert!(matches!(hash(password), Err(Error::BadPassword)));
         }
     }
 
     #[test]
-    fn short_and_common_passwords_are_refused_with_the_reason() {
+    fn weak_passwords_are_rejected_with_a_reason() {
         for password in ["secret", "jane", "Password1", "ecuser", "ab", "qwertyuiop", "aaaaaaaaaa"]
         {
-            let refused = check_strength("jane", password).unwrap_err().to_string();
-            assert!(refused.starts_with("this password is easy to guess ("), "{refused}");
+            let error = check_strength("jane", password).unwrap_err().to_string();
+            assert!(error.starts_with("the password is too easy to guess ("), "{error}");
         }
         for password in ["correct horse battery", &super::super::generate().unwrap()] {
             check_strength("jane", password).unwrap();

@@ -1,4 +1,4 @@
-//! What an account may do.
+//! Account roles.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,15 +7,15 @@ use serde::{Deserialize, Serialize};
 
 use super::{ADMIN, SERVICE};
 
-/// The kinds of account.
+/// What an account may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
-    /// Everything.
+    /// Full access.
     Administrator,
-    /// Read everything, write the branch `running`.
+    /// Can read everything and write the branch `running`.
     Service,
-    /// Read everything.
+    /// Can read everything.
     Reader,
 }
 
@@ -26,8 +26,7 @@ impl Role {
         (Self::Reader, "reader"),
     ];
 
-    /// The role of an account that was made without one. The two accounts of the installation have
-    /// roles of their own, all others may only read.
+    /// The role of an account that is created without one: read-only, except for the two built-in accounts.
     pub fn default_for(name: &str) -> Self {
         match name {
             ADMIN => Self::Administrator,
@@ -36,13 +35,12 @@ impl Role {
         }
     }
 
-    /// Whether nodes use accounts of this role. Nodes report with their questions which commits
-    /// they have.
+    /// Whether nodes may use accounts with this role. Nodes report their commits in their requests.
     pub fn is_of_nodes(self) -> bool {
         self != Self::Reader
     }
 
-    /// The name of the role, as it is written in the file and on the command line.
+    /// The role's name in the accounts file and on the command line.
     pub fn as_str(self) -> &'static str {
         Self::ALL[self as usize].1
     }
@@ -60,7 +58,7 @@ impl FromStr for Role {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let found = Self::ALL.into_iter().find(|(_, word)| *word == text);
         found.map(|(role, _)| role).ok_or_else(|| {
-            format!("there is no role \"{text}\": use administrator, service or reader")
+            format!("unknown role \"{text}\" (expected administrator, service or reader)")
         })
     }
 }
@@ -70,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_role_reads_back_as_it_is_written() {
+    fn role_names_round_trip() {
         for (role, word) in Role::ALL {
             assert_eq!(role.as_str(), word);
             assert_eq!(word.parse(), Ok(role));

@@ -1,26 +1,26 @@
-//! Subversion's file of rights, as the chapter "Path-Based Authorization" of its book describes it.
+//! Subversion's access rules, as described under "Path-Based Authorization" in the Subversion book.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-/// What somebody may do at a path.
+/// A user's access to a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SvnRight {
-    /// Not even read.
+    /// No access.
     Nothing,
-    /// Read.
+    /// Read only.
     Read,
     /// Read and commit.
     Write,
 }
 
-/// The content of the file.
+/// A parsed access file.
 #[derive(Debug, Default)]
 pub struct SvnAccess {
     /// The members of each `@group`, and the name behind each `&alias`.
     groups: BTreeMap<String, String>,
     rules: Vec<Rule>,
-    /// Lines, with their numbers, that say nothing about accounts and live directories, or cannot be read.
+    /// Lines that are malformed or irrelevant to accounts and live directories, with their numbers.
     pub other_lines: Vec<(usize, String)>,
 }
 
@@ -33,7 +33,7 @@ struct Rule {
 }
 
 impl SvnAccess {
-    /// Reads it. `live` are the directories that nodes check out, such as `/boot`.
+    /// Parses the file. `live` lists the directories that nodes check out, such as `/boot`.
     pub fn parse(text: &str, live: &[&Path]) -> Self {
         let (mut access, mut section) = (Self::default(), String::new());
         for (number, line) in joined_lines(text) {
@@ -71,8 +71,8 @@ impl SvnAccess {
         name != "$anonymous" && live.iter().any(is_related)
     }
 
-    /// The right of a user. The innermost section that names the user decides, that of the repository before the
-    /// general one, and within a section rights add up.
+    /// A user's access to a path. The innermost section that names the user wins, a repository's section takes
+    /// precedence over a global one, and rights within a section are combined.
     pub fn right(&self, user: &str, repository: &str, path: impl AsRef<Path>) -> SvnRight {
         let rules = self
             .rules_of(repository)
@@ -83,7 +83,7 @@ impl SvnAccess {
         ranked.max().map_or(SvnRight::Nothing, |(.., right)| right)
     }
 
-    /// The live directory, and the paths below it at which rights may change in a repository; each before those below it.
+    /// The live directory and the paths below it at which access may change, parents first.
     pub fn boundaries<'a>(&'a self, repository: &str, live: &'a Path) -> BTreeSet<&'a Path> {
         let paths =
             self.rules_of(repository).map(|rule| Path::new(&rule.path).components().as_path());
@@ -102,7 +102,7 @@ impl SvnAccess {
     }
 
     fn names(&self, who: &str, user: &str) -> bool {
-        // Who is not in a group that is defined elsewhere, nobody can tell here.
+        // A group that is defined elsewhere cannot be negated, because its members are unknown.
         if who
             .strip_prefix('~')
             .is_some_and(|it| it.starts_with(['@', '&']) && !self.groups.contains_key(it))
@@ -119,7 +119,7 @@ impl SvnAccess {
     }
 }
 
-/// The lines with their numbers, without comments. An indented line continues the value before.
+/// The numbered lines without comments. An indented line continues the previous value.
 fn joined_lines(text: &str) -> Vec<(usize, String)> {
     let mut lines: Vec<(usize, String)> = Vec::new();
     for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').lines()) {
@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_innermost_section_that_names_a_user_decides() {
+    fn innermost_section_that_names_a_user_wins() {
         let access = SvnAccess::parse(
             "\u{feff}[aliases]\nb = two\n[groups]\nops = one,\n  @more\nmore = &b, @ops\n[/]\n* = r\n@ops = rw\n\
              [/boot/a]\ntwo = rw\n~@ops =\n[west:/boot/a]\ntwo = r\n[:glob:/**/x]\none =\n",

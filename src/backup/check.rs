@@ -1,4 +1,4 @@
-//! Checks archives and directories for damage.
+//! Checks archives and directories for corruption.
 
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -14,8 +14,7 @@ use super::manifest::{ArchiveFormat, SubclusterSummary};
 use super::reader::Reader;
 use super::{Error, file_rules};
 
-/// How often a repository is checked before it counts as damaged: a running server may consolidate
-/// packs while they are read.
+/// Attempts before a repository counts as corrupt. A running server may consolidate packs during a check.
 const MAX_TRIES: u32 = 3;
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -26,15 +25,15 @@ pub struct CheckReport {
     pub format: Option<ArchiveFormat>,
     /// The state of each intact subcluster.
     pub whole: BTreeMap<String, SubclusterSummary>,
-    /// What is wrong, one sentence for each fault.
+    /// One error message for each problem found.
     pub wrong: Vec<String>,
 }
 
-/// Checks an archive: the checksum of each file, and all objects that the references reach. The
-/// archive is extracted below the directory for temporary files.
+/// Checks each file's checksum and every reachable object. Extracts the archive into the system's temporary
+/// directory.
 ///
 /// # Errors
-/// With the first fault.
+/// The first problem found.
 pub fn check_archive(from: impl Read, bases: Vec<Box<dyn Read>>) -> Result<CheckReport, Error> {
     let temporary = std::env::temp_dir();
     let dir = tempfile::Builder::new().prefix("ecconfigd-verify-").tempdir_in(&temporary);
@@ -64,21 +63,20 @@ pub(super) fn check_extracted(
     for name in names {
         let summary = check_one(&repositories, &name)?;
         if summaries.get(name.as_str()) != Some(&summary) {
-            return Err(Error::Damaged(format!("subcluster {name} is not where the backup says")));
+            return Err(Error::Damaged(format!("subcluster {name} does not match the manifest")));
         }
         found.insert(name.to_string(), summary);
     }
     match summaries.keys().find(|name| !found.contains_key(*name)) {
-        Some(name) => Err(Error::Damaged(format!("there is no subcluster {name} in it"))),
+        Some(name) => Err(Error::Damaged(format!("subcluster {name} is missing"))),
         None => Ok(found),
     }
 }
 
-/// Checks a directory: that of the server, which may be running, of a restored server, or of an
-/// archive that was extracted by hand. Writes nothing.
+/// Checks a server's state directory, even while the server runs, or a manually extracted archive. Writes nothing.
 ///
 /// # Errors
-/// If there is nothing to check. Faults are part of the report.
+/// If there is nothing to check. Corruption is returned in the report instead.
 pub fn check_directory(dir: &Path) -> Result<CheckReport, Error> {
     let state = state_of(dir)?;
     let repositories = state.join("repo");
@@ -98,7 +96,7 @@ fn state_of(dir: &Path) -> Result<PathBuf, Error> {
     let candidates = [dir.to_owned(), dir.join(file_rules::STATE)];
     candidates.into_iter().find(|state| state.join("repo").is_dir()).ok_or_else(|| {
         Error::Refused(format!(
-            "there are no repositories to check: {} is no directory",
+            "no repositories to check: {} is not a directory",
             dir.join("repo").display()
         ))
     })
@@ -123,8 +121,8 @@ fn check_one(repositories: &Path, name: &SubclusterName) -> Result<SubclusterSum
         let on_disk = RepositoryFiles::open(&repositories.join(name.as_str()))?;
         let RepositoryState { refs, dangling, .. } = on_disk.read_state()?;
         if let Some((reference, id)) = dangling.first() {
-            let told = format!("{reference} leads to {id}, which is not there");
-            return Err(repository::Error::Corrupt(told));
+            let problem = format!("{reference} points to missing object {id}");
+            return Err(repository::Error::Corrupt(problem));
         }
         let objects = on_disk.check(&refs, |_| true)?;
         let head = on_disk.head(&refs)?;

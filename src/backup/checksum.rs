@@ -1,4 +1,4 @@
-//! Checksums of files, computed while they are read.
+//! File checksums, computed while reading.
 
 use std::io::{self, Read};
 
@@ -41,22 +41,22 @@ impl<R: Read> ChecksumReader<R> {
             0 => {
                 Ok(Checksum { bytes: self.read, sha256: HEXLOWER.encode(&self.sha256.finalize()) })
             }
-            _ => Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the file has become shorter")),
+            _ => Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the file was truncated")),
         }
     }
 
     /// The last 20 bytes, if they are the SHA-1 hash of everything before them, as in packs
     /// (gitformat-pack(5)).
     pub(super) fn trailer(&self) -> Option<&[u8]> {
-        let is_true = self.sha1.clone().finalize()[..] == self.trailer[..];
-        is_true.then_some(&self.trailer)
+        let is_valid = self.sha1.clone().finalize()[..] == self.trailer[..];
+        is_valid.then_some(&self.trailer)
     }
 }
 
 impl<R: Read> Read for ChecksumReader<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let most = usize::try_from(self.left).unwrap_or(usize::MAX).min(buffer.len());
-        let read = self.inner.read(&mut buffer[..most])?;
+        let limit = usize::try_from(self.left).unwrap_or(usize::MAX).min(buffer.len());
+        let read = self.inner.read(&mut buffer[..limit])?;
         let new = &buffer[..read];
         self.sha256.update(new);
         let hashed = self.left.saturating_sub(TRAILER).min(read as u64) as usize;

@@ -1,4 +1,4 @@
-//! Creates an archive of everything that a server has, while it may be running.
+//! Creates an archive of a server's data, even while the server runs.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fs::File;
@@ -35,15 +35,15 @@ pub(super) const DIRECTORIES: [&str; 7] =
 pub struct BackupReport {
     /// The state of each subcluster in the archive.
     pub subclusters: BTreeMap<String, SubclusterSummary>,
-    /// What the archive does not contain, with the reason; one sentence each.
+    /// One warning for each item that the archive omits, with the reason.
     pub left_out: Vec<String>,
 }
 
-/// Writes an archive of everything that the server with this layout has. The server may be running
-/// and is not disturbed. What the backup `since` has is left out.
+/// Writes an archive of the server at `layout` without disturbing it. Omits the files that the backup `since`
+/// already contains.
 ///
 /// # Errors
-/// If a repository is damaged, or a file cannot be read or written.
+/// If a repository is corrupt, or a file cannot be read or written.
 pub fn create(
     layout: &Layout,
     since: Option<Box<dyn Read>>,
@@ -63,18 +63,18 @@ pub fn create(
         writer.directory(&format!("{STATE}{directory}"), mode)?;
     }
     server_files(layout, &mut writer)?;
-    let mut made = BackupReport { subclusters: BTreeMap::new(), left_out: Vec::new() };
+    let mut report = BackupReport { subclusters: BTreeMap::new(), left_out: Vec::new() };
     let dir = layout.repositories();
     for name in RepositoryFiles::names(&dir).map_err(Error::file(&dir))? {
-        match repository(&mut writer, &dir, &name, &mut made.left_out)? {
-            Some(summary) => _ = made.subclusters.insert(name.to_string(), summary),
-            None => made.left_out.push(format!(
-                "{name} is a Subversion repository of the original, and not in the backup"
+        match repository(&mut writer, &dir, &name, &mut report.left_out)? {
+            Some(summary) => _ = report.subclusters.insert(name.to_string(), summary),
+            None => report.left_out.push(format!(
+                "skipped {name}, which is one of the original's Subversion repositories"
             )),
         }
     }
-    writer.finish(made.subclusters.clone())?;
-    Ok(made)
+    writer.finish(report.subclusters.clone())?;
+    Ok(report)
 }
 
 fn member(layout: &Layout) -> Result<Option<ArchivedMember>, Error> {
@@ -85,12 +85,11 @@ fn member(layout: &Layout) -> Result<Option<ArchivedMember>, Error> {
 
 fn server_files(layout: &Layout, writer: &mut Writer<impl Write>) -> Result<(), Error> {
     let accounts = accounts::AccountsFile::of(layout);
-    // A running server still knows the accounts that it has read, but a restored one would have
-    // none.
+    // A running server still has its accounts in memory, but a restored one would have none.
     let known = accounts.read().map_err(|error| Error::Accounts(error.to_string()))?;
     if known.is_empty() {
         let path = accounts.path().display();
-        return Err(Error::Accounts(format!("there is nobody in {path}")));
+        return Err(Error::Accounts(format!("{path} contains no accounts")));
     }
     for file in PRIVATE.iter().chain(&PLAIN) {
         let path = layout.state().join(file);
@@ -118,7 +117,7 @@ fn repository(
     };
     let RepositoryState { refs, journal, dangling } = on_disk.read_state().map_err(corrupt)?;
     left_out.extend(dangling.iter().map(|(reference, id)| {
-        format!("{reference} of subcluster {name} leads to {id}, which is not there: it is not in the backup")
+        format!("skipped {reference} in subcluster {name}, which points to missing object {id}")
     }));
     for directory in DIRECTORIES {
         let path = in_repository(name, directory);
@@ -140,7 +139,7 @@ fn repository(
         on_disk.logs(|id| ids.contains(&id)).map_err(Error::file(on_disk.path()))?
     {
         let path = in_repository(name, &file);
-        // If the name of a branch is too long for the archive, only its log is left out.
+        // If a branch name is too long for the archive, only its reflog is omitted.
         if writer.takes(&path) {
             writer.bytes(&path, &content)?;
         }
@@ -158,15 +157,15 @@ fn repository(
 struct Objects<'a> {
     name: &'a SubclusterName,
     on_disk: &'a RepositoryFiles,
-    /// The files that the archive has, by their names in the repository.
+    /// The files already archived, by their paths in the repository.
     done: HashSet<String>,
-    /// The objects that the archive has.
+    /// The objects already archived.
     ids: HashSet<Id>,
 }
 
 impl Objects<'_> {
-    /// Adds files until the archive has all objects that `refs` reach, and returns their number. If
-    /// a pack is consolidated before it is read, its objects are found in the new pack.
+    /// Adds files until every object reachable from `refs` is archived, and returns the object count. If a pack is
+    /// consolidated before it is read, the next pass finds its objects in the new pack.
     fn add_all(
         &mut self,
         writer: &mut Writer<impl Write>,
@@ -191,7 +190,7 @@ impl Objects<'_> {
         }
     }
 
-    /// Adds all files with objects that the archive does not have yet.
+    /// Adds every object file that is not archived yet.
     fn add_new_files(&mut self, writer: &mut Writer<impl Write>) -> Result<(), Error> {
         let files = self.on_disk.object_files();
         for file in files.map_err(Error::file(self.on_disk.path()))? {
@@ -221,7 +220,7 @@ impl Objects<'_> {
         opened_index.read_to_end(&mut content).map_err(Error::file(Path::new(&index)))?;
         let damaged = |file: &str| Error::CorruptRepository {
             subcluster: self.name.to_string(),
-            source: repository::Error::Corrupt(format!("{file} is damaged")),
+            source: repository::Error::Corrupt(format!("{file} is corrupt")),
         };
         let ids = pack_ids(&content).ok_or_else(|| damaged(&index))?;
         let hash = writer.file(&in_repository(self.name, &pack), &opened_pack)?;
