@@ -1,4 +1,4 @@
-//! Errors of backups.
+//! Backup errors.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -11,12 +11,12 @@ use super::file_rules::MAX_ENTRIES;
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The archive cannot be written.
-    #[error("the backup cannot be written: {0}")]
+    #[error("cannot write the backup: {0}")]
     Write(io::Error),
     /// The archive cannot be read.
-    #[error("the backup cannot be read: {0}")]
+    #[error("cannot read the backup: {0}")]
     Read(io::Error),
-    /// A file outside of the archive cannot be read or written.
+    /// A file outside the archive cannot be read or written.
     #[error("{}: {source}", path.display())]
     File {
         /// The path of the file.
@@ -24,41 +24,46 @@ pub enum Error {
         /// The cause.
         source: io::Error,
     },
-    /// The input is no backup.
-    #[error("this is no backup of ecconfigd: {0}")]
+    /// The input is not a backup.
+    #[error("not an ecconfigd backup: {0}")]
     NotABackup(String),
-    /// The backup was created by a newer program.
+    /// A newer version of ecconfigd created the backup.
     #[error(
-        "this backup is of form {format}, and this program (ecconfigd {}) knows form {} and older ones: use ecconfigd {program} or a newer one",
+        "unsupported backup format {format}\n\
+         note: ecconfigd {} reads formats up to {}\n\
+         hint: use ecconfigd {program} or later",
         env!("CARGO_PKG_VERSION"),
         super::manifest::FORMAT
     )]
     Newer {
-        /// The version of the format.
+        /// The format version.
         format: u32,
-        /// The version of the program.
+        /// The version of ecconfigd that created it.
         program: String,
     },
-    /// The content of the archive has changed since it was created.
-    #[error("this backup is damaged: {0}")]
+    /// The archive's content has changed since it was created.
+    #[error("the backup is corrupt: {0}")]
     Damaged(String),
-    /// The accounts cannot be read, and would be missing in the backup.
-    #[error("there would be no accounts in this backup: {0}; fix that first (ecconfigd passwd)")]
+    /// The accounts cannot be read, so the backup would lack them.
+    #[error(
+        "cannot back up the accounts: {0}\n\
+         hint: repair the accounts file first; to create an account, run `ecconfigd users add NAME`"
+    )]
     Accounts(String),
-    /// A repository is damaged.
-    #[error("subcluster {subcluster} is not whole: {source}")]
+    /// A repository is corrupt.
+    #[error("subcluster {subcluster} is corrupt: {source}")]
     CorruptRepository {
-        /// The name of the subcluster.
+        /// The subcluster name.
         subcluster: String,
         /// The cause.
         source: repository::Error,
     },
     /// There are more files than a backup can hold.
     #[error(
-        "there are more files than a backup can hold ({MAX_ENTRIES}): run git gc in the repositories"
+        "too many files for a backup (the limit is {MAX_ENTRIES})\nhint: run `git gc` in each repository"
     )]
     TooMany,
-    /// The request cannot be fulfilled. The reason is for the administrator.
+    /// The request is not valid for this backup or directory.
     #[error("{0}")]
     Refused(String),
 }
@@ -69,7 +74,7 @@ impl Error {
         |source| Self::File { path, source }
     }
 
-    /// Whether the checked content is at fault, and not the attempt to read it.
+    /// Whether the content is invalid, as opposed to unreadable.
     pub fn is_content_error(&self) -> bool {
         use Error::{CorruptRepository, Damaged, Newer, NotABackup};
         matches!(self, Damaged(_) | Newer { .. } | NotABackup(_) | CorruptRepository { .. })

@@ -1,9 +1,8 @@
-//! The files that an archive may contain, and their limits. No other file is written into an archive,
-//! or extracted from one.
+//! The allowlist of files in an archive, with their limits. No other file is archived or extracted.
 
 use ecconfigd_repository::{FileKind, SubclusterName, file_kind};
 
-/// The directory in the archive with the files of the server.
+/// The archive directory that holds the server's files.
 pub(super) const STATE: &str = "ecconfigd";
 pub(super) const FORMAT: &str = "ecconfigd-backup/format.json";
 pub(super) const MANIFEST: &str = "ecconfigd-backup/manifest.json";
@@ -17,9 +16,9 @@ pub(super) const PRIVATE: [&str; 6] = [
     "apache/server.key",
     INTRODUCTION,
 ];
-/// Files below [`STATE`] that everybody may read.
+/// World-readable files below [`STATE`].
 pub(super) const PLAIN: [&str; 2] = ["nodes", "apache/server.crt"];
-/// The list of the members of the cluster.
+/// The cluster's member list.
 pub(super) const INTRODUCTION: &str = "cluster/introduction";
 
 /// The rule for a file in an archive.
@@ -56,14 +55,14 @@ pub(super) fn rule_for(path: &str) -> Option<FileRule> {
     }
 }
 
-/// The name in the archive of a file in a repository.
+/// The archive path of a file in a repository.
 pub(super) fn in_repository(name: &SubclusterName, file: &str) -> String {
     format!("{STATE}/repo/{name}/{file}")
 }
 
 /// Maximum number of files and directories.
 pub(super) const MAX_ENTRIES: usize = 1_000_000;
-/// Maximum size of a file that is no pack, in bytes.
+/// Maximum size of any file other than a pack, in bytes.
 pub(super) const MAX_FILE: u64 = 256 << 20;
 /// Maximum size of a pack, in bytes.
 pub(super) const MAX_PACK: u64 = 1 << 40;
@@ -77,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_server_has_is_known_and_private_where_it_must_be() {
+    fn server_files_are_allowed_and_secrets_are_private() {
         for path in ["ecconfigd/accounts", "ecconfigd/apache/server.key", FORMAT, MANIFEST] {
             assert_eq!(rule_for(path).unwrap().mode, 0o600, "{path}");
         }
@@ -87,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_else_is() {
+    fn all_other_paths_are_rejected() {
         for path in [
             "",
             "/etc/passwd",

@@ -1,17 +1,15 @@
-//! Backups: everything that a server has in one tar archive, which administrators can also extract
-//! by hand.
+//! Backups: all of a server's data in one tar archive, which administrators can also extract manually.
 //!
-//! `ecconfigd/…` in the archive has the files of `/var/ecconfigd`: real repositories, accounts, key
-//! and certificate, and the list of members of a cluster, but not its replicated log. The first
-//! file is `ecconfigd-backup/format.json`, which tells whether this program can read the rest. The
-//! last one is `ecconfigd-backup/manifest.json`, with the checksum of each file and the state of
-//! each subcluster. An archive without it is incomplete.
+//! `ecconfigd/…` in the archive mirrors `/var/ecconfigd`: usable repositories, accounts, key, certificate and the
+//! cluster's member list, but not the replicated log. The first file, `ecconfigd-backup/format.json`, identifies the
+//! format version. The last, `ecconfigd-backup/manifest.json`, holds each file's checksum and each subcluster's state.
+//! An archive without it is incomplete.
 //!
-//! An archive is created while a server may be changing the files (`create`): first the references
-//! are read, then the packs, until the archive has all objects that the references reach.
+//! The server may change its files during a backup, so `create` reads the references first, and then adds packs until
+//! every reachable object is archived.
 //!
-//! Invariant: an archive is hostile input (`reader`, `file_rules`). No file is extracted that
-//! a backup cannot contain, and nothing is put in place before the whole archive has been checked.
+//! Invariant: an archive is untrusted input (`reader`, `file_rules`). Only allowlisted files are extracted, and nothing
+//! is moved into place until the entire archive has been verified.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 

@@ -7,29 +7,29 @@ use serde::{Deserialize, Serialize};
 
 use super::checksum::Checksum;
 
-/// The version of the format. Programs refuse archives with a newer version than they know.
+/// The current format version. Archives with a later version are rejected.
 pub(super) const FORMAT: u32 = 2;
-/// The version of backups that build on no other one, which earlier programs can restore.
+/// The format version of full backups, which older releases can restore.
 pub(super) const FULL_FORMAT: u32 = 1;
 
 /// The header: the first file of an archive. Newer versions of the format keep these fields.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ArchiveFormat {
-    /// The version of the format.
+    /// The format version.
     pub format: u32,
     /// The version of the program that created the archive.
     pub program: String,
-    /// The time at which the archive was created, in seconds since 1970.
+    /// The creation time in Unix seconds.
     pub made: i64,
-    /// The cluster of which the server was a member.
+    /// Set if the server was a cluster member.
     #[serde(default)]
     pub member: Option<ArchivedMember>,
 }
 
-/// The cluster of a server.
+/// A server's cluster membership at the time of the backup.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ArchivedMember {
-    /// The host name of the server.
+    /// The server's host name.
     pub name: String,
     /// The host names of all members.
     pub members: Vec<String>,
@@ -41,7 +41,7 @@ pub(super) struct Manifest {
     pub(super) subclusters: BTreeMap<String, SubclusterSummary>,
     /// All files except the manifest, by their names in the archive.
     pub(super) files: BTreeMap<String, Checksum>,
-    /// The files that were left out because an earlier backup has them.
+    /// The files omitted because an earlier backup contains them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) inherited: BTreeMap<String, Checksum>,
 }
@@ -55,6 +55,6 @@ pub struct SubclusterSummary {
     pub commit: Option<Id>,
     /// The number of references.
     pub references: usize,
-    /// The number of objects that the references reach.
+    /// The number of reachable objects.
     pub objects: usize,
 }

@@ -1,5 +1,4 @@
-//! Extracts archives. Only files that a backup can contain are written, each of them once, into a
-//! directory to which nobody else writes.
+//! Extracts archives. Writes only allowlisted files, each at most once, into a private directory.
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, OpenOptions, Permissions};
@@ -17,7 +16,8 @@ use super::file_rules::{self, MAX_ENTRIES, in_repository, rule_for};
 use super::manifest::{self, ArchiveFormat, Manifest};
 use super::{Error, incremental};
 
-const NO_TAR: &str = "it is no tar archive; if it is compressed, unpack it first, as with zcat FILE | ecconfigd restore -";
+const NO_TAR: &str = "the file is not a tar archive\n\
+     hint: if it is compressed, decompress it first, as in `zcat FILE | ecconfigd restore -`";
 
 /// An archive whose header file has been read.
 pub(super) struct Reader<'a, R: Read> {
@@ -28,19 +28,22 @@ pub(super) struct Reader<'a, R: Read> {
 }
 
 impl<'a, R: Read> Reader<'a, R> {
-    /// Reads the header file. Fails if the input is no backup, or one of a newer program.
+    /// Reads the header file. Fails if the input is not a backup or has a newer format.
     pub(super) fn new(archive: &'a mut Archive<R>) -> Result<Self, Error> {
-        // The header of each entry has its name and length. Extensions that replace them are
-        // refused as unknown entries.
+        // Each entry's header holds its name and length. Extensions that override them are rejected as unknown entry
+        // types.
         let mut entries = archive.entries().map_err(Error::Read)?.raw(true);
         let not_ours = |what: &str| Error::NotABackup(what.into());
-        let first = entries.next().ok_or_else(|| not_ours("it is empty"))?;
+        let first = entries.next().ok_or_else(|| not_ours("the file is empty"))?;
         let first = first.map_err(|error| match is_content_error(&error) {
             true => not_ours(NO_TAR),
             false => Error::Read(error),
         })?;
         if first.path_bytes()[..] != *file_rules::FORMAT.as_bytes() {
-            return Err(not_ours(&format!("it does not begin with {}", file_rules::FORMAT)));
+            return Err(not_ours(&format!(
+                "the archive does not begin with {}",
+                file_rules::FORMAT
+            )));
         }
         let (format, sum) = json::<serde_json::Value>(first, file_rules::FORMAT)?;
         let version = |name: &str| format.get(name).cloned().unwrap_or_default();
@@ -56,12 +59,13 @@ impl<'a, R: Read> Reader<'a, R> {
     }
 
     /// Extracts all files below `dir`, which must be empty, and compares them with the manifest.
-    /// `bases` are the backups that this one builds on.
+    /// `bases` are the backups that an incremental backup depends on.
     pub(super) fn extract(self, dir: &Path, bases: Vec<Box<dyn Read>>) -> Result<Manifest, Error> {
         let mut manifest = self.read(Some(dir))?;
         incremental::supply(dir, std::mem::take(&mut manifest.inherited), bases)?;
         for name in manifest.subclusters.keys() {
-            let bad = || Error::Damaged(format!("\"{}\" is no name", name.escape_debug()));
+            let bad =
+                || Error::Damaged(format!("invalid subcluster name \"{}\"", name.escape_debug()));
             let name = SubclusterName::new(name).ok_or_else(bad)?;
             for directory in DIRECTORIES {
                 make_dir(&dir.join(in_repository(&name, directory)))?;
@@ -70,7 +74,7 @@ impl<'a, R: Read> Reader<'a, R> {
         Ok(manifest)
     }
 
-    /// Compares the files of this archive with its manifest, and writes them below `dir` if there is one.
+    /// Verifies the files against the manifest, and writes them below `dir` if it is given.
     pub(super) fn read(mut self, dir: Option<&Path>) -> Result<Manifest, Error> {
         while let Some(entry) = self.entries.next() {
             let entry = entry.map_err(cannot_read)?;
@@ -79,34 +83,35 @@ impl<'a, R: Read> Reader<'a, R> {
                 return Err(Error::TooMany);
             }
             let path = entry.path_bytes().into_owned();
-            let told = String::from_utf8_lossy(&path).escape_debug().to_string();
-            let damaged = |what| Error::Damaged(format!("\"{told}\" {what}"));
+            let name = String::from_utf8_lossy(&path).escape_debug().to_string();
+            let damaged = |what| Error::Damaged(format!("\"{name}\" {what}"));
             match entry.header().entry_type() {
                 // Directories are created when a file needs them.
                 EntryType::Directory => continue,
                 EntryType::Regular => {}
                 _ => return Err(damaged("is neither a file nor a directory")),
             }
-            let path = String::from_utf8(path).map_err(|_| damaged("is no name in a backup"))?;
+            let path =
+                String::from_utf8(path).map_err(|_| damaged("is not allowed in a backup"))?;
             if path == file_rules::MANIFEST {
                 let (manifest, _) = json::<Manifest>(entry, file_rules::MANIFEST)?;
                 return self.finish(manifest);
             }
-            let place = rule_for(&path).ok_or_else(|| damaged("is no name in a backup"))?;
-            if entry.size() > place.max_length {
+            let rule = rule_for(&path).ok_or_else(|| damaged("is not allowed in a backup"))?;
+            if entry.size() > rule.max_length {
                 return Err(damaged("is too large"));
             }
             if self.files.contains_key(&path) {
-                return Err(damaged("is in it twice"));
+                return Err(damaged("appears twice"));
             }
             let length = entry.size();
             let sum = match dir {
-                Some(dir) => write(&dir.join(&path), entry, length, place.mode)?,
+                Some(dir) => write(&dir.join(&path), entry, length, rule.mode)?,
                 None => copy_summing(entry, length, &mut io::sink(), Path::new(&path))?,
             };
             self.files.insert(path, sum);
         }
-        Err(Error::Damaged("it ends too early".into()))
+        Err(Error::Damaged("the archive is truncated".into()))
     }
 
     fn finish(self, manifest: Manifest) -> Result<Manifest, Error> {
@@ -115,15 +120,13 @@ impl<'a, R: Read> Reader<'a, R> {
             self.files.keys().chain(manifest.files.keys()).find(|path| differs(path))
         {
             let path = path.escape_debug();
-            return Err(Error::Damaged(format!(
-                "\"{path}\" is not what it was when the backup was made"
-            )));
+            return Err(Error::Damaged(format!("checksum mismatch for \"{path}\"")));
         }
         Ok(manifest)
     }
 }
 
-/// Whether the content of the archive is at fault, and not the attempt to read it.
+/// Whether the archive is invalid, as opposed to unreadable.
 fn is_content_error(error: &io::Error) -> bool {
     use io::ErrorKind::{InvalidData, InvalidInput, Other, UnexpectedEof};
     matches!(error.kind(), InvalidData | InvalidInput | Other | UnexpectedEof)
@@ -138,7 +141,7 @@ fn cannot_read(error: io::Error) -> Error {
 
 /// Reads a JSON file of the archive.
 fn json<T: DeserializeOwned>(entry: impl Read, path: &str) -> Result<(T, Checksum), Error> {
-    let limit = rule_for(path).map_or(0, |place| place.max_length);
+    let limit = rule_for(path).map_or(0, |rule| rule.max_length);
     let mut content = Vec::new();
     entry.take(limit + 1).read_to_end(&mut content).map_err(cannot_read)?;
     let length = content.len() as u64;
@@ -158,12 +161,12 @@ fn write(path: &Path, content: impl Read, length: u64, mode: u32) -> Result<Chec
     let mut options = OpenOptions::new();
     let file = options.write(true).create_new(true).mode(mode).open(path);
     let mut file = file.map_err(Error::file(path))?;
-    // The permissions do not depend on the umask: clients on this machine need the certificate.
+    // Ignore the umask, because local clients must be able to read the certificate.
     file.set_permissions(Permissions::from_mode(mode)).map_err(Error::file(path))?;
     copy_summing(content, length, &mut file, path)
 }
 
-/// Unlike [`io::copy`], this tells whether reading or writing has failed.
+/// Unlike [`io::copy`], this distinguishes read errors from write errors.
 fn copy_summing(
     content: impl Read,
     length: u64,
@@ -175,20 +178,20 @@ fn copy_summing(
     while let read @ 1.. = summing.read(&mut buffer).map_err(cannot_read)? {
         to.write_all(&buffer[..read]).map_err(Error::file(path))?;
     }
-    summing.finish().map_err(|_| Error::Damaged("it ends too early".into()))
+    summing.finish().map_err(|_| Error::Damaged("the archive is truncated".into()))
 }
 
-/// Creates a directory and those above it.
+/// Creates a directory and its parents.
 pub(super) fn make_dir(path: &Path) -> Result<(), Error> {
     let path: PathBuf = path.components().collect();
     if path.is_dir() {
         return Ok(());
     }
-    if let Some(above) = path.parent() {
-        make_dir(above)?;
+    if let Some(parent) = path.parent() {
+        make_dir(parent)?;
     }
-    let is_open = path.ends_with("ecconfigd/apache") || path.ends_with("ecconfigd");
-    let mode = if is_open { 0o755 } else { 0o750 };
+    let is_public = path.ends_with("ecconfigd/apache") || path.ends_with("ecconfigd");
+    let mode = if is_public { 0o755 } else { 0o750 };
     DirBuilder::new().mode(mode).create(&path).map_err(Error::file(&path))?;
     fs::set_permissions(&path, Permissions::from_mode(mode)).map_err(Error::file(&path))
 }

@@ -1,8 +1,8 @@
 //! Restores backups.
 //!
-//! The archive is extracted and checked in a directory below `/var/ecconfigd`, which may be a
-//! mounted disk. When everything is complete, that directory is renamed, and its content is moved
-//! up. If the process is killed in between, the next start completes the move.
+//! The archive is extracted and verified in a subdirectory of `/var/ecconfigd`, which may be a mount point. That
+//! subdirectory is then renamed and its content moved up. If the process is killed in between, the next start
+//! completes the move.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -23,7 +23,7 @@ use super::reader::Reader;
 
 /// The directory into which the archive is extracted.
 const UNFINISHED: &str = ".restoring";
-/// The directory with the complete content, which only has to be moved.
+/// The directory after verification, when its content only remains to be moved.
 const EXTRACTED: &str = ".restored";
 /// Files that may exist in an empty directory.
 const IGNORED_NAMES: [&str; 4] = ["lock", "lost+found", UNFINISHED, EXTRACTED];
@@ -31,12 +31,11 @@ const IGNORED_NAMES: [&str; 4] = ["lock", "lost+found", UNFINISHED, EXTRACTED];
 /// The role of the restored server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RestoreMode {
-    /// The server stands alone, as before.
+    /// A standalone server, as before.
     Alone,
-    /// The server is the same member as before, in a cluster whose other members still run: it gets
-    /// a new number in the cluster, and all data from them.
+    /// The same member of a cluster that is still running. It gets a new member ID and all data from the others.
     Member,
-    /// The server is the first member of a new cluster, because the old cluster is lost.
+    /// The first member of a new cluster, because the old cluster is lost.
     NewCluster,
 }
 
@@ -44,7 +43,7 @@ pub enum RestoreMode {
 /// name of this server. Returns the state of each subcluster.
 ///
 /// # Errors
-/// With a reason for the administrator. The directory is empty then, as before.
+/// If the directory is not empty, the mode does not fit the backup, or the backup is corrupt. Nothing is restored.
 pub fn restore(
     layout: &Layout,
     from: impl Read,
@@ -66,8 +65,10 @@ pub fn restore(
         let _ = fs::remove_dir_all(&unfinished);
     }
     let summaries = restored?;
-    let whole = state.join(EXTRACTED);
-    fs::rename(&unfinished, &whole).and_then(|()| sync_dir(&state)).map_err(Error::file(&whole))?;
+    let extracted = state.join(EXTRACTED);
+    fs::rename(&unfinished, &extracted)
+        .and_then(|()| sync_dir(&state))
+        .map_err(Error::file(&extracted))?;
     complete_restore(layout)?;
     Ok(summaries)
 }
@@ -80,7 +81,7 @@ fn extract_checked(
 ) -> Result<BTreeMap<String, SubclusterSummary>, Error> {
     let manifest = reader.extract(dir, bases)?;
     let summaries = check_extracted(dir, &manifest.subclusters)?;
-    // A member gets the repositories from the others; a new cluster has no other members yet.
+    // A member gets its repositories from the others, and a new cluster has no other members yet.
     let superfluous = match form {
         RestoreMode::Member => "repo",
         RestoreMode::Alone | RestoreMode::NewCluster => "cluster",
@@ -93,8 +94,8 @@ fn extract_checked(
     Ok(summaries)
 }
 
-/// Completes a restore that was killed: moves complete content, and removes incomplete content. No
-/// other process may be using the directory.
+/// Cleans up after an interrupted restore by moving verified content into place and removing the rest. No other
+/// process may be using the directory.
 ///
 /// # Errors
 /// If a file cannot be moved or removed.
@@ -137,28 +138,40 @@ fn check_empty(state: &Path) -> Result<(), Error> {
     found.sort();
     let state = state.display();
     Err(Error::Refused(format!(
-        "{state} is not empty ({}), so nothing was restored. To move its content away, run `mkdir -m 700 {state}.old && find {state}/* -prune ! -name lost+found -exec mv -t {state}.old {{}} +`.",
+        "{state} is not empty ({})\n\
+         note: nothing was restored\n\
+         hint: to move its contents aside, run `mkdir -m 700 {state}.old && find {state}/* -prune ! -name \
+         lost+found -exec mv -t {state}.old {{}} +`",
         found.join(", "),
     )))
 }
 
-/// Checks that the server with this host name can take the requested role.
+/// Checks that the requested mode is valid for this backup and host.
 fn check_mode(form: RestoreMode, archive: &ArchiveFormat, host: &str) -> Result<(), Error> {
-    let refused = |what: String| Err(Error::Refused(what));
+    let reject = |reason: String| Err(Error::Refused(reason));
     match (form, &archive.member) {
-        (RestoreMode::Alone | RestoreMode::NewCluster, None) | (RestoreMode::NewCluster, Some(_)) => Ok(()),
-        (RestoreMode::Alone, Some(member)) => refused(format!(
-            "this backup is of {}, a member of a cluster with {}: say --member if others of them live, from whom this server then gets everything, or --force-new-cluster if all are lost for good",
+        (RestoreMode::Alone, None) | (RestoreMode::NewCluster, _) => Ok(()),
+        (RestoreMode::Alone, Some(member)) => reject(format!(
+            "this backup is from {}, a member of a cluster ({})\n\
+             hint: if other members are still running, add `--member` to get the current data from them\n\
+             hint: if all members are permanently lost, add `--force-new-cluster`",
             member.name,
             member.members.join(", "),
         )),
-        (RestoreMode::Member, None) => refused(
-            "this backup is of a server that stood alone, so it can be no member again: restore it without --member, or let a new server in with eccfg join".into(),
+        (RestoreMode::Member, None) => reject(
+            "cannot use --member with a backup from a standalone server\n\
+             hint: restore it without `--member`\n\
+             hint: to add a new server to a cluster, run `eccfg join HOST`"
+                .into(),
         ),
-        (RestoreMode::Member, Some(member)) if !is_same_node(&member.name, host) => refused(format!(
-            "this backup is of {}, and this server is {host}: two with one key would be taken for each other; install this one anew and let it in with eccfg join",
-            member.name,
-        )),
+        (RestoreMode::Member, Some(member)) if !is_same_node(&member.name, host) => {
+            reject(format!(
+                "this backup is from {}, but this server is {host}\n\
+             note: two servers with the same key could not be told apart\n\
+             hint: start this server without the backup, and run `eccfg join HOST`",
+                member.name,
+            ))
+        }
         (RestoreMode::Member, Some(_)) => Ok(()),
     }
 }

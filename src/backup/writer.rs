@@ -19,7 +19,7 @@ use super::manifest::Manifest;
 pub(super) struct Writer<W: Write> {
     tar: Builder<W>,
     files: BTreeMap<String, Checksum>,
-    /// The files of the backup that this one builds on.
+    /// The files of the base backup.
     pub(super) earlier: BTreeMap<String, Checksum>,
     inherited: BTreeMap<String, Checksum>,
     entries: usize,
@@ -28,16 +28,14 @@ pub(super) struct Writer<W: Write> {
 }
 
 impl<W: Write> Writer<W> {
-    /// Begins an archive. Its files belong to the owner of `state`, for administrators who extract
-    /// it by hand.
+    /// Starts an archive. Its entries get the owner of `state`, for administrators who extract it manually.
     pub(super) fn new(to: W, state: &Path, made: i64) -> Result<Self, Error> {
         let owner = std::fs::metadata(state).map_err(Error::file(state))?;
         let mut header = Header::new_ustar();
         header.set_mtime(made.try_into().unwrap_or_default());
         header.set_uid(owner.uid().into());
         header.set_gid(owner.gid().into());
-        // A name that cannot be looked up or is too long is left out: the archive has the number of
-        // the account.
+        // If a name cannot be looked up or is too long, the numeric ID is enough.
         if let Ok(Some(user)) = User::from_uid(Uid::from_raw(owner.uid())) {
             let _ = header.set_username(&user.name);
         }
@@ -54,7 +52,6 @@ impl<W: Write> Writer<W> {
         })
     }
 
-    /// Adds a directory.
     pub(super) fn directory(&mut self, path: &str, mode: u32) -> Result<(), Error> {
         let mut header = self.entry(&format!("{path}/"), mode, 0)?;
         header.set_entry_type(EntryType::Directory);
@@ -62,7 +59,6 @@ impl<W: Write> Writer<W> {
         self.tar.append(&header, std::io::empty()).map_err(Error::Write)
     }
 
-    /// Adds a file with this content.
     pub(super) fn bytes(&mut self, path: &str, content: &[u8]) -> Result<(), Error> {
         self.stream(path, Cursor::new(content), content.len() as u64).map(drop)
     }
@@ -72,8 +68,7 @@ impl<W: Write> Writer<W> {
         self.bytes(path, &content)
     }
 
-    /// Adds an open file with its current length. Returns the hash at its end, if it is the hash of
-    /// everything before it.
+    /// Adds an open file at its current length. Returns its trailer, if that is a valid pack checksum.
     pub(super) fn file(&mut self, path: &str, file: &File) -> Result<Option<Vec<u8>>, Error> {
         let length = file.metadata().map_err(Error::file(Path::new(path)))?.len();
         self.stream(path, file, length)
@@ -85,12 +80,12 @@ impl<W: Write> Writer<W> {
         mut content: impl Read + Seek,
         length: u64,
     ) -> Result<Option<Vec<u8>>, Error> {
-        let place = rule_for(path)
-            .ok_or_else(|| Error::Refused(format!("{path} is no file of a backup")))?;
-        if length > place.max_length {
-            let limit = place.max_length;
+        let rule = rule_for(path)
+            .ok_or_else(|| Error::Refused(format!("{path} is not allowed in a backup")))?;
+        if length > rule.max_length {
+            let limit = rule.max_length;
             return Err(Error::Refused(format!(
-                "{path} is too large for a backup: it has {length} bytes, the limit is {limit}"
+                "{path} is too large for a backup ({length} bytes, the limit is {limit})"
             )));
         }
         if let Some(earlier) = self.earlier.remove(path) {
@@ -103,7 +98,7 @@ impl<W: Write> Writer<W> {
             }
             content.rewind().map_err(Error::file(Path::new(path)))?;
         }
-        let mut header = self.entry(path, place.mode, length)?;
+        let mut header = self.entry(path, rule.mode, length)?;
         header.set_entry_type(EntryType::Regular);
         header.set_cksum();
         let mut content = ChecksumReader::new(content, length);
@@ -126,13 +121,12 @@ impl<W: Write> Writer<W> {
         Ok(header)
     }
 
-    /// Whether the archive can have a file with this name: the name must fit into the header of an
-    /// entry.
+    /// Whether this path is allowed and short enough for a tar header.
     pub(super) fn takes(&self, path: &str) -> bool {
         rule_for(path).is_some() && self.header.clone().set_path(path).is_ok()
     }
 
-    /// Adds the manifest and ends the archive.
+    /// Appends the manifest and completes the archive.
     pub(super) fn finish(
         mut self,
         subclusters: BTreeMap<String, super::SubclusterSummary>,
