@@ -1,10 +1,11 @@
-//! The commands that administrators run beside the server.
+//! The administrative subcommands.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Subcommand;
 use ecconfigd_accounts::Role;
+use ecconfigd_base::help::examples;
 use ecconfigd_base::print::OutputFormat;
 use ecconfigd_repository::SubclusterName;
 use ecconfigd_validation::ReportFormat;
@@ -12,183 +13,243 @@ use ecconfigd_validation::ReportFormat;
 use super::subversion::{self, ImportOptions, TakeoverOptions};
 use crate::daemon::commands::create_token::parse_time;
 
-/// What to do instead of serving.
+/// A command that runs instead of the server.
 #[derive(Debug, Subcommand)]
 pub(crate) enum HostCommand {
-    /// Set the password of an account, or make an account.
+    /// Set an account's password.
     ///
-    /// Asks on a terminal; otherwise reads the first line of the standard input. A running server
-    /// notices.
+    /// Prompts on a terminal, and otherwise reads the first line of standard input. The change takes effect
+    /// immediately, on all members of the cluster.
+    #[command(after_help = examples(&[
+        "ecconfigd passwd admin",
+        "ecconfigd passwd --create --role reader monitoring",
+    ]))]
     Passwd(PasswdOptions),
-    /// List the accounts: role, last login at this server, and where the password is from.
-    #[command(args_conflicts_with_subcommands = true)]
+    /// List, add and delete accounts, or change their roles.
+    ///
+    /// Without a subcommand, lists each account with its role, its last login on this server, and how its password is
+    /// stored.
+    #[command(args_conflicts_with_subcommands = true, after_help = examples(&[
+        "ecconfigd users",
+        "ecconfigd users add --role administrator postmaster",
+    ]))]
     Users {
         #[command(subcommand)]
         command: Option<UsersCommand>,
-        /// The same as `users delete`.
+        /// Alias for `users delete`.
         #[arg(long, value_name = "NAME", hide = true)]
         delete: Option<String>,
     },
-    /// List the servers of the cluster, how they are and how far they have come, and who was admitted
-    /// and is no member: exit code 1 if a member does not answer.
+    /// List or remove the servers in the cluster.
     ///
-    /// Asks the server of this machine, or where --listen says.
+    /// Without a subcommand, shows each member's role, health and replication lag, and any servers that were admitted
+    /// but have not joined. Exits with status 1 if a member is unreachable or unhealthy. Queries the server on this
+    /// host, or the one at --listen.
+    #[command(args_conflicts_with_subcommands = true, after_help = examples(&[
+        "ecconfigd members",
+        "ecconfigd members --format json",
+        "ecconfigd members --address cm2=192.0.2.12",
+    ]))]
     Members {
-        /// Put a server out of the cluster instead: its key opens nothing any more at any member,
-        /// whether it is listed or not. It comes back by eccfg join alone.
-        #[arg(long, value_name = "NAME")]
-        put_out: Option<String>,
-        /// Have the server look for the member NAME at this address, too, until it is restarted:
-        /// when members have moved, do not find each other, and so take no commit of a new list.
-        #[arg(long, value_name = "NAME=HOST[:PORT]", value_parser = name_and_address,
-              conflicts_with = "put_out")]
-        at: Vec<(String, String)>,
-        /// For people, or for programs.
+        #[command(subcommand)]
+        command: Option<MembersCommand>,
+        /// Alias for `members remove`.
+        #[arg(long = "put-out", value_name = "NAME", hide = true)]
+        remove: Option<String>,
+        /// Also try this address for member NAME, until the server restarts. Use it when members have moved and cannot
+        /// reach each other to commit the new member list.
+        #[arg(long = "address", alias = "at", value_name = "NAME=HOST[:PORT]", value_parser = name_and_address,
+              conflicts_with = "remove")]
+        addresses: Vec<(String, String)>,
+        /// Output format.
         #[arg(long, value_name = "FORMAT", value_enum, default_value_t,
-              conflicts_with_all = ["put_out", "at"])]
+              conflicts_with_all = ["remove", "addresses"])]
         format: OutputFormat,
-        /// Answer as a plug-in of Nagios or Icinga does: one line, and exit code 0 to 3.
-        #[arg(long, conflicts_with_all = ["put_out", "at", "format"])]
+        /// Act as a Nagios or Icinga plugin: print one line and exit with status 0 to 3.
+        #[arg(long, conflicts_with_all = ["remove", "addresses", "format"])]
         nagios: bool,
     },
-    /// Print a token with which one node registers itself, once: eccfg bootstrap --token TOKEN.
+    /// Create a single-use token for registering a node.
     ///
-    /// So whoever sets up nodes needs no password. Asks the server of this machine, or where --listen says.
+    /// Pass the token to `eccfg bootstrap --token TOKEN` to set up the node without a password. Uses the server on this
+    /// host, or the one at --listen.
+    #[command(after_help = examples(&[
+        "ecconfigd token --node mta1",
+        "ecconfigd token --node mta2 --ttl 2d",
+    ]))]
     Token {
-        /// The name of the node.
+        /// The node that may use the token.
         #[arg(long, value_name = "NAME")]
         node: String,
-        /// How long the token is valid, such as 30m, 1h or 2d.
-        #[arg(long = "for", value_name = "TIME", default_value = "1h", value_parser = parse_time)]
+        /// How long the token is valid, such as 30m, 1h or 2d (at most 30d).
+        #[arg(long = "ttl", alias = "for", value_name = "TIME", default_value = "1h", value_parser = parse_time)]
         valid_for: Duration,
     },
-    /// List who changed accounts, roles, members, overrides, certificates and subclusters, when and from
-    /// where: on all servers of the cluster, the newest last.
+    /// Show the audit log.
     ///
-    /// Commits are not in it: eccfg log has them. Asks the server of this machine, or where --listen says.
+    /// Lists who changed accounts, roles, members, overrides, certificates and subclusters on any member, when, and
+    /// from where, oldest first. For commits, see `eccfg log`. Queries the server on this host, or the one at --listen.
+    #[command(after_help = examples(&["ecconfigd audit", "ecconfigd audit --count 10"]))]
     Audit {
-        /// How many changes to list.
+        /// Show only the last N entries.
         #[arg(long, value_name = "N", default_value_t = 100)]
         count: usize,
     },
-    /// Check the live configuration of a subcluster, all files as if they were new: exit code 1 if it has
-    /// errors.
+    /// Validate a subcluster's live configuration.
     ///
-    /// Pushes are checked by themselves. This tells what stood there before, and what the rules in
-    /// global/ecconfigd.conf make of it.
+    /// Pushes are validated automatically. This command checks every file as if it were new, under the rules in
+    /// global/ecconfigd.conf, so it also finds existing problems. Exits with status 1 if there are errors.
+    #[command(after_help = examples(&[
+        "ecconfigd check default",
+        "ecconfigd check --format json global",
+    ]))]
     Check {
-        /// For people, for scripts, for code scanning, or for GitHub Actions.
+        /// Output format.
         #[arg(long, value_name = "FORMAT", value_enum, default_value_t)]
         format: ReportFormat,
-        /// The subcluster.
+        /// The subcluster to validate.
         #[arg(value_name = "SUBCLUSTER")]
         name: String,
     },
-    /// Try the webhooks and mails that global/ecconfigd.conf names.
-    #[command(subcommand)]
+    /// Test webhook and mail notifications.
+    #[command(subcommand, after_help = examples(&["ecconfigd notify test chat"]))]
     Notify(NotifyCommand),
-    /// Let this server go on alone when most of the others are lost for good.
+    /// Make this server standalone after losing the quorum.
     ///
-    /// What only they had is lost. The server must be stopped; start it afterwards, and let others
-    /// in again with eccfg join. Never do it while the others may come back: they would go on
-    /// without this one.
+    /// Use it only if half of the members or more are permanently lost. Changes that only they had are lost too. Stop
+    /// the server first, start it afterward, and add other servers with `eccfg join HOST`. If the old members can come
+    /// back, they will form a second cluster.
+    #[command(after_help = examples(&["ecconfigd recover --force-new-cluster"]))]
     Recover {
-        /// Yes, it is to be so.
+        /// Confirm that the other members are permanently lost.
         #[arg(long, required = true)]
         force_new_cluster: bool,
     },
-    /// Write all that this server has into one archive: repositories, accounts, key and
-    /// certificate.
+    /// Back up repositories, accounts, key and certificate.
     ///
-    /// The server may be running, and changes may come in. What the archive's references lead to is
-    /// in it; that is checked before the file gets its name. It holds secrets: only its owner may
-    /// read it.
+    /// The server can keep running and accepting changes. The archive is checked for completeness before it gets its
+    /// final name. It contains secrets, so only its owner can read it.
+    #[command(after_help = examples(&[
+        "ecconfigd backup /root/full.tar",
+        "ecconfigd backup --since /root/full.tar /root/monday.tar",
+    ]))]
     Backup {
-        /// Leave out what this earlier backup has, which is then needed for a restore.
+        /// Create an incremental backup that omits what this earlier backup contains. A restore needs both.
         #[arg(long, value_name = "FILE")]
         since: Option<PathBuf>,
-        /// The archive, in the form of tar; - is the standard output.
+        /// The tar archive to create, or - for standard output.
         #[arg(value_name = "FILE|-")]
         file: PathBuf,
     },
-    /// Check that a backup, or what lies in a directory, is whole: exit code 0 if it is.
+    /// Check a backup or a state directory for corruption.
     ///
-    /// Of a backup the sum of each file, and in any case everything that branches and tags lead to.
-    /// Changes nothing, and tells the newest revision of each subcluster.
+    /// Checks every object reachable from branches and tags and, in a backup, each file's checksum. Prints the latest
+    /// revision of each subcluster, and changes nothing. Exits with status 65 if anything is corrupt.
+    #[command(after_help = examples(&["ecconfigd verify", "ecconfigd verify /root/full.tar"]))]
     Verify {
-        /// An earlier backup that this one builds on. May be repeated.
+        /// An earlier backup that an incremental backup depends on. May be repeated.
         #[arg(long, value_name = "FILE")]
         base: Vec<PathBuf>,
-        /// A backup, - for one on the standard input, or a directory like /var/ecconfigd [default:
-        /// what this server has].
+        /// A backup, - for standard input, or a state directory [default: this server's state directory].
         #[arg(value_name = "FILE|DIRECTORY")]
-        what: Option<PathBuf>,
+        target: Option<PathBuf>,
     },
-    /// Put a backup back, into the directory of a server that is stopped and has nothing.
+    /// Restore a backup.
     ///
-    /// All of it is checked first. Start the server afterwards.
+    /// The server must be stopped, and its state directory must be empty. The entire backup is verified first. Start
+    /// the server afterward.
+    #[command(after_help = examples(&[
+        "ecconfigd restore /root/full.tar",
+        "ecconfigd restore --base /root/full.tar /root/monday.tar",
+        "ecconfigd restore --member /root/full.tar",
+    ]))]
     Restore {
-        /// An earlier backup that this one builds on. May be repeated.
+        /// An earlier backup that an incremental backup depends on. May be repeated.
         #[arg(long, value_name = "FILE")]
         base: Vec<PathBuf>,
-        /// It was a member of a cluster and others of them live: it becomes one again, with another
-        /// number, and gets everything from them.
+        /// Rejoin a cluster whose other members are still running, and get the current data from them.
         #[arg(long, conflicts_with = "force_new_cluster")]
         member: bool,
-        /// It was a member of a cluster that is lost as a whole: it begins anew with what the
-        /// backup has, and others join it. Never do it while others live: there would be two
-        /// clusters.
+        /// Start a new cluster from the backup, because all members are lost. Never use this while other members are
+        /// running, or there will be two clusters.
         #[arg(long)]
         force_new_cluster: bool,
-        /// The backup; - is the standard input.
+        /// The backup, or - for standard input.
         #[arg(value_name = "FILE")]
         file: PathBuf,
     },
-    /// Import the history of a Subversion repository as a subcluster, with the same revision numbers.
+    /// Import a Subversion repository as a subcluster.
     ///
-    /// The server may be running. The source is only read; a second run adds what is new in it. All is imported or
-    /// nothing, and a report tells what git keeps otherwise.
+    /// Revision numbers are preserved, and the source is not modified. The server can keep running. The import is
+    /// atomic, and running it again adds any new revisions. A report lists everything that git stores differently.
+    #[command(after_help = examples(&[
+        "ecconfigd import-svn --dry-run /srv/svn/default default",
+        "ecconfigd import-svn --verify west.dump.gz west",
+    ]))]
     ImportSvn(ImportOptions),
-    /// Print the revisions since an import as a dump for svnadmin load.
+    /// Export new revisions as a Subversion dump.
     ///
-    /// With it the old server goes on serving the nodes that have not moved yet.
+    /// Prints the revisions since the import. Load them with `svnadmin load`, so that the old server can keep serving
+    /// nodes that have not migrated yet.
+    #[command(after_help = examples(&["ecconfigd export-svn default | svnadmin load /srv/svn/default"]))]
     ExportSvn {
-        /// The newest revision that Subversion has [default: the last imported one].
+        /// The latest revision that Subversion already has [default: the last imported revision].
         #[arg(long, value_name = "REVISION")]
         after: Option<u64>,
-        /// The subcluster.
+        /// The subcluster to export.
         #[arg(value_parser = subversion::subcluster_name)]
         name: SubclusterName,
     },
-    /// Take the place of the original ecconfigd on this host: histories, accounts, rights and certificate.
+    /// Replace the original ecconfigd on this host.
     ///
-    /// Makes a backup first, and stops the original last. Begin with --plan.
+    /// Migrates history, accounts, permissions and the certificate. Creates a backup first, and stops the original
+    /// last. Start with --plan.
+    #[command(after_help = examples(&[
+        "ecconfigd takeover --plan",
+        "ecconfigd takeover --admin admin,postmaster",
+        "ecconfigd takeover --undo",
+    ]))]
     Takeover(TakeoverOptions),
-    /// Ask the server on this machine whether it is well: exit code 0 if it answers.
+    /// Check whether the server on this host is running.
     ///
-    /// Asks /livez where it listens, or where --listen says, and /readyz whether it can serve.
+    /// Requests /livez and /readyz from the server on this host, or the one at --listen. Exits with status 0 if the
+    /// server responds, even if it is not ready.
+    #[command(after_help = examples(&["ecconfigd ping", "ecconfigd ping --nagios"]))]
     Ping {
-        /// Say nothing if it answers.
+        /// Print only errors.
         #[arg(short, long)]
         quiet: bool,
-        /// Answer as a plug-in of Nagios or Icinga does: one line, and exit code 0 to 3.
+        /// Act as a Nagios or Icinga plugin: print one line and exit with status 0 to 3.
         #[arg(long, conflicts_with = "quiet")]
         nagios: bool,
     },
 }
 
 #[derive(Debug, Subcommand)]
+pub(crate) enum MembersCommand {
+    /// Remove a server from the cluster and revoke its key.
+    ///
+    /// This works even if global/msgc_server.conf still lists the server. To add it again, run `eccfg join HOST` on it.
+    #[command(after_help = examples(&["ecconfigd members remove cm3"]))]
+    Remove {
+        /// The server to remove.
+        name: String,
+    },
+}
+
+#[derive(Debug, Subcommand)]
 pub(crate) enum NotifyCommand {
-    /// Send a test from this server, and tell whether it was taken.
+    /// Send a test notification from this server.
+    #[command(after_help = examples(&["ecconfigd notify test chat", "ecconfigd notify test mail"]))]
     Test {
-        /// The name of the stanza, or `mail` for such a stanza without one.
+        /// The name of a webhook or mail stanza in global/ecconfigd.conf. An unnamed mail stanza is called `mail`.
         name: String,
     },
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct PasswdOptions {
-    /// Make the account if there is none of this name. On a terminal you are asked.
+    /// Create the account if it does not exist, without asking for confirmation.
     #[arg(long)]
     pub(crate) create: bool,
     #[command(flatten)]
@@ -197,33 +258,50 @@ pub(crate) struct PasswdOptions {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct AccountOptions {
-    /// What the account may do: administrator, service (read, and save running configurations) or
-    /// reader [default: its role, or reader if it is new].
+    /// administrator, service (can read, and save running configurations) or reader [default: the current role, or
+    /// reader for a new account].
     #[arg(long)]
     pub(crate) role: Option<Role>,
-    /// Take a password that is easy to guess.
+    /// Accept a password that is easy to guess.
     #[arg(long)]
     pub(crate) force: bool,
-    /// The account's name.
+    /// The account name.
     pub(crate) name: String,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum UsersCommand {
-    /// Make an account, and set its password: the same as `passwd --create`, for new names only.
-    #[command(alias = "create")]
+    /// Create an account.
+    ///
+    /// Prompts for the password on a terminal, and otherwise reads the first line of standard input.
+    #[command(alias = "create", after_help = examples(&[
+        "ecconfigd users add monitoring",
+        "ecconfigd users add --role administrator postmaster",
+    ]))]
     Add(AccountOptions),
-    /// Delete an account. A running server notices, and tells the other members of its cluster.
-    #[command(aliases = ["remove", "rm", "del"])]
+    /// Change an account's role and keep its password.
+    ///
+    /// The change takes effect immediately, on all members of the cluster. The last administrator cannot be demoted.
+    #[command(after_help = examples(&["ecconfigd users set-role postmaster administrator"]))]
+    SetRole {
+        /// The account name.
+        name: String,
+        /// administrator, service (can read, and save running configurations) or reader.
+        role: Role,
+    },
+    /// Delete an account.
+    ///
+    /// The change takes effect immediately, on all members of the cluster. The last administrator cannot be deleted.
+    #[command(aliases = ["remove", "rm", "del"], after_help = examples(&["ecconfigd users delete monitoring"]))]
     Delete {
-        /// The account's name.
+        /// The account name.
         name: String,
     },
 }
 
 impl HostCommand {
-    /// Whether the command reads or writes a file of the caller, who may be root. Such a command
-    /// gives up the rights of root itself, after it has opened that file.
+    /// Whether the command reads or writes a file that belongs to the caller, who may be root. Such a command drops
+    /// privileges itself, after opening the file.
     pub(crate) fn has_archive(&self) -> bool {
         matches!(
             self,
@@ -235,7 +313,7 @@ impl HostCommand {
         )
     }
 
-    /// Whether the command tells what the server's files say.
+    /// Whether the command needs read access to the server's files.
     pub(crate) fn reads_state(&self) -> bool {
         matches!(
             self,
@@ -248,12 +326,12 @@ impl HostCommand {
                 | Self::Recover { .. }
                 | Self::ExportSvn { .. }
                 | Self::Backup { .. }
-                | Self::Verify { what: None, .. }
+                | Self::Verify { target: None, .. }
         )
     }
 }
 
 fn name_and_address(text: &str) -> Result<(String, String), &'static str> {
-    let parts = text.split_once('=').ok_or("write NAME=HOST or NAME=HOST:PORT")?;
+    let parts = text.split_once('=').ok_or("expected NAME=HOST or NAME=HOST:PORT")?;
     Ok((parts.0.to_owned(), parts.1.to_owned()))
 }

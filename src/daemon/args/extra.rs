@@ -1,8 +1,7 @@
-//! Further arguments: the words of `EXTRA_ARGS` and `ECCONFIGD_ARGS`, in the environment or else in the
-//! file `environment`.
+//! Extra arguments from `EXTRA_ARGS` and `ECCONFIGD_ARGS`, set in the environment or else in the file `environment`.
 //!
-//! The unit does not name that file (EnvironmentFile=), as systemd would read it as root, and would
-//! ignore lines that begin with `export`.
+//! The unit does not use EnvironmentFile=, because systemd would read the file as root and ignore lines that begin
+//! with `export`.
 
 use std::env::var_os;
 use std::ffi::{OsStr, OsString};
@@ -13,18 +12,18 @@ use ecconfigd_momentum::Environment;
 
 use crate::daemon::failure::Failure;
 
-/// The mail server takes arguments from the variable of this name, too, and from the same file.
+/// The mail server reads this variable too, from the same file.
 const SHARED: &str = "EXTRA_ARGS";
 /// Both variables. The later one wins.
 const NAMES: [&str; 2] = [SHARED, "ECCONFIGD_ARGS"];
 
-/// The further arguments of one variable.
+/// The arguments in one variable.
 #[derive(Debug, Default)]
 pub(crate) struct ExtraArgs {
     pub(crate) words: Vec<OsString>,
-    /// Where they come from, for messages.
+    /// The variable and file, for messages.
     pub(crate) origin: String,
-    /// What was ignored.
+    /// Warnings about ignored input.
     pub(crate) warnings: Vec<String>,
 }
 
@@ -32,27 +31,27 @@ impl ExtraArgs {
     /// The arguments from the environment.
     ///
     /// # Errors
-    /// If a quote in a variable does not end.
+    /// If a variable has an unterminated quote.
     pub(crate) fn from_environment() -> Result<Vec<Self>, Failure> {
         let set = NAMES.into_iter().filter_map(|name| Some((name, var_os(name)?)));
         set.map(|(name, value)| Self::new(&value, name.to_owned())).collect()
     }
 
-    /// The arguments from the file, of variables that the environment has not, not even empty ones. If the
-    /// file cannot be read, there are none, and a warning.
+    /// The arguments from the file, except for variables that are set in the environment, even to an empty value. An
+    /// unreadable file yields only a warning.
     ///
     /// # Errors
-    /// If a quote in a variable does not end.
+    /// If a variable has an unterminated quote.
     pub(crate) fn from_file(path: &Path, command: &clap::Command) -> Result<Vec<Self>, Failure> {
         let environment = match Environment::read(path) {
             Ok(environment) => environment,
             Err(error) => {
                 let cause = match ecconfigd_base::files::check_visible(path) {
-                    Ok(()) => format!("{error}; let the user of this service read it"),
+                    Ok(()) => format!("{error}\nhint: make it readable for the service user"),
                     Err(hidden) => hidden.to_string(),
                 };
                 let warning = format!(
-                    "arguments in {} are ignored, as the file cannot be read: {cause}",
+                    "ignoring the arguments in {}, because the file cannot be read: {cause}",
                     path.display(),
                 );
                 return Ok(vec![Self { warnings: vec![warning], ..Self::default() }]);
@@ -77,23 +76,23 @@ impl ExtraArgs {
                 let words = words.into_iter().map(OsString::from_vec).collect();
                 Ok(Self { words, origin, warnings: Vec::new() })
             }
-            None => Err(Failure::usage(format!(
-                "{origin}: a quote does not end; fix it in the environment file"
-            ))),
+            None => Err(Failure::usage(format!("{origin}: unterminated quote"))),
         }
     }
 
-    /// Leaves out the words that are no options of this program, with a warning.
+    /// Drops arguments that are not ecconfigd options, with a warning.
     fn leave_out_others(&mut self, command: &clap::Command) {
         let mut others = Vec::new();
         let mut words = std::mem::take(&mut self.words).into_iter();
         while let Some(word) = words.next() {
             let text = word.to_string_lossy().into_owned();
             let (name, value) = text.split_once('=').map_or((&*text, None), |(n, v)| (n, Some(v)));
-            let is_it = |option: &&clap::Arg| {
-                name.strip_prefix("--").is_some_and(|name| option.get_long() == Some(name))
+            let is_match = |option: &&clap::Arg| {
+                let mut names =
+                    option.get_all_aliases().into_iter().flatten().chain(option.get_long());
+                names.any(|known| name.strip_prefix("--") == Some(known))
             };
-            match command.get_arguments().find(is_it) {
+            match command.get_arguments().find(is_match) {
                 None => others.push(text),
                 Some(option) => {
                     self.words.push(word);
@@ -104,7 +103,8 @@ impl ExtraArgs {
         }
         if !others.is_empty() {
             self.warnings.push(format!(
-                "{}: \"{}\" is taken for the mail server's and ignored; arguments of ecconfigd alone belong into ECCONFIGD_ARGS",
+                "{}: ignoring \"{}\", which is probably meant for the mail server; put arguments for \
+                 ecconfigd in ECCONFIGD_ARGS",
                 self.origin,
                 others.join(" ").escape_debug(),
             ));
@@ -112,12 +112,12 @@ impl ExtraArgs {
     }
 }
 
-/// Warnings about malformed lines that have the variable's name. The file is made for shells, so
-/// other lines may have forms that are not understood here.
+/// Warnings about malformed lines that mention the variable. The file is a shell script, so other lines may use syntax
+/// that this parser does not support.
 fn warnings(environment: &Environment, path: &Path, name: &str) -> Vec<String> {
     let (path, bad_lines) = (path.display(), environment.bad_lines.iter());
     let ours = bad_lines.filter(|bad| bad.text.contains(name));
-    ours.map(|bad| format!("{path} line {} is left out: {}", bad.line, bad.problem)).collect()
+    ours.map(|bad| format!("ignoring {path} line {}: {}", bad.line, bad.problem)).collect()
 }
 
 #[cfg(test)]
@@ -138,15 +138,12 @@ mod tests {
     }
 
     #[test]
-    fn the_mail_servers_words_are_left_out_with_a_warning() {
+    fn mail_server_arguments_are_dropped_with_a_warning() {
         for (given, own, others) in [
             ("-n service1 --log-level 5 -d", "--log-level 5", "-n service1 -d"),
-            (
-                "-c ping --log-level=5 --vote-only users",
-                "--log-level=5 --vote-only",
-                "-c ping users",
-            ),
+            ("-c ping --log-level=5 --witness users", "--log-level=5 --witness", "-c ping users"),
             ("--debug", "--debug", ""),
+            ("--vote-only -d --follow-only", "--vote-only --follow-only", "-d"),
         ] {
             let mut extra = of(given);
             extra.leave_out_others(&Args::command());

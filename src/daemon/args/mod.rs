@@ -1,4 +1,4 @@
-//! The command line, followed by further arguments of the environment.
+//! The command line, followed by extra arguments from the environment.
 
 mod commands;
 pub(super) mod extra;
@@ -11,30 +11,33 @@ use std::process::ExitCode;
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{CommandFactory, Parser};
+use ecconfigd_base::help::{examples, exit_status};
 use ecconfigd_base::layout::Layout;
 
 use self::extra::ExtraArgs;
 use super::failure::Failure;
 
 pub(crate) use self::commands::{
-    AccountOptions, HostCommand, NotifyCommand, PasswdOptions, UsersCommand,
+    AccountOptions, HostCommand, MembersCommand, NotifyCommand, PasswdOptions, UsersCommand,
 };
 pub(crate) use self::subversion::{ConversionOptions, ImportOptions, TakeoverOptions};
 
-/// The port that the original server used, too.
+/// The same port as the original server.
 pub(crate) const PORT: u16 = 2027;
 
-/// The Momentum configuration server.
+/// Run or administer the Momentum configuration server.
 ///
-/// Keeps the configuration of a mail cluster in git repositories and serves them over TLS. No
-/// argument is needed for normal operation. The words of the environment variables EXTRA_ARGS and
-/// ECCONFIGD_ARGS are further arguments; the server also takes what they are in
-/// /opt/msys/ecelerity/etc/environment.
+/// Stores a mail cluster's configuration in git repositories and serves them over TLS. Without a command, runs the
+/// server. Normal operation needs no arguments.
+///
+/// Extra arguments are read from the environment variables EXTRA_ARGS and ECCONFIGD_ARGS. The server also reads these
+/// variables from /opt/msys/ecelerity/etc/environment.
 #[derive(Debug, Parser)]
 #[command(name = "ecconfigd", version = ecconfigd_base::version::full(), args_override_self = true)]
+#[command(after_help = after_help())]
 pub(crate) struct Args {
-    /// How much to log, from 0 to 7: 3 errors, 4 warnings too, 5 notices such as commits, 6
-    /// requests, 7 everything. The packaged service asks for 5.
+    /// Log verbosity from 0 to 7: 3 errors, 4 warnings, 5 notices such as commits, 6 requests, 7 debug output. The
+    /// packaged service uses 5.
     #[arg(long, global = true, value_name = "LEVEL", default_value_t = 4,
           value_parser = clap::value_parser!(u8).range(0..=7))]
     log_level: u8,
@@ -43,49 +46,69 @@ pub(crate) struct Args {
     #[arg(long, global = true)]
     debug: bool,
 
-    /// Keep every file below DIR. Needs no privileges.
+    /// Keep all files below DIR, which needs no privileges.
     #[arg(long, global = true, value_name = "DIR",
           value_parser = PathBufValueParser::new().try_map(std::path::absolute))]
     pub(crate) root: Option<PathBuf>,
 
-    /// Where to listen, if systemd passes no sockets [default: [::]:2027, with --root
-    /// 127.0.0.1:2027].
+    /// The address to listen on, unless systemd passes sockets [default: [::]:2027, or 127.0.0.1:2027 with --root].
     #[arg(long, global = true, value_name = "ADDR")]
     pub(crate) listen: Option<SocketAddr>,
 
-    /// Keep everything and vote, as a member of a cluster, but serve nobody: a third machine for
-    /// two that serve, so that either of them may fail.
-    #[arg(long)]
-    pub(crate) vote_only: bool,
+    /// Run as a witness, which stores all data and votes but serves no clients. A witness lets a cluster with two other
+    /// members survive the failure of either.
+    #[arg(long, alias = "vote-only")]
+    pub(crate) witness: bool,
 
-    /// Keep everything and serve, as a member of a cluster, but never vote: for a site that is far away.
-    #[arg(long, conflicts_with = "vote_only")]
-    pub(crate) follow_only: bool,
+    /// Run as a read replica, which stores all data and serves clients but never votes. Use it for a remote site.
+    #[arg(long, alias = "follow-only", conflicts_with = "witness")]
+    pub(crate) read_replica: bool,
 
     #[command(subcommand)]
     pub(crate) command: Option<HostCommand>,
 
-    /// Warnings about the arguments, to be logged when the log has been set up.
+    /// Warnings about the arguments, held until logging has started.
     #[arg(skip)]
     pub(crate) warnings: Vec<String>,
 }
 
+fn after_help() -> String {
+    let examples = examples(&[
+        "ecconfigd --debug --root ./demo",
+        "ecconfigd passwd admin",
+        "ecconfigd members",
+    ]);
+    let exit_status = exit_status(&[
+        (0, "Success"),
+        (1, "A member is unhealthy (members), or the configuration has errors (check)"),
+        (3, "You do not have permission to read the server's files"),
+        (64, "Invalid arguments"),
+        (65, "A backup, dump or repository is corrupt"),
+        (69, "The port is in use, or the server is unreachable or rejected the request"),
+        (70, "Internal error"),
+        (71, "Operating system error"),
+        (73, "A file or directory cannot be created or written"),
+        (75, "Temporary failure: the state directory is locked or not mounted"),
+        (78, "Configuration error"),
+    ]);
+    format!("{examples}\n\n{exit_status}")
+}
+
 impl Args {
-    /// Reads the arguments of this process, and the further ones of its environment.
+    /// Parses this process's arguments and the extra arguments in its environment.
     ///
     /// # Errors
-    /// The exit code, after help or the mistake has been printed.
+    /// The exit code, after printing help or a usage error.
     pub(crate) fn of_process() -> Result<Self, ExitCode> {
         let own = Self::try_parse_from(std::env::args_os()).map_err(|error| print_error(&error))?;
         let args = ExtraArgs::from_environment().and_then(|extra| own.with_extra(extra));
         args.map_err(|failure| failure.report())
     }
 
-    /// Adds the further arguments in the file `environment`, if this is the server itself: the file is for
-    /// the service, and not for commands that people type.
+    /// Adds the extra arguments in the file `environment`. They apply only to the server, not to subcommands.
     ///
     /// # Errors
-    /// If the words in the file are wrong.
+    /// If those arguments are invalid.
     pub(crate) fn with_file(self) -> Result<Self, Failure> {
         if self.command.is_some() {
             return Ok(self);
@@ -95,23 +118,23 @@ impl Args {
         let names_root = |extra: &&ExtraArgs| {
             extra.words.iter().any(|word| word.to_string_lossy().starts_with("--root"))
         };
-        // Somebody who can write the file, and is not root, must not choose where root writes.
+        // A non-root user who can write the file must not be able to choose where root writes.
         if let Some(ExtraArgs { origin, .. }) = of_file.iter().find(names_root) {
             return Err(Failure::usage(format!(
-                "{origin}: --root has no place in a file that lies below it; take it out"
+                "{origin}: --root is not allowed in this file\nhint: remove it from the file"
             )));
         }
-        // Those of the environment come last, and win.
+        // Arguments from the environment come last, so they take precedence.
         let extra = of_file.into_iter().chain(ExtraArgs::from_environment()?);
         Ok(Self { root, ..self.with_extra(extra.collect())? })
     }
 
-    /// The arguments of this process, followed by these.
+    /// Parses this process's arguments again, followed by `extra`.
     fn with_extra(mut self, extra: Vec<ExtraArgs>) -> Result<Self, Failure> {
         let mut words: Vec<OsString> = std::env::args_os().collect();
         let mut warnings = std::mem::take(&mut self.warnings);
-        for ExtraArgs { words: further, origin, warnings: found } in extra {
-            words.extend(further);
+        for ExtraArgs { words: extra_words, origin, warnings: found } in extra {
+            words.extend(extra_words);
             warnings.extend(found);
             self = Self::try_parse_from(&words)
                 .map_err(|error| Failure::usage(format!("{origin}: {}", describe(&error))))?;
@@ -124,13 +147,11 @@ impl Args {
         if self.debug { 7 } else { self.log_level }
     }
 
-    /// The paths of this installation.
     pub(crate) fn layout(&self) -> Layout {
         Layout::new(self.root.as_deref().unwrap_or("/".as_ref()))
     }
 
-    /// Where to listen by default. The second address is for machines without IPv6, which have no
-    /// `[::]`.
+    /// The default addresses to try, in order. The second is for hosts without IPv6.
     pub(crate) fn default_addresses(&self) -> Vec<SocketAddr> {
         match self.root {
             Some(_) => vec![(Ipv4Addr::LOCALHOST, PORT).into()],
@@ -141,7 +162,7 @@ impl Args {
     }
 }
 
-/// Prints help, or the mistake in the command line, and returns the exit code.
+/// Prints help or a usage error, and returns the exit code.
 fn print_error(error: &clap::Error) -> ExitCode {
     if error.use_stderr() {
         return Failure::usage(describe(error)).report();
@@ -151,25 +172,71 @@ fn print_error(error: &clap::Error) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// The mistake in a command line as one line, as it may go to the journal.
+/// Reduces clap's error to one line and a hint, because it may go to the journal.
 fn describe(error: &clap::Error) -> String {
     let text = error.to_string();
-    let mistake = text.split("\n\n").next().unwrap_or_default().trim_start_matches("error: ");
-    let words: Vec<&str> = mistake.split_whitespace().collect();
-    format!("{}; `ecconfigd --help` shows what there is", words.join(" "))
+    let summary = match error.kind() {
+        clap::error::ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
+            "a subcommand is required"
+        }
+        _ => text.split("\n\n").next().unwrap_or_default().trim_start_matches("error: "),
+    };
+    let words: Vec<&str> = summary.split_whitespace().collect();
+    format!("{}\nhint: for usage, run `ecconfigd --help`", words.join(" "))
 }
 
 #[cfg(test)]
 mod tests {
+    use ecconfigd_base::help::{EXAMPLES, section};
+
     use super::*;
 
     #[test]
-    fn the_command_line_is_consistent() {
+    fn command_line_definition_is_consistent() {
         Args::command().debug_assert();
     }
 
     #[test]
-    fn the_last_word_wins_and_debug_is_level_7() {
+    fn every_command_has_a_short_summary_and_examples_that_parse() {
+        let mut commands = vec![("ecconfigd".to_owned(), Args::command())];
+        while let Some((path, command)) = commands.pop() {
+            let summary = command.get_about().unwrap().to_string();
+            assert!(summary.len() <= 58, "{path}: {summary}");
+            let examples = section(&command, EXAMPLES);
+            assert!(!examples.is_empty(), "{path} has no example");
+            for example in examples {
+                assert!(example.starts_with(&path), "{path}: {example}");
+                let words =
+                    shlex::split(&example).unwrap().into_iter().take_while(|word| word != "|");
+                Args::try_parse_from(words).unwrap_or_else(|error| panic!("{example}: {error}"));
+            }
+            let subcommands = command.get_subcommands();
+            commands
+                .extend(subcommands.map(|it| (format!("{path} {}", it.get_name()), it.clone())));
+        }
+    }
+
+    #[test]
+    fn old_spellings_are_hidden_aliases() {
+        let parse = |line: &str| Args::parse_from(format!("ecconfigd {line}").split(' '));
+        for (old, new) in [
+            ("--vote-only", "--witness"),
+            ("--follow-only", "--read-replica"),
+            ("members --at cm2=192.0.2.12", "members --address cm2=192.0.2.12"),
+            ("token --node mta1 --for 2d", "token --node mta1 --ttl 2d"),
+        ] {
+            assert_eq!(format!("{:?}", parse(old)), format!("{:?}", parse(new)));
+        }
+        let command = parse("members --put-out cm3").command;
+        assert!(
+            matches!(command, Some(HostCommand::Members { remove: Some(name), .. }) if name == "cm3")
+        );
+        let help = Args::command().render_long_help().to_string();
+        assert!(!help.contains("--vote-only") && !help.contains("--follow-only"), "{help}");
+    }
+
+    #[test]
+    fn last_log_level_wins_and_debug_means_level_7() {
         let args = Args::parse_from(["ecconfigd", "--log-level", "4", "--log-level", "6"]);
         assert_eq!(args.level(), 6);
         assert_eq!(Args::parse_from(["ecconfigd"]).level(), 4);

@@ -1,4 +1,4 @@
-//! The options of the commands for coming over from Subversion.
+//! Options of the commands that migrate from Subversion.
 
 use std::path::PathBuf;
 
@@ -10,61 +10,61 @@ pub struct ImportOptions {
     /// Read everything and print the report, but change nothing.
     #[arg(short = 'n', long)]
     pub dry_run: bool,
-    /// Read every file of every revision back first, and compare it with Subversion's checksum.
+    /// Before importing, read back every file of every revision and compare it with Subversion's checksum.
     #[arg(long)]
     pub verify: bool,
-    /// If the subcluster has another history, have this one go live in its place. The other is kept in a tag.
+    /// If the subcluster has a different history, replace it. The old history is kept in a tag.
     #[arg(long)]
     pub replace: bool,
-    /// The directory of the repository that nodes check out, or / for its root.
+    /// The directory that nodes check out, or / for the repository root.
     #[arg(long, value_name = "DIR", default_value_t)]
     pub live_dir: LiveDirectory,
     #[command(flatten)]
     pub conversion: ConversionOptions,
-    /// An option for svnrdump or svnadmin, such as the one for the name of the user. May be repeated.
+    /// Pass an option to svnrdump or svnadmin, such as the user name. May be repeated.
     #[arg(long, value_name = "OPTION", allow_hyphen_values = true)]
     pub svn_option: Vec<String>,
-    /// The directory of a repository, its URL, a dump (also .gz or .zst), or - for a dump on the standard input.
+    /// A repository directory or URL, a dump file (optionally .gz or .zst), or - for a dump on standard input.
     pub source: PathBuf,
-    /// The subcluster. It is created if there is none.
+    /// The subcluster to import into. It is created if necessary.
     #[arg(value_parser = subcluster_name)]
     pub name: SubclusterName,
 }
 
 #[derive(Debug, clap::Args)]
 pub struct ConversionOptions {
-    /// Names and addresses of authors, in the form that git svn takes [default: the names of their accounts].
+    /// Map authors to names and email addresses, using the file format of git svn [default: the account names].
     #[arg(long, alias = "authors-file", value_name = "FILE")]
     pub authors: Option<PathBuf>,
-    /// The directory beside boot that has the running configurations.
+    /// The top-level directory that holds the saved running configurations.
     #[arg(long, value_name = "NAME", default_value = "running")]
     pub running: String,
 }
 
 #[derive(Debug, clap::Args)]
 pub struct TakeoverOptions {
-    /// Print every step, try the backup and the import, and change nothing. Fails if the takeover would.
+    /// Show the steps and test the backup and the import, but change nothing. Fails if the takeover would fail.
     #[arg(long, alias = "dry-run", group = "step")]
     pub plan: bool,
-    /// Bring the original back. Refused if there are commits since, unless they are exported.
+    /// Switch back to the original. If there are new commits, this requires --export or --force.
     #[arg(long, group = "step")]
     pub undo: bool,
-    /// With --undo: write the commits since into this tar archive, a dump for each subcluster.
+    /// With --undo, export the new commits to this tar archive, as one dump per subcluster.
     #[arg(long, value_name = "FILE", requires = "undo", conflicts_with_all = ["plan", "finish"])]
     pub export: Option<PathBuf>,
-    /// With --undo: do not look for commits since, as when the new repositories are damaged. These are kept.
+    /// With --undo, skip the check for new commits, for example if the new repositories are corrupt. They are kept.
     #[arg(long, requires = "undo", conflicts_with_all = ["plan", "finish", "export"])]
     pub force: bool,
-    /// Give up --undo. The original's files stay until you delete them.
+    /// Make the takeover permanent, so that --undo no longer works. The original's files stay until you delete them.
     #[arg(long, group = "step")]
     pub finish: bool,
     /// Do not import this repository. May be repeated.
     #[arg(long, value_name = "NAME", conflicts_with_all = ["undo", "finish"])]
     pub skip: Vec<String>,
-    /// Nodes check out DIR of the repository NAME instead of boot; / is its root. May be repeated.
+    /// In repository NAME, nodes check out DIR instead of boot. Use / for the root. May be repeated.
     #[arg(long, value_name = "NAME=DIR", value_parser = live_directory, conflicts_with_all = ["undo", "finish"])]
     pub live_dir: Vec<(String, LiveDirectory)>,
-    /// Make these accounts the administrators, and no others [default: those that svn-access lets commit, or admin].
+    /// Make only these accounts administrators [default: the accounts that svn-access lets commit, or admin].
     #[arg(long, value_name = "NAME,...", value_delimiter = ',', conflicts_with_all = ["undo", "finish"])]
     pub admin: Vec<String>,
     #[command(flatten)]
@@ -79,5 +79,5 @@ fn live_directory(text: &str) -> Result<(String, LiveDirectory), &'static str> {
 
 pub fn subcluster_name(text: &str) -> Result<SubclusterName, &'static str> {
     SubclusterName::new(text)
-        .ok_or("that is a lower-case letter, then up to 63 lower-case letters, digits, - and _")
+        .ok_or("expected a lowercase letter followed by up to 63 lowercase letters, digits, - or _")
 }

@@ -1,4 +1,4 @@
-//! `ecconfigd audit`, and the notes that other commands leave for it.
+//! `ecconfigd audit`, and the audit records of other commands.
 
 use std::fmt::Display;
 
@@ -11,27 +11,22 @@ use super::{local_server, members};
 use crate::daemon::args::Args;
 use crate::daemon::failure::Failure;
 
-/// Lists who changed what, the newest last.
-///
-/// # Errors
-/// If the server does not answer.
 pub(crate) fn audit(args: &Args, count: usize) -> Result<(), Failure> {
     let address = local_server::address(args);
-    let answer = replication::ask_audit(&args.layout(), address);
-    let no_answer = |error| members::no_answer(address, &error);
-    let records = answer.map_err(no_answer)?;
-    let newest = records.len().saturating_sub(count);
-    for record in &records[newest..] {
+    let response = replication::ask_audit(&args.layout(), address);
+    let records = response.map_err(|error| members::no_answer(address, &error))?;
+    let first = records.len().saturating_sub(count);
+    for record in &records[first..] {
         print::line(format_args!("{}  {record}", time::utc(record.when)));
     }
     Ok(())
 }
 
-/// Notes what the caller of this command has changed. The server logs it.
+/// Leaves an audit record for the server to import.
 pub(crate) fn note(layout: &Layout, what: impl Display) {
     if let Err(error) = AuditNotes::of(layout).add(what.to_string()) {
-        print::stderr_line(format_args!(
-            "ecconfigd: it is done, but who did it cannot be written to {}: {error}",
+        print::warning(format_args!(
+            "the change was made, but is missing from the audit log\ncannot write {}: {error}",
             layout.audit_notes().display(),
         ));
     }

@@ -17,10 +17,10 @@ use crate::daemon::failure::Failure;
 use crate::daemon::start::cluster_name;
 use crate::daemon::start::{lock, system_limits, user};
 
-/// Bytes that are written to the file at a time.
+/// The size of the write buffer in bytes.
 const BUFFER: usize = 1 << 20;
 
-/// Writes an archive of everything that the server of this layout has.
+/// Writes an archive of the server's data.
 ///
 /// # Errors
 /// If there is nothing to back up, or the archive cannot be written.
@@ -31,36 +31,34 @@ pub(crate) fn backup(layout: &Layout, file: &Path, since: Option<&Path>) -> Resu
     let no_state = |e| {
         let state = state.display();
         Failure::config(format!(
-            "there is nothing to back up in {state}: {e}; give --root if it is elsewhere"
+            "cannot back up {state}: {e}\nhint: if the server's files are elsewhere, add `--root DIR`"
         ))
     };
     if since.is_some_and(|since| {
         since.canonicalize().is_ok_and(|it| file.canonicalize().ok() == Some(it))
     }) {
         return Err(Failure::usage(
-            "this backup would take the place of the one that it builds on: name another file",
+            "the backup would overwrite the one that it depends on\nhint: choose a different file name",
         ));
     }
     let since = since.map(open).transpose()?;
     let mut target = BackupTarget::open(file)?;
-    let made = {
+    let report = {
         let _owner = files::act_as_owner_of(&state).map_err(no_state)?;
         let mut buffered = BufWriter::with_capacity(BUFFER, &mut target);
-        let made = backup::create(layout, since, &mut buffered)?;
+        let report = backup::create(layout, since, &mut buffered)?;
         buffered.flush().map_err(backup::Error::Write)?;
-        made
+        report
     };
     target.finish()?;
-    // On the standard error, as the backup may go to the standard output.
-    made.left_out.iter().for_each(|what| print::stderr_line(format_args!("ecconfigd: {what}")));
+    report.left_out.iter().for_each(print::warning);
     Ok(())
 }
 
 /// Restores a backup into the directory of this layout.
 ///
 /// # Errors
-/// If the backup is damaged, the server is running, or the directory is not empty or cannot be
-/// written.
+/// If the backup is corrupt, the server is running, or the directory is not empty or not writable.
 pub(crate) fn restore(
     layout: &Layout,
     file: &Path,
@@ -76,31 +74,34 @@ pub(crate) fn restore(
         _ => RestoreMode::Alone,
     };
     let (archive, bases) = (open(file)?, open_all(bases)?);
-    // After root has opened the archive, the owner of the directory restores it, and owns the files
-    // so.
+    // Root opens the archive, and then restores it as the directory's owner, who thus owns the files.
     user::make_state(layout)?;
     let state = layout.state();
     let no_rights = |e| Failure::config(format!("cannot use {}: {e}", state.display()));
     let _owner = files::act_as_owner_of(&state).map_err(no_rights)?;
     let _lock = lock::take(layout)?;
     let host = cluster_name(layout);
-    let stands = backup::restore(layout, archive, bases, form, &host)?;
+    let summaries = backup::restore(layout, archive, bases, form, &host)?;
     audit::note(layout, format!("restored this server from {}", file.display()));
     if form == RestoreMode::Member {
         print::line(
-            "Key, certificate and accounts are back. Start the server (systemctl start ecconfigd): it becomes a member with another number and gets everything from the others. If they do not know its key any more, let it in: eccfg join HOST.",
+            "Restored the key, certificate and accounts.\n\
+             Next, run `systemctl start ecconfigd`. The server rejoins the cluster with a new ID and gets \
+             all data from the other members.\n\
+             If they no longer accept its key, run `eccfg join HOST`.",
         );
         return Ok(());
     }
-    stands.iter().for_each(|(name, stand)| print::line(line(name, stand)));
-    print::line("All is back. Start the server: systemctl start ecconfigd.");
+    summaries.iter().for_each(|(name, summary)| print::line(line(name, summary)));
+    print::line("Restored the backup. Next, run `systemctl start ecconfigd`.");
     if form == RestoreMode::NewCluster {
         print::line(
-            "It stands alone. Let the others in again: eccfg join HOST on each, and restart it.",
+            "The server is now standalone. To add the other servers again, run `eccfg join HOST` on each \
+             and restart it.",
         );
     }
     if geteuid().is_root() && layout.root() == Path::new("/") {
-        print::line("What is restored belongs to root, because there is no user ecuser.");
+        print::warning("the restored files belong to root, because the user ecuser does not exist");
     }
     Ok(())
 }
@@ -108,25 +109,25 @@ pub(crate) fn restore(
 /// Checks a backup or a directory, and prints the newest revision of each subcluster in it.
 ///
 /// # Errors
-/// If something is damaged or cannot be read.
+/// If anything is corrupt or unreadable.
 pub(crate) fn verify(
     layout: &Layout,
-    what: Option<&Path>,
+    target: Option<&Path>,
     bases: &[PathBuf],
 ) -> Result<(), Failure> {
     system_limits::set_umask();
     libgit2::configure().map_err(Failure::system)?;
     let state = layout.state();
-    let what = what.unwrap_or(&state);
-    let checked = match what.is_dir() {
+    let target = target.unwrap_or(&state);
+    let checked = match target.is_dir() {
         true => {
-            let no_rights = |e| Failure::config(format!("cannot read {}: {e}", what.display()));
-            let _owner = files::act_as_owner_of(what).map_err(no_rights)?;
-            backup::check_directory(what)?
+            let no_rights = |e| Failure::config(format!("cannot read {}: {e}", target.display()));
+            let _owner = files::act_as_owner_of(target).map_err(no_rights)?;
+            backup::check_directory(target)?
         }
         false => {
-            let (archive, bases) = (open(what)?, open_all(bases)?);
-            // Root must not parse what another user may have made.
+            let (archive, bases) = (open(target)?, open_all(bases)?);
+            // Root must not parse a file that another user may have crafted.
             let no_rights = |e| Failure::config(format!("cannot read {}: {e}", state.display()));
             let owner = state.is_dir().then(|| files::act_as_owner_of(&state)).transpose();
             let _owner = owner.map_err(no_rights)?;
@@ -136,57 +137,55 @@ pub(crate) fn verify(
     let CheckReport { format, whole, wrong } = checked;
     if let Some(format) = format {
         print::line(format_args!(
-            "A backup of {}, made by ecconfigd {}.",
+            "Backup created {} by ecconfigd {}.",
             format_utc("%F %R UTC", format.made),
             format.program
         ));
     }
-    whole.iter().for_each(|(name, stand)| print::line(line(name, stand)));
-    match wrong.is_empty() {
-        true => Ok(()),
-        false => Err(Failure::data(wrong.join("; "))),
-    }
+    whole.iter().for_each(|(name, summary)| print::line(line(name, summary)));
+    Failure::from_all(wrong.iter().map(Failure::data))
 }
 
-/// The line for a subcluster that is whole.
-fn line(name: &str, stand: &SubclusterSummary) -> String {
-    let SubclusterSummary { revision, commit, references, objects } = stand;
-    let at = match (revision, commit) {
+/// The output line for an intact subcluster.
+fn line(name: &str, summary: &SubclusterSummary) -> String {
+    let SubclusterSummary { revision, commit, references, objects } = summary;
+    let head = match (revision, commit) {
         (Some(revision), Some(commit)) => format!("revision {revision}, commit {commit}"),
-        _ => "no revision yet".to_owned(),
+        _ => "no revisions".to_owned(),
     };
-    format!("{name:<24} {at}; whole: {references} references, {objects} objects")
+    format!("{name:<24} {head}, OK ({references} references, {objects} objects)")
 }
 
-/// The name that stands for the standard input or output.
+/// The file name that means standard input or output.
 const STREAM: &str = "-";
 
-/// Where a backup goes.
 enum BackupTarget {
     /// A temporary file beside `path`, which is renamed when it is complete.
-    File { new: AtomicFile, path: PathBuf },
-    /// The standard output.
+    File {
+        new: AtomicFile,
+        path: PathBuf,
+    },
     Stream(io::Stdout),
 }
 
 impl BackupTarget {
-    /// Makes a temporary file beside `path` that only its owner may read.
+    /// Creates a private temporary file beside `path`.
     ///
     /// # Errors
-    /// If no file can be made there, or `path` is not one that can be replaced.
+    /// If the file cannot be created, or `path` exists and is not a regular file.
     fn open(path: &Path) -> Result<Self, Failure> {
         if path == Path::new(STREAM) {
             return match stdout().is_terminal() {
                 true => Err(Failure::usage(
-                    "the backup is not for a terminal: name a file, or send the standard output to another program",
+                    "cannot write a backup to a terminal\nhint: give a file name, or redirect standard output",
                 )),
                 false => Ok(Self::Stream(stdout())),
             };
         }
         // A rename would replace a device.
-        if fs::symlink_metadata(path).is_ok_and(|there| !there.is_file()) {
+        if fs::symlink_metadata(path).is_ok_and(|existing| !existing.is_file()) {
             return Err(Failure::usage(format!(
-                "{} is no file that a backup could take the place of: name another one, or - for the standard output",
+                "{} is not a regular file\nhint: give another file name, or - for standard output",
                 path.display(),
             )));
         }
@@ -194,7 +193,7 @@ impl BackupTarget {
         Ok(Self::File { new, path: path.to_owned() })
     }
 
-    /// Renames the file, and returns when that is on disk.
+    /// Durably renames the file to its final name.
     ///
     /// # Errors
     /// If the file cannot be written or renamed.
@@ -220,10 +219,6 @@ impl Write for BackupTarget {
     }
 }
 
-/// Opens a backup for reading.
-///
-/// # Errors
-/// If there is no such file, or it cannot be read.
 fn open(path: &Path) -> Result<Box<dyn Read>, Failure> {
     if path == Path::new(STREAM) {
         return Ok(Box::new(stdin()));
@@ -231,16 +226,12 @@ fn open(path: &Path) -> Result<Box<dyn Read>, Failure> {
     match File::open(path) {
         Ok(file) => Ok(Box::new(file)),
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            Err(Failure::usage(format!("there is no backup {}", path.display())))
+            Err(Failure::usage(format!("backup {} does not exist", path.display())))
         }
         Err(error) => Err(Error::Read(error).into()),
     }
 }
 
-/// Opens the backups that another one builds on.
-///
-/// # Errors
-/// As [`open`].
 fn open_all(paths: &[PathBuf]) -> Result<Vec<Box<dyn Read>>, Failure> {
     paths.iter().map(|path| open(path)).collect()
 }

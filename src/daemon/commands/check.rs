@@ -11,11 +11,10 @@ use ecconfigd_validation::{Look, ReportFormat};
 use crate::daemon::failure::Failure;
 use crate::daemon::start::system_limits;
 
-/// Judges the live files of a subcluster, all as if they were new. The exit code tells whether there are
-/// errors.
+/// Validates all live files of a subcluster as if they were new. The exit code is 1 if there are errors.
 ///
 /// # Errors
-/// If there is no such subcluster, or it cannot be read.
+/// If the subcluster does not exist or cannot be read.
 pub(crate) fn check(
     layout: &Layout,
     name: &str,
@@ -24,18 +23,18 @@ pub(crate) fn check(
     system_limits::set_umask();
     libgit2::configure().map_err(Failure::system)?;
     let dir = layout.repositories();
-    let missing = || Failure::usage(format!("there is no subcluster {name:?}"));
+    let missing = || Failure::usage(format!("subcluster {name:?} does not exist"));
     let known = SubclusterName::new(name).ok_or_else(missing)?;
     let checked = WholeReport::of(&dir, &known).map_err(|error| match error {
         Error::NoSubcluster(_) => missing(),
         error => Failure::repositories(&dir, error),
     })?;
     if let Some(problem) = &checked.settings_problem {
-        print::stderr_line(format_args!("error: {problem}"));
+        print::error(problem);
     }
     let is_clean = checked.report.diagnostics.is_empty() && checked.settings_problem.is_none();
     if is_clean && format == ReportFormat::Human {
-        print::line(format_args!("Nothing is wrong with the files of {name}."));
+        print::line(format_args!("No problems found in subcluster {name}."));
         return Ok(ExitCode::SUCCESS);
     }
     let content = |path: &str| checked.content(path);

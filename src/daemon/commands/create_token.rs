@@ -1,4 +1,4 @@
-//! `ecconfigd token`: lets one node register itself without a password.
+//! `ecconfigd token`, which lets one node register without a password.
 
 use std::time::Duration;
 
@@ -12,19 +12,19 @@ use super::{audit, local_server, members};
 use crate::daemon::args::Args;
 use crate::daemon::failure::Failure;
 
-/// Maximum time for which a token may be valid.
+/// The longest lifetime of a token.
 const MAX_TIME: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
-/// Makes a token for this node and prints it. The servers keep its hash only.
+/// Creates and prints a token for this node. The servers store only its hash.
 ///
 /// # Errors
-/// If the name is none of a node, or the server does not answer or refuses.
+/// If the node name is invalid, or the server is unreachable or rejects the token.
 pub(crate) fn token(args: &Args, node: &str, valid_for: Duration) -> Result<(), Failure> {
     if !is_node_name(node) {
-        return Err(Failure::usage(format!("{node:?} cannot be the name of a node")));
+        return Err(Failure::usage(format!("invalid node name {node:?}")));
     }
     let token = join_token::generate()
-        .map_err(|error| Failure::system(format!("the system gives no random numbers: {error}")))?;
+        .map_err(|error| Failure::system(format!("cannot generate a random token: {error}")))?;
     let now = unix_now();
     let change = NodeKeyChange::AddToken {
         hash: join_token::hash(&token),
@@ -36,14 +36,14 @@ pub(crate) fn token(args: &Args, node: &str, valid_for: Duration) -> Result<(), 
     let address = local_server::address(args);
     let added = replication::change_node_key(&args.layout(), address, change);
     added.map_err(|error| members::no_answer(address, &error))?.map_err(Failure::unavailable)?;
-    audit::note(&args.layout(), format!("made a token for the node {node}"));
+    audit::note(&args.layout(), format!("created a token for node {node}"));
     print::line(token);
     Ok(())
 }
 
-/// Reads a time such as `30m`, `1h` or `2d`.
+/// Parses a duration such as `30m`, `1h` or `2d`.
 pub(crate) fn parse_time(text: &str) -> Result<Duration, String> {
-    let usage = || "write a number and s, m, h or d, such as 30m or 1h".to_owned();
+    let usage = || "expected a number followed by s, m, h or d, such as 30m or 1h".to_owned();
     let (number, unit) = text.split_at_checked(text.len().saturating_sub(1)).ok_or_else(usage)?;
     let seconds = match unit {
         "s" => 1,
@@ -55,7 +55,7 @@ pub(crate) fn parse_time(text: &str) -> Result<Duration, String> {
     let number: u32 = number.parse().map_err(|_| usage())?;
     let time = Duration::from_secs(u64::from(number) * seconds);
     match time.is_zero() || time > MAX_TIME {
-        true => Err("a token is valid for 1s at the least and 30d at the most".into()),
+        true => Err("must be between 1s and 30d".into()),
         false => Ok(time),
     }
 }
@@ -65,12 +65,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_has_a_unit_and_an_end() {
+    fn duration_needs_a_unit_and_is_limited() {
         assert_eq!(parse_time("90s"), Ok(Duration::from_secs(90)));
         assert_eq!(parse_time("1h"), Ok(Duration::from_secs(3600)));
         assert_eq!(parse_time("30d"), Ok(MAX_TIME));
-        for wrong in ["", "h", "1", "1w", "-1h", "0m", "31d", "1é", "99999999999d"] {
-            assert!(parse_time(wrong).is_err(), "{wrong}");
+        for invalid in ["", "h", "1", "1w", "-1h", "0m", "31d", "1é", "99999999999d"] {
+            assert!(parse_time(invalid).is_err(), "{invalid}");
         }
     }
 }

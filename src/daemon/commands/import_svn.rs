@@ -19,10 +19,10 @@ use crate::daemon::args::{Args, ConversionOptions, ImportOptions};
 use crate::daemon::failure::Failure;
 use crate::daemon::start::{OpenedState, system_limits, user};
 
-/// Imports a history, through the server if it runs.
+/// Imports a Subversion history, through the server if it is running.
 ///
 /// # Errors
-/// If the source is damaged, or the subcluster has another history. Nothing has been imported then.
+/// If the source is corrupt, or the subcluster has a different history. Nothing is imported in that case.
 pub(crate) fn import(args: &Args, options: &ImportOptions) -> Result<(), Failure> {
     system_limits::set_umask();
     system_limits::raise_descriptors();
@@ -31,7 +31,9 @@ pub(crate) fn import(args: &Args, options: &ImportOptions) -> Result<(), Failure
     let is_originals = is_original_in_place(&layout);
     if is_originals && !options.dry_run {
         return Err(Failure::usage(format!(
-            "{} is the original's: ecconfigd takeover --plan tells how to take it over, and with --root DIR this command imports elsewhere",
+            "{} belongs to the original ecconfigd\n\
+             hint: to see how to migrate this host, run `ecconfigd takeover --plan`\n\
+             hint: to import into another directory, add `--root DIR`",
             layout.state().display()
         )));
     }
@@ -47,9 +49,9 @@ pub(crate) fn import(args: &Args, options: &ImportOptions) -> Result<(), Failure
         .transpose()
         .map_err(Failure::system)?;
     let place = if options.dry_run { None } else { Some(Place::open(args)?) };
-    let above = if options.dry_run { std::env::temp_dir() } else { layout.spool() };
+    let parent = if options.dry_run { std::env::temp_dir() } else { layout.spool() };
     let temporary =
-        tempfile::tempdir_in(&above).map_err(|error| Failure::cannot_write(&above, &error))?;
+        tempfile::tempdir_in(&parent).map_err(|error| Failure::cannot_write(&parent, &error))?;
     let repositories =
         if is_originals { temporary.path().to_owned() } else { layout.repositories() };
     let settings = ImportSettings {
@@ -74,7 +76,7 @@ pub(crate) fn import(args: &Args, options: &ImportOptions) -> Result<(), Failure
     Ok(())
 }
 
-/// Who has the log.
+/// The process that owns the log, and therefore applies the import.
 enum Place {
     Server,
     ThisProcess(Box<OpenedState>),
@@ -87,7 +89,7 @@ impl Place {
         }
         if AccountsFile::of(&args.layout()).is_of_member() {
             return Err(Failure::unavailable(
-                "this server is a member of a cluster, and has to run for an import: systemctl start ecconfigd",
+                "a cluster member must be running to import\nhint: to start it, run `systemctl start ecconfigd`",
             ));
         }
         Ok(Self::ThisProcess(OpenedState::open(args)?.into()))
@@ -103,9 +105,9 @@ impl Place {
                 state.log.import(history).map_err(|error| error.to_string())
             }
         };
-        imported.map_err(|why| {
+        imported.map_err(|reason| {
             Failure::unavailable(format!(
-                "the import has failed: {why}; the same command can be run again"
+                "the import failed: {reason}\nhint: it is safe to run the same command again"
             ))
         })
     }
@@ -119,17 +121,16 @@ impl Drop for Place {
     }
 }
 
-/// Reads the file of authors, if one is named.
+/// Reads the authors file, if one was given.
 pub(crate) fn authors(options: &ConversionOptions) -> Result<AuthorMap, Failure> {
     let read = |path: &Path| {
         fs::read(path)
-            .map_err(|error| Failure::usage(format!("{} cannot be read: {error}", path.display())))
+            .map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))
     };
     Ok(AuthorMap::parse(&options.authors.as_deref().map(read).transpose()?.unwrap_or_default())?)
 }
 
-/// Converts a dump, with a progress bar on a terminal. `live_option` is how this command names another
-/// live directory.
+/// Converts a dump, with a progress bar on a terminal. `live_option` is the option to suggest in hints.
 pub(crate) fn convert(
     source: DumpSource,
     settings: &ImportSettings<'_>,
@@ -146,17 +147,17 @@ pub(crate) fn convert(
         .with_message(settings.subcluster.to_owned());
     Conversion::of(source.dump, settings, &|revision| bar.set_position(revision)).map_err(|error| {
         let hint = match error {
-            import::Error::NoLiveDirectory { .. } => format!("\nhint: to name the directory that nodes check out, add `{live_option}` (/ is the root)"),
+            import::Error::NoLiveDirectory { .. } => format!("\nhint: to specify the directory that nodes check out, add `{live_option}` (/ is the root)"),
             _ => String::new(),
         };
         let mut failure = Failure::from(error);
         failure.message =
-            format!("nothing was imported into {}: {}{hint}", settings.subcluster, failure.message);
+            format!("cannot import {}: {}\nnote: nothing was imported{hint}", settings.subcluster, failure.message);
         failure
     })
 }
 
-/// What is to be imported; `None` if nothing is new.
+/// The history to import, or `None` if there are no new revisions.
 pub(crate) fn history_of(name: &str, conversion: &Conversion) -> Option<ImportedHistory> {
     (!conversion.updates.is_empty()).then(|| ImportedHistory {
         subcluster: name.to_owned(),
@@ -169,16 +170,16 @@ pub(crate) fn history_of(name: &str, conversion: &Conversion) -> Option<Imported
 pub(crate) fn print_result(name: &str, conversion: &Conversion, done: &str) {
     let Conversion { known, newest, report, updates, .. } = conversion;
     print::line(match updates.is_empty() {
-        true => format!("{name}: nothing new; revision {newest} was imported before."),
+        true => format!("{name}: nothing new to import (already at revision {newest})."),
         false => format!("{name}: revisions {} to {newest} {done}.", known + 1),
     });
     report.iter().for_each(|line| print::line(format_args!("  {line}")));
 }
 
-/// Writes a dump to the standard output.
+/// Writes a dump to standard output.
 ///
 /// # Errors
-/// If there is no such subcluster or revision, or the dump cannot be written.
+/// If the subcluster or revision does not exist, or the dump cannot be written.
 pub(crate) fn export(
     layout: &Layout,
     name: &SubclusterName,
@@ -187,11 +188,11 @@ pub(crate) fn export(
     libgit2::configure().map_err(Failure::system)?;
     let repository = layout.repositories().join(name.as_str());
     if !repository.exists() {
-        return Err(Failure::usage(format!("there is no subcluster {name}")));
+        return Err(Failure::usage(format!("subcluster \"{name}\" does not exist")));
     }
     if stdout().is_terminal() {
         return Err(Failure::usage(
-            "a dump is not for a terminal: send it to a file, or to svnadmin load",
+            "cannot write a dump to a terminal\nhint: redirect it to a file, or pipe it to `svnadmin load`",
         ));
     }
     let mut output = BufWriter::new(stdout());

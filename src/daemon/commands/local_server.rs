@@ -1,4 +1,4 @@
-//! Where the server of this machine listens: for the commands that ask it.
+//! Finds the server on this host, for the commands that send requests to it.
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream};
@@ -8,20 +8,19 @@ use crate::daemon::args::{Args, PORT};
 use crate::daemon::start::lock;
 use crate::daemon::systemd::socket_unit;
 
-/// The address that `--listen` names, or else that of the running server, or else that of the socket at
-/// which systemd waits for a first connection, or else the usual one.
+/// The first available of: `--listen`, the running server's address, systemd's socket, and the default port.
 pub(crate) fn address(args: &Args) -> SocketAddr {
     let found = args.listen.or_else(|| lock::server_address(&args.layout()));
     let found = found.or_else(|| args.root.is_none().then(socket_unit::address).flatten());
     reachable(found.unwrap_or((Ipv4Addr::UNSPECIFIED, PORT).into()))
 }
 
-/// Whether the server runs, after systemd has been made to start it if that waits at its port.
+/// Whether the server is running, after triggering socket activation if possible.
 pub(crate) fn runs_or_starts(args: &Args) -> bool {
     const START_TIME: Duration = Duration::from_secs(60);
     let runs = || lock::server_address(&args.layout()).is_some();
     if !runs() && args.root.is_none() {
-        // A server that has started ends this connection, which is no TLS. If nobody listens, that is the answer.
+        // A started server closes this non-TLS connection. If nothing is listening, it fails immediately.
         let _ = TcpStream::connect_timeout(&address(args), START_TIME).and_then(|mut stream| {
             stream.set_read_timeout(Some(START_TIME))?;
             stream.write_all(b"GET /livez HTTP/1.0\r\n\r\n")?;
@@ -31,7 +30,7 @@ pub(crate) fn runs_or_starts(args: &Args) -> bool {
     runs()
 }
 
-/// The address by which this machine reaches a server that listens on all of its addresses.
+/// Replaces a wildcard address with a loopback address.
 fn reachable(address: SocketAddr) -> SocketAddr {
     let has_ipv4 = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).is_ok();
     match address.ip().is_unspecified() {

@@ -16,15 +16,15 @@ use crate::daemon::args::Args;
 use crate::daemon::failure::Failure;
 use crate::daemon::start::{lock, system_limits};
 
-/// Lists the members. The exit code tells whether all of them answer and work.
+/// Lists the members. The exit code is 1 unless all of them are reachable and healthy.
 ///
 /// # Errors
-/// If the server does not answer.
+/// If the server is unreachable.
 pub(crate) fn members(args: &Args, format: OutputFormat) -> Result<ExitCode, Failure> {
     let layout = args.layout();
     if !layout.introduction().exists() {
         match format {
-            OutputFormat::Text => print::line("This server stands alone."),
+            OutputFormat::Text => print::line("This server is standalone."),
             OutputFormat::Json => print_json(&MemberList::default()),
         }
         return Ok(ExitCode::SUCCESS);
@@ -33,11 +33,12 @@ pub(crate) fn members(args: &Args, format: OutputFormat) -> Result<ExitCode, Fai
     let no_answer = |error| no_answer(address, &error);
     let members = replication::ask_members(&layout, address).map_err(no_answer)?;
     let own = members.iter().filter_map(MemberStatus::impairment);
-    let is_out = |why: &Impairment| matches!(why, Impairment::Removed | Impairment::UnknownKey);
-    if let (Some(why), OutputFormat::Text) = (own.into_iter().find(is_out), format) {
-        // The others tell this server nothing any more.
-        print::line(why);
-        print::line("Ask another server who the members are.");
+    let is_removed =
+        |reason: &Impairment| matches!(reason, Impairment::Removed | Impairment::UnknownKey);
+    if let (Some(reason), OutputFormat::Text) = (own.into_iter().find(is_removed), format) {
+        // The other members no longer talk to this server, so its list is stale.
+        print::line(reason);
+        print::line("For the current member list, run `ecconfigd members` on another server.");
         return Ok(ExitCode::FAILURE);
     }
     let admitted = replication::ask_admitted(&layout, address).map_err(no_answer)?;
@@ -56,46 +57,43 @@ fn print_json(list: &MemberList) {
     print::line(format_args!("{:#}", json!(list)));
 }
 
-/// Puts a server out of the cluster.
-///
-/// # Errors
-/// If the server does not answer or refuses.
-pub(crate) fn put_out(args: &Args, name: &str) -> Result<(), Failure> {
+pub(crate) fn remove(args: &Args, name: &str) -> Result<(), Failure> {
     let address = address(args);
-    let put_out = replication::put_out(&args.layout(), address, name);
-    put_out.map_err(|error| no_answer(address, &error))?.map_err(Failure::unavailable)?;
-    audit::note(&args.layout(), format!("put the server {name} out of the cluster"));
-    print::line(format_args!(
-        "{name} is put out of the cluster: no member knows its key any more."
-    ));
-    print::line("Take it out of global/msgc_server.conf, too, if it is still listed there.");
+    let response = replication::put_out(&args.layout(), address, name);
+    response.map_err(|error| no_answer(address, &error))?.map_err(Failure::unavailable)?;
+    audit::note(&args.layout(), format!("removed member {name}"));
+    print::line(format_args!("Removed {name} from the cluster and revoked its key."));
+    print::line("If global/msgc_server.conf still lists it, remove it there too.");
     Ok(())
 }
 
-/// Has the server look for members at these addresses.
+/// Gives the server additional addresses at which to reach members.
 ///
 /// # Errors
-/// If the server does not answer, or does not find a member there.
+/// If the server is unreachable, or a member does not respond at its address.
 pub(crate) fn look_for(args: &Args, members: &[(String, String)]) -> Result<(), Failure> {
     let server = address(args);
     for (name, address) in members {
-        let looked = replication::try_address(&args.layout(), server, name, address);
-        looked.map_err(|error| no_answer(server, &error))?.map_err(Failure::unavailable)?;
+        let response = replication::try_address(&args.layout(), server, name, address);
+        response.map_err(|error| no_answer(server, &error))?.map_err(Failure::unavailable)?;
         let layout = args.layout();
-        audit::note(&layout, format!("had the server look for {name} at {address}"));
-        print::line(format_args!("{name} answers at {address}."));
+        audit::note(&layout, format!("added the temporary address {address} for member {name}"));
+        print::line(format_args!("Reached {name} at {address}."));
     }
     print::line(
-        "When a member leads, commit global/msgc_server.conf with the addresses that are right.",
+        "Once the cluster has a leader, commit the new addresses in global/msgc_server.conf.",
     );
     Ok(())
 }
 
 pub(crate) fn no_answer(address: SocketAddr, error: &io::Error) -> Failure {
-    Failure::unavailable(format!("no answer from ecconfigd on {address}: {error}"))
+    Failure::unavailable(format!(
+        "cannot reach ecconfigd at {address}: {error}\n\
+         hint: to check whether it is running, run `systemctl status ecconfigd`"
+    ))
 }
 
-/// Makes this server stand alone.
+/// Turns this member into a standalone server.
 ///
 /// # Errors
 /// If the server is running, or its files cannot be changed.
@@ -103,28 +101,37 @@ pub(crate) fn recover(layout: &Layout) -> Result<(), Failure> {
     system_limits::set_umask();
     let _lock = lock::take(layout)?;
     let recovered = replication::recover(layout).map_err(|error| {
-        Failure::system(format!("nothing was changed in {}: {error}", layout.cluster().display()))
+        Failure::system(format!(
+            "cannot recover {}: {error}\nnote: nothing was changed",
+            layout.cluster().display()
+        ))
     })?;
     let Some(recovered) = recovered else {
-        print::line("This server is no member of a cluster: nothing to do.");
+        print::line("This server is not a cluster member. Nothing to do.");
         return Ok(());
     };
-    audit::note(layout, "had this server go on alone (recover --force-new-cluster)");
-    print::line("This server stands alone from now on, with the repositories that it has.");
+    audit::note(layout, "made this server standalone (recover --force-new-cluster)");
+    print::line("This server is now standalone, with its current repositories.");
     if let Some(kept) = &recovered.kept {
-        print::line(format_args!("The cluster's log is kept in {}.", kept.display()));
+        print::line(format_args!("The cluster's log was saved in {}.", kept.display()));
     }
     match recovered.not_applied {
         Some(0) => print::line(
-            "Everything that this server's log had is in its repositories. Changes that only other servers had are lost.",
+            "All entries in this server's log are applied. Changes that only other servers had are lost.",
         ),
         None => print::line(
-            "Changes that only other servers had are lost; the log is damaged or gone, so it is not known whether its last entries are in the repositories: look whether they have what was committed last.",
+            "Changes that only other servers had are lost.\n\
+             The log is corrupt or missing, so its last entries may be lost too. Check that the repositories \
+             contain the latest commits.",
         ),
         Some(count) => print::line(format_args!(
-            "Changes that only other servers had are lost; so are those of the last {count} entries of the log, which could not be applied to the repositories here: look whether they have what was committed last."
+            "Changes that only other servers had are lost.\n\
+             The last {count} log entries could not be applied and are lost too. Check that the repositories \
+             contain the latest commits."
         )),
     }
-    print::line("Start it (systemctl start ecconfigd), and let others in again: eccfg join HOST.");
+    print::line(
+        "Next, run `systemctl start ecconfigd`. To add other servers again, run `eccfg join HOST` on each.",
+    );
     Ok(())
 }

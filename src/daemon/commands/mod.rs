@@ -15,14 +15,14 @@ mod users;
 
 use std::process::ExitCode;
 
-use super::args::{Args, HostCommand, NotifyCommand, UsersCommand};
+use super::args::{Args, HostCommand, MembersCommand, NotifyCommand, UsersCommand};
 use super::failure::Failure;
 use super::start::state_directory;
 
 /// Runs a command, and returns its exit code.
 ///
 /// # Errors
-/// Those of the command, and if the server's files are unreadable or not mounted.
+/// If the command fails, or the server's files are unreadable or not mounted.
 pub(super) fn run(args: &Args, command: &HostCommand) -> Result<ExitCode, Failure> {
     match command {
         HostCommand::Ping { nagios: true, .. } => return Ok(nagios::run(args, nagios::ping)),
@@ -33,7 +33,7 @@ pub(super) fn run(args: &Args, command: &HostCommand) -> Result<ExitCode, Failur
     if command.reads_state() {
         Failure::unless_readable(layout)?;
     }
-    // `ping` only asks the server.
+    // `ping` needs only the running server.
     if !matches!(command, HostCommand::Ping { .. }) {
         state_directory::check_available(layout)?;
     }
@@ -42,16 +42,22 @@ pub(super) fn run(args: &Args, command: &HostCommand) -> Result<ExitCode, Failur
         HostCommand::Users { command: Some(UsersCommand::Add(account)), .. } => {
             users::add(layout, account)
         }
+        HostCommand::Users { command: Some(UsersCommand::SetRole { name, role }), .. } => {
+            users::set_role(layout, name, *role)
+        }
         HostCommand::Users { command: Some(UsersCommand::Delete { name }), .. }
         | HostCommand::Users { delete: Some(name), .. } => users::delete(layout, name),
         HostCommand::Users { .. } => users::users(layout),
-        HostCommand::Members { put_out: Some(name), .. } => members::put_out(args, name),
-        HostCommand::Members { at, .. } if !at.is_empty() => members::look_for(args, at),
+        HostCommand::Members { command: Some(MembersCommand::Remove { name }), .. }
+        | HostCommand::Members { remove: Some(name), .. } => members::remove(args, name),
+        HostCommand::Members { addresses, .. } if !addresses.is_empty() => {
+            members::look_for(args, addresses)
+        }
         HostCommand::Members { format, .. } => return members::members(args, *format),
         HostCommand::Check { name, format } => return check::check(layout, name, *format),
         HostCommand::Recover { .. } => members::recover(layout),
         HostCommand::Backup { file, since } => backup::backup(layout, file, since.as_deref()),
-        HostCommand::Verify { what, base } => backup::verify(layout, what.as_deref(), base),
+        HostCommand::Verify { target, base } => backup::verify(layout, target.as_deref(), base),
         HostCommand::Restore { member, force_new_cluster, file, base } => {
             backup::restore(layout, file, base, *member, *force_new_cluster)
         }

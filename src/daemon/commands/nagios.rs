@@ -1,10 +1,10 @@
-//! `--nagios`: answers by the Monitoring Plugins Development Guidelines, which Nagios and Icinga follow.
+//! `--nagios`: output that follows the Monitoring Plugins Development Guidelines, for Nagios and Icinga.
 
 use std::process::ExitCode;
 use std::time::Instant;
 
 use ecconfigd_api::MemberRole;
-use ecconfigd_base::print;
+use ecconfigd_base::{message::Message, print};
 use ecconfigd_replication::{self as replication};
 
 use super::local_server;
@@ -23,16 +23,16 @@ pub(crate) enum ServiceState {
     Unknown = 3,
 }
 
-/// A state, and a sentence with performance data behind a `|`.
+/// A state, and a status text with performance data after a `|`.
 type Checked = Result<(ServiceState, String), Failure>;
 
-/// Prints the result of a check. A server that does not answer is critical.
+/// Prints the result of a check. An unreachable server is critical.
 pub(crate) fn run(args: &Args, check: fn(&Args) -> Checked) -> ExitCode {
     let (state, text) = match Failure::unless_readable(&args.layout()) {
         Ok(()) => check(args).unwrap_or_else(|failure| (ServiceState::Critical, failure.message)),
         Err(failure) => (ServiceState::Unknown, failure.message),
     };
-    print::line(format_args!("ECCONFIGD {state} - {text}"));
+    print::line(format_args!("ECCONFIGD {state} - {}", Message::new(text).one_line()));
     ExitCode::from(state as u8)
 }
 
@@ -45,10 +45,10 @@ pub(crate) fn ping(args: &Args) -> Checked {
         (true, _) => ServiceState::Warning,
         (false, _) => ServiceState::Critical,
     };
-    Ok((state, format!("{address} says: {said} | time={:.3}s;;;0", begun.elapsed().as_secs_f64())))
+    Ok((state, format!("{address}: {said} | time={:.3}s;;;0", begun.elapsed().as_secs_f64())))
 }
 
-/// A warning if a member is not well, and critical if nothing can be changed.
+/// A warning if any member is unhealthy, and critical if there is no healthy leader.
 pub(crate) fn members(args: &Args) -> Checked {
     let address = local_server::address(args);
     let members = replication::ask_members(&args.layout(), address)
@@ -62,12 +62,13 @@ pub(crate) fn members(args: &Args) -> Checked {
         (true, _) => ServiceState::Warning,
         (false, _) => ServiceState::Critical,
     };
-    let (all, well, troubles) = (members.len(), members.len() - troubles.len(), troubles.concat());
+    let (all, healthy, troubles) =
+        (members.len(), members.len() - troubles.len(), troubles.concat());
     let behind = members.iter().filter_map(|it| it.behind).max().unwrap_or_default();
     Ok((
         state,
         format!(
-            "{well} of {all} members are well{troubles} | well={well};;;0;{all} behind={behind};;;0"
+            "{healthy} of {all} members are healthy{troubles} | well={healthy};;;0;{all} behind={behind};;;0"
         ),
     ))
 }

@@ -1,5 +1,4 @@
-//! `ecconfigd ping`: whether the server on this machine works. Scripts use it, such as the init
-//! script while it waits for the start.
+//! `ecconfigd ping`, which checks the server on this host. The init script uses it to wait for startup.
 
 use std::io;
 use std::net::SocketAddr;
@@ -29,17 +28,16 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum size of a response body, in bytes.
 const MAX_BODY: usize = 4096;
 
-/// Asks `/livez` over TLS, and `/readyz` for a line about what it can do. Only the certificate on this
-/// machine is trusted.
+/// Requests `/livez`, and `/readyz` unless `quiet` is set. Trusts only this host's own certificate.
 ///
 /// # Errors
-/// If the server does not answer, or answers that it does not work.
+/// If the server is unreachable or fails its liveness check.
 pub(crate) fn ping(args: &Args, quiet: bool) -> Result<(), Failure> {
     let address = local_server::address(args);
     let (status, _) = get(args, address, "/livez")?;
     if status != StatusCode::OK {
         return Err(Failure::unavailable(format!(
-            "ecconfigd on {address} is not well: HTTP/1.1 {status}"
+            "ecconfigd at {address} failed its liveness check (HTTP {status})"
         )));
     }
     if !quiet {
@@ -47,7 +45,7 @@ pub(crate) fn ping(args: &Args, quiet: bool) -> Result<(), Failure> {
         print::line(match (is_ready, &*said) {
             (true, "ok") => format!("ecconfigd on {address} is ready."),
             (true, said) => {
-                format!("ecconfigd on {address} is ready, but: {}", said.escape_default())
+                format!("ecconfigd on {address} is ready, but degraded: {}", said.escape_default())
             }
             (_, said) => {
                 format!(
@@ -60,10 +58,10 @@ pub(crate) fn ping(args: &Args, quiet: bool) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Whether `/readyz` answers 200, and what it says.
+/// Whether `/readyz` returns 200, and its body.
 ///
 /// # Errors
-/// If the server does not answer.
+/// If the server is unreachable.
 pub(crate) fn readiness(args: &Args, address: SocketAddr) -> Result<(bool, String), Failure> {
     let (status, body) = get(args, address, "/readyz")?;
     Ok((status == StatusCode::OK, String::from_utf8_lossy(&body).trim().to_owned()))
@@ -78,11 +76,12 @@ fn get(args: &Args, address: SocketAddr, path: &str) -> Result<(StatusCode, Byte
         .map_err(|error| no_answer(address, &error))
 }
 
-/// The certificate that the first start of the server made.
+/// The fingerprint of the certificate that the server created at its first start.
 fn known_certificate(prefix: &Path) -> Result<Fingerprint, Failure> {
     if !prefix.join("server.crt").exists() {
         return Err(Failure::unavailable(format!(
-            "there is no certificate in {}: the server has never been started here; start it with systemctl start ecconfigd",
+            "the server has never run on this host (no certificate in {})\n\
+             hint: to start it, run `systemctl start ecconfigd`",
             prefix.display(),
         )));
     }
@@ -90,13 +89,15 @@ fn known_certificate(prefix: &Path) -> Result<Fingerprint, Failure> {
 }
 
 fn no_answer(address: SocketAddr, error: &io::Error) -> Failure {
-    Failure::unavailable(match error.kind() {
-        io::ErrorKind::TimedOut => format!(
-            "ecconfigd on {address} has not answered within {} s: look at `systemctl status ecconfigd` and its log, and at the disk it may wait for",
+    match error.kind() {
+        io::ErrorKind::TimedOut => Failure::unavailable(format!(
+            "ecconfigd at {address} did not respond within {} s\n\
+             note: it may be waiting for a slow or failed disk\n\
+             hint: to see its state and recent log, run `systemctl status ecconfigd`",
             TIMEOUT.as_secs(),
-        ),
-        _ => format!("no answer from ecconfigd on {address}: {error}"),
-    })
+        )),
+        _ => super::members::no_answer(address, error),
+    }
 }
 
 async fn request(
