@@ -1,9 +1,8 @@
-//! Failures that end the program: a message for people, and an exit code for programs
-//! (sysexits(3)).
+//! Fatal errors, each with a message and a sysexits(3) exit code.
 
 use std::fmt::Display;
 use std::fs::File;
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -16,14 +15,12 @@ use ecconfigd_repository as repository;
 use ecconfigd_subversion::{import, takeover};
 use ecconfigd_tls as tls;
 
-/// The target of the log line with the message. It is logged at all log levels.
+/// The log target of fatal errors, which are logged at every log level.
 pub(super) const TARGET: &str = module_path!();
 
-/// What was asked cannot be known by this user.
+/// This user may not read the files needed for the result.
 const UNKNOWN: u8 = 3;
-/// Wrong usage of the command line.
 const EX_USAGE: u8 = 64;
-/// The input is damaged.
 const EX_DATAERR: u8 = 65;
 const EX_UNAVAILABLE: u8 = 69;
 const EX_SOFTWARE: u8 = 70;
@@ -37,7 +34,7 @@ pub(super) fn is_permanent(code: ExitCode) -> bool {
     [EX_USAGE, EX_CONFIG].map(ExitCode::from).contains(&code)
 }
 
-/// A failure that ends the program.
+/// A fatal error. The message has the format of [`ecconfigd_base::message`].
 #[derive(Debug)]
 pub(super) struct Failure {
     code: u8,
@@ -49,7 +46,19 @@ impl Failure {
         Self { code, message: message.to_string() }
     }
 
-    /// Fails if this user may not read what the server has: an answer from the rest would mislead.
+    /// Fails if there are any failures, with the exit code of the first. Prints all messages except the last, which
+    /// the caller reports.
+    pub(super) fn from_all(failures: impl IntoIterator<Item = Self>) -> Result<(), Self> {
+        let combined = failures.into_iter().reduce(|previous, next| {
+            if previous.message != next.message {
+                print::error(&previous.message);
+            }
+            Self { code: previous.code, message: next.message }
+        });
+        combined.map_or(Ok(()), Err)
+    }
+
+    /// Fails if this user may not read the server's files, because a partial result would be misleading.
     pub(super) fn unless_readable(layout: &Layout) -> Result<(), Self> {
         let needed = [layout.accounts(), layout.cluster(), layout.repositories()];
         let is_denied = |path: &&PathBuf| {
@@ -57,19 +66,18 @@ impl Failure {
         };
         needed.iter().find(is_denied).map_or(Ok(()), |path| {
             let message = format!(
-                "this cannot be told: {} may be read by root and {SERVICE} only; run the command as root",
+                "cannot read {}: Permission denied\nhint: run this command as root or {SERVICE}",
                 path.display(),
             );
             Err(Self::new(UNKNOWN, message))
         })
     }
 
-    /// The command line is wrong.
     pub(super) fn usage(message: impl Display) -> Self {
         Self::new(EX_USAGE, message)
     }
 
-    /// Something that the program needs is not available, such as its port.
+    /// A required resource, such as the port, is unavailable.
     pub(super) fn unavailable(message: impl Display) -> Self {
         Self::new(EX_UNAVAILABLE, message)
     }
@@ -79,24 +87,22 @@ impl Failure {
         Self::new(EX_SOFTWARE, message)
     }
 
-    /// A call of the operating system failed.
+    /// A system call failed.
     pub(super) fn system(message: impl Display) -> Self {
         Self::new(EX_OSERR, message)
     }
 
-    /// The system does not allow another thread.
     pub(super) fn no_thread(error: io::Error) -> Self {
         Self::system(format!(
-            "cannot start a thread: {error}. Raise the limit on processes (`ulimit -u`, or TasksMax= of the service)."
+            "cannot start a thread: {error}\n\
+             hint: raise the process limit (`ulimit -u`, or TasksMax= in the service unit)"
         ))
     }
 
-    /// A file or directory cannot be created.
     pub(super) fn cannot_create(message: impl Display) -> Self {
         Self::new(EX_CANTCREAT, message)
     }
 
-    /// A file cannot be written.
     pub(super) fn cannot_write(path: &Path, error: &io::Error) -> Self {
         let advice = advice(error);
         Self::cannot_create(format!("cannot write {}: {error}{advice}", path.display()))
@@ -113,13 +119,13 @@ impl Failure {
             | ErrorKind::ReadOnlyFilesystem
             | ErrorKind::PermissionDenied => Self::cannot_write(dir, error),
             _ => Self::system(format!(
-                "this server's log in {} cannot be used: {error}",
+                "cannot open the write-ahead log in {}: {error}",
                 dir.display()
             )),
         }
     }
 
-    /// The directory of the repositories cannot be used.
+    /// The repository directory cannot be used.
     pub(super) fn repositories(dir: &Path, error: repository::Error) -> Self {
         use repository::Error::{DiskFull, DiskReadOnly, Io};
         let (code, advice) = match &error {
@@ -129,44 +135,44 @@ impl Failure {
             _ => (EX_OSERR, ""),
         };
         let dir = dir.display();
-        Self::new(code, format!("the repositories in {dir} cannot be used: {error}{advice}"))
+        Self::new(code, format!("cannot use the repositories in {dir}: {error}{advice}"))
     }
 
     /// The cluster's log failed while the server was running.
     pub(super) fn log(cause: &str) -> Self {
         Self::system(format!(
-            "the cluster's log failed, and this server ends: it checks the whole log when it starts again: {cause}"
+            "exiting because the cluster's log failed: {cause}\n\
+             note: the server checks the entire log at its next start"
         ))
     }
 
-    /// The input is damaged.
+    /// The input is corrupt.
     pub(super) fn data(message: impl Display) -> Self {
         Self::new(EX_DATAERR, message)
     }
 
-    /// The same may succeed later.
+    /// A retry may succeed.
     pub(super) fn temporary(message: impl Display) -> Self {
         Self::new(EX_TEMPFAIL, message)
     }
 
-    /// A file that the operator writes is wrong.
+    /// A file that the operator maintains is invalid.
     pub(super) fn config(message: impl Display) -> Self {
         Self::new(EX_CONFIG, message)
     }
 
-    /// Writes the message to the log, or to the standard error if there is no log yet, and returns
-    /// the exit code.
+    /// Reports the error and returns the exit code. A log gets one line, and anything else gets the usual layout.
     pub(super) fn report(&self) -> ExitCode {
         let Self { code, message } = self;
-        if !tracing::dispatcher::has_been_set() {
-            print::stderr_line(format_args!("ecconfigd: {message}"));
-        } else if libsystemd::logging::connected_to_journal() {
+        super::logging::flush();
+        if libsystemd::logging::connected_to_journal() {
             // An old journald cannot find the unit of a datagram whose sender has exited, so `journalctl -u`
-            // would miss it. The unit of the standard error is known. 3 is the priority (sd-daemon(3)).
-            super::logging::flush();
-            print::stderr_line(format_args!("<3>{message}"));
-        } else {
+            // would miss it. It does know the unit of standard error. 3 is the priority (sd-daemon(3)).
+            print::stderr_line(format_args!("<3>{}", super::logging::single_line(message.clone())));
+        } else if tracing::dispatcher::has_been_set() && !io::stderr().is_terminal() {
             tracing::error!(target: TARGET, "{message}");
+        } else {
+            print::error(message);
         }
         ExitCode::from(*code)
     }
@@ -176,15 +182,15 @@ impl Failure {
     }
 }
 
-/// What the operator can do about an error, if that is clear.
+/// A hint line to append to the error, or nothing if there is no clear remedy.
 fn advice(error: &io::Error) -> &'static str {
     match error.kind() {
         ErrorKind::PermissionDenied => {
-            "; it and its directory must belong to the user of this service, nobody else but root can do this"
+            "\nhint: as root, make the service user (normally ecuser) the owner of the file and its directory"
         }
-        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => "; make room on this disk",
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => "\nhint: free some disk space",
         ErrorKind::ReadOnlyFilesystem => {
-            "; mount it for writing (dmesg tells if a fault of the disk made it read-only)"
+            "\nhint: remount the file system read-write, and check `dmesg` for disk errors"
         }
         _ => "",
     }
@@ -193,14 +199,18 @@ fn advice(error: &io::Error) -> &'static str {
 impl From<accounts::Error> for Failure {
     fn from(error: accounts::Error) -> Self {
         use accounts::Error::{
-            BadLine, BadName, BadPassword, File, Gone, Hash, InHtDigest, LastAdministrator,
-            NoAccount, WeakPassword,
+            BadLine, BadName, BadPassword, File, Hash, InHtDigest, LastAdministrator, Missing,
+            NoAccount, OnlyInHtDigest, WeakPassword,
         };
         match &error {
             BadName(_) | BadPassword => Self::usage(error),
-            WeakPassword(_) => Self::usage(format!("{error}; --force takes it all the same")),
-            NoAccount(_) | LastAdministrator(_) | InHtDigest { .. } => Self::usage(error),
-            BadLine { .. } | Gone { .. } => Self::config(error),
+            WeakPassword(_) => {
+                Self::usage(format!("{error}\nhint: to use it anyway, add `--force`"))
+            }
+            NoAccount(_) | LastAdministrator(_) | InHtDigest { .. } | OnlyInHtDigest(_) => {
+                Self::usage(error)
+            }
+            BadLine { .. } | Missing { .. } => Self::config(error),
             File { action: "read", source, .. } => {
                 Self::config(format!("{error}{}", advice(source)))
             }

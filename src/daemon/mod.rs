@@ -1,4 +1,4 @@
-//! The process: its arguments, what it needs from the system, and how it starts, reloads and stops.
+//! The ecconfigd process: arguments, system setup, startup, reload and shutdown.
 
 mod args;
 mod commands;
@@ -49,10 +49,10 @@ fn run(passed: &mut PassedSockets) -> ExitCode {
     result.unwrap_or_else(|failure| failure.report())
 }
 
-/// Reads the arguments, and gives up the rights of root for those of the service's user: that user
-/// could put links in the place of the service's files, so root must neither read nor write them.
+/// Parses the arguments and drops root privileges. The service user could replace the service's files with symbolic
+/// links, so root must neither read nor write them.
 fn arguments() -> Result<Args, ExitCode> {
     let mut args = Args::of_process()?;
-    let served = user::become_service(&mut args).and_then(|()| args.with_file());
-    served.map_err(|failure| failure.report())
+    let result = user::become_service(&mut args).and_then(|()| args.with_file());
+    result.map_err(|failure| failure.report())
 }

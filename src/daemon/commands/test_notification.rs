@@ -1,4 +1,4 @@
-//! `ecconfigd notify test NAME`: with the files and the network of this server, whichever member leads.
+//! `ecconfigd notify test NAME`. It uses this server's files and network, even if another member is the leader.
 
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::{audit, print};
@@ -9,37 +9,40 @@ use ecconfigd_settings::SETTINGS_FILE;
 use crate::daemon::failure::Failure;
 use crate::daemon::start::cluster_name;
 
-/// Sends a test to one receiver.
+/// Sends a test notification to one receiver.
 ///
 /// # Errors
-/// If there is no such receiver, or it does not take the test.
+/// If the receiver is not configured, or delivery fails.
 pub(crate) fn send(layout: &Layout, name: &str) -> Result<(), Failure> {
     let repositories = layout.repositories();
     let active = settings_on_disk(&repositories)
         .map_err(|error| Failure::repositories(&repositories, error))?;
     if let Some(problem) = &active.problem {
-        print::stderr_line(format_args!("warning: {problem}"));
+        print::warning(problem);
     }
     let receivers = active.settings.receivers;
     let receiver = receivers.iter().find(|receiver| receiver.name == name).ok_or_else(|| {
-        let names: String =
-            receivers.iter().map(|it| format!("; there is {:?}", it.name)).collect();
+        let names: Vec<String> = receivers.iter().map(|it| format!("{:?}", it.name)).collect();
+        let names = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
         Failure::usage(format!(
-            "the committed {SETTINGS_FILE} has no webhook or mail {name:?}{names}"
+            "no webhook or mail stanza named {name:?} in the committed {SETTINGS_FILE}\n\
+             note: configured receivers: {names}"
         ))
     })?;
     let server = cluster_name(layout);
     let event = new_event(
         "test",
         &server,
-        &format!("This is a test by {} on {server}", audit::operator_name()),
+        &format!("Test notification from {} on {server}", audit::operator_name()),
     );
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let sent =
         runtime
             .map_err(Failure::system)?
             .block_on(ecconfigd_notify::send(receiver, event, |_| String::new()));
-    sent.map_err(|why| Failure::unavailable(format!("{name} has not taken the test: {why}")))?;
-    print::line(format_args!("{name} has taken the test."));
+    sent.map_err(|reason| {
+        Failure::unavailable(format!("cannot deliver the test notification to {name:?}: {reason}"))
+    })?;
+    print::line(format_args!("Delivered a test notification to {name:?}."));
     Ok(())
 }

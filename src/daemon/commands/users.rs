@@ -4,7 +4,7 @@ use std::fs;
 use std::io::{ErrorKind, IsTerminal, stderr, stdin};
 use std::path::Path;
 
-use ecconfigd_accounts::{self as accounts, Accounts, AccountsFile, LastLogin};
+use ecconfigd_accounts::{self as accounts, Accounts, AccountsFile, Role};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
 use ecconfigd_base::time::format_utc;
@@ -14,85 +14,91 @@ use crate::daemon::args::{AccountOptions, PasswdOptions};
 use crate::daemon::failure::Failure;
 use crate::daemon::start::system_limits;
 
-/// Lists the accounts: role, last login at this server, and where the password is from.
-///
-/// # Errors
-/// If they cannot be read.
+/// Lists the accounts with their roles, last logins on this server, and password storage.
 pub(crate) fn users(layout: &Layout) -> Result<(), Failure> {
-    let file = accounts::AccountsFile::of(layout);
-    let accounts = Accounts::load(&file, &layout.htdigest(), None)?;
+    let accounts = Accounts::load(&AccountsFile::of(layout), &layout.htdigest(), None)?;
     let logins = accounts::read_last_logins(&layout.logins()).unwrap_or_else(|error| {
         let path = layout.logins();
-        print::stderr_line(format_args!(
-            "the last logins are not known, because {} cannot be read: {error}",
+        print::warning(format_args!(
+            "cannot read the last logins from {}: {error}",
             path.display()
         ));
         Default::default()
     });
-    print::line(row("NAME", "ROLE", "LAST LOGIN HERE", "PASSWORD"));
+    let mut rows = vec![["NAME", "ROLE", "LAST LOGIN (UTC)", "FROM", "PASSWORD"].map(String::from)];
     for (name, role, is_md5) in accounts.list() {
-        let login = logins.get(name).map_or("never".into(), last_login);
-        let origin = if is_md5 { "of svn-auth.htdigest, until the next login" } else { "set here" };
-        print::line(row(name, &role.to_string(), &login, origin));
+        let login = logins.get(name);
+        rows.push([
+            name.to_owned(),
+            role.to_string(),
+            login.map_or("never".into(), |login| format_utc("%F %R", login.when.cast_signed())),
+            login.map_or("-".into(), |login| login.from.to_canonical().to_string()),
+            if is_md5 { "htdigest" } else { "argon2id" }.to_owned(),
+        ]);
+    }
+    let width = |column: usize| rows.iter().map(|row| row[column].len()).max().unwrap_or_default();
+    let [name_width, role_width, time_width, from_width] = [0, 1, 2, 3].map(width);
+    for [name, role, time, from, storage] in &rows {
+        print::line(format_args!(
+            "{name:name_width$}  {role:role_width$}  {time:time_width$}  {from:from_width$}  {storage}"
+        ));
+    }
+    if accounts.list().any(|(.., is_md5)| is_md5) {
+        print::line(
+            "\nPasswords from svn-auth.htdigest are converted to argon2id at the next login.",
+        );
     }
     Ok(())
 }
 
-fn row(name: &str, role: &str, login: &str, origin: &str) -> String {
-    format!("{name:<24} {role:<14} {login:<42} {origin}")
-}
-
-fn last_login(login: &LastLogin) -> String {
-    let when = format_utc("%F %R UTC", login.when.cast_signed());
-    format!("{when} from {}", login.from.to_canonical())
-}
-
-/// Deletes an account.
-///
-/// # Errors
-/// If there is none of this name, or the accounts cannot be changed.
 pub(crate) fn delete(layout: &Layout, name: &str) -> Result<(), Failure> {
     system_limits::set_umask();
-    accounts::AccountsFile::of(layout).delete(name, &layout.htdigest())?;
-    audit::note(layout, format!("deleted the account {name}"));
-    print::line(format_args!("The account {name} has been deleted."));
+    AccountsFile::of(layout).delete(name, &layout.htdigest())?;
+    audit::note(layout, format!("deleted account {name}"));
+    print::line(format_args!("Deleted account {name}."));
     Ok(())
 }
 
-/// Sets the password of an account, which is made if that is wanted.
-///
-/// # Errors
-/// If there is no such account and none is to be made, the password cannot be read or used, or the accounts
-/// cannot be changed.
+/// Sets an account's password. Creates the account only with `--create` or after confirmation.
 pub(crate) fn passwd(layout: &Layout, options: &PasswdOptions) -> Result<(), Failure> {
     let PasswdOptions { create, account } = options;
     let name = &account.name;
     let accounts = load_for(layout, name)?;
-    // Where there are none, the name is not mistyped: the file is new, or has gone, which is told below.
-    let is_known = accounts.contains(name) || accounts.list().next().is_none();
-    if !is_known && !create && !wants_new(name)? {
+    let is_new = !accounts.contains(name);
+    // Without any accounts the name is not a typo: the file is either new or lost, and the latter is reported later.
+    if is_new && accounts.list().next().is_some() && !create && !confirm_creation(name)? {
         return Err(Failure::usage(format!(
-            "there is no account {name}, and nothing was changed: `ecconfigd users` lists those that there are, and `ecconfigd passwd --create {name}` makes it"
+            "{}\nhint: to create it, run `ecconfigd users add {name}`",
+            accounts::Error::NoAccount(name.clone())
         )));
     }
-    set_password(layout, account)
+    set_password(layout, account, is_new)
 }
 
-/// Makes an account.
-///
-/// # Errors
-/// If there is one of this name, and like [`passwd`].
 pub(crate) fn add(layout: &Layout, account: &AccountOptions) -> Result<(), Failure> {
     let name = &account.name;
     if load_for(layout, name)?.contains(name) {
         return Err(Failure::usage(format!(
-            "there is an account {name} already, and nothing was changed: `ecconfigd passwd {name}` sets its password"
+            "account \"{name}\" already exists\nhint: to change its password, run `ecconfigd passwd {name}`"
         )));
     }
-    set_password(layout, account)
+    set_password(layout, account, true)
 }
 
-/// The accounts, of which the one with this name is to change.
+pub(crate) fn set_role(layout: &Layout, name: &str, role: Role) -> Result<(), Failure> {
+    system_limits::set_umask();
+    check_state(&layout.state())?;
+    let previous = AccountsFile::of(layout).set_role(name, role, &layout.htdigest())?;
+    if previous == role {
+        print::line(format_args!("Account {name} already has the role {role}."));
+    } else {
+        audit::note(layout, format!("changed the role of {name} to {role} (was {previous})"));
+        print::line(format_args!("Changed the role of {name} from {previous} to {role}."));
+    }
+    Ok(())
+}
+
+/// Validates the name of the account to be changed, and loads all accounts.
 fn load_for(layout: &Layout, name: &str) -> Result<Accounts, Failure> {
     system_limits::set_umask();
     check_state(&layout.state())?;
@@ -100,43 +106,56 @@ fn load_for(layout: &Layout, name: &str) -> Result<Accounts, Failure> {
     Ok(Accounts::load(&AccountsFile::of(layout), &layout.htdigest(), None)?)
 }
 
-fn set_password(layout: &Layout, account: &AccountOptions) -> Result<(), Failure> {
-    let AccountOptions { role, force, name } = account;
-    let unreadable = |e| Failure::system(format!("the password cannot be read: {e}"));
+fn set_password(layout: &Layout, account: &AccountOptions, is_new: bool) -> Result<(), Failure> {
+    let AccountOptions { role: requested_role, force, name } = account;
+    let unreadable = |e| Failure::system(format!("cannot read the password: {e}"));
     let password = accounts::read_new_password(name).map_err(unreadable)?;
-    let password =
-        password.ok_or_else(|| Failure::usage("the two passwords differ: nothing was changed"))?;
+    let password = password
+        .ok_or_else(|| Failure::usage("the passwords do not match\nnote: nothing was changed"))?;
     accounts::check_password(&password)?;
     if !force {
         accounts::check_strength(name, &password)?;
     }
-    AccountsFile::of(layout).set_password(name, *role, &password)?;
-    let role = role.map(|role| format!(" and made it {role}")).unwrap_or_default();
-    audit::note(layout, format!("set the password of the account {name}{role}"));
-    print::line(format_args!("The password of {name} has been set."));
+    let role = AccountsFile::of(layout).set_password(name, *requested_role, &password)?;
+    if is_new {
+        audit::note(layout, format!("created account {name} with the role {role}"));
+        print::line(format_args!("Created account {name} with the role {role}."));
+        if requested_role.is_none() && role == Role::Reader {
+            print::line(format_args!(
+                "To let it commit, run `ecconfigd users set-role {name} administrator`."
+            ));
+        }
+    } else {
+        let role =
+            requested_role.map(|role| format!(" and its role to {role}")).unwrap_or_default();
+        audit::note(layout, format!("set the password of account {name}{role}"));
+        print::line(format_args!("Set the password of account {name}{role}."));
+    }
     Ok(())
 }
 
-/// Refuses a directory that does not exist: the root may be mistyped.
+/// Rejects a missing state directory, because `--root` may be mistyped.
 fn check_state(dir: &Path) -> Result<(), Failure> {
     match fs::metadata(dir) {
         Ok(_) => Ok(()),
         Err(e) if e.kind() == ErrorKind::PermissionDenied => Err(Failure::cannot_write(dir, &e)),
         Err(_) => Err(Failure::config(format!(
-            "there is no directory {}: start ecconfigd once, or give its --root",
+            "directory {} does not exist\n\
+             hint: to create it, run `systemctl start ecconfigd`\n\
+             hint: if the server's files are elsewhere, add `--root DIR`",
             dir.display(),
         ))),
     }
 }
 
-/// Asks whether to make an account. Without a terminal nobody can say so.
-fn wants_new(name: &str) -> Result<bool, Failure> {
+/// Asks whether to create an account. Without a terminal, the answer is no.
+fn confirm_creation(name: &str) -> Result<bool, Failure> {
     if !stdin().is_terminal() || !stderr().is_terminal() {
         return Ok(false);
     }
-    print::stderr_line(format_args!("There is no account {name} yet. Make it? [y/N]"));
+    print::stderr_line(format_args!("Account {name} does not exist. Create it? [y/N]"));
     let mut answer = String::new();
     let read = stdin().read_line(&mut answer);
-    read.map_err(|e| Failure::system(format!("the terminal cannot be read: {e}")))?;
+    read.map_err(|e| Failure::system(format!("cannot read from the terminal: {e}")))?;
     Ok(matches!(answer.trim().to_lowercase().as_str(), "y" | "yes"))
 }

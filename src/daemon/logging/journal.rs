@@ -13,8 +13,8 @@ use tracing_subscriber::registry::LookupSpan;
 
 use super::queue::Queue;
 
-/// Whether the standard error is connected to the journal, and its socket can be used. Without the socket,
-/// lines still get there through the standard error.
+/// Whether standard error is connected to the journal and the journal's socket is usable. Without the socket, lines
+/// still reach the journal through standard error.
 pub(super) fn is_available() -> bool {
     let connect = |socket: UnixDatagram| socket.connect("/run/systemd/journal/socket");
     libsystemd::logging::connected_to_journal() && UnixDatagram::unbound().and_then(connect).is_ok()
@@ -24,7 +24,7 @@ pub(super) fn is_available() -> bool {
 #[derive(Clone)]
 pub(super) struct OwnedEvent {
     metadata: &'static Metadata<'static>,
-    /// By the index of the field.
+    /// Indexed like the metadata's fields.
     values: Vec<Option<String>>,
     /// The span that the event happened in. The server does not nest spans.
     span: Option<Box<Self>>,
@@ -51,7 +51,7 @@ impl Visit for OwnedEvent {
 
     fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
         if let Some(slot) = self.values.get_mut(field.index()) {
-            *slot = Some(format!("{value:?}"));
+            *slot = Some(super::single_line(format!("{value:?}")));
         }
     }
 }

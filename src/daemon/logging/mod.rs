@@ -1,5 +1,5 @@
-//! The log. It goes to the journal with all fields if the standard error is connected to the
-//! journal, else to the standard error as text.
+//! Logging. If standard error is connected to the journal, entries go there with structured fields. Otherwise they go
+//! to standard error as text. Either way, each entry is one line.
 //!
 //! Both can stall, so messages go through a bounded queue. Only a regular file is written directly.
 
@@ -7,9 +7,10 @@ mod journal;
 mod queue;
 
 use std::fmt::{self, Debug};
-use std::io::{self, IsTerminal, Write, stderr};
+use std::io::{self, Write, stderr};
 use std::sync::{Arc, OnceLock};
 
+use ecconfigd_base::message::{Message, use_color};
 use ecconfigd_base::metrics::METRICS;
 use nix::sys::stat::{SFlag, fstat};
 use tracing::field::Field;
@@ -28,15 +29,14 @@ use self::journal::QueuedJournal;
 use self::queue::{Backlog, Queue};
 use super::failure;
 
-/// The target of the report of dropped messages.
+/// The log target of the warning about dropped messages.
 const DROPPED: &str = module_path!();
 
 /// Set if messages are queued.
 static BACKLOG: OnceLock<Arc<Backlog>> = OnceLock::new();
 
-/// Starts logging at a syslog level from 0 to 7. The reason why the program ends is logged at all
-/// levels. The levels of tracing are one step higher than those of syslog: its `info` is a notice,
-/// and its `debug` is info. tracing-journald maps them in the same way.
+/// Starts logging at a syslog level from 0 to 7. Fatal errors are logged at every level. tracing's levels are offset by
+/// one from syslog's, so `info` is a notice and `debug` is info. tracing-journald maps them the same way.
 ///
 /// # Errors
 /// If the thread that writes the log cannot be started.
@@ -67,8 +67,8 @@ pub(super) fn start(level: u8) -> io::Result<()> {
     };
     let layer = tracing_subscriber::fmt::layer()
         .with_writer(writer)
-        .with_ansi(stderr().is_terminal())
-        // It would panic where nobody reads the standard error any more.
+        .with_ansi(use_color(&stderr()))
+        // Logging them would panic if standard error has been closed.
         .log_internal_errors(false)
         .fmt_fields(format::debug_fn(write_field))
         .event_format(TextLine);
@@ -76,7 +76,16 @@ pub(super) fn start(level: u8) -> io::Result<()> {
     Ok(())
 }
 
-/// Waits until the queued messages are written, for a second at most. Blocks.
+/// Joins a multi-line error, including its hints, into one line, so that `grep` and `journalctl` show all of it.
+pub(super) fn single_line(text: String) -> String {
+    if !text.contains('\n') {
+        return text;
+    }
+    let message = Message::new(text);
+    message.hints.iter().fold(message.one_line(), |line, hint| line + "; " + hint)
+}
+
+/// Blocks for up to a second, until the queued messages are written.
 pub(super) fn flush() {
     if let Some(backlog) = BACKLOG.get() {
         backlog.wait_until_empty();
@@ -149,12 +158,25 @@ where
     }
 }
 
-/// Writes the message, then the fields. The ids of messages are left out: they are for the
-/// journal's catalogue.
+/// Writes the message, then the fields. Omits message IDs, which only the journal catalog uses.
 fn write_field(line: &mut Writer<'_>, field: &Field, value: &dyn Debug) -> fmt::Result {
+    let text = || single_line(format!("{value:?}"));
     match field.name() {
-        "message" => write!(line, "{value:?}"),
+        "message" => line.write_str(&text()),
         "message_id" => Ok(()),
-        name => write!(line, " {name}={value:?}"),
+        name => write!(line, " {name}={}", text()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn multi_line_error_is_joined_with_its_notes_and_hints() {
+        let text = "cannot write /a\n  disk full\nhint: free some space\nnote: nothing was changed";
+        let expected = "cannot write /a: disk full (nothing was changed); free some space";
+        assert_eq!(single_line(text.into()), expected);
+        assert_eq!(single_line("hint: unchanged ".into()), "hint: unchanged ");
     }
 }

@@ -44,8 +44,8 @@ pub(super) struct Queue<T> {
 }
 
 impl<T: Send + 'static> Queue<T> {
-    /// Starts the thread that calls `write` for each message. `dropped` counts those that found no room. Once
-    /// there is room again, `report` is called with their number.
+    /// Starts the thread that calls `write` for each message. `dropped` counts the messages lost to a full queue.
+    /// Once the queue has drained, `report` is called with their number.
     ///
     /// # Errors
     /// If the thread cannot be started.
@@ -77,8 +77,8 @@ impl<T: Send + 'static> Queue<T> {
     pub(super) fn push(&self, level: Level, message: T) {
         let limit = if level <= Level::INFO { CAPACITY } else { VERBOSE_CAPACITY };
         let reserve = |length| (length < limit).then_some(length + 1);
-        let has_room = self.backlog.0.fetch_update(Ordering::AcqRel, Ordering::Acquire, reserve);
-        if has_room.is_err() || self.sender.send(message).is_err() {
+        let reserved = self.backlog.0.fetch_update(Ordering::AcqRel, Ordering::Acquire, reserve);
+        if reserved.is_err() || self.sender.send(message).is_err() {
             self.dropped.inc();
         }
     }
@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_stalled_writer_loses_verbose_messages_first_and_reports_the_loss_once() {
+    fn stalled_writer_drops_verbose_messages_first_and_reports_the_loss_once() {
         let ((write, written), (report, reports)) = (sync_channel(0), channel());
         let write = move |level| write.send(level).unwrap();
         let report = move |count| report.send(count).unwrap();

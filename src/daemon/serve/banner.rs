@@ -1,4 +1,4 @@
-//! The banner for somebody who starts the server by hand: how to log in, and what to do next.
+//! The banner shown when the server is started manually: how to log in, and what to do next.
 
 use std::io::{IsTerminal, Write, stdout};
 use std::net::{IpAddr, SocketAddr};

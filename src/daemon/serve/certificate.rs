@@ -1,5 +1,4 @@
-//! The server's certificate: made at the first start, renewed in time, and replaced while the
-//! server runs.
+//! The server's certificate: creation at the first start, renewal, and reloading while the server runs.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -18,32 +17,29 @@ use tokio::time::sleep;
 
 use crate::daemon::failure::Failure;
 
-/// How often the server looks whether the files, the time of day or the host name have changed. No event
-/// tells of a file that several links lead to, or that a clock was set.
+/// How often to poll the files, the clock and the host name. No event reports a change behind several symbolic links,
+/// or a clock adjustment.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
-/// Key and certificate are replaced one after the other, and fit together again after this time.
+/// The key and certificate are replaced one after the other, and should match again after this delay.
 const REPLACEMENT_TIME: Duration = Duration::from_secs(1);
 
-/// The certificate that is served.
 pub(crate) struct Certificate {
-    /// The directory of the key and the certificate.
     dir: PathBuf,
     tls: Arc<ServerTls>,
     seen: Mutex<Seen>,
 }
 
-/// What the server has found at its last look, and has dealt with.
+/// The state at the last poll, which has already been handled.
 #[derive(Default)]
 struct Seen {
     files: Option<[FileStamp; 2]>,
-    /// The days that were left when the certificate was found to be due.
+    /// The days remaining when the certificate was last found due for renewal.
     due: Option<i64>,
     host: OsString,
 }
 
 impl Certificate {
-    /// Reads the key and the certificate. Makes them if they are missing, and renews the
-    /// certificate if it is due.
+    /// Loads the key and certificate, creating them if they are missing and renewing the certificate if it is due.
     ///
     /// # Errors
     /// If they cannot be used or written.
@@ -65,18 +61,17 @@ impl Certificate {
         ["server.key", "server.crt"].map(|name| FileStamp::of(&self.dir.join(name)))
     }
 
-    /// Reads the key and the certificate again, and renews the certificate if it is due, whatever was
-    /// found before. Blocks.
+    /// Unconditionally reloads the key and certificate, and renews the certificate if it is due. Blocks.
     pub(crate) fn reload(&self) {
         self.read_files();
-        // Of an operator's the end is told once a day.
+        // The expiry of an operator's certificate is logged only once a day.
         if self.tls.pair().is_ours() {
             self.seen.lock().due = None;
         }
         self.renew_if_due(SystemTime::now());
     }
 
-    /// Takes up what has changed since the last look: the files, the time of day, the host name. Blocks.
+    /// Handles changes to the files, the clock and the host name since the last poll. Blocks.
     fn look(&self, now: SystemTime) {
         if self.seen.lock().files != Some(self.stamps()) {
             self.read_files();
@@ -85,8 +80,7 @@ impl Certificate {
         self.tell_new_host_name();
     }
 
-    /// Reads the key and the certificate again, and serves them. If they cannot be used, the present ones
-    /// go on being served.
+    /// Reloads the key and certificate. If they are unusable, keeps serving the current ones.
     fn read_files(&self) {
         self.seen.lock().files = Some(self.stamps());
         match self.load() {
@@ -94,7 +88,7 @@ impl Certificate {
             Ok(pair) => {
                 tracing::info!(
                     message_id = events::CERTIFICATE_RENEWED,
-                    "a new certificate is served, {}, valid until {}",
+                    "loaded a new certificate, {}, valid until {}",
                     pair.fingerprint(),
                     pair.expiry_date(),
                 );
@@ -103,7 +97,8 @@ impl Certificate {
                 self.seen.lock().due = None;
                 if self.tls.key().ok() != key {
                     tracing::warn!(
-                        "this server has a new key: nodes accept it after `eccfg trust HOST`, and the other members of a cluster after `eccfg join HOST` on this host, with a member as HOST, and a restart",
+                        "this server has a new key; run `eccfg trust HOST` on each node and, in a cluster, \
+                         run `eccfg join MEMBER` on this host and restart the server",
                     );
                 }
             }
@@ -111,7 +106,7 @@ impl Certificate {
                 let hidden = |name| files::check_visible(&self.dir.join(name)).err();
                 let hidden = ["server.key", "server.crt"].into_iter().find_map(hidden);
                 tracing::error!(
-                    "the certificate in {} cannot be used, and the one before goes on being served: {}",
+                    "still serving the previous certificate, because the one in {} is unusable: {}",
                     self.dir.display(),
                     hidden.map_or(error.to_string(), |hidden| hidden.to_string()),
                 );
@@ -119,7 +114,7 @@ impl Certificate {
         }
     }
 
-    /// Loads the files, a second time after a moment if they are just being replaced.
+    /// Loads the files, retrying once in case they are being replaced.
     fn load(&self) -> Result<Pair, tls::Error> {
         Pair::load(&self.dir).or_else(|_| {
             thread::sleep(REPLACEMENT_TIME);
@@ -127,7 +122,7 @@ impl Certificate {
         })
     }
 
-    /// Renews the certificate if it is due. What cannot be renewed is told once a day.
+    /// Renews the certificate if it is due. If that is impossible, logs a warning once a day.
     fn renew_if_due(&self, now: SystemTime) {
         let served = self.tls.pair();
         let due = tls::is_due(&served, now).then(|| served.days_left(now));
@@ -138,7 +133,7 @@ impl Certificate {
             Ok((pair, Maintenance::Renewed)) => {
                 tracing::info!(
                     message_id = events::CERTIFICATE_RENEWED,
-                    "the certificate has been renewed with the same key: {}, valid until {}",
+                    "renewed the certificate with the same key: {}, valid until {}",
                     pair.fingerprint(),
                     pair.expiry_date(),
                 );
@@ -147,20 +142,21 @@ impl Certificate {
             Ok((pair, Maintenance::OperatorMustRenew { days_left })) => tracing::warn!(
                 message_id = events::CERTIFICATE_EXPIRING,
                 days_left,
-                "the certificate in {} ends on {} ({days_left} days left): put a new one there, or every node's pull will fail",
+                "the certificate in {} expires on {} ({days_left} days left); replace it, or pulls will \
+                 fail on every node",
                 self.dir.display(),
                 pair.expiry_date(),
             ),
             Ok(_) => {}
             Err(error) => tracing::error!(
-                "it could not be checked whether the certificate in {} must be renewed: {error}",
+                "cannot check or renew the certificate in {}: {error}",
                 self.dir.display(),
             ),
         }
     }
 
-    /// Tells if the machine has got another name since the certificate was made, as the copy of a template
-    /// does. The certificate is not replaced at once: that would cost those who have copied it.
+    /// Logs if the host was renamed after the certificate was created, as happens to a cloned VM. The certificate is
+    /// not replaced right away, because that would break clients that trust a copy of it.
     fn tell_new_host_name(&self) {
         let host = gethostname().unwrap_or_default();
         if std::mem::replace(&mut self.seen.lock().host, host.clone()) == host {
@@ -168,7 +164,9 @@ impl Certificate {
         }
         if let Some(name) = self.tls.pair().missing_name() {
             tracing::info!(
-                "the certificate has not the name {name} that this host has now, and will have it when it is renewed; until then git and curl refuse the server by that name, eccfg does not. For a new one now: create_ssl_cert ecconfigd {name} {}",
+                "the certificate lacks the new host name {name}, so git and curl reject that name until it \
+                 is renewed (eccfg is not affected); to renew it now, run `create_ssl_cert ecconfigd {name} \
+                 {}`",
                 self.dir.display(),
             );
         }
@@ -189,7 +187,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_that_is_set_a_year_on_renews_the_certificate() {
+    fn clock_jump_past_expiry_renews_the_certificate() {
         let root = tempfile::tempdir().unwrap();
         let now = SystemTime::now();
         let year_ago = now - Duration::from_secs(400 * 24 * 60 * 60);

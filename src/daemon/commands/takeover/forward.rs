@@ -1,5 +1,4 @@
-//! The steps of a takeover. Until the original is stopped, nothing of it changes; if a later step fails, it is
-//! brought back.
+//! The steps of a takeover. The original is not modified until it is stopped, and is restored if a later step fails.
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write};
@@ -9,7 +8,7 @@ use std::process::{Command, Stdio};
 
 use ecconfigd_accounts::SERVICE;
 use ecconfigd_base::files::Owner;
-use ecconfigd_base::print;
+use ecconfigd_base::{message::Message, print};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::prepare;
 use ecconfigd_repository::{
@@ -21,7 +20,7 @@ use ecconfigd_tls as tls;
 use nix::unistd::geteuid;
 
 use super::plan::TakeoverPlan;
-use super::{fail_if_any, switch, undo};
+use super::{switch, undo};
 use crate::daemon::args::{Args, ConversionOptions};
 use crate::daemon::commands::import_svn;
 use crate::daemon::failure::Failure;
@@ -38,33 +37,33 @@ pub(super) fn take_over(
     back_up(plan).map_err(|error| Failure::cannot_write(&plan.backup(), &error))?;
     let prepared =
         (!plan.site.repositories.is_empty()).then(|| prepare(args, plan, options)).transpose();
-    let prepared =
-        prepared.map_err(|failure| with(failure, "the original has not been touched"))?;
+    let prepared = prepared.map_err(|failure| with(failure, "the original was not modified"))?;
     print::line("4. Stopping the original");
     if let Err(failure) = exchange(plan, prepared) {
-        let back =
+        let rollback =
             TakeoverRecord::read(layout).map_err(Failure::from).and_then(|record| match record {
                 Some(record) => undo::undo(layout, record, None, false),
                 None => switch(layout, "start-original"),
             });
-        return Err(match back {
-            Ok(()) => with(failure, "the original is as before"),
+        return Err(match rollback {
+            Ok(()) => with(failure, "the original was restored"),
             Err(other) => with(
                 failure,
                 &format!(
-                    "the original is NOT back ({}): run ecconfigd takeover --undo",
-                    other.message
+                    "the original could NOT be restored: {}\nhint: to restore it, run `ecconfigd takeover --undo`",
+                    Message::new(other.message).one_line()
                 ),
             ),
         });
     }
     plan.print_not_carried();
     print::line(
-        "This host is taken over. The way back is ecconfigd takeover --undo, until --finish.",
+        "Takeover complete. You can revert it with `ecconfigd takeover --undo` until you run `ecconfigd \
+         takeover --finish`.",
     );
     if let Ok(fingerprint) = tls::fingerprint(&layout.certificates()) {
         print::line(format_args!(
-            "Next, on each node: /usr/lib/ecconfigd/eccfg takeover --fingerprint {fingerprint}"
+            "Next, run this on each node: /usr/lib/ecconfigd/eccfg takeover --fingerprint {fingerprint}"
         ));
     }
     Ok(())
@@ -82,7 +81,7 @@ fn prepare<'a>(
     for repository in &plan.site.repositories {
         prepared.imported.push(prepared.import(repository, "imported")?);
     }
-    print::line("3. Carrying over accounts, rights, key and certificate");
+    print::line("3. Migrating accounts, permissions, key and certificate");
     let certificate = prepared.write_credentials()?;
     plan.print_rights();
     print::line(format_args!("     {certificate}"));
@@ -105,10 +104,10 @@ pub(super) fn dry_run(
         failures.extend(tried.err());
     }
     print::line(match failures.is_empty() {
-        true => "Nothing has been changed. To take over, run this command without --plan.",
-        false => "Nothing has been changed. These errors would stop the takeover:",
+        true => "Nothing was changed. To take over, run this command without --plan.",
+        false => "Nothing was changed. These errors would stop the takeover:",
     });
-    fail_if_any(failures)
+    Failure::from_all(failures)
 }
 
 fn try_preparing(
@@ -123,7 +122,7 @@ fn try_preparing(
     });
     let create = || {
         let directory = tempfile::tempdir()?;
-        // The service's user has to reach its own directory inside.
+        // The service user must be able to reach its own directory inside.
         fs::set_permissions(&directory, Permissions::from_mode(0o711)).map(|()| directory)
     };
     let directory =
@@ -141,21 +140,19 @@ fn exchange(plan: &TakeoverPlan<'_>, prepared: Option<Prepared<'_>>) -> Result<(
     switch(plan.layout, "stop-original")?;
     if !OriginalSite::find(plan.layout, &plan.options)?.is_same_as(&plan.site) {
         return Err(Failure::temporary(
-            "subclusters, accounts or rights have changed meanwhile: run the takeover again",
+            "subclusters, accounts or permissions changed during the takeover\nhint: run the same command again",
         ));
     }
     let staging = prepared.map(Prepared::complete).transpose()?;
-    print::line("5. Exchanging the data");
+    print::line("5. Switching the data");
     staging.map_or(Ok(()), |staging| TakeoverRecord::put_in_place(plan.layout, &staging))?;
-    print::line("6. Exchanging the programs, and starting");
+    print::line("6. Switching the programs and starting the server");
     switch(plan.layout, "in")?;
     Ok(TakeoverRecord::complete(plan.layout)?)
 }
 
-/// Adds the consequence to the first line, before any details and hints.
-fn with(mut failure: Failure, consequence: &str) -> Failure {
-    let end = failure.message.find('\n').unwrap_or(failure.message.len());
-    failure.message.insert_str(end, &format!("; {consequence}"));
+fn with(mut failure: Failure, note: &str) -> Failure {
+    failure.message += &format!("\nnote: {note}");
     failure
 }
 
@@ -176,14 +173,14 @@ fn write_backup(plan: &TakeoverPlan<'_>, to: &mut impl Write) -> io::Result<()> 
     let copied = tar.stdout.take().map(|mut archive| io::copy(&mut archive, to));
     let status = tar.wait()?;
     copied.transpose()?;
-    // With 1, a file has changed meanwhile, as the logs of a running server do.
+    // Status 1 means that a file changed while it was read, as a running server's logs do.
     match status.code() {
         Some(0 | 1) => Ok(()),
-        _ => Err(io::Error::other("tar has failed")),
+        _ => Err(io::Error::other(format!("tar failed ({status})"))),
     }
 }
 
-/// All that can be done while the original serves.
+/// The work that can be done while the original is still serving.
 struct Prepared<'a> {
     plan: &'a TakeoverPlan<'a>,
     staging: Staging,
@@ -217,14 +214,14 @@ impl<'a> Prepared<'a> {
         Ok(Self { plan, staging, store, authors, running, imported: Vec::new() })
     }
 
-    /// Writes accounts, key and certificate. Returns what became of the last two.
+    /// Writes the accounts, key and certificate. Returns a report on the last two.
     fn write_credentials(&self) -> Result<&'static str, Failure> {
         let _owner = self.staging.act_as_owner()?;
         self.staging.write_accounts(&self.plan.site.rights)?;
         Ok(self.staging.write_pair(self.plan.site.pair.as_ref())?)
     }
 
-    /// Returns the newest revision. There is no log yet: the first start begins one with what is there.
+    /// Returns the latest revision. The log does not exist yet, and the first start creates it from the repositories.
     fn import(&self, repository: &OriginalRepository, done: &str) -> Result<u64, Failure> {
         let (source, name) = (DumpSource::open(&repository.path, &[])?, repository.name.as_str());
         let _owner = self.staging.act_as_owner()?;
@@ -240,21 +237,19 @@ impl<'a> Prepared<'a> {
         };
         let conversion = import_svn::convert(source, &settings, &format!("--live-dir {name}=DIR"))
             .map_err(|mut failure| {
-                failure.message +=
-                    &format!("\nhint: to leave this repository out, add `--skip {name}`");
+                failure.message += &format!("\nhint: to skip this repository, add `--skip {name}`");
                 failure
             })?;
         if let Some(history) = import_svn::history_of(name, &conversion) {
             let applied = prepare::import(&self.store, history)
                 .and_then(|(change, pack)| self.store.apply(&change, Some(&pack)));
-            applied
-                .map_err(|error| Failure::system(format!("{name} cannot be imported: {error}")))?;
+            applied.map_err(|error| Failure::system(format!("cannot import {name}: {error}")))?;
         }
         import_svn::print_result(name, &conversion, done);
         Ok(conversion.newest)
     }
 
-    /// Adds what the original has taken until it was stopped.
+    /// Imports the revisions that the original accepted before it was stopped.
     fn complete(self) -> Result<Staging, Failure> {
         for (repository, imported) in self.plan.site.repositories.iter().zip(&self.imported) {
             if repository.newest() != Some(*imported) {
@@ -276,7 +271,7 @@ impl<'a> Prepared<'a> {
 
     fn make_global(&self) -> Result<(), repository::Error> {
         let (name, author) = (
-            SubclusterName::new(GLOBAL).expect("it is a lower-case word"),
+            SubclusterName::new(GLOBAL).expect("GLOBAL is a valid subcluster name"),
             ecconfigd_repository::server_author(),
         );
         if !self.store.is_taken(&name) {

@@ -18,10 +18,10 @@ use crate::daemon::args::{Args, TakeoverOptions};
 use crate::daemon::failure::Failure;
 use crate::daemon::start::system_limits;
 
-/// Plans, does, undoes or finishes the takeover of this host.
+/// Plans, performs, undoes or finishes the takeover of this host.
 ///
 /// # Errors
-/// With what has happened, and which of the two servers runs then.
+/// If a step fails. The message says which of the two servers is in place.
 pub(crate) fn run(args: &Args, options: &TakeoverOptions) -> Result<(), Failure> {
     system_limits::set_umask();
     system_limits::raise_descriptors();
@@ -29,7 +29,7 @@ pub(crate) fn run(args: &Args, options: &TakeoverOptions) -> Result<(), Failure>
     let layout = args.layout();
     if args.root.is_none() && !(geteuid().is_root() && package_switch::is_packaged(&layout)) {
         return Err(Failure::usage(
-            "a takeover is for root, on a host where the package is installed",
+            "a takeover requires root, and a host on which the package is installed",
         ));
     }
     let _one_at_a_time = (!options.plan).then(|| lock(&layout)).transpose()?;
@@ -39,50 +39,40 @@ pub(crate) fn run(args: &Args, options: &TakeoverOptions) -> Result<(), Failure>
         }
         Some(record) if !record.is_complete || package_switch::is_waiting(&layout) => {
             Err(Failure::usage(
-                "a takeover of this host was interrupted: run ecconfigd takeover --undo, and then begin again",
+                "a previous takeover of this host was interrupted\n\
+                 hint: run `ecconfigd takeover --undo`, then start again",
             ))
         }
         Some(record) if options.finish => finish(&layout, record),
         Some(_) => {
             print::line(
-                "This host has been taken over. Next: ecconfigd takeover --finish, or --undo.",
+                "This host has already been taken over. Next, run `ecconfigd takeover --finish` or \
+                 `ecconfigd takeover --undo`.",
             );
             Ok(())
         }
-        None if options.undo || options.finish => {
-            Err(Failure::usage("there is no takeover on this host, or it is finished"))
-        }
+        None if options.undo || options.finish => Err(Failure::usage(
+            "this host has not been taken over, or the takeover is already finished",
+        )),
         None => {
             let plan = plan::TakeoverPlan::new(&layout, options)?;
             if options.plan {
                 plan.print();
                 return forward::dry_run(args, &plan, &options.conversion);
             }
-            fail_if_any(plan.obstacles())?;
+            Failure::from_all(plan.obstacles())?;
             forward::take_over(args, &plan, &options.conversion)
         }
     }
 }
 
-/// Fails with the messages of all these failures, and the exit code of the first.
-fn fail_if_any(mut failures: Vec<Failure>) -> Result<(), Failure> {
-    failures.dedup_by(|one, other| one.message == other.message);
-    let combined = failures.into_iter().reduce(|mut all, next| {
-        all.message += &format!("\necconfigd: {}", next.message);
-        all
-    });
-    combined.map_or(Ok(()), Err)
-}
-
 fn lock(layout: &Layout) -> Result<File, Failure> {
     let path = layout.takeover();
-    let made = DirBuilder::new().recursive(true).mode(0o700).create(&path);
-    let directory = made
+    let created = DirBuilder::new().recursive(true).mode(0o700).create(&path);
+    let directory = created
         .and_then(|()| File::open(&path))
         .map_err(|error| Failure::cannot_write(&path, &error))?;
-    directory
-        .try_lock()
-        .map_err(|_| Failure::temporary("another ecconfigd takeover is at work"))?;
+    directory.try_lock().map_err(|_| Failure::temporary("another takeover is in progress"))?;
     Ok(directory)
 }
 
@@ -90,7 +80,7 @@ fn finish(layout: &Layout, record: TakeoverRecord) -> Result<(), Failure> {
     record.close(layout)?;
     switch(layout, "finish")?;
     print::line(format_args!(
-        "The takeover is finished. The original stays in {} and {}/*.original until you delete it.",
+        "Finished the takeover. The original's files remain in {} and {}/*.original until you delete them.",
         layout.takeover().display(),
         layout.state().display()
     ));

@@ -1,4 +1,4 @@
-//! What a takeover will do, in the words of `--plan`, and whether it can.
+//! The plan of a takeover: the output of `--plan`, and the prechecks.
 
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -17,11 +17,11 @@ use crate::daemon::args::extra::ExtraArgs;
 use crate::daemon::args::{Args, TakeoverOptions};
 use crate::daemon::failure::Failure;
 
-/// A cautious speed of an import with its verification: see docs/performance.md.
+/// A conservative estimate of the import speed, including verification. See docs/performance.md.
 const REVISIONS_PER_SECOND: u64 = 100;
 const BYTES_PER_SECOND: u64 = 5 << 20;
-/// The backup, the new repositories and temporary files are taken to need this many times the original's room,
-/// and the log needs some of its own.
+/// The backup, the new repositories and temporary files are assumed to need this multiple of the original's size. The
+/// log needs additional space.
 const ROOM_FACTOR: u64 = 5;
 const ROOM_FOR_LOG: u64 = 100 << 20;
 
@@ -36,7 +36,7 @@ impl<'a> TakeoverPlan<'a> {
     pub(super) fn new(layout: &'a Layout, options: &TakeoverOptions) -> Result<Self, Failure> {
         if options.admin.iter().any(|name| name == SERVICE) {
             return Err(Failure::usage(format!(
-                "--admin cannot name {SERVICE}, because every node may have its password"
+                "cannot make {SERVICE} an administrator, because every node may know its password"
             )));
         }
         let options = SiteOptions {
@@ -51,14 +51,17 @@ impl<'a> TakeoverPlan<'a> {
                 Err(Failure::usage("--skip leaves no repository to import"))
             }
             true if layout.working_copy().join(".svn").exists() => Err(Failure::usage(
-                "this host has no repositories of Subversion, and is a node: eccfg takeover is for nodes",
+                "this host is a node and has no Subversion repositories\n\
+                 hint: to migrate a node, run `eccfg takeover`",
             )),
             true if !package_switch::is_waiting(layout) => Err(Failure::usage(format!(
-                "there is nothing to take over: {} has no repositories of Subversion",
+                "nothing to take over: {} has no Subversion repositories",
                 state.display()
             ))),
             false if layout.accounts().exists() => Err(Failure::usage(format!(
-                "this server has run in {} already: move the repositories of Subversion out of it, and import each with ecconfigd import-svn",
+                "the new server has already run in {}\n\
+                 hint: move the Subversion repositories out of it, and import each with `ecconfigd \
+                 import-svn SOURCE NAME`",
                 state.display()
             ))),
             _ => Ok(Self { layout, options, bytes: site.bytes(), site }),
@@ -69,16 +72,15 @@ impl<'a> TakeoverPlan<'a> {
         self.layout.takeover().join("backup.tar")
     }
 
-    /// Everything about the directories, the disks and the file `environment` that would stop the
-    /// takeover.
+    /// Every problem with directories, disk space or the file `environment` that would stop the takeover.
     pub(super) fn obstacles(&self) -> Vec<Failure> {
         let (needed, free) = self.room();
         let lack = (needed > free)
-            .then(|| format!("about {needed} MiB are needed, and {free} MiB are free: make room"));
+            .then(|| format!("not enough disk space (about {needed} MiB needed, {free} MiB free)"));
         let obstacles = TakeoverRecord::obstacles(self.layout).into_iter().chain(lack);
         let unwritable =
             [self.layout.state(), self.layout.takeover()].into_iter().filter_map(|path| {
-                // With the slash, a file in the place of the directory is an error.
+                // The trailing slash turns a file in place of the directory into an error.
                 let existing = path.ancestors().find(|it| it.symlink_metadata().is_ok())?.join("");
                 Some(Failure::cannot_write(
                     &path,
@@ -110,7 +112,7 @@ impl<'a> TakeoverPlan<'a> {
     pub(super) fn print(&self) {
         print::line(format_args!("1. Back up into {}:", self.backup().display()));
         list(self.site.paths.iter().map(|path| path.display()));
-        print::line("2. Import and verify, while the original goes on serving:");
+        print::line("2. Import and verify while the original keeps serving:");
         let revisions =
             |it: &OriginalRepository| it.newest().map_or("all".into(), |count| count.to_string());
         list(self.site.repositories.iter().map(|it| {
@@ -122,30 +124,29 @@ impl<'a> TakeoverPlan<'a> {
                 it.live
             )
         }));
-        print::line("3. Carry over accounts with their passwords, rights, key and certificate:");
+        print::line("3. Migrate accounts, passwords, permissions, key and certificate:");
         self.print_rights();
         if self.options.administrators.is_empty() {
             print::line("     hint: to choose the administrators, add `--admin NAME,NAME`");
         }
-        print::line(
-            "4. Stop the original with /etc/init.d/ecconfigd, and import what was committed meanwhile.",
-        );
+        print::line("4. Stop the original with /etc/init.d/ecconfigd, and import any new commits.");
         print::line(format_args!(
-            "5. In {}, rename repo and apache to NAME.original, and put the new ones there.",
+            "5. In {}, rename repo and apache to NAME.original, and move the new ones into place.",
             self.layout.state().display()
         ));
         print::line(
-            "6. Put the package's files in place, give that directory to ecuser, and start on port 2027.",
+            "6. Install the package's files, make ecuser the owner of that directory, and start on port 2027.",
         );
         if let Err(failure) = super::switch(self.layout, "plan") {
-            print::stderr_line(failure.message);
+            print::warning(failure.message);
         }
         print::line(format_args!(
-            "\nThe working copy, cluster.boot and environment in {} stay as they are.",
+            "\nThe working copy, cluster.boot and environment in {} are not changed.",
             self.layout.etc().display()
         ));
         print::line(
-            "msgc_server.conf or mbus.conf comes with global; other servers in it become members by eccfg join.",
+            "msgc_server.conf or mbus.conf is imported with global. To add the other servers that it lists, \
+             run `eccfg join HOST` on each.",
         );
         self.print_not_carried();
         self.print_cost();
@@ -187,13 +188,13 @@ impl<'a> TakeoverPlan<'a> {
     }
 
     pub(super) fn print_not_carried(&self) {
-        print::line("Not carried over:");
+        print::line("Not migrated:");
         list(
             self.site
                 .not_carried
                 .iter()
                 .map(String::as_str)
-                .chain(["any users of LDAP or of the web console"]),
+                .chain(["any LDAP or web console users"]),
         );
     }
 
@@ -203,11 +204,11 @@ impl<'a> TakeoverPlan<'a> {
         let minutes = 1 + (revisions / REVISIONS_PER_SECOND + self.bytes / BYTES_PER_SECOND) / 60;
         let (needed, free) = self.room();
         print::line(format_args!(
-            "This takes about {minutes} min and {needed} MiB of disk; {free} MiB are free."
+            "This takes about {minutes} min and {needed} MiB of disk space ({free} MiB free)."
         ));
     }
 
-    /// The room that is needed and that is free, in MiB.
+    /// The required and the free disk space, in MiB.
     fn room(&self) -> (u64, u64) {
         let free = |path: &Path| {
             path.ancestors()
@@ -219,7 +220,7 @@ impl<'a> TakeoverPlan<'a> {
     }
 }
 
-/// These lines have names that others than root have chosen.
+/// Sanitizes the lines, because they contain names that users other than root chose.
 fn list(lines: impl Iterator<Item = impl Display>) {
     for line in lines {
         print::line(format!("     {line}").chars().map(print::printable_char).collect::<String>());

@@ -1,4 +1,4 @@
-//! The way back to the original. Nothing of the new server is deleted on it.
+//! Switches back to the original, without deleting any of the new server's data.
 
 use std::io::{BufWriter, Seek, Write};
 use std::path::Path;
@@ -25,7 +25,7 @@ pub(super) fn undo(
     let archive = export.map(create).transpose()?;
     if let Some(missing) = record.missing_original(layout) {
         return Err(Failure::usage(format!(
-            "{} is gone: put it back first; the backup in {} has it",
+            "{} is missing\nhint: restore it from the backup in {}, and try again",
             missing.display(),
             layout.takeover().display()
         )));
@@ -35,9 +35,11 @@ pub(super) fn undo(
     to_export()?;
     switch(layout, "stop")?;
     if lock::server_address(layout).is_some() {
-        return Err(Failure::temporary("the server is running: stop it first"));
+        return Err(Failure::temporary(
+            "the server is still running\nhint: stop it, and try again",
+        ));
     }
-    // Somebody may have committed until it was stopped.
+    // Check again, because commits may have arrived before the server stopped.
     let saved = to_export()
         .and_then(|names| archive.map_or(Ok(()), |archive| write_archive(layout, &names, archive)));
     if let Err(failure) = saved {
@@ -46,26 +48,26 @@ pub(super) fn undo(
     }
     if let Ok(Some((_, members))) = replication::known_members(layout) {
         print::line(format_args!(
-            "This server was a member of a cluster. Stop the others of: {}",
+            "This server was a cluster member. Stop the other members too (the cluster was: {}).",
             members.join(", ")
         ));
     }
     switch(layout, "out")?;
     if let Some(kept) = record.put_back(layout)? {
         print::line(format_args!(
-            "What the new server had is in {}, until you delete it.",
+            "The new server's data remains in {} until you delete it.",
             kept.display()
         ));
     }
     record.close(layout)?;
     switch(layout, "start-original")?;
     print::line(
-        "The original is back. On each other node that was taken over: eccfg takeover --undo",
+        "Restored the original. Next, run `eccfg takeover --undo` on every other node that was taken over.",
     );
     Ok(())
 }
 
-/// The subclusters with new revisions. Fails if these would be left behind.
+/// The subclusters with new revisions. Fails if there are any and they are not being exported.
 fn changed(
     layout: &Layout,
     record: &TakeoverRecord,
@@ -73,11 +75,13 @@ fn changed(
 ) -> Result<Vec<String>, Failure> {
     let _owner = act_as_service(layout)?;
     match record.changed(layout).map_err(|error| {
-        Failure::system(format!("{error}; --undo --force does not look at the new repositories"))
+        Failure::system(format!("{error}\nhint: to skip the check for new commits, run `ecconfigd takeover --undo --force`"))
     })? {
         names if names.is_empty() || is_exported => Ok(names),
         names => Err(Failure::usage(format!(
-            "there are commits since the takeover, in {}, which the original does not have; nothing was changed: with --export FILE they are saved for svnadmin load",
+            "the original lacks the commits made since the takeover in {}\n\
+             note: nothing was changed\n\
+             hint: to save them for svnadmin load, run `ecconfigd takeover --undo --export FILE`",
             names.join(", ")
         ))),
     }
@@ -107,7 +111,7 @@ fn add_dump(
     dump.rewind()?;
     archive.append_file(format!("{name}.dump"), dump.get_mut())?;
     print::line(format_args!(
-        "{name}.dump in the archive has the revisions {first} to {last}, for svnadmin load."
+        "Exported revisions {first} to {last} as {name}.dump in the archive, for `svnadmin load`."
     ));
     Ok(())
 }
