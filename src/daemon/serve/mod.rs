@@ -32,7 +32,7 @@ use super::systemd::sockets::{self, PassedSockets};
 use super::systemd::status::Status;
 use super::systemd::{notify, watchdog};
 
-/// Starts the server, and runs it until it is told to stop.
+/// Starts the server and runs it until it receives a signal to stop.
 ///
 /// # Errors
 /// If the server cannot be started, or the cluster's log or a background task fails.
@@ -66,9 +66,10 @@ fn start_and_run(
     state_directory::guard(&layout)?;
     let OpenedState { mut lock, certificate, store, runtime, port, log } = OpenedState::open(args)?;
     first_start::make_repositories(&store, &log)?;
-    if args.vote_only && !log.is_member() {
+    if args.witness && !log.is_member() {
         tracing::warn!(
-            "this server is to vote only (--vote-only), but is no member of a cluster yet: admit it to one (eccfg join HOST, then systemctl restart ecconfigd)"
+            "--witness is set, but this server is not a cluster member yet; run `eccfg join HOST`, then \
+             `systemctl restart ecconfigd`"
         );
     }
     let (stop, drain) = Drain::new();
@@ -88,17 +89,16 @@ fn start_and_run(
     let status = Arc::new(Status { addresses, app });
     let running = RunningServer { layout, status, reload, slots, stop, drain };
     let result = runtime.block_on(running.run(listeners));
-    // A thread that waits for a disk which does not answer must not keep the process from ending.
+    // A thread that is blocked on an unresponsive disk must not prevent the exit.
     runtime.shutdown_timeout(LAST_WORK_TIMEOUT);
     notify::finish();
     tracing::info!("stopped");
     result
 }
 
-/// How long blocking work may go on after the last connection has ended.
+/// How long blocking work may continue after the last connection has closed.
 const LAST_WORK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The server while it runs.
 struct RunningServer {
     layout: Layout,
     status: Arc<Status>,
@@ -111,7 +111,7 @@ struct RunningServer {
 impl RunningServer {
     async fn run(self, listeners: Vec<Listener>) -> Result<(), Failure> {
         let mut signals = Signals::listen()
-            .map_err(|e| Failure::system(format!("cannot listen for signals: {e}")))?;
+            .map_err(|e| Failure::system(format!("cannot install signal handlers: {e}")))?;
         let server = Arc::new(Server::start(self.status.app.clone()));
         let mut acceptors = JoinSet::new();
         let mut pings = Vec::new();
@@ -133,8 +133,8 @@ impl RunningServer {
             let watchdog = watchdog::run(self.status.app.clone(), pings, self.drain.clone(), limit);
             tokio::spawn(supervisor::task("watchdog", watchdog));
         }
-        let told = self.announce();
-        tokio::spawn(supervisor::task("status line", self.status.clone().send_changes(told)));
+        let status = self.announce();
+        tokio::spawn(supervisor::task("status line", self.status.clone().send_changes(status)));
 
         let result = tokio::select! {
             // When the log fails, tasks that use it may follow.
@@ -143,7 +143,7 @@ impl RunningServer {
             failure = supervisor::failure() => Err(task_failed(&failure)),
             () = self.handle_signals(&mut signals) => Ok(()),
         };
-        // From here on nobody waits for failures, so tasks may end as the server stops.
+        // Failures are no longer monitored, so tasks may end as the server stops.
         notify::stopping();
         self.status.app.log.prepare_stop().await;
         // Acceptors may have ended already.
@@ -156,13 +156,12 @@ impl RunningServer {
         result
     }
 
-    /// Reloads whenever a signal asks for it, and returns when one asks to stop, even during a
-    /// reload.
+    /// Reloads on SIGHUP. Returns on a stop signal, even during a reload.
     async fn handle_signals(&self, signals: &mut Signals) {
         loop {
             match signals.next().await {
                 SignalRequest::Stop(signal) => return log_stopping(signal),
-                SignalRequest::Reload => tracing::info!("reloading because of SIGHUP"),
+                SignalRequest::Reload => tracing::info!("received SIGHUP, reloading"),
             }
             notify::reloading();
             tokio::select! {
@@ -173,8 +172,7 @@ impl RunningServer {
         }
     }
 
-    /// Logs that the server has started, and tells systemd and the person at the terminal. Returns the status
-    /// line that systemd has got.
+    /// Reports the start to the log, the terminal and systemd. Returns the status line that was sent.
     fn announce(&self) -> String {
         let version = ecconfigd_base::version::full();
         let status = self.status.line();
@@ -191,16 +189,16 @@ fn task_failed(TaskFailure { task, cause }: &TaskFailure) -> Failure {
 }
 
 fn log_stopping(signal: &str) {
-    tracing::info!(message_id = events::STOPPING, "stopping because of {signal}");
+    tracing::info!(message_id = events::STOPPING, "received {signal}, stopping");
 }
 
-/// Waits until the acceptors have finished, or a second signal asks not to wait for them.
+/// Waits until the acceptors have drained, or until a second stop signal arrives.
 async fn wait_for(mut acceptors: JoinSet<()>, mut signals: Signals) {
     let finished = async { while acceptors.join_next().await.is_some() {} };
     tokio::select! {
         () = finished => {}
         signal = signals.stop_again() => {
-            tracing::warn!("requests in flight are cut because of a second {signal}");
+            tracing::warn!("received a second {signal}, aborting requests in flight");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Reading files again that have changed, while connections stay open.
+//! Reloads changed files without closing connections.
 
 use std::ffi::OsStr;
 use std::sync::Arc;
@@ -28,24 +28,23 @@ impl Reload {
             this.app.log.reread_repositories();
         });
         if done.await.is_ok() {
-            tracing::info!("accounts, certificate and repositories have been read again");
+            tracing::info!("reloaded accounts, certificate and repositories");
         }
     }
 
-    /// Reads the accounts again whenever another member has changed them, for as long as the
-    /// process runs.
+    /// Reloads the accounts whenever another member changes them.
     pub(crate) async fn follow_accounts(self: Arc<Self>) {
-        let mut moved = self.app.log.watch_accounts().await;
+        let mut changes = self.app.log.watch_accounts().await;
         loop {
             let this = self.clone();
             let _ = task::spawn_blocking(move || this.load_accounts()).await;
-            if moved.changed().await.is_err() {
+            if changes.changed().await.is_err() {
                 return;
             }
         }
     }
 
-    /// Reads the accounts again, which somebody has changed on this host. Blocks.
+    /// Reloads the accounts after a change on this host. Blocks.
     pub(crate) fn accounts(&self) {
         self.load_accounts();
         self.app.log.accounts_changed();
@@ -53,9 +52,9 @@ impl Reload {
 
     fn load_accounts(&self) {
         match self.app.accounts.reload() {
-            Ok(()) => tracing::debug!("the accounts have been read again"),
+            Ok(()) => tracing::debug!("reloaded the accounts"),
             Err(error) => tracing::error!(
-                "the accounts could not be read again, and those that were known stay in use: {error}"
+                "cannot reload the accounts, so the previous ones remain in use: {error}"
             ),
         }
     }
@@ -64,8 +63,8 @@ impl Reload {
 /// The files that hold accounts.
 const ACCOUNTS: [&str; 3] = ["accounts", "accounts.changes", "svn-auth.htdigest"];
 
-/// Calls `changed` when another program has changed the accounts. This runs in a thread of its own, which
-/// ends with the process. If the files cannot be watched, a warning tells to run `systemctl reload`.
+/// Starts a thread that calls `changed` whenever another program changes the accounts. Logs a warning if the files
+/// cannot be watched.
 pub(crate) fn watch_accounts(layout: &Layout, changed: impl Fn() + Send + 'static) {
     let started = watches(layout).and_then(|inotify| {
         thread::Builder::new()
@@ -74,7 +73,7 @@ pub(crate) fn watch_accounts(layout: &Layout, changed: impl Fn() + Send + 'stati
     });
     if let Err(error) = started {
         tracing::warn!(
-            "changes of the accounts are not noticed by themselves ({error}): run `systemctl reload ecconfigd` after each",
+            "cannot watch the account files ({error}); run `systemctl reload ecconfigd` after each account change",
         );
     }
 }

@@ -1,4 +1,4 @@
-//! Signals to the process.
+//! Signal handling.
 
 use std::io;
 use std::time::Duration;
@@ -6,31 +6,29 @@ use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
 
-/// A signal that is repeated within this time is the same one: timeout(1) sends it to the process
-/// and to its group.
+/// A signal that repeats within this time is a duplicate, because timeout(1) signals both the process and its group.
 const REPEAT_TIME: Duration = Duration::from_secs(1);
 
-/// The signals that the process handles.
 pub(crate) struct Signals {
     terminate: Signal,
     interrupt: Signal,
     hangup: Signal,
 }
 
-/// What a signal asks for.
+/// The action that a signal requests.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum SignalRequest {
-    /// Finish the requests in flight and end. The name of the signal comes with it.
+    /// Finish the requests in flight and exit. Holds the signal's name.
     Stop(&'static str),
-    /// Read accounts, certificate and repositories again.
+    /// Reload accounts, certificate and repositories.
     Reload,
 }
 
 impl Signals {
-    /// Listens for signals from now on.
+    /// Installs the signal handlers.
     ///
     /// # Errors
-    /// If the system refuses it.
+    /// If a handler cannot be installed.
     pub(crate) fn listen() -> io::Result<Self> {
         Ok(Self {
             terminate: signal(SignalKind::terminate())?,
@@ -39,7 +37,6 @@ impl Signals {
         })
     }
 
-    /// Waits for the next signal.
     pub(crate) async fn next(&mut self) -> SignalRequest {
         tokio::select! {
             _ = self.terminate.recv() => SignalRequest::Stop("SIGTERM"),
@@ -48,7 +45,7 @@ impl Signals {
         }
     }
 
-    /// Waits for a signal that asks to stop, and returns its name. Others are kept for later.
+    /// Waits for a stop signal and returns its name. Other signals stay pending.
     pub(crate) async fn stop(&mut self) -> &'static str {
         tokio::select! {
             _ = self.terminate.recv() => "SIGTERM",
@@ -56,15 +53,15 @@ impl Signals {
         }
     }
 
-    /// Waits for a second signal that asks to stop, and returns its name.
+    /// Waits for a second stop signal and returns its name.
     pub(crate) async fn stop_again(&mut self) -> &'static str {
         let first = Instant::now();
         loop {
             match self.next().await {
                 SignalRequest::Stop(signal) if first.elapsed() > REPEAT_TIME => return signal,
-                SignalRequest::Stop(signal) => tracing::debug!(
-                    "{signal} came a second time within a second, and is taken for the same signal"
-                ),
+                SignalRequest::Stop(signal) => {
+                    tracing::debug!("ignoring a duplicate {signal} within one second")
+                }
                 SignalRequest::Reload => {}
             }
         }

@@ -13,11 +13,11 @@ use crate::daemon::systemd::sockets::PassedSockets;
 
 /// A server that has run this long has recovered.
 const STABLE_AFTER: Duration = Duration::from_secs(60);
-/// Also the longest time that the server stays down after the cause is gone.
+/// Also the longest that the server stays down after the cause has been fixed.
 const MAX_DELAY: Duration = Duration::from_secs(15);
 
-/// The file that counts consecutive failed runs. A run counts as failed until it resets the file, so that
-/// SIGKILL counts too. Errors are ignored: without the file, restarts are only not delayed.
+/// The file that counts consecutive failed runs. A run counts as failed until it resets the file, so that SIGKILL
+/// counts too. Errors are ignored, because the only consequence is that restarts are not delayed.
 #[derive(Clone)]
 pub(crate) struct FailureCount(PathBuf);
 
@@ -26,8 +26,8 @@ impl FailureCount {
         Self(layout.runtime().join("failures"))
     }
 
-    /// Waits as long as the previous failures demand, and counts this run. Clients are rejected meanwhile, so
-    /// that they fail over without a timeout.
+    /// Waits for the backoff delay and counts this run. Rejects clients in the meantime, so that they fail over
+    /// without a timeout.
     pub(crate) fn wait_and_count(&self, sockets: &PassedSockets) {
         // Only a service manager restarts the server.
         if std::env::var_os("NOTIFY_SOCKET").is_none() {
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_delay_starts_at_the_third_failure_and_doubles_up_to_a_limit() {
+    fn delay_starts_at_the_third_failure_and_doubles_up_to_a_limit() {
         let seconds = [0, 2, 3, 4, 5, 6, u32::MAX].map(|it| delay(it).map(|it| it.as_secs()));
         assert_eq!(seconds, [None, None, Some(2), Some(4), Some(8), Some(15), Some(15)]);
     }

@@ -1,5 +1,4 @@
-//! Making the directories and repositories that are missing at the first start. Every step can be
-//! repeated after it was interrupted.
+//! Creates missing directories and repositories at startup. Every step is safe to repeat after an interruption.
 
 use std::fs::{self, DirBuilder};
 use std::io::ErrorKind;
@@ -22,11 +21,11 @@ use crate::daemon::failure::Failure;
 /// The subclusters that every installation has.
 const REPOSITORIES: [&str; 2] = ["global", "default"];
 
-/// Makes the directories. Everybody may read that of the certificate, as clients on this machine
-/// need it, and only the service's group the others.
+/// Creates the directories. The certificate's directory is world-readable, because local clients need it. The others
+/// are restricted to the service.
 ///
 /// # Errors
-/// If a directory cannot be made.
+/// If a directory cannot be created.
 pub(crate) fn make_directories(layout: &Layout) -> Result<(), Failure> {
     make_state(layout)?;
     make_directory(&layout.certificates(), 0o755, false)?;
@@ -34,33 +33,34 @@ pub(crate) fn make_directories(layout: &Layout) -> Result<(), Failure> {
     make_directory(&layout.spool(), 0o700, false)
 }
 
-/// Makes the directory of the service's files. Everybody may enter it, to reach the certificate.
+/// Creates the state directory. It is world-searchable, so that clients can reach the certificate.
 ///
 /// # Errors
-/// If it cannot be made.
+/// If it cannot be created.
 pub(crate) fn make_state(layout: &Layout) -> Result<(), Failure> {
     let state = layout.state();
-    if let Some(above) = state.parent() {
-        make_directory(above, 0o750, true)?;
+    if let Some(parent) = state.parent() {
+        make_directory(parent, 0o750, true)?;
     }
     make_directory(&state, 0o755, false)
 }
 
-/// Makes a directory with its final mode. If the mode were set afterwards and the process were
-/// killed before that, the directory would keep the wrong mode for ever.
+/// Creates a directory with its final mode. If the mode were set separately, a crash in between would leave the wrong
+/// mode permanently.
 fn make_directory(path: &Path, mode: u32, with_parents: bool) -> Result<(), Failure> {
-    let usual = umask(Mode::empty());
-    let made = DirBuilder::new().recursive(with_parents).mode(mode).create(path);
-    umask(usual);
-    match made {
+    let previous = umask(Mode::empty());
+    let created = DirBuilder::new().recursive(with_parents).mode(mode).create(path);
+    umask(previous);
+    match created {
         Err(e) if e.kind() == ErrorKind::AlreadyExists => Ok(()),
-        made => made.map_err(|e| cannot_make(path, e)),
+        created => created.map_err(|e| cannot_make(path, e)),
     }
 }
 
 fn cannot_make(path: &Path, error: std::io::Error) -> Failure {
     Failure::cannot_create(format!(
-        "cannot make the directory {}: {error}; make it for the user of this service, or give --root",
+        "cannot create directory {}: {error}\n\
+         hint: create it for the service user, or choose another location with `--root DIR`",
         path.display(),
     ))
 }
@@ -83,8 +83,8 @@ pub(crate) fn empty_spool(layout: &Layout) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Moves the repositories of a server that joins a cluster aside, as it gets those of the cluster. Returns
-/// whether this server is a member that has lost its directory of the cluster.
+/// Moves a joining server's repositories aside, because the cluster's will replace them. Returns whether this server is
+/// a member that has lost its cluster directory.
 ///
 /// # Errors
 /// If they cannot be moved.
@@ -92,44 +92,46 @@ pub(crate) fn put_aside(layout: &Layout) -> Result<bool, Failure> {
     let failed = |e| {
         let path = layout.repositories();
         Failure::cannot_create(format!(
-            "cannot move away the repositories in {} for those of the cluster: {e}",
+            "cannot move the repositories in {} aside before joining the cluster: {e}",
             path.display(),
         ))
     };
     if let Some(aside) = replication::put_aside(layout).map_err(failed)? {
         tracing::warn!(
-            "this server joins a cluster and gets its repositories from the others; those it had are kept in {}",
+            "joining a cluster and fetching its repositories; the previous repositories were saved in {}",
             aside.display(),
         );
     }
     let unusable = |e| {
         let path = layout.cluster_members();
         Failure::cannot_create(format!(
-            "cannot take up who the members of the cluster are from {}: {e}",
+            "cannot restore the member list from {}: {e}",
             path.display(),
         ))
     };
     let has_lost_log = replication::restore_membership(layout).map_err(unusable)?;
     if has_lost_log {
         tracing::error!(
-            "{} is gone, and with it the cluster's log: this server comes to the other members as one that has lost its disk, and changes nothing before they have given it everything again; if they are lost for good, stop it and run ecconfigd recover --force-new-cluster",
+            "{} is missing, so the cluster's log is lost; this server accepts no changes until it has \
+             resynchronized from the other members; if they are permanently lost, stop it and run `ecconfigd \
+             recover --force-new-cluster`",
             layout.cluster().display(),
         );
     }
     Ok(has_lost_log)
 }
 
-/// Makes the repositories that are missing. Members of a cluster get them from the others.
+/// Creates missing repositories, except on cluster members, which receive them from the others.
 ///
 /// # Errors
-/// If a repository cannot be made.
+/// If a repository cannot be created.
 pub(crate) fn make_repositories(store: &Store, log: &Log) -> Result<(), Failure> {
     if log.is_member() {
         return Ok(());
     }
     let is_migrated = || store.snapshots().iter().any(|(_, it)| it.get(IMPORT_TAG).is_some());
     for name in REPOSITORIES {
-        let name = SubclusterName::new(name).expect("the names above are lower-case words");
+        let name = SubclusterName::new(name).expect("the built-in names are valid");
         if store.is_taken(&name) {
             continue;
         }

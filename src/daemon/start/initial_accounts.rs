@@ -1,4 +1,4 @@
-//! The accounts of a new installation and their first passwords.
+//! The accounts of a new installation and their initial passwords.
 
 use std::fs::{self, Permissions};
 use std::io;
@@ -11,17 +11,16 @@ use ecconfigd_base::layout::Layout;
 
 use crate::daemon::failure::Failure;
 
-/// The mode of the original's password file: the original may still have to read it.
+/// The mode of the original's password file. The original may still need to read it.
 const HTDIGEST_MODE: u32 = 0o640;
-/// Maximum size in bytes of a file with a password from systemd.
+/// Maximum size of a credential file, in bytes.
 const MAX_CREDENTIAL: u64 = 4096;
 
-/// Makes the accounts that are missing, with the passwords that systemd passes or with generated
-/// ones, which are written to a file for the administrator.
-/// Members of a cluster have the accounts of the cluster, so none are made.
+/// Creates the missing built-in accounts. Their passwords come from systemd credentials, or are generated and saved in
+/// a file for the administrator. Does nothing on cluster members, which use the cluster's accounts.
 ///
 /// # Errors
-/// If an account cannot be made, or a password from systemd cannot be used.
+/// If an account cannot be created, or a credential is invalid.
 pub(crate) fn make_accounts(layout: &Layout) -> Result<(), Failure> {
     let file = accounts::AccountsFile::of(layout);
     if file.is_of_member() {
@@ -34,14 +33,14 @@ pub(crate) fn make_accounts(layout: &Layout) -> Result<(), Failure> {
             None => generated_password(&layout.initial_passwords(), name)?,
         };
         file.set_password(name, None, &password)?;
-        tracing::info!(account = name, "the account {name} has been made");
+        tracing::info!(account = name, "created account {name}");
     }
     look_at_original(layout, &Accounts::load(&file, &layout.htdigest(), None)?);
     Ok(())
 }
 
-/// Takes the original's password file away from strangers, whom its digests would help to guess, and tells
-/// which accounts can do less here than the original's files say.
+/// Restricts access to the original's password file, whose digests are easy to crack, and warns about accounts that
+/// have less access here than the original's files grant.
 fn look_at_original(layout: &Layout, accounts: &Accounts) {
     let path = layout.htdigest();
     if let Ok(metadata) = fs::metadata(&path)
@@ -50,7 +49,8 @@ fn look_at_original(layout: &Layout, accounts: &Accounts) {
     {
         let path = path.display();
         tracing::warn!(
-            "{path} has digests of passwords and can be read by others than the service ({error}): chmod 0640 {path}"
+            "{path} contains password digests, is readable by other users, and cannot be restricted \
+             ({error}); run `chmod 0640 {path}`"
         );
     }
     accounts::differences(layout, accounts).iter().for_each(|line| tracing::warn!("{line}"));
@@ -68,11 +68,12 @@ fn credential(layout: &Layout, name: &str) -> Result<Option<String>, Failure> {
     let failed = |e| Failure::config(format!("cannot read the credential {}: {e}", path.display()));
     match fs::metadata(&path) {
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
-        // The directory may well be empty: systemd creates it with mode 700.
+        // The directory may simply be empty, since systemd creates it with mode 700.
         Err(e) if e.kind() == io::ErrorKind::PermissionDenied => {
             if !is_passed_by_systemd {
                 tracing::warn!(
-                    "cannot look for {} ({e}), so the password of {name} is generated. To choose one, run `ecconfigd passwd {name}`.",
+                    "cannot access {} ({e}), so the password for {name} is generated; to choose one, run \
+                     `ecconfigd passwd {name}`",
                     path.display()
                 );
             }
@@ -87,12 +88,12 @@ fn credential(layout: &Layout, name: &str) -> Result<Option<String>, Failure> {
     let text = fs::read_to_string(&path).map_err(failed)?;
     let password = text.trim_end_matches(['\n', '\r']);
     accounts::check_password(password)
-        .map_err(|e| Failure::config(format!("the credential {}: {e}", path.display())))?;
+        .map_err(|e| Failure::config(format!("invalid credential {}: {e}", path.display())))?;
     Ok(Some(password.to_owned()))
 }
 
-/// The password in the file of generated passwords; a new one is generated if the file has none for
-/// this account. It is on disk before the account gets it, so a crash cannot lose it.
+/// Returns the account's password from the file of initial passwords, generating it if necessary. It is saved before
+/// the account is created, so a crash cannot lose it.
 fn generated_password(path: &Path, name: &str) -> Result<String, Failure> {
     let failed = |e| Failure::cannot_write(path, &e);
     let text = match fs::read_to_string(path) {

@@ -15,30 +15,29 @@ use nix::libc::{self, F_UNLCK, F_WRLCK, O_NOFOLLOW, SEEK_SET};
 use crate::daemon::failure::Failure;
 use crate::daemon::systemd::socket_unit;
 
-/// The lock. The system releases it when the process ends, however that happens.
+/// The kernel releases this lock when the process exits, for any reason.
 pub(crate) struct ServerLock {
     file: File,
 }
 
 impl ServerLock {
-    /// Writes down where the server listens, for commands that ask it.
+    /// Records the server's addresses, so that commands can find it.
     pub(crate) fn tell_addresses(&mut self, addresses: &[SocketAddr]) -> io::Result<()> {
         addresses.iter().try_for_each(|address| writeln!(self.file, "{address}"))
     }
 }
 
-/// The first address of the server that holds the lock; none if there is no such server, or this user may
-/// not know.
+/// The first address of the server that holds the lock. `None` if no server is running or the file is unreadable.
 pub(crate) fn server_address(layout: &Layout) -> Option<SocketAddr> {
     let path = layout.lock();
     holder(&File::open(&path).ok()?).ok()??;
     io::read_to_string(File::open(&path).ok()?).ok()?.lines().nth(1)?.parse().ok()
 }
 
-/// Takes the lock.
+/// Acquires the lock.
 ///
 /// # Errors
-/// If another process has it, which the message names, or the file cannot be written.
+/// If another process holds it, or the file cannot be written.
 pub(crate) fn take(layout: &Layout) -> Result<ServerLock, Failure> {
     let path = layout.lock();
     let failed = |e| Failure::cannot_write(&path, &e);
@@ -52,22 +51,21 @@ pub(crate) fn take(layout: &Layout) -> Result<ServerLock, Failure> {
                 && socket_unit::is_active();
             let hint = match is_beside_service {
                 true => socket_unit::STOP_HINT,
-                false => "Stop it first, or use --root.",
+                false => "stop it first, or choose another directory with `--root DIR`",
             };
             return Err(Failure::temporary(format!(
-                "another ecconfigd (process {holder}) serves {} already. {hint}",
+                "another ecconfigd (process {holder}) is already using {}\nhint: {hint}",
                 layout.state().display(),
             )));
         }
     }
-    // For people only: the number may be of an earlier process.
+    // The PID is informational only, because it may be stale.
     let written = file.set_len(0).and_then(|()| writeln!(file, "{}", process::id()));
     written.map_err(failed)?;
     Ok(ServerLock { file })
 }
 
-/// A lock of fcntl_locking(2) on the whole file: for this kind of lock, the system tells which
-/// process holds it.
+/// An fcntl_locking(2) lock on the entire file. Unlike with flock(2), the kernel reports who holds it.
 fn whole_file() -> libc::flock {
     let (l_type, l_whence) = (F_WRLCK as libc::c_short, SEEK_SET as libc::c_short);
     libc::flock { l_type, l_whence, l_start: 0, l_len: 0, l_pid: 0 }
@@ -81,7 +79,7 @@ fn try_lock(file: &File) -> Result<bool, Errno> {
     }
 }
 
-/// The process that holds the lock; none if it has just ended.
+/// The process that holds the lock, or `None` if it has just exited.
 fn holder(file: &File) -> Result<Option<libc::pid_t>, Errno> {
     let mut found = whole_file();
     fcntl(file, FcntlArg::F_GETLK(&mut found))?;

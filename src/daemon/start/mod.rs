@@ -1,4 +1,4 @@
-//! What the server, and each command that changes its files, needs before it can work.
+//! Setup shared by the server and the commands that change its files.
 
 pub(super) mod backoff;
 pub(super) mod first_start;
@@ -51,10 +51,10 @@ pub(crate) struct OpenedState {
 }
 
 impl OpenedState {
-    /// Takes the lock, makes what is missing except repositories, and starts the log.
+    /// Acquires the lock, creates everything that is missing except repositories, and starts the log.
     ///
     /// # Errors
-    /// If another process has the files, or they cannot be used.
+    /// If another process holds the lock, or the files are unusable.
     pub(crate) fn open(args: &Args) -> Result<Self, Failure> {
         system_limits::check_threads().map_err(Failure::no_thread)?;
         let layout = args.layout();
@@ -80,8 +80,8 @@ impl OpenedState {
             store: store.clone(),
             tls: certificate.tls().clone(),
             runtime: runtime.handle().clone(),
-            only_votes: args.vote_only,
-            only_follows: args.follow_only,
+            only_votes: args.witness,
+            only_follows: args.read_replica,
             has_lost_log,
             port: Arc::default(),
         };

@@ -1,5 +1,5 @@
-//! Makes sure that `/var/ecconfigd` is the directory that holds the site. A server that starts on an empty
-//! one creates a new site, and would serve the sample configuration to the nodes.
+//! Ensures that `/var/ecconfigd` is the directory with the server's data. A server that started on an empty one would
+//! create a new installation and serve the sample configuration to the nodes.
 
 use std::{fs, process};
 
@@ -25,24 +25,28 @@ pub(crate) fn check_available(layout: &Layout) -> Result<(), Failure> {
 /// Exits the process as soon as the directory is replaced.
 ///
 /// # Errors
-/// If that has happened to the previous process and the directory now holds no site.
+/// If that happened to the previous process, and the directory now holds no data.
 pub(crate) fn guard(layout: &Layout) -> Result<(), Failure> {
     let (state, marker) = (layout.state(), layout.runtime().join("state-replaced"));
     if marker.exists() && !layout.accounts().exists() {
         return Err(Failure::temporary(format!(
-            "{} was replaced under the running server and now holds no site. Mount or restore it. To create a new, empty site, run `rm {}`.",
+            "{} was replaced while the server was running, and now contains no data\n\
+             hint: mount or restore it\n\
+             hint: to start with a new, empty installation, run `rm {}`",
             state.display(),
             marker.display(),
         )));
     }
     let _ = fs::remove_file(&marker);
     let failure = Failure::temporary(format!(
-        "{0} was moved, unmounted or covered by a mount while the server was running. Exiting without writing to it. Check it with `findmnt --target {0}`.",
+        "{0} was moved, unmounted or covered by a mount while the server was running\n\
+         note: exiting without writing to it\n\
+         hint: to check it, run `findmnt --target {0}`",
         state.display(),
     ));
-    // An orderly stop would save this site's state into the other directory.
+    // A graceful shutdown would save this server's state into the other directory.
     let exit = move || {
-        // Without that directory, there is no systemd to restart the server.
+        // If the runtime directory is missing, systemd is not in use and will not restart the server.
         let _ = fs::write(marker, "");
         failure.report();
         logging::flush();

@@ -1,4 +1,4 @@
-//! What the operating system allows the process: modes of new files, descriptors, threads and memory.
+//! Process limits: the umask, file descriptors, threads and memory.
 
 use std::time::Duration;
 use std::{io, thread};
@@ -7,13 +7,13 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::stat::{Mode, umask};
 use parking_lot::RwLock;
 
-/// Lets only the owner and the group read new files and directories, whatever umask the process was
-/// started with. The few files that everybody may read get their modes where they are made.
+/// Restricts new files and directories to the owner and group, regardless of the inherited umask. The few
+/// world-readable files get explicit modes.
 pub(crate) fn set_umask() {
     umask(Mode::S_IWGRP | Mode::S_IRWXO);
 }
 
-/// Raises the limit of descriptors as far as the system allows, and returns it.
+/// Raises the file descriptor limit to the hard limit, and returns it.
 pub(crate) fn raise_descriptors() -> u64 {
     match getrlimit(Resource::RLIMIT_NOFILE) {
         Ok((soft, hard)) => {
@@ -23,7 +23,7 @@ pub(crate) fn raise_descriptors() -> u64 {
                 soft
             }
         }
-        // The usual limit of Linux.
+        // The Linux default.
         Err(_) => 1024,
     }
 }
@@ -32,8 +32,8 @@ pub(crate) fn raise_descriptors() -> u64 {
 /// blocking work.
 const MIN_OTHER_THREADS: usize = 12;
 
-/// Checks that the server can have the threads that it needs. tokio panics if it gets none, and queues work
-/// forever if it gets too few.
+/// Checks that the server can start the threads that it needs. tokio panics if it gets none, and queues work forever
+/// if it gets too few.
 ///
 /// # Errors
 /// The error of the first thread that cannot be started.
@@ -45,7 +45,7 @@ pub(crate) fn check_threads() -> io::Result<()> {
         let start = |_| thread::Builder::new().spawn_scoped(scope, || drop(gate.read()));
         let started: io::Result<Vec<_>> = (0..needed).map(start).collect();
         drop(closed);
-        // Unlike the end of the scope, a join waits until the system has ended the thread.
+        // Unlike the end of the scope, a join waits until the kernel has released the thread.
         started.map(|threads| threads.into_iter().for_each(|thread| _ = thread.join()))
     })
 }
@@ -53,12 +53,11 @@ pub(crate) fn check_threads() -> io::Result<()> {
 /// Allocations of this size and above return to the system when they are freed.
 const MMAP_THRESHOLD: std::ffi::c_int = 4 << 20;
 
-/// Has the allocator return the memory for hashing passwords to the system. By default, glibc keeps
-/// 19 MiB for each thread that has hashed one, as it adapts to repeated allocations (mallopt(3),
-/// M_MMAP_THRESHOLD).
+/// Makes the allocator return password-hashing memory to the system. By default, glibc adapts to repeated allocations
+/// and keeps 19 MiB for each thread that has hashed a password (mallopt(3), M_MMAP_THRESHOLD).
 ///
-/// Also has threads share few arenas, unless `MALLOC_ARENA_MAX` says how many: what is free in one is of no use to
-/// the others. Small allocations come from a cache of each thread in any case.
+/// Also limits the number of arenas unless `MALLOC_ARENA_MAX` is set, because free memory in one arena is unavailable
+/// to the others. Small allocations come from per-thread caches anyway.
 #[expect(unsafe_code, reason = "nothing wraps mallopt")]
 pub(crate) fn return_freed_memory() {
     #[cfg(target_env = "gnu")]
@@ -77,11 +76,10 @@ pub(crate) fn return_freed_memory() {
     }
 }
 
-/// Time between two returns of free memory.
 const TRIM_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Returns free memory to the system, for as long as the server runs. By itself glibc returns only the ends of its
-/// arenas, so each stays as large as it has ever been (malloc_trim(3)).
+/// Periodically returns free memory to the system. On its own, glibc trims only the tops of its arenas, so each stays
+/// at its peak size (malloc_trim(3)).
 #[expect(unsafe_code, reason = "nothing wraps malloc_trim")]
 pub(crate) async fn trim_continuously() {
     loop {

@@ -1,6 +1,5 @@
-//! The user that the program runs as. If root starts it by hand, for example to see its log at a
-//! terminal, it must not leave files that the service could not write afterwards, and the service's
-//! user must not be able to make root write other files.
+//! Drops root privileges. If root starts the server manually, for example to watch its log, it must not leave files
+//! that the service cannot write later. Nor may the service user be able to trick root into writing other files.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, chown};
@@ -15,22 +14,22 @@ use super::first_start;
 use crate::daemon::args::{Args, HostCommand};
 use crate::daemon::failure::Failure;
 
-/// Becomes the user of the service, if this is root and the installation is the one below `/`.
-/// There must not be a second thread yet.
+/// Switches to the service user if this is root running the system installation. Call it before a second thread
+/// starts.
 ///
 /// # Errors
-/// If the system refuses it.
+/// If the switch fails.
 pub(crate) fn become_service(args: &mut Args) -> Result<(), Failure> {
     let layout = args.layout();
     if !is_of_system(&layout) || args.command.as_ref().is_some_and(HostCommand::has_archive) {
         return Ok(());
     }
     let is_server = args.command.is_none();
-    let failed = |e| Failure::system(format!("cannot become the user {SERVICE}: {e}"));
+    let failed = |e| Failure::system(format!("cannot switch to user {SERVICE}: {e}"));
     let Some(user) = User::from_name(SERVICE).map_err(failed)? else {
         if is_server {
             args.warnings.push(format!(
-                "running as root, because there is no user {SERVICE}: make one, or give --root"
+                "running as root, because the user {SERVICE} does not exist; create it, or use --root"
             ));
         }
         return Ok(());
@@ -41,24 +40,23 @@ pub(crate) fn become_service(args: &mut Args) -> Result<(), Failure> {
     files::become_user(&user).map_err(failed)
 }
 
-/// Whether this is root, and the installation is the one below `/`.
 fn is_of_system(layout: &Layout) -> bool {
     geteuid().is_root() && layout.root() == Path::new("/")
 }
 
-/// Makes the directory of the service's files if it is missing, and gives it to the service's user.
+/// Creates the state directory if it is missing, owned by the service user.
 ///
 /// # Errors
-/// If it cannot be made or given.
+/// If it cannot be created, or its owner cannot be changed.
 pub(crate) fn make_state(layout: &Layout) -> Result<(), Failure> {
-    let failed = |e| Failure::system(format!("cannot look for the user {SERVICE}: {e}"));
+    let failed = |e| Failure::system(format!("cannot look up user {SERVICE}: {e}"));
     match User::from_name(SERVICE).map_err(failed)?.filter(|_| is_of_system(layout)) {
         Some(user) => own_state(layout, &user),
         None => first_start::make_state(layout),
     }
 }
 
-/// Makes the directory as root, and gives it to the user.
+/// Creates the directory as root, and makes `user` its owner.
 fn own_state(layout: &Layout, user: &User) -> Result<(), Failure> {
     first_start::make_state(layout)?;
     let state = layout.state();

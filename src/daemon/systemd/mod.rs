@@ -1,4 +1,4 @@
-//! What systemd passes to the server, and what the server reports to it.
+//! systemd integration: socket activation, status notifications and the watchdog.
 
 pub(super) mod notify;
 pub(super) mod socket_unit;

@@ -1,14 +1,14 @@
-//! What systemd knows about `ecconfigd.socket`, for commands and for a server that is started by hand.
+//! Queries systemd about `ecconfigd.socket`, for commands and for a manually started server.
 
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
 
-/// Exists if systemd runs (sd_booted(3)).
+/// Exists if systemd is running (sd_booted(3)).
 const SYSTEMD: &str = "/run/systemd/system";
 
-/// The hint for somebody who needs the port or the lock while the unit is active.
-pub(crate) const STOP_HINT: &str = "First run `systemctl stop ecconfigd.socket ecconfigd.service`.";
+/// The hint for a user who needs the port or the lock while the unit is active.
+pub(crate) const STOP_HINT: &str = "first run `systemctl stop ecconfigd.socket ecconfigd.service`";
 
 /// The unit's first address, which the administrator may have changed.
 pub(crate) fn address() -> Option<SocketAddr> {
@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_address_is_found_in_the_output_of_old_and_new_versions() {
+    fn finds_the_first_address_in_the_output_of_old_and_new_systemd() {
         for shown in [
             "Listen=[::]:2028 (Stream)\nListen=192.0.2.1:2029 (Stream)\n",
             "ListenStream=[::]:2028\n",

@@ -1,4 +1,4 @@
-//! The sockets that accept connections: those that systemd passes, or one that the server opens.
+//! Listening sockets, either passed by systemd or opened by the server.
 
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, TcpListener};
@@ -17,9 +17,9 @@ use super::socket_unit;
 use crate::daemon::args::Args;
 use crate::daemon::failure::Failure;
 
-/// The shortest time between two starts that clients trigger while the configuration is wrong.
+/// The minimum interval between client-triggered starts while the configuration is invalid.
 const RETRIGGER_INTERVAL: Duration = Duration::from_secs(2);
-/// How long a client may wait until it is rejected.
+/// The longest that a client waits before it is rejected.
 const REJECT_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Sockets that systemd or another parent has passed, with their names.
@@ -29,10 +29,10 @@ pub(crate) struct PassedSockets {
 }
 
 impl PassedSockets {
-    /// Takes the sockets from the environment. There must not be a second thread yet.
+    /// Takes the sockets from the environment. Call it before a second thread starts.
     ///
     /// # Errors
-    /// If a descriptor that was passed is no listening TCP socket.
+    /// If a passed descriptor is not a listening TCP socket.
     pub(crate) fn take() -> Result<Self, Failure> {
         let names = std::env::var("LISTEN_FDNAMES").unwrap_or_default();
         let mut passed = ListenFd::from_env();
@@ -41,7 +41,8 @@ impl PassedSockets {
             let socket = passed.take_tcp_listener(index).ok().flatten();
             let socket = socket.filter(is_listening).ok_or_else(|| {
                 Failure::config(format!(
-                    "descriptor {} that was passed (LISTEN_FDS) is no listening TCP socket: fix ecconfigd.socket",
+                    "file descriptor {} (from LISTEN_FDS) is not a listening TCP socket\n\
+                     hint: check ListenStream= and Accept= in ecconfigd.socket",
                     index + 3,
                 ))
             })?;
@@ -50,8 +51,8 @@ impl PassedSockets {
         Ok(Self { sockets, names })
     }
 
-    /// Call this before exiting with an error that systemd does not retry. It would start the service again
-    /// at once for a connection that still waits, in an endless loop.
+    /// Call this before exiting with an error that systemd does not retry. Otherwise a pending connection would
+    /// reactivate the service immediately, in an endless loop.
     pub(crate) fn reject_waiting_clients(&self) {
         if self.close_backlog() > 0 {
             self.reject_clients_for(RETRIGGER_INTERVAL);
@@ -76,13 +77,12 @@ impl PassedSockets {
     }
 }
 
-/// Whether a socket listens. A connection cannot be told from a listener otherwise until something
-/// is accepted.
+/// Without this check, a connected socket would look like a listener until the first accept.
 fn is_listening(socket: &TcpListener) -> bool {
     getsockopt(socket, AcceptConn).unwrap_or(false)
 }
 
-/// The sockets that were passed, or else a new one.
+/// Returns the passed sockets, or else binds a new one.
 ///
 /// # Errors
 /// If the address cannot be used.
@@ -101,13 +101,12 @@ pub(crate) fn listen(args: &Args, passed: &mut PassedSockets) -> Result<Vec<List
     Ok(listeners.map(|socket| Listener { socket, is_shared: true }).collect())
 }
 
-/// The addresses of the sockets.
 pub(crate) fn addresses(listeners: &[Listener]) -> Vec<SocketAddr> {
     listeners.iter().filter_map(|listener| listener.socket.local_addr().ok()).collect()
 }
 
 fn bind_first(addresses: &[SocketAddr]) -> Result<TcpListener, Failure> {
-    let mut result = Err(Failure::unavailable("there is no address to listen on"));
+    let mut result = Err(Failure::unavailable("no address to listen on"));
     for &address in addresses {
         result = bind(address);
         if result.is_ok() {
@@ -122,19 +121,21 @@ fn bind(address: SocketAddr) -> Result<TcpListener, Failure> {
         let is_of_unit = |unit: SocketAddr| unit.port() == address.port() && socket_unit::is_active();
         if error.kind() == ErrorKind::AddrInUse && socket_unit::address().is_some_and(is_of_unit) {
             return Failure::unavailable(format!(
-                "cannot listen on {address}, because systemd holds the port for ecconfigd.socket. {}",
+                "cannot listen on {address}, because systemd holds the port for ecconfigd.socket\nhint: {}",
                 socket_unit::STOP_HINT
             ));
         }
         let advice = match error.kind() {
             ErrorKind::AddrInUse => {
-                "; another program uses the port (`ss -ltnp` shows which), stop it or give --listen"
+                "\n\
+                 hint: to see which program is using the port, run `ss -ltnp`\n\
+                 hint: to use another port, add `--listen ADDR`"
             }
             ErrorKind::AddrNotAvailable => {
-                "; this machine has no such address, give another --listen"
+                "\nhint: pass one of this host's own addresses to `--listen`"
             }
             ErrorKind::PermissionDenied => {
-                "; a port below 1024 is for root, or for systemd to pass (ecconfigd.socket)"
+                "\nhint: ports below 1024 require root, or socket activation through ecconfigd.socket"
             }
             _ => "",
         };

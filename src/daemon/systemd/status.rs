@@ -13,17 +13,16 @@ use super::notify;
 
 /// Maximum number of subclusters that the line names. The others are counted.
 const MAX_NAMED: usize = 8;
-/// Time between two comparisons of the line with the one that was sent.
+/// How often to check whether the line has changed.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// The parts of the server that the line tells of.
+/// The parts of the server that the line describes.
 pub(crate) struct Status {
     pub(crate) addresses: Vec<SocketAddr>,
     pub(crate) app: Arc<App>,
 }
 
 impl Status {
-    /// The present line.
     pub(crate) fn line(&self) -> String {
         let addresses: Vec<String> = self.addresses.iter().map(ToString::to_string).collect();
         format!(
@@ -56,10 +55,10 @@ impl Status {
         format!("{} subclusters ({})", all.len(), parts.join(", "))
     }
 
-    /// Sends the line to systemd whenever it is another one than `sent`, for as long as the process runs.
+    /// Sends the line to systemd whenever it differs from `sent`.
     ///
-    /// The line is compared once a second and not upon events: it tells of many parts of the server, and an
-    /// event that is missed would leave it wrong until the next one, which may be days away.
+    /// This polls instead of reacting to events. The line covers many parts of the server, and a missed event would
+    /// leave it wrong until the next one, which may be days away.
     pub(crate) async fn send_changes(self: Arc<Self>, mut sent: String) {
         loop {
             sleep(INTERVAL).await;

@@ -1,5 +1,5 @@
-//! Resetting systemd's watchdog for as long as connections are accepted and the disk answers. If it
-//! is not reset, systemd restarts the server.
+//! Resets systemd's watchdog as long as the server accepts connections and the disk responds. Otherwise systemd
+//! restarts the server.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,13 +23,14 @@ pub(crate) async fn run(
     loop {
         ticks.tick().await;
         if drain.is_requested() {
-            // Acceptors have stopped, and need not answer any more.
+            // The acceptors have stopped, so they no longer need to respond.
             acceptors.clear();
         }
         match timeout(limit / 2, is_healthy(&app, &acceptors, limit / 4)).await {
             Ok(true) => notify::watchdog(),
             _ => tracing::error!(
-                "connections are not accepted or the disk does not answer: the watchdog is not reset, and systemd will restart the server",
+                "not resetting the watchdog, because the listener or the disk is not responding; systemd \
+                 will restart the server",
             ),
         }
     }
@@ -38,8 +39,8 @@ pub(crate) async fn run(
 async fn is_healthy(app: &Arc<App>, acceptors: &[mpsc::Sender<Ping>], limit: Duration) -> bool {
     for acceptor in acceptors {
         let (ping, pong) = oneshot::channel();
-        let answered = async { acceptor.send(ping).await.is_ok() && pong.await.is_ok() };
-        if !timeout(limit, answered).await.unwrap_or(false) {
+        let responded = async { acceptor.send(ping).await.is_ok() && pong.await.is_ok() };
+        if !timeout(limit, responded).await.unwrap_or(false) {
             return false;
         }
     }
