@@ -80,7 +80,7 @@ impl AccountsFile {
 
     /// Whether the server is a cluster member or has been admitted to a cluster. If so, the file is a copy of the
     /// cluster's accounts.
-    pub fn is_of_member(&self) -> bool {
+    pub fn belongs_to_member(&self) -> bool {
         self.member_files.iter().any(|path| path.exists())
     }
 
@@ -147,7 +147,7 @@ impl AccountsFile {
     fn import_from_htdigest(&self, name: &str, path: &Path) -> Result<StoredAccount, Error> {
         match htdigest::read(path)?.into_iter().find(|(user, _)| user == name) {
             None => Err(Error::NoAccount(name.to_owned())),
-            Some(_) if self.is_of_member() => Err(Error::OnlyInHtDigest(name.to_owned())),
+            Some(_) if self.belongs_to_member() => Err(Error::OnlyInHtDigest(name.to_owned())),
             Some((_, digest)) => {
                 let hash = password::hash_digest(&format!("{name}:{REALM}"), &digest.0)?;
                 Ok(StoredAccount { role: Role::default_for(name), hash })
@@ -235,7 +235,7 @@ impl AccountsFile {
         let before = self.read()?;
         let mut after = before.clone();
         let result = work(&mut after)?;
-        if self.is_of_member() {
+        if self.belongs_to_member() {
             if before.is_empty() {
                 return Err(Error::Missing { path: self.path.clone() });
             }

@@ -40,7 +40,7 @@ pub struct Accounts {
     /// Digests in the original's file that are ignored because the account has a password here.
     overridden: BTreeMap<String, HtDigest>,
     /// The cluster's accounts, if this server is a member.
-    of_cluster: Option<ClusterAccounts>,
+    cluster: Option<ClusterAccounts>,
     /// The stamps of both files at the time they were read.
     stamps: [FileStamp; 2],
     /// Computes tags with a random key that is unique to this snapshot.
@@ -67,16 +67,16 @@ impl Accounts {
     pub fn load(
         file: &AccountsFile,
         htdigest: &Path,
-        of_cluster: Option<ClusterAccounts>,
+        cluster: Option<ClusterAccounts>,
     ) -> Result<Self, Error> {
         // Stamping before reading ensures that a concurrent change triggers another reload.
         let stamps = [file.path(), htdigest].map(FileStamp::of);
-        let entries = match &of_cluster {
-            Some(of_cluster) => of_cluster.accounts.clone(),
+        let entries = match &cluster {
+            Some(cluster) => cluster.accounts.clone(),
             None => file.read()?,
         };
         let is_allowed = |name: &String| {
-            of_cluster.as_ref().is_none_or(|of_cluster| of_cluster.htdigest_names.contains(name))
+            cluster.as_ref().is_none_or(|cluster| cluster.htdigest_names.contains(name))
         };
         let mut passwords: BTreeMap<String, PasswordHash> =
             entries.into_iter().map(|(name, entry)| (name, PasswordHash::Argon2(entry))).collect();
@@ -91,7 +91,7 @@ impl Accounts {
         let mut key = [0; 32];
         getrandom::fill(&mut key).map_err(|e| Error::Hash(e.to_string()))?;
         let mac = Hmac::new_from_slice(&key).expect("HMAC accepts keys of any length");
-        Ok(Self { passwords, overridden, of_cluster, stamps, mac, verified: Mutex::default() })
+        Ok(Self { passwords, overridden, cluster, stamps, mac, verified: Mutex::default() })
     }
 
     /// Whether neither the files nor the cluster's accounts have changed since this snapshot.
@@ -99,15 +99,15 @@ impl Accounts {
         &self,
         file: &AccountsFile,
         htdigest: &Path,
-        of_cluster: Option<&ClusterAccounts>,
+        cluster: Option<&ClusterAccounts>,
     ) -> bool {
         self.stamps == [file.path(), htdigest].map(FileStamp::of)
-            && self.of_cluster.as_ref() == of_cluster
+            && self.cluster.as_ref() == cluster
     }
 
     /// The accounts whose password in the original's file has changed since `before`, although that entry is
     /// overridden.
-    pub fn changed_in_vain(&self, before: &Self) -> impl Iterator<Item = &str> {
+    pub fn ignored_htdigest_changes(&self, before: &Self) -> impl Iterator<Item = &str> {
         let is_new = |(name, digest): &(&String, &HtDigest)| {
             let was_there = matches!(before.passwords.get(*name), Some(PasswordHash::HtDigest(it)) if it == *digest);
             before.overridden.get(*name) != Some(digest) && !was_there

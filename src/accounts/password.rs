@@ -36,16 +36,16 @@ pub(super) fn hash(password: &str) -> Result<String, Error> {
 }
 
 /// The prefix of a hashed htdigest digest. `USER:REALM` follows in base64.
-const OF_DIGEST: &str = "$htdigest$";
+const DIGEST_PREFIX: &str = "$htdigest$";
 
 /// Hashes a password's MD5 digest, which makes it as expensive to crack as any other. `owner` is `USER:REALM`.
 pub(super) fn hash_digest(owner: &str, digest: &str) -> Result<String, Error> {
-    Ok(format!("{OF_DIGEST}{}{}", BASE64_STANDARD.encode(owner), hash(digest)?))
+    Ok(format!("{DIGEST_PREFIX}{}{}", BASE64_STANDARD.encode(owner), hash(digest)?))
 }
 
 /// Splits a hashed digest into its owner and its argon2 hash.
 fn split_digest(hash: &str) -> Option<(String, &str)> {
-    let rest = hash.strip_prefix(OF_DIGEST)?;
+    let rest = hash.strip_prefix(DIGEST_PREFIX)?;
     let (owner, hash) = rest.split_at(rest.find('$')?);
     Some((String::from_utf8(BASE64_STANDARD.decode(owner).ok()?).ok()?, hash))
 }

@@ -36,7 +36,7 @@ impl Role {
     }
 
     /// Whether nodes may use accounts with this role. Nodes report their commits in their requests.
-    pub fn is_of_nodes(self) -> bool {
+    pub fn is_node_role(self) -> bool {
         self != Self::Reader
     }
 

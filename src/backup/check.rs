@@ -15,7 +15,7 @@ use super::reader::Reader;
 use super::{Error, file_rules};
 
 /// Attempts before a repository counts as corrupt. A running server may consolidate packs during a check.
-const MAX_TRIES: u32 = 3;
+const MAX_ATTEMPTS: u32 = 3;
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The result of a check.
@@ -24,9 +24,9 @@ pub struct CheckReport {
     /// The header of the archive. `None` for a directory.
     pub format: Option<ArchiveFormat>,
     /// The state of each intact subcluster.
-    pub whole: BTreeMap<String, SubclusterSummary>,
+    pub intact: BTreeMap<String, SubclusterSummary>,
     /// One error message for each problem found.
-    pub wrong: Vec<String>,
+    pub problems: Vec<String>,
 }
 
 /// Checks each file's checksum and every reachable object. Extracts the archive into the system's temporary
@@ -42,8 +42,8 @@ pub fn check_archive(from: impl Read, bases: Vec<Box<dyn Read>>) -> Result<Check
     let reader = Reader::new(&mut archive)?;
     let format = reader.format.clone();
     let manifest = reader.extract(dir.path(), bases)?;
-    let whole = check_extracted(dir.path(), &manifest.subclusters)?;
-    Ok(CheckReport { format: Some(format), whole, wrong: Vec::new() })
+    let intact = check_extracted(dir.path(), &manifest.subclusters)?;
+    Ok(CheckReport { format: Some(format), intact, problems: Vec::new() })
 }
 
 /// Checks what has been extracted below `dir`.
@@ -53,7 +53,7 @@ pub(super) fn check_extracted(
 ) -> Result<BTreeMap<String, SubclusterSummary>, Error> {
     let state = dir.join(file_rules::STATE);
     let accounts = accounts::AccountsFile::at(state.join("accounts"));
-    accounts.read().map_err(|error| Error::Damaged(error.to_string()))?;
+    accounts.read().map_err(|error| Error::Corrupt(error.to_string()))?;
     let repositories = state.join("repo");
     let names = match repositories.is_dir() {
         true => RepositoryFiles::names(&repositories).map_err(Error::file(&repositories))?,
@@ -63,12 +63,12 @@ pub(super) fn check_extracted(
     for name in names {
         let summary = check_one(&repositories, &name)?;
         if summaries.get(name.as_str()) != Some(&summary) {
-            return Err(Error::Damaged(format!("subcluster {name} does not match the manifest")));
+            return Err(Error::Corrupt(format!("subcluster {name} does not match the manifest")));
         }
         found.insert(name.to_string(), summary);
     }
     match summaries.keys().find(|name| !found.contains_key(*name)) {
-        Some(name) => Err(Error::Damaged(format!("subcluster {name} is missing"))),
+        Some(name) => Err(Error::Corrupt(format!("subcluster {name} is missing"))),
         None => Ok(found),
     }
 }
@@ -78,24 +78,24 @@ pub(super) fn check_extracted(
 /// # Errors
 /// If there is nothing to check. Corruption is returned in the report instead.
 pub fn check_directory(dir: &Path) -> Result<CheckReport, Error> {
-    let state = state_of(dir)?;
+    let state = find_state_directory(dir)?;
     let repositories = state.join("repo");
-    let (mut whole, mut wrong) = (BTreeMap::new(), Vec::new());
+    let (mut intact, mut problems) = (BTreeMap::new(), Vec::new());
     let accounts = accounts::AccountsFile::at(state.join("accounts"));
-    wrong.extend(accounts.read().err().map(|error| error.to_string()));
+    problems.extend(accounts.read().err().map(|error| error.to_string()));
     for name in RepositoryFiles::names(&repositories).map_err(Error::file(&repositories))? {
         match check_with_retries(&repositories, &name) {
-            Ok(summary) => _ = whole.insert(name.to_string(), summary),
-            Err(error) => wrong.push(error.to_string()),
+            Ok(summary) => _ = intact.insert(name.to_string(), summary),
+            Err(error) => problems.push(error.to_string()),
         }
     }
-    Ok(CheckReport { format: None, whole, wrong })
+    Ok(CheckReport { format: None, intact, problems })
 }
 
-fn state_of(dir: &Path) -> Result<PathBuf, Error> {
+fn find_state_directory(dir: &Path) -> Result<PathBuf, Error> {
     let candidates = [dir.to_owned(), dir.join(file_rules::STATE)];
     candidates.into_iter().find(|state| state.join("repo").is_dir()).ok_or_else(|| {
-        Error::Refused(format!(
+        Error::Rejected(format!(
             "no repositories to check: {} is not a directory",
             dir.join("repo").display()
         ))
@@ -106,13 +106,13 @@ fn check_with_retries(
     repositories: &Path,
     name: &SubclusterName,
 ) -> Result<SubclusterSummary, Error> {
-    let mut tries = 1;
+    let mut attempts = 1;
     loop {
         match check_one(repositories, name) {
-            Err(_) if tries < MAX_TRIES => thread::sleep(RETRY_INTERVAL),
+            Err(_) if attempts < MAX_ATTEMPTS => thread::sleep(RETRY_INTERVAL),
             checked => return checked,
         }
-        tries += 1;
+        attempts += 1;
     }
 }
 

@@ -36,7 +36,7 @@ pub struct BackupReport {
     /// The state of each subcluster in the archive.
     pub subclusters: BTreeMap<String, SubclusterSummary>,
     /// One warning for each item that the archive omits, with the reason.
-    pub left_out: Vec<String>,
+    pub skipped: Vec<String>,
 }
 
 /// Writes an archive of the server at `layout` without disturbing it. Omits the files that the backup `since`
@@ -63,12 +63,12 @@ pub fn create(
         writer.directory(&format!("{STATE}{directory}"), mode)?;
     }
     server_files(layout, &mut writer)?;
-    let mut report = BackupReport { subclusters: BTreeMap::new(), left_out: Vec::new() };
+    let mut report = BackupReport { subclusters: BTreeMap::new(), skipped: Vec::new() };
     let dir = layout.repositories();
     for name in RepositoryFiles::names(&dir).map_err(Error::file(&dir))? {
-        match repository(&mut writer, &dir, &name, &mut report.left_out)? {
+        match repository(&mut writer, &dir, &name, &mut report.skipped)? {
             Some(summary) => _ = report.subclusters.insert(name.to_string(), summary),
-            None => report.left_out.push(format!(
+            None => report.skipped.push(format!(
                 "skipped {name}, which is one of the original's Subversion repositories"
             )),
         }
@@ -108,7 +108,7 @@ fn repository(
     writer: &mut Writer<impl Write>,
     dir: &Path,
     name: &SubclusterName,
-    left_out: &mut Vec<String>,
+    skipped: &mut Vec<String>,
 ) -> Result<Option<SubclusterSummary>, Error> {
     let corrupt = |source| Error::CorruptRepository { subcluster: name.to_string(), source };
     let on_disk = match RepositoryFiles::open(&dir.join(name.as_str())) {
@@ -116,7 +116,7 @@ fn repository(
         opened => opened.map_err(corrupt)?,
     };
     let RepositoryState { refs, journal, dangling } = on_disk.read_state().map_err(corrupt)?;
-    left_out.extend(dangling.iter().map(|(reference, id)| {
+    skipped.extend(dangling.iter().map(|(reference, id)| {
         format!("skipped {reference} in subcluster {name}, which points to missing object {id}")
     }));
     for directory in DIRECTORIES {
@@ -140,7 +140,7 @@ fn repository(
     {
         let path = in_repository(name, &file);
         // If a branch name is too long for the archive, only its reflog is omitted.
-        if writer.takes(&path) {
+        if writer.accepts(&path) {
             writer.bytes(&path, &content)?;
         }
     }
@@ -171,15 +171,15 @@ impl Objects<'_> {
         writer: &mut Writer<impl Write>,
         refs: &[repository::Ref],
     ) -> Result<usize, Error> {
-        let mut tries = 0;
+        let mut attempts = 0;
         loop {
             self.add_new_files(writer)?;
             let ids = &self.ids;
             let checked = self.on_disk.check(refs, |id| ids.contains(&id));
-            tries += 1;
+            attempts += 1;
             match checked {
                 Ok(count) => return Ok(count),
-                Err(_) if tries < MAX_PASSES => thread::sleep(RETRY_INTERVAL),
+                Err(_) if attempts < MAX_PASSES => thread::sleep(RETRY_INTERVAL),
                 Err(source) => {
                     return Err(Error::CorruptRepository {
                         subcluster: self.name.to_string(),
@@ -218,15 +218,15 @@ impl Objects<'_> {
         };
         let mut content = Vec::new();
         opened_index.read_to_end(&mut content).map_err(Error::file(Path::new(&index)))?;
-        let damaged = |file: &str| Error::CorruptRepository {
+        let corrupt = |file: &str| Error::CorruptRepository {
             subcluster: self.name.to_string(),
             source: repository::Error::Corrupt(format!("{file} is corrupt")),
         };
-        let ids = pack_ids(&content).ok_or_else(|| damaged(&index))?;
+        let ids = pack_ids(&content).ok_or_else(|| corrupt(&index))?;
         let hash = writer.file(&in_repository(self.name, &pack), &opened_pack)?;
         if hash.is_none() || hash.as_deref() != content.get(content.len() - 40..content.len() - 20)
         {
-            return Err(damaged(&pack));
+            return Err(corrupt(&pack));
         }
         writer.bytes(&in_repository(self.name, &index), &content)?;
         self.ids.extend(ids);

@@ -43,7 +43,7 @@ pub enum Error {
     },
     /// The archive's content has changed since it was created.
     #[error("the backup is corrupt: {0}")]
-    Damaged(String),
+    Corrupt(String),
     /// The accounts cannot be read, so the backup would lack them.
     #[error(
         "cannot back up the accounts: {0}\n\
@@ -65,7 +65,7 @@ pub enum Error {
     TooMany,
     /// The request is not valid for this backup or directory.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
 }
 
 impl Error {
@@ -76,8 +76,8 @@ impl Error {
 
     /// Whether the content is invalid, as opposed to unreadable.
     pub fn is_content_error(&self) -> bool {
-        use Error::{CorruptRepository, Damaged, Newer, NotABackup};
-        matches!(self, Damaged(_) | Newer { .. } | NotABackup(_) | CorruptRepository { .. })
+        use Error::{Corrupt, CorruptRepository, Newer, NotABackup};
+        matches!(self, Corrupt(_) | Newer { .. } | NotABackup(_) | CorruptRepository { .. })
     }
 
     /// Whether the disk is full.

@@ -10,7 +10,7 @@ use tar::Archive;
 
 use super::Error;
 use super::checksum::Checksum;
-use super::reader::{Reader, make_dir};
+use super::reader::{Reader, create_dir_with_parents};
 
 /// The files that a backup contains or inherits, which the next one can omit. Verifies the entire backup against its
 /// manifest, because corruption would make every later backup useless.
@@ -31,13 +31,13 @@ pub(super) fn supply(
         let files = Reader::new(&mut Archive::new(base))?.read(Some(staging.path()))?.files;
         for (path, _) in missing.extract_if(.., |path, sum| files.get(path) == Some(sum)) {
             let to = dir.join(&path);
-            make_dir(to.parent().unwrap_or(dir))?;
+            create_dir_with_parents(to.parent().unwrap_or(dir))?;
             fs::rename(staging.path().join(&path), &to).map_err(Error::file(&to))?;
         }
     }
     match missing.len() {
         0 => Ok(()),
-        count => Err(Error::Refused(format!(
+        count => Err(Error::Rejected(format!(
             "this backup is incremental and needs {count} files from earlier backups\n\
              hint: pass each earlier backup, back to the last full one, with `--base FILE`"
         ))),

@@ -16,7 +16,7 @@ use super::file_rules::{self, MAX_ENTRIES, in_repository, rule_for};
 use super::manifest::{self, ArchiveFormat, Manifest};
 use super::{Error, incremental};
 
-const NO_TAR: &str = "the file is not a tar archive\n\
+const NOT_TAR: &str = "the file is not a tar archive\n\
      hint: if it is compressed, decompress it first, as in `zcat FILE | ecconfigd restore -`";
 
 /// An archive whose header file has been read.
@@ -33,14 +33,14 @@ impl<'a, R: Read> Reader<'a, R> {
         // Each entry's header holds its name and length. Extensions that override them are rejected as unknown entry
         // types.
         let mut entries = archive.entries().map_err(Error::Read)?.raw(true);
-        let not_ours = |what: &str| Error::NotABackup(what.into());
-        let first = entries.next().ok_or_else(|| not_ours("the file is empty"))?;
+        let not_a_backup = |what: &str| Error::NotABackup(what.into());
+        let first = entries.next().ok_or_else(|| not_a_backup("the file is empty"))?;
         let first = first.map_err(|error| match is_content_error(&error) {
-            true => not_ours(NO_TAR),
+            true => not_a_backup(NOT_TAR),
             false => Error::Read(error),
         })?;
         if first.path_bytes()[..] != *file_rules::FORMAT.as_bytes() {
-            return Err(not_ours(&format!(
+            return Err(not_a_backup(&format!(
                 "the archive does not begin with {}",
                 file_rules::FORMAT
             )));
@@ -53,7 +53,7 @@ impl<'a, R: Read> Reader<'a, R> {
             return Err(Error::Newer { format: newer.try_into().unwrap_or(u32::MAX), program });
         }
         let format = serde_json::from_value(format)
-            .map_err(|error| not_ours(&format!("{}: {error}", file_rules::FORMAT)))?;
+            .map_err(|error| not_a_backup(&format!("{}: {error}", file_rules::FORMAT)))?;
         let files = [(file_rules::FORMAT.to_owned(), sum)].into();
         Ok(Self { entries, format, files, count: 1 })
     }
@@ -65,10 +65,10 @@ impl<'a, R: Read> Reader<'a, R> {
         incremental::supply(dir, std::mem::take(&mut manifest.inherited), bases)?;
         for name in manifest.subclusters.keys() {
             let bad =
-                || Error::Damaged(format!("invalid subcluster name \"{}\"", name.escape_debug()));
+                || Error::Corrupt(format!("invalid subcluster name \"{}\"", name.escape_debug()));
             let name = SubclusterName::new(name).ok_or_else(bad)?;
             for directory in DIRECTORIES {
-                make_dir(&dir.join(in_repository(&name, directory)))?;
+                create_dir_with_parents(&dir.join(in_repository(&name, directory)))?;
             }
         }
         Ok(manifest)
@@ -84,34 +84,34 @@ impl<'a, R: Read> Reader<'a, R> {
             }
             let path = entry.path_bytes().into_owned();
             let name = String::from_utf8_lossy(&path).escape_debug().to_string();
-            let damaged = |what| Error::Damaged(format!("\"{name}\" {what}"));
+            let corrupt = |what| Error::Corrupt(format!("\"{name}\" {what}"));
             match entry.header().entry_type() {
                 // Directories are created when a file needs them.
                 EntryType::Directory => continue,
                 EntryType::Regular => {}
-                _ => return Err(damaged("is neither a file nor a directory")),
+                _ => return Err(corrupt("is neither a file nor a directory")),
             }
             let path =
-                String::from_utf8(path).map_err(|_| damaged("is not allowed in a backup"))?;
+                String::from_utf8(path).map_err(|_| corrupt("is not allowed in a backup"))?;
             if path == file_rules::MANIFEST {
                 let (manifest, _) = json::<Manifest>(entry, file_rules::MANIFEST)?;
                 return self.finish(manifest);
             }
-            let rule = rule_for(&path).ok_or_else(|| damaged("is not allowed in a backup"))?;
+            let rule = rule_for(&path).ok_or_else(|| corrupt("is not allowed in a backup"))?;
             if entry.size() > rule.max_length {
-                return Err(damaged("is too large"));
+                return Err(corrupt("is too large"));
             }
             if self.files.contains_key(&path) {
-                return Err(damaged("appears twice"));
+                return Err(corrupt("appears twice"));
             }
             let length = entry.size();
             let sum = match dir {
                 Some(dir) => write(&dir.join(&path), entry, length, rule.mode)?,
-                None => copy_summing(entry, length, &mut io::sink(), Path::new(&path))?,
+                None => copy_with_checksum(entry, length, &mut io::sink(), Path::new(&path))?,
             };
             self.files.insert(path, sum);
         }
-        Err(Error::Damaged("the archive is truncated".into()))
+        Err(Error::Corrupt("the archive is truncated".into()))
     }
 
     fn finish(self, manifest: Manifest) -> Result<Manifest, Error> {
@@ -120,7 +120,7 @@ impl<'a, R: Read> Reader<'a, R> {
             self.files.keys().chain(manifest.files.keys()).find(|path| differs(path))
         {
             let path = path.escape_debug();
-            return Err(Error::Damaged(format!("checksum mismatch for \"{path}\"")));
+            return Err(Error::Corrupt(format!("checksum mismatch for \"{path}\"")));
         }
         Ok(manifest)
     }
@@ -134,7 +134,7 @@ fn is_content_error(error: &io::Error) -> bool {
 
 fn cannot_read(error: io::Error) -> Error {
     match is_content_error(&error) {
-        true => Error::Damaged(error.to_string()),
+        true => Error::Corrupt(error.to_string()),
         false => Error::Read(error),
     }
 }
@@ -146,28 +146,28 @@ fn json<T: DeserializeOwned>(entry: impl Read, path: &str) -> Result<(T, Checksu
     entry.take(limit + 1).read_to_end(&mut content).map_err(cannot_read)?;
     let length = content.len() as u64;
     if length > limit {
-        return Err(Error::Damaged(format!("\"{path}\" is too large")));
+        return Err(Error::Corrupt(format!("\"{path}\" is too large")));
     }
     let mut summing = ChecksumReader::new(&content[..], length);
     io::copy(&mut summing, &mut io::sink()).map_err(Error::Read)?;
     let sum = summing.finish().map_err(Error::Read)?;
     let value = serde_json::from_slice(&content)
-        .map_err(|error| Error::Damaged(format!("\"{path}\": {error}")))?;
+        .map_err(|error| Error::Corrupt(format!("\"{path}\": {error}")))?;
     Ok((value, sum))
 }
 
 fn write(path: &Path, content: impl Read, length: u64, mode: u32) -> Result<Checksum, Error> {
-    make_dir(path.parent().unwrap_or(path))?;
+    create_dir_with_parents(path.parent().unwrap_or(path))?;
     let mut options = OpenOptions::new();
     let file = options.write(true).create_new(true).mode(mode).open(path);
     let mut file = file.map_err(Error::file(path))?;
     // Ignore the umask, because local clients must be able to read the certificate.
     file.set_permissions(Permissions::from_mode(mode)).map_err(Error::file(path))?;
-    copy_summing(content, length, &mut file, path)
+    copy_with_checksum(content, length, &mut file, path)
 }
 
 /// Unlike [`io::copy`], this distinguishes read errors from write errors.
-fn copy_summing(
+fn copy_with_checksum(
     content: impl Read,
     length: u64,
     to: &mut impl io::Write,
@@ -178,17 +178,17 @@ fn copy_summing(
     while let read @ 1.. = summing.read(&mut buffer).map_err(cannot_read)? {
         to.write_all(&buffer[..read]).map_err(Error::file(path))?;
     }
-    summing.finish().map_err(|_| Error::Damaged("the archive is truncated".into()))
+    summing.finish().map_err(|_| Error::Corrupt("the archive is truncated".into()))
 }
 
 /// Creates a directory and its parents.
-pub(super) fn make_dir(path: &Path) -> Result<(), Error> {
+pub(super) fn create_dir_with_parents(path: &Path) -> Result<(), Error> {
     let path: PathBuf = path.components().collect();
     if path.is_dir() {
         return Ok(());
     }
     if let Some(parent) = path.parent() {
-        make_dir(parent)?;
+        create_dir_with_parents(parent)?;
     }
     let is_public = path.ends_with("ecconfigd/apache") || path.ends_with("ecconfigd");
     let mode = if is_public { 0o755 } else { 0o750 };

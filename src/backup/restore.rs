@@ -32,7 +32,7 @@ const IGNORED_NAMES: [&str; 4] = ["lock", "lost+found", UNFINISHED, EXTRACTED];
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RestoreMode {
     /// A standalone server, as before.
-    Alone,
+    Standalone,
     /// The same member of a cluster that is still running. It gets a new member ID and all data from the others.
     Member,
     /// The first member of a new cluster, because the old cluster is lost.
@@ -48,7 +48,7 @@ pub fn restore(
     layout: &Layout,
     from: impl Read,
     bases: Vec<Box<dyn Read>>,
-    form: RestoreMode,
+    mode: RestoreMode,
     host: &str,
 ) -> Result<BTreeMap<String, SubclusterSummary>, Error> {
     complete_restore(layout)?;
@@ -56,10 +56,10 @@ pub fn restore(
     check_empty(&state)?;
     let mut archive = Archive::new(from);
     let reader = Reader::new(&mut archive)?;
-    check_mode(form, &reader.format, host)?;
+    check_mode(mode, &reader.format, host)?;
     let unfinished = state.join(UNFINISHED);
     fs::create_dir(&unfinished).map_err(Error::file(&unfinished))?;
-    let restored = extract_checked(reader, bases, &unfinished, form);
+    let restored = extract_checked(reader, bases, &unfinished, mode);
     if restored.is_err() {
         // The next start removes what cannot be removed here.
         let _ = fs::remove_dir_all(&unfinished);
@@ -77,14 +77,14 @@ fn extract_checked(
     reader: Reader<'_, impl Read>,
     bases: Vec<Box<dyn Read>>,
     dir: &Path,
-    form: RestoreMode,
+    mode: RestoreMode,
 ) -> Result<BTreeMap<String, SubclusterSummary>, Error> {
     let manifest = reader.extract(dir, bases)?;
     let summaries = check_extracted(dir, &manifest.subclusters)?;
     // A member gets its repositories from the others, and a new cluster has no other members yet.
-    let superfluous = match form {
+    let superfluous = match mode {
         RestoreMode::Member => "repo",
-        RestoreMode::Alone | RestoreMode::NewCluster => "cluster",
+        RestoreMode::Standalone | RestoreMode::NewCluster => "cluster",
     };
     let superfluous = dir.join(STATE).join(superfluous);
     if superfluous.is_dir() {
@@ -137,7 +137,7 @@ fn check_empty(state: &Path) -> Result<(), Error> {
     }
     found.sort();
     let state = state.display();
-    Err(Error::Refused(format!(
+    Err(Error::Rejected(format!(
         "{state} is not empty ({})\n\
          note: nothing was restored\n\
          hint: to move its contents aside, run `mkdir -m 700 {state}.old && find {state}/* -prune ! -name \
@@ -147,11 +147,11 @@ fn check_empty(state: &Path) -> Result<(), Error> {
 }
 
 /// Checks that the requested mode is valid for this backup and host.
-fn check_mode(form: RestoreMode, archive: &ArchiveFormat, host: &str) -> Result<(), Error> {
-    let reject = |reason: String| Err(Error::Refused(reason));
-    match (form, &archive.member) {
-        (RestoreMode::Alone, None) | (RestoreMode::NewCluster, _) => Ok(()),
-        (RestoreMode::Alone, Some(member)) => reject(format!(
+fn check_mode(mode: RestoreMode, archive: &ArchiveFormat, host: &str) -> Result<(), Error> {
+    let reject = |reason: String| Err(Error::Rejected(reason));
+    match (mode, &archive.member) {
+        (RestoreMode::Standalone, None) | (RestoreMode::NewCluster, _) => Ok(()),
+        (RestoreMode::Standalone, Some(member)) => reject(format!(
             "this backup is from {}, a member of a cluster ({})\n\
              hint: if other members are still running, add `--member` to get the current data from them\n\
              hint: if all members are permanently lost, add `--force-new-cluster`",

@@ -81,10 +81,10 @@ impl<W: Write> Writer<W> {
         length: u64,
     ) -> Result<Option<Vec<u8>>, Error> {
         let rule = rule_for(path)
-            .ok_or_else(|| Error::Refused(format!("{path} is not allowed in a backup")))?;
+            .ok_or_else(|| Error::Rejected(format!("{path} is not allowed in a backup")))?;
         if length > rule.max_length {
             let limit = rule.max_length;
-            return Err(Error::Refused(format!(
+            return Err(Error::Rejected(format!(
                 "{path} is too large for a backup ({length} bytes, the limit is {limit})"
             )));
         }
@@ -122,7 +122,7 @@ impl<W: Write> Writer<W> {
     }
 
     /// Whether this path is allowed and short enough for a tar header.
-    pub(super) fn takes(&self, path: &str) -> bool {
+    pub(super) fn accepts(&self, path: &str) -> bool {
         rule_for(path).is_some() && self.header.clone().set_path(path).is_ok()
     }
 

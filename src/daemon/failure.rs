@@ -59,7 +59,7 @@ impl Failure {
     }
 
     /// Fails if this user may not read the server's files, because a partial result would be misleading.
-    pub(super) fn unless_readable(layout: &Layout) -> Result<(), Self> {
+    pub(super) fn check_readable(layout: &Layout) -> Result<(), Self> {
         let needed = [layout.accounts(), layout.cluster(), layout.repositories()];
         let is_denied = |path: &&PathBuf| {
             File::open(path).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)

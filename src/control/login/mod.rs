@@ -60,7 +60,7 @@ impl AccountStore {
         self.current.reload(|previous| {
             let of_cluster = self.log.accounts();
             let accounts = Accounts::load(&self.file, &self.htdigest, of_cluster)?;
-            for name in accounts.changed_in_vain(previous) {
+            for name in accounts.ignored_htdigest_changes(previous) {
                 tracing::warn!(
                     account = name,
                     "the new password of {name} in {} has no effect, for {name} has one here since the first login: set it with ecconfigd passwd {name}",

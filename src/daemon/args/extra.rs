@@ -63,7 +63,7 @@ impl ExtraArgs {
             let mut found = Self::new(value.as_ref(), format!("{name} in {}", path.display()))?;
             found.warnings = warnings(&environment, path, name);
             if name == SHARED {
-                found.leave_out_others(command);
+                found.drop_unknown_options(command);
             }
             Ok(found)
         });
@@ -81,7 +81,7 @@ impl ExtraArgs {
     }
 
     /// Drops arguments that are not ecconfigd options, with a warning.
-    fn leave_out_others(&mut self, command: &clap::Command) {
+    fn drop_unknown_options(&mut self, command: &clap::Command) {
         let mut others = Vec::new();
         let mut words = std::mem::take(&mut self.words).into_iter();
         while let Some(word) = words.next() {
@@ -146,7 +146,7 @@ mod tests {
             ("--vote-only -d --follow-only", "--vote-only --follow-only", "-d"),
         ] {
             let mut extra = of(given);
-            extra.leave_out_others(&Args::command());
+            extra.drop_unknown_options(&Args::command());
             assert_eq!(extra.words.join(OsStr::new(" ")), own);
             assert_eq!(
                 extra.warnings.concat().contains(&format!("\"{others}\"")),

@@ -114,18 +114,18 @@ impl Args {
             return Ok(self);
         }
         let root = self.root.clone();
-        let of_file = ExtraArgs::from_file(&self.layout().environment(), &Self::command())?;
+        let from_file = ExtraArgs::from_file(&self.layout().environment(), &Self::command())?;
         let names_root = |extra: &&ExtraArgs| {
             extra.words.iter().any(|word| word.to_string_lossy().starts_with("--root"))
         };
         // A non-root user who can write the file must not be able to choose where root writes.
-        if let Some(ExtraArgs { origin, .. }) = of_file.iter().find(names_root) {
+        if let Some(ExtraArgs { origin, .. }) = from_file.iter().find(names_root) {
             return Err(Failure::usage(format!(
                 "{origin}: --root is not allowed in this file\nhint: remove it from the file"
             )));
         }
         // Arguments from the environment come last, so they take precedence.
-        let extra = of_file.into_iter().chain(ExtraArgs::from_environment()?);
+        let extra = from_file.into_iter().chain(ExtraArgs::from_environment()?);
         Ok(Self { root, ..self.with_extra(extra.collect())? })
     }
 

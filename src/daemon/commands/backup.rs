@@ -51,7 +51,7 @@ pub(crate) fn backup(layout: &Layout, file: &Path, since: Option<&Path>) -> Resu
         report
     };
     target.finish()?;
-    report.left_out.iter().for_each(print::warning);
+    report.skipped.iter().for_each(print::warning);
     Ok(())
 }
 
@@ -68,22 +68,22 @@ pub(crate) fn restore(
 ) -> Result<(), Failure> {
     system_limits::set_umask();
     libgit2::configure().map_err(Failure::system)?;
-    let form = match (member, force_new_cluster) {
+    let mode = match (member, force_new_cluster) {
         (true, _) => RestoreMode::Member,
         (_, true) => RestoreMode::NewCluster,
-        _ => RestoreMode::Alone,
+        _ => RestoreMode::Standalone,
     };
     let (archive, bases) = (open(file)?, open_all(bases)?);
     // Root opens the archive, and then restores it as the directory's owner, who thus owns the files.
-    user::make_state(layout)?;
+    user::create_state(layout)?;
     let state = layout.state();
-    let no_rights = |e| Failure::config(format!("cannot use {}: {e}", state.display()));
-    let _owner = files::act_as_owner_of(&state).map_err(no_rights)?;
+    let no_access = |e| Failure::config(format!("cannot use {}: {e}", state.display()));
+    let _owner = files::act_as_owner_of(&state).map_err(no_access)?;
     let _lock = lock::take(layout)?;
     let host = cluster_name(layout);
-    let summaries = backup::restore(layout, archive, bases, form, &host)?;
+    let summaries = backup::restore(layout, archive, bases, mode, &host)?;
     audit::note(layout, format!("restored this server from {}", file.display()));
-    if form == RestoreMode::Member {
+    if mode == RestoreMode::Member {
         print::line(
             "Restored the key, certificate and accounts.\n\
              Next, run `systemctl start ecconfigd`. The server rejoins the cluster with a new ID and gets \
@@ -94,7 +94,7 @@ pub(crate) fn restore(
     }
     summaries.iter().for_each(|(name, summary)| print::line(line(name, summary)));
     print::line("Restored the backup. Next, run `systemctl start ecconfigd`.");
-    if form == RestoreMode::NewCluster {
+    if mode == RestoreMode::NewCluster {
         print::line(
             "The server is now standalone. To add the other servers again, run `eccfg join HOST` on each \
              and restart it.",
@@ -121,20 +121,20 @@ pub(crate) fn verify(
     let target = target.unwrap_or(&state);
     let checked = match target.is_dir() {
         true => {
-            let no_rights = |e| Failure::config(format!("cannot read {}: {e}", target.display()));
-            let _owner = files::act_as_owner_of(target).map_err(no_rights)?;
+            let no_access = |e| Failure::config(format!("cannot read {}: {e}", target.display()));
+            let _owner = files::act_as_owner_of(target).map_err(no_access)?;
             backup::check_directory(target)?
         }
         false => {
             let (archive, bases) = (open(target)?, open_all(bases)?);
             // Root must not parse a file that another user may have crafted.
-            let no_rights = |e| Failure::config(format!("cannot read {}: {e}", state.display()));
+            let no_access = |e| Failure::config(format!("cannot read {}: {e}", state.display()));
             let owner = state.is_dir().then(|| files::act_as_owner_of(&state)).transpose();
-            let _owner = owner.map_err(no_rights)?;
+            let _owner = owner.map_err(no_access)?;
             backup::check_archive(archive, bases)?
         }
     };
-    let CheckReport { format, whole, wrong } = checked;
+    let CheckReport { format, intact, problems } = checked;
     if let Some(format) = format {
         print::line(format_args!(
             "Backup created {} by ecconfigd {}.",
@@ -142,8 +142,8 @@ pub(crate) fn verify(
             format.program
         ));
     }
-    whole.iter().for_each(|(name, summary)| print::line(line(name, summary)));
-    Failure::from_all(wrong.iter().map(Failure::data))
+    intact.iter().for_each(|(name, summary)| print::line(line(name, summary)));
+    Failure::from_all(problems.iter().map(Failure::data))
 }
 
 /// The output line for an intact subcluster.

@@ -35,7 +35,9 @@ pub(crate) fn token(args: &Args, node: &str, valid_for: Duration) -> Result<(), 
     };
     let address = local_server::address(args);
     let added = replication::change_node_key(&args.layout(), address, change);
-    added.map_err(|error| members::no_answer(address, &error))?.map_err(Failure::unavailable)?;
+    added
+        .map_err(|error| members::unreachable_server(address, &error))?
+        .map_err(Failure::unavailable)?;
     audit::note(&args.layout(), format!("created a token for node {node}"));
     print::line(token);
     Ok(())

@@ -28,8 +28,8 @@ pub(crate) fn import(args: &Args, options: &ImportOptions) -> Result<(), Failure
     system_limits::raise_descriptors();
     libgit2::configure().map_err(Failure::system)?;
     let (layout, name) = (args.layout(), options.name.as_str());
-    let is_originals = is_original_in_place(&layout);
-    if is_originals && !options.dry_run {
+    let belongs_to_original = is_original_in_place(&layout);
+    if belongs_to_original && !options.dry_run {
         return Err(Failure::usage(format!(
             "{} belongs to the original ecconfigd\n\
              hint: to see how to migrate this host, run `ecconfigd takeover --plan`\n\
@@ -40,7 +40,7 @@ pub(crate) fn import(args: &Args, options: &ImportOptions) -> Result<(), Failure
     let authors = authors(&options.conversion)?;
     let source = DumpSource::open(&options.source, &options.svn_option)?;
     if !options.dry_run {
-        user::make_state(&layout)?;
+        user::create_state(&layout)?;
     }
     let _owner = layout
         .state()
@@ -48,12 +48,12 @@ pub(crate) fn import(args: &Args, options: &ImportOptions) -> Result<(), Failure
         .then(|| files::act_as_owner_of(&layout.state()))
         .transpose()
         .map_err(Failure::system)?;
-    let place = if options.dry_run { None } else { Some(Place::open(args)?) };
+    let target = if options.dry_run { None } else { Some(ImportTarget::open(args)?) };
     let parent = if options.dry_run { std::env::temp_dir() } else { layout.spool() };
     let temporary =
         tempfile::tempdir_in(&parent).map_err(|error| Failure::cannot_write(&parent, &error))?;
     let repositories =
-        if is_originals { temporary.path().to_owned() } else { layout.repositories() };
+        if belongs_to_original { temporary.path().to_owned() } else { layout.repositories() };
     let settings = ImportSettings {
         subcluster: name,
         repository: &repositories.join(name),
@@ -65,8 +65,8 @@ pub(crate) fn import(args: &Args, options: &ImportOptions) -> Result<(), Failure
         verifies: options.verify,
     };
     let conversion = convert(source, &settings, "--live-dir DIR")?;
-    if let Some((place, history)) = place.as_ref().zip(history_of(name, &conversion)) {
-        place.import(args, history)?;
+    if let Some((target, history)) = target.as_ref().zip(history_of(name, &conversion)) {
+        target.import(args, history)?;
         audit::note(
             &layout,
             format!("imported {name} from Subversion, up to revision {}", conversion.newest),
@@ -77,17 +77,17 @@ pub(crate) fn import(args: &Args, options: &ImportOptions) -> Result<(), Failure
 }
 
 /// The process that owns the log, and therefore applies the import.
-enum Place {
+enum ImportTarget {
     Server,
     ThisProcess(Box<OpenedState>),
 }
 
-impl Place {
+impl ImportTarget {
     fn open(args: &Args) -> Result<Self, Failure> {
         if local_server::runs_or_starts(args) {
             return Ok(Self::Server);
         }
-        if AccountsFile::of(&args.layout()).is_of_member() {
+        if AccountsFile::of(&args.layout()).belongs_to_member() {
             return Err(Failure::unavailable(
                 "a cluster member must be running to import\nhint: to start it, run `systemctl start ecconfigd`",
             ));
@@ -113,7 +113,7 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for ImportTarget {
     fn drop(&mut self) {
         if let Self::ThisProcess(state) = self {
             state.runtime.block_on(state.log.stop());

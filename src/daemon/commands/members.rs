@@ -30,8 +30,8 @@ pub(crate) fn members(args: &Args, format: OutputFormat) -> Result<ExitCode, Fai
         return Ok(ExitCode::SUCCESS);
     }
     let address = address(args);
-    let no_answer = |error| no_answer(address, &error);
-    let members = replication::ask_members(&layout, address).map_err(no_answer)?;
+    let unreachable_server = |error| unreachable_server(address, &error);
+    let members = replication::ask_members(&layout, address).map_err(unreachable_server)?;
     let own = members.iter().filter_map(MemberStatus::impairment);
     let is_removed =
         |reason: &Impairment| matches!(reason, Impairment::Removed | Impairment::UnknownKey);
@@ -41,13 +41,13 @@ pub(crate) fn members(args: &Args, format: OutputFormat) -> Result<ExitCode, Fai
         print::line("For the current member list, run `ecconfigd members` on another server.");
         return Ok(ExitCode::FAILURE);
     }
-    let admitted = replication::ask_admitted(&layout, address).map_err(no_answer)?;
-    let all_are_well = members.iter().all(|member| member.trouble().is_none());
+    let admitted = replication::ask_admitted(&layout, address).map_err(unreachable_server)?;
+    let all_healthy = members.iter().all(|member| member.trouble().is_none());
     match format {
         OutputFormat::Json => print_json(&MemberList { members, admitted }),
         OutputFormat::Text => print::line(MemberList { members, admitted }),
     }
-    Ok(match all_are_well {
+    Ok(match all_healthy {
         true => ExitCode::SUCCESS,
         false => ExitCode::FAILURE,
     })
@@ -60,7 +60,7 @@ fn print_json(list: &MemberList) {
 pub(crate) fn remove(args: &Args, name: &str) -> Result<(), Failure> {
     let address = address(args);
     let response = replication::put_out(&args.layout(), address, name);
-    response.map_err(|error| no_answer(address, &error))?.map_err(Failure::unavailable)?;
+    response.map_err(|error| unreachable_server(address, &error))?.map_err(Failure::unavailable)?;
     audit::note(&args.layout(), format!("removed member {name}"));
     print::line(format_args!("Removed {name} from the cluster and revoked its key."));
     print::line("If global/msgc_server.conf still lists it, remove it there too.");
@@ -71,11 +71,13 @@ pub(crate) fn remove(args: &Args, name: &str) -> Result<(), Failure> {
 ///
 /// # Errors
 /// If the server is unreachable, or a member does not respond at its address.
-pub(crate) fn look_for(args: &Args, members: &[(String, String)]) -> Result<(), Failure> {
+pub(crate) fn add_addresses(args: &Args, members: &[(String, String)]) -> Result<(), Failure> {
     let server = address(args);
     for (name, address) in members {
         let response = replication::try_address(&args.layout(), server, name, address);
-        response.map_err(|error| no_answer(server, &error))?.map_err(Failure::unavailable)?;
+        response
+            .map_err(|error| unreachable_server(server, &error))?
+            .map_err(Failure::unavailable)?;
         let layout = args.layout();
         audit::note(&layout, format!("added the temporary address {address} for member {name}"));
         print::line(format_args!("Reached {name} at {address}."));
@@ -86,7 +88,7 @@ pub(crate) fn look_for(args: &Args, members: &[(String, String)]) -> Result<(), 
     Ok(())
 }
 
-pub(crate) fn no_answer(address: SocketAddr, error: &io::Error) -> Failure {
+pub(crate) fn unreachable_server(address: SocketAddr, error: &io::Error) -> Failure {
     Failure::unavailable(format!(
         "cannot reach ecconfigd at {address}: {error}\n\
          hint: to check whether it is running, run `systemctl status ecconfigd`"

@@ -31,7 +31,7 @@ pub(super) fn run(args: &Args, command: &HostCommand) -> Result<ExitCode, Failur
     }
     let layout = &args.layout();
     if command.reads_state() {
-        Failure::unless_readable(layout)?;
+        Failure::check_readable(layout)?;
     }
     // `ping` needs only the running server.
     if !matches!(command, HostCommand::Ping { .. }) {
@@ -51,7 +51,7 @@ pub(super) fn run(args: &Args, command: &HostCommand) -> Result<ExitCode, Failur
         HostCommand::Members { command: Some(MembersCommand::Remove { name }), .. }
         | HostCommand::Members { remove: Some(name), .. } => members::remove(args, name),
         HostCommand::Members { addresses, .. } if !addresses.is_empty() => {
-            members::look_for(args, addresses)
+            members::add_addresses(args, addresses)
         }
         HostCommand::Members { format, .. } => return members::members(args, *format),
         HostCommand::Check { name, format } => return check::check(layout, name, *format),

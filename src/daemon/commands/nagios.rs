@@ -8,7 +8,7 @@ use ecconfigd_base::{message::Message, print};
 use ecconfigd_replication::{self as replication};
 
 use super::local_server;
-use super::members::no_answer;
+use super::members::unreachable_server;
 use super::ping::readiness;
 use crate::daemon::args::Args;
 use crate::daemon::failure::Failure;
@@ -28,7 +28,7 @@ type Checked = Result<(ServiceState, String), Failure>;
 
 /// Prints the result of a check. An unreachable server is critical.
 pub(crate) fn run(args: &Args, check: fn(&Args) -> Checked) -> ExitCode {
-    let (state, text) = match Failure::unless_readable(&args.layout()) {
+    let (state, text) = match Failure::check_readable(&args.layout()) {
         Ok(()) => check(args).unwrap_or_else(|failure| (ServiceState::Critical, failure.message)),
         Err(failure) => (ServiceState::Unknown, failure.message),
     };
@@ -38,37 +38,37 @@ pub(crate) fn run(args: &Args, check: fn(&Args) -> Checked) -> ExitCode {
 
 /// Critical unless the server is ready.
 pub(crate) fn ping(args: &Args) -> Checked {
-    let (address, begun) = (local_server::address(args), Instant::now());
-    let (is_ready, said) = readiness(args, address)?;
-    let state = match (is_ready, &*said) {
+    let (address, start) = (local_server::address(args), Instant::now());
+    let (is_ready, body) = readiness(args, address)?;
+    let state = match (is_ready, &*body) {
         (true, "ok") => ServiceState::Ok,
         (true, _) => ServiceState::Warning,
         (false, _) => ServiceState::Critical,
     };
-    Ok((state, format!("{address}: {said} | time={:.3}s;;;0", begun.elapsed().as_secs_f64())))
+    Ok((state, format!("{address}: {body} | time={:.3}s;;;0", start.elapsed().as_secs_f64())))
 }
 
 /// A warning if any member is unhealthy, and critical if there is no healthy leader.
 pub(crate) fn members(args: &Args) -> Checked {
     let address = local_server::address(args);
     let members = replication::ask_members(&args.layout(), address)
-        .map_err(|error| no_answer(address, &error))?;
-    let troubles = members.iter().filter_map(|it| Some(format!("; {} {}", it.name, it.trouble()?)));
-    let troubles: Vec<String> = troubles.collect();
+        .map_err(|error| unreachable_server(address, &error))?;
+    let problems = members.iter().filter_map(|it| Some(format!("; {} {}", it.name, it.trouble()?)));
+    let problems: Vec<String> = problems.collect();
     let has_leader =
         members.iter().any(|it| it.role == MemberRole::Leader && it.trouble().is_none());
-    let state = match (has_leader, troubles.len()) {
+    let state = match (has_leader, problems.len()) {
         (true, 0) => ServiceState::Ok,
         (true, _) => ServiceState::Warning,
         (false, _) => ServiceState::Critical,
     };
-    let (all, healthy, troubles) =
-        (members.len(), members.len() - troubles.len(), troubles.concat());
+    let (all, healthy, problems) =
+        (members.len(), members.len() - problems.len(), problems.concat());
     let behind = members.iter().filter_map(|it| it.behind).max().unwrap_or_default();
     Ok((
         state,
         format!(
-            "{healthy} of {all} members are healthy{troubles} | well={healthy};;;0;{all} behind={behind};;;0"
+            "{healthy} of {all} members are healthy{problems} | well={healthy};;;0;{all} behind={behind};;;0"
         ),
     ))
 }

@@ -41,16 +41,19 @@ pub(crate) fn ping(args: &Args, quiet: bool) -> Result<(), Failure> {
         )));
     }
     if !quiet {
-        let (is_ready, said) = readiness(args, address)?;
-        print::line(match (is_ready, &*said) {
+        let (is_ready, status_text) = readiness(args, address)?;
+        print::line(match (is_ready, &*status_text) {
             (true, "ok") => format!("ecconfigd on {address} is ready."),
-            (true, said) => {
-                format!("ecconfigd on {address} is ready, but degraded: {}", said.escape_default())
+            (true, status_text) => {
+                format!(
+                    "ecconfigd on {address} is ready, but degraded: {}",
+                    status_text.escape_default()
+                )
             }
-            (_, said) => {
+            (_, status_text) => {
                 format!(
                     "ecconfigd on {address} is running, but not ready: {}",
-                    said.escape_default()
+                    status_text.escape_default()
                 )
             }
         });
@@ -73,7 +76,7 @@ fn get(args: &Args, address: SocketAddr, path: &str) -> Result<(StatusCode, Byte
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime
         .and_then(|runtime| runtime.block_on(request(address, config, path)))
-        .map_err(|error| no_answer(address, &error))
+        .map_err(|error| unreachable_server(address, &error))
 }
 
 /// The fingerprint of the certificate that the server created at its first start.
@@ -88,7 +91,7 @@ fn known_certificate(prefix: &Path) -> Result<Fingerprint, Failure> {
     tls::fingerprint(prefix).map_err(Failure::unavailable)
 }
 
-fn no_answer(address: SocketAddr, error: &io::Error) -> Failure {
+fn unreachable_server(address: SocketAddr, error: &io::Error) -> Failure {
     match error.kind() {
         io::ErrorKind::TimedOut => Failure::unavailable(format!(
             "ecconfigd at {address} did not respond within {} s\n\
@@ -96,7 +99,7 @@ fn no_answer(address: SocketAddr, error: &io::Error) -> Failure {
              hint: to see its state and recent log, run `systemctl status ecconfigd`",
             TIMEOUT.as_secs(),
         )),
-        _ => super::members::no_answer(address, error),
+        _ => super::members::unreachable_server(address, error),
     }
 }
 

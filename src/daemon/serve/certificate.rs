@@ -19,7 +19,7 @@ use crate::daemon::failure::Failure;
 
 /// How often to poll the files, the clock and the host name. No event reports a change behind several symbolic links,
 /// or a clock adjustment.
-const LOOK_INTERVAL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The key and certificate are replaced one after the other, and should match again after this delay.
 const REPLACEMENT_TIME: Duration = Duration::from_secs(1);
 
@@ -49,7 +49,7 @@ impl Certificate {
         let certificate = Self { dir, tls: ServerTls::new(pair)?.into(), seen: Mutex::default() };
         certificate.seen.lock().files = Some(certificate.stamps());
         certificate.renew_if_due(now);
-        certificate.tell_new_host_name();
+        certificate.report_host_name_change();
         Ok(certificate)
     }
 
@@ -72,12 +72,12 @@ impl Certificate {
     }
 
     /// Handles changes to the files, the clock and the host name since the last poll. Blocks.
-    fn look(&self, now: SystemTime) {
+    fn poll(&self, now: SystemTime) {
         if self.seen.lock().files != Some(self.stamps()) {
             self.read_files();
         }
         self.renew_if_due(now);
-        self.tell_new_host_name();
+        self.report_host_name_change();
     }
 
     /// Reloads the key and certificate. If they are unusable, keeps serving the current ones.
@@ -157,7 +157,7 @@ impl Certificate {
 
     /// Logs if the host was renamed after the certificate was created, as happens to a cloned VM. The certificate is
     /// not replaced right away, because that would break clients that trust a copy of it.
-    fn tell_new_host_name(&self) {
+    fn report_host_name_change(&self) {
         let host = gethostname().unwrap_or_default();
         if std::mem::replace(&mut self.seen.lock().host, host.clone()) == host {
             return;
@@ -176,9 +176,9 @@ impl Certificate {
 /// Keeps the certificate current for as long as the process runs.
 pub(crate) async fn keep_current(certificate: Arc<Certificate>) {
     loop {
-        sleep(LOOK_INTERVAL).await;
+        sleep(POLL_INTERVAL).await;
         let certificate = certificate.clone();
-        let _ = task::spawn_blocking(move || certificate.look(SystemTime::now())).await;
+        let _ = task::spawn_blocking(move || certificate.poll(SystemTime::now())).await;
     }
 }
 
@@ -194,9 +194,9 @@ mod tests {
         let certificate = Certificate::start(&Layout::new(root.path()), year_ago).unwrap();
         let before = certificate.tls.pair();
         assert!(before.days_left(now) < 0);
-        certificate.look(year_ago);
+        certificate.poll(year_ago);
         assert_eq!(certificate.tls.fingerprint(), before.fingerprint());
-        certificate.look(now);
+        certificate.poll(now);
         assert_eq!(certificate.tls.pair().days_left(now), 365);
     }
 }

@@ -62,10 +62,10 @@ fn start_and_run(
     let slots = ConnectionSlots::new(system_limits::raise_descriptors());
     let layout = args.layout();
     state_directory::check_available(&layout)?;
-    first_start::make_state(&layout)?;
+    first_start::create_state(&layout)?;
     state_directory::guard(&layout)?;
     let OpenedState { mut lock, certificate, store, runtime, port, log } = OpenedState::open(args)?;
-    first_start::make_repositories(&store, &log)?;
+    first_start::create_repositories(&store, &log)?;
     if args.witness && !log.is_member() {
         tracing::warn!(
             "--witness is set, but this server is not a cluster member yet; run `eccfg join HOST`, then \
@@ -79,7 +79,7 @@ fn start_and_run(
     let listeners = sockets::listen(args, passed)?;
     let addresses = sockets::addresses(&listeners);
     let lock_file = layout.lock();
-    lock.tell_addresses(&addresses).map_err(|e| Failure::cannot_write(&lock_file, &e))?;
+    lock.record_addresses(&addresses).map_err(|e| Failure::cannot_write(&lock_file, &e))?;
     port.store(addresses.first().map_or(0, SocketAddr::port), Ordering::Relaxed);
     let reload = Arc::new(Reload { app: app.clone(), certificate });
     let reloading = reload.clone();
@@ -90,14 +90,14 @@ fn start_and_run(
     let running = RunningServer { layout, status, reload, slots, stop, drain };
     let result = runtime.block_on(running.run(listeners));
     // A thread that is blocked on an unresponsive disk must not prevent the exit.
-    runtime.shutdown_timeout(LAST_WORK_TIMEOUT);
+    runtime.shutdown_timeout(SHUTDOWN_WORK_TIMEOUT);
     notify::finish();
     tracing::info!("stopped");
     result
 }
 
 /// How long blocking work may continue after the last connection has closed.
-const LAST_WORK_TIMEOUT: Duration = Duration::from_secs(2);
+const SHUTDOWN_WORK_TIMEOUT: Duration = Duration::from_secs(2);
 
 struct RunningServer {
     layout: Layout,
@@ -152,7 +152,7 @@ impl RunningServer {
         self.status.app.log.stop().await;
         let app = self.status.app.clone();
         let saved = task::spawn_blocking(move || app.save());
-        let _ = timeout(LAST_WORK_TIMEOUT, saved).await;
+        let _ = timeout(SHUTDOWN_WORK_TIMEOUT, saved).await;
         result
     }
 

@@ -26,38 +26,38 @@ const REPOSITORIES: [&str; 2] = ["global", "default"];
 ///
 /// # Errors
 /// If a directory cannot be created.
-pub(crate) fn make_directories(layout: &Layout) -> Result<(), Failure> {
-    make_state(layout)?;
-    make_directory(&layout.certificates(), 0o755, false)?;
-    make_directory(&layout.repositories(), 0o750, false)?;
-    make_directory(&layout.spool(), 0o700, false)
+pub(crate) fn create_directories(layout: &Layout) -> Result<(), Failure> {
+    create_state(layout)?;
+    create_directory(&layout.certificates(), 0o755, false)?;
+    create_directory(&layout.repositories(), 0o750, false)?;
+    create_directory(&layout.spool(), 0o700, false)
 }
 
 /// Creates the state directory. It is world-searchable, so that clients can reach the certificate.
 ///
 /// # Errors
 /// If it cannot be created.
-pub(crate) fn make_state(layout: &Layout) -> Result<(), Failure> {
+pub(crate) fn create_state(layout: &Layout) -> Result<(), Failure> {
     let state = layout.state();
     if let Some(parent) = state.parent() {
-        make_directory(parent, 0o750, true)?;
+        create_directory(parent, 0o750, true)?;
     }
-    make_directory(&state, 0o755, false)
+    create_directory(&state, 0o755, false)
 }
 
 /// Creates a directory with its final mode. If the mode were set separately, a crash in between would leave the wrong
 /// mode permanently.
-fn make_directory(path: &Path, mode: u32, with_parents: bool) -> Result<(), Failure> {
+fn create_directory(path: &Path, mode: u32, with_parents: bool) -> Result<(), Failure> {
     let previous = umask(Mode::empty());
     let created = DirBuilder::new().recursive(with_parents).mode(mode).create(path);
     umask(previous);
     match created {
         Err(e) if e.kind() == ErrorKind::AlreadyExists => Ok(()),
-        created => created.map_err(|e| cannot_make(path, e)),
+        created => created.map_err(|e| cannot_create_directory(path, e)),
     }
 }
 
-fn cannot_make(path: &Path, error: std::io::Error) -> Failure {
+fn cannot_create_directory(path: &Path, error: std::io::Error) -> Failure {
     Failure::cannot_create(format!(
         "cannot create directory {}: {error}\n\
          hint: create it for the service user, or choose another location with `--root DIR`",
@@ -125,7 +125,7 @@ pub(crate) fn put_aside(layout: &Layout) -> Result<bool, Failure> {
 ///
 /// # Errors
 /// If a repository cannot be created.
-pub(crate) fn make_repositories(store: &Store, log: &Log) -> Result<(), Failure> {
+pub(crate) fn create_repositories(store: &Store, log: &Log) -> Result<(), Failure> {
     if log.is_member() {
         return Ok(());
     }

@@ -21,9 +21,9 @@ const MAX_CREDENTIAL: u64 = 4096;
 ///
 /// # Errors
 /// If an account cannot be created, or a credential is invalid.
-pub(crate) fn make_accounts(layout: &Layout) -> Result<(), Failure> {
+pub(crate) fn create_accounts(layout: &Layout) -> Result<(), Failure> {
     let file = accounts::AccountsFile::of(layout);
-    if file.is_of_member() {
+    if file.belongs_to_member() {
         return Ok(());
     }
     let known = Accounts::load(&file, &layout.htdigest(), None)?;
@@ -35,13 +35,13 @@ pub(crate) fn make_accounts(layout: &Layout) -> Result<(), Failure> {
         file.set_password(name, None, &password)?;
         tracing::info!(account = name, "created account {name}");
     }
-    look_at_original(layout, &Accounts::load(&file, &layout.htdigest(), None)?);
+    check_original_files(layout, &Accounts::load(&file, &layout.htdigest(), None)?);
     Ok(())
 }
 
 /// Restricts access to the original's password file, whose digests are easy to crack, and warns about accounts that
 /// have less access here than the original's files grant.
-fn look_at_original(layout: &Layout, accounts: &Accounts) {
+fn check_original_files(layout: &Layout, accounts: &Accounts) {
     let path = layout.htdigest();
     if let Ok(metadata) = fs::metadata(&path)
         && metadata.permissions().mode() & !HTDIGEST_MODE & 0o777 != 0

@@ -22,7 +22,7 @@ pub(crate) struct ServerLock {
 
 impl ServerLock {
     /// Records the server's addresses, so that commands can find it.
-    pub(crate) fn tell_addresses(&mut self, addresses: &[SocketAddr]) -> io::Result<()> {
+    pub(crate) fn record_addresses(&mut self, addresses: &[SocketAddr]) -> io::Result<()> {
         addresses.iter().try_for_each(|address| writeln!(self.file, "{address}"))
     }
 }
@@ -38,7 +38,7 @@ pub(crate) fn server_address(layout: &Layout) -> Option<SocketAddr> {
 ///
 /// # Errors
 /// If another process holds it, or the file cannot be written.
-pub(crate) fn take(layout: &Layout) -> Result<ServerLock, Failure> {
+pub(crate) fn acquire(layout: &Layout) -> Result<ServerLock, Failure> {
     let path = layout.lock();
     let failed = |e| Failure::cannot_write(&path, &e);
     let mut options = OpenOptions::new();

@@ -58,14 +58,14 @@ impl OpenedState {
     pub(crate) fn open(args: &Args) -> Result<Self, Failure> {
         system_limits::check_threads().map_err(Failure::no_thread)?;
         let layout = args.layout();
-        first_start::make_state(&layout)?;
+        first_start::create_state(&layout)?;
         let lock = lock::take(&layout)?;
         backup::complete_restore(&layout)?;
         let has_lost_log = first_start::put_aside(&layout)?;
-        first_start::make_directories(&layout)?;
+        first_start::create_directories(&layout)?;
         first_start::empty_spool(&layout)?;
         let certificate = Arc::new(Certificate::start(&layout, SystemTime::now())?);
-        let open = match accounts::AccountsFile::of(&layout).is_of_member() {
+        let open = match accounts::AccountsFile::of(&layout).belongs_to_member() {
             true => Store::open_for_member,
             false => Store::open,
         };
@@ -74,7 +74,7 @@ impl OpenedState {
         let store = Arc::new(store);
         let runtime = runtime::Builder::new_multi_thread().enable_all().build();
         let runtime = runtime.map_err(Failure::no_thread)?;
-        initial_accounts::make_accounts(&layout)?;
+        initial_accounts::create_accounts(&layout)?;
         let setting = Setting {
             layout: layout.clone(),
             store: store.clone(),

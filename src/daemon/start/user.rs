@@ -21,7 +21,9 @@ use crate::daemon::failure::Failure;
 /// If the switch fails.
 pub(crate) fn become_service(args: &mut Args) -> Result<(), Failure> {
     let layout = args.layout();
-    if !is_of_system(&layout) || args.command.as_ref().is_some_and(HostCommand::has_archive) {
+    if !is_root_on_system_installation(&layout)
+        || args.command.as_ref().is_some_and(HostCommand::has_archive)
+    {
         return Ok(());
     }
     let is_server = args.command.is_none();
@@ -40,7 +42,7 @@ pub(crate) fn become_service(args: &mut Args) -> Result<(), Failure> {
     files::become_user(&user).map_err(failed)
 }
 
-fn is_of_system(layout: &Layout) -> bool {
+fn is_root_on_system_installation(layout: &Layout) -> bool {
     geteuid().is_root() && layout.root() == Path::new("/")
 }
 
@@ -48,17 +50,20 @@ fn is_of_system(layout: &Layout) -> bool {
 ///
 /// # Errors
 /// If it cannot be created, or its owner cannot be changed.
-pub(crate) fn make_state(layout: &Layout) -> Result<(), Failure> {
+pub(crate) fn create_state(layout: &Layout) -> Result<(), Failure> {
     let failed = |e| Failure::system(format!("cannot look up user {SERVICE}: {e}"));
-    match User::from_name(SERVICE).map_err(failed)?.filter(|_| is_of_system(layout)) {
+    match User::from_name(SERVICE)
+        .map_err(failed)?
+        .filter(|_| is_root_on_system_installation(layout))
+    {
         Some(user) => own_state(layout, &user),
-        None => first_start::make_state(layout),
+        None => first_start::create_state(layout),
     }
 }
 
 /// Creates the directory as root, and makes `user` its owner.
 fn own_state(layout: &Layout, user: &User) -> Result<(), Failure> {
-    first_start::make_state(layout)?;
+    first_start::create_state(layout)?;
     let state = layout.state();
     let failed = |e| Failure::cannot_create(format!("cannot use {}: {e}", state.display()));
     if fs::metadata(&state).map_err(failed)?.uid() != 0 {

@@ -118,8 +118,8 @@ fn bind_first(addresses: &[SocketAddr]) -> Result<TcpListener, Failure> {
 
 fn bind(address: SocketAddr) -> Result<TcpListener, Failure> {
     bind_dual_stack(address).map_err(|error| {
-        let is_of_unit = |unit: SocketAddr| unit.port() == address.port() && socket_unit::is_active();
-        if error.kind() == ErrorKind::AddrInUse && socket_unit::address().is_some_and(is_of_unit) {
+        let is_held_by_unit = |unit: SocketAddr| unit.port() == address.port() && socket_unit::is_active();
+        if error.kind() == ErrorKind::AddrInUse && socket_unit::address().is_some_and(is_held_by_unit) {
             return Failure::unavailable(format!(
                 "cannot listen on {address}, because systemd holds the port for ecconfigd.socket\nhint: {}",
                 socket_unit::STOP_HINT

@@ -37,17 +37,18 @@ pub(super) fn take_over(
     back_up(plan).map_err(|error| Failure::cannot_write(&plan.backup(), &error))?;
     let prepared =
         (!plan.site.repositories.is_empty()).then(|| prepare(args, plan, options)).transpose();
-    let prepared = prepared.map_err(|failure| with(failure, "the original was not modified"))?;
+    let prepared =
+        prepared.map_err(|failure| with_note(failure, "the original was not modified"))?;
     print::line("4. Stopping the original");
-    if let Err(failure) = exchange(plan, prepared) {
+    if let Err(failure) = switch_over(plan, prepared) {
         let rollback =
             TakeoverRecord::read(layout).map_err(Failure::from).and_then(|record| match record {
                 Some(record) => undo::undo(layout, record, None, false),
                 None => switch(layout, "start-original"),
             });
         return Err(match rollback {
-            Ok(()) => with(failure, "the original was restored"),
-            Err(other) => with(
+            Ok(()) => with_note(failure, "the original was restored"),
+            Err(other) => with_note(
                 failure,
                 &format!(
                     "the original could NOT be restored: {}\nhint: to restore it, run `ecconfigd takeover --undo`",
@@ -56,7 +57,7 @@ pub(super) fn take_over(
             ),
         });
     }
-    plan.print_not_carried();
+    plan.print_not_migrated();
     print::line(
         "Takeover complete. You can revert it with `ecconfigd takeover --undo` until you run `ecconfigd \
          takeover --finish`.",
@@ -75,7 +76,7 @@ fn prepare<'a>(
     options: &'a ConversionOptions,
 ) -> Result<Prepared<'a>, Failure> {
     let authors = import_svn::authors(options)?;
-    first_start::make_state(plan.layout)?;
+    first_start::create_state(plan.layout)?;
     let mut prepared = Prepared::new(args, plan, &plan.layout.state(), authors, &options.running)?;
     print::line("2. Importing");
     for repository in &plan.site.repositories {
@@ -135,7 +136,7 @@ fn try_preparing(
     prepared.commit_writers()
 }
 
-fn exchange(plan: &TakeoverPlan<'_>, prepared: Option<Prepared<'_>>) -> Result<(), Failure> {
+fn switch_over(plan: &TakeoverPlan<'_>, prepared: Option<Prepared<'_>>) -> Result<(), Failure> {
     TakeoverRecord::begin(plan.layout)?;
     switch(plan.layout, "stop-original")?;
     if !OriginalSite::find(plan.layout, &plan.options)?.is_same_as(&plan.site) {
@@ -151,7 +152,7 @@ fn exchange(plan: &TakeoverPlan<'_>, prepared: Option<Prepared<'_>>) -> Result<(
     Ok(TakeoverRecord::complete(plan.layout)?)
 }
 
-fn with(mut failure: Failure, note: &str) -> Failure {
+fn with_note(mut failure: Failure, note: &str) -> Failure {
     failure.message += &format!("\nnote: {note}");
     failure
 }
@@ -208,7 +209,7 @@ impl<'a> Prepared<'a> {
         let staging = Staging::create(parent, owner)?;
         let store = {
             let _owner = staging.act_as_owner()?;
-            first_start::make_directories(&staging.layout)?;
+            first_start::create_directories(&staging.layout)?;
             Store::open(staging.layout.repositories()).map_err(Failure::system)?
         };
         Ok(Self { plan, staging, store, authors, running, imported: Vec::new() })
@@ -263,13 +264,13 @@ impl<'a> Prepared<'a> {
     fn commit_writers(&self) -> Result<(), Failure> {
         if let writers @ [_, ..] = &self.plan.site.rights.writers[..] {
             let _owner = self.staging.act_as_owner()?;
-            self.make_global().map_err(Failure::system)?;
+            self.create_global().map_err(Failure::system)?;
             self.staging.commit_writers(writers)?;
         }
         Ok(())
     }
 
-    fn make_global(&self) -> Result<(), repository::Error> {
+    fn create_global(&self) -> Result<(), repository::Error> {
         let (name, author) = (
             SubclusterName::new(GLOBAL).expect("GLOBAL is a valid subcluster name"),
             ecconfigd_repository::server_author(),

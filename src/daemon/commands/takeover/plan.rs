@@ -22,8 +22,8 @@ const REVISIONS_PER_SECOND: u64 = 100;
 const BYTES_PER_SECOND: u64 = 5 << 20;
 /// The backup, the new repositories and temporary files are assumed to need this multiple of the original's size. The
 /// log needs additional space.
-const ROOM_FACTOR: u64 = 5;
-const ROOM_FOR_LOG: u64 = 100 << 20;
+const SPACE_FACTOR: u64 = 5;
+const SPACE_FOR_LOG: u64 = 100 << 20;
 
 pub(super) struct TakeoverPlan<'a> {
     pub(super) layout: &'a Layout,
@@ -74,10 +74,10 @@ impl<'a> TakeoverPlan<'a> {
 
     /// Every problem with directories, disk space or the file `environment` that would stop the takeover.
     pub(super) fn obstacles(&self) -> Vec<Failure> {
-        let (needed, free) = self.room();
-        let lack = (needed > free)
+        let (needed, free) = self.disk_space();
+        let shortage = (needed > free)
             .then(|| format!("not enough disk space (about {needed} MiB needed, {free} MiB free)"));
-        let obstacles = TakeoverRecord::obstacles(self.layout).into_iter().chain(lack);
+        let obstacles = TakeoverRecord::obstacles(self.layout).into_iter().chain(shortage);
         let unwritable =
             [self.layout.state(), self.layout.takeover()].into_iter().filter_map(|path| {
                 // The trailing slash turns a file in place of the directory into an error.
@@ -148,7 +148,7 @@ impl<'a> TakeoverPlan<'a> {
             "msgc_server.conf or mbus.conf is imported with global. To add the other servers that it lists, \
              run `eccfg join HOST` on each.",
         );
-        self.print_not_carried();
+        self.print_not_migrated();
         self.print_cost();
     }
 
@@ -187,7 +187,7 @@ impl<'a> TakeoverPlan<'a> {
         list(lines.into_iter().chain(note));
     }
 
-    pub(super) fn print_not_carried(&self) {
+    pub(super) fn print_not_migrated(&self) {
         print::line("Not migrated:");
         list(
             self.site
@@ -202,21 +202,21 @@ impl<'a> TakeoverPlan<'a> {
         let revisions: u64 =
             self.site.repositories.iter().filter_map(OriginalRepository::newest).sum();
         let minutes = 1 + (revisions / REVISIONS_PER_SECOND + self.bytes / BYTES_PER_SECOND) / 60;
-        let (needed, free) = self.room();
+        let (needed, free) = self.disk_space();
         print::line(format_args!(
             "This takes about {minutes} min and {needed} MiB of disk space ({free} MiB free)."
         ));
     }
 
     /// The required and the free disk space, in MiB.
-    fn room(&self) -> (u64, u64) {
+    fn disk_space(&self) -> (u64, u64) {
         let free = |path: &Path| {
             path.ancestors()
                 .find_map(|path| statvfs(path).ok())
                 .map_or(0, |disk| disk.blocks_available() * disk.fragment_size())
         };
         let free = free(&self.layout.state()).min(free(&self.layout.takeover()));
-        ((self.bytes * ROOM_FACTOR + ROOM_FOR_LOG) >> 20, free >> 20)
+        ((self.bytes * SPACE_FACTOR + SPACE_FOR_LOG) >> 20, free >> 20)
     }
 }
 

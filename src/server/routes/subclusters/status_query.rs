@@ -82,7 +82,7 @@ impl StatusQuery {
         let is_known = status.is_known(headers.typed_get().as_ref());
         let is_head = *request.method() == Method::HEAD;
         let machine = || headers.get(MACHINE)?.to_str().ok();
-        if let Some(report) = self.report.filter(|_| !is_head && caller.role().is_of_nodes())
+        if let Some(report) = self.report.filter(|_| !is_head && caller.role().is_node_role())
             && node_identity::may_report(app, caller, &report.node, machine())?
         {
             app.nodes.local.receive(*report, caller.client);
