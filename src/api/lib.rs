@@ -2,7 +2,7 @@
 //!
 //! Invariant: pure, and each version reads what the previous one wrote. `golden/` pins the formats. Readers of
 //! responses, reports and events ignore unknown fields and accept unknown codes and states. Request bodies reject
-//! unknown fields, so that a server never carries out half of what was asked.
+//! unknown fields, so that a server never executes a request that it only partly understands.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 

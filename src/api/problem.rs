@@ -22,7 +22,7 @@ macro_rules! error_codes {
         #[strum(serialize_all = "kebab-case")]
         pub enum ErrorCode {
             $(#[doc = $title] $code,)*
-            /// A code of a later version, or none. Decide by [`Problem::status`].
+            /// A code from a later version, or no code. Fall back to [`Problem::status`].
             #[default]
             #[serde(other)]
             Unknown,

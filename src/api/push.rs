@@ -1,4 +1,4 @@
-//! What the server adds to git's protocol, which has room for text only. git prints it and eccfg decodes it.
+//! Extensions to git's protocol, which only carries text. git prints the text and eccfg parses it.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use ecconfigd_git::protocol::Id;
 
 use crate::{ErrorCode, Problem};
 
-/// git's own reasons, which are sent as they are: its client matches the first two exactly and turns them into advice
+/// git's own reasons, which are sent without a code. git matches the first two exactly and turns them into advice
 /// (`push_update_ref_status` in transport-helper.c).
 const GIT_REASONS: [(ErrorCode, &str); 3] = [
     (ErrorCode::Stale, "fetch first"),
@@ -20,8 +20,8 @@ impl Problem {
         Self::new(ErrorCode::Stale, "fetch first")
     }
 
-    /// The reason for an `ng` or `ERR` line: `CODE: SENTENCE`, or one of git's own. The code comes first because
-    /// sentences end in commands that people copy.
+    /// The reason for an `ng` or `ERR` line: `CODE: DETAIL`, or one of git's own. The code comes first because the
+    /// detail may end in something that users copy.
     pub fn to_git_reason(&self) -> String {
         match GIT_REASONS.contains(&(self.code, &self.detail)) {
             true => self.detail.clone(),
@@ -29,7 +29,7 @@ impl Problem {
         }
     }
 
-    /// Decodes the reason of an `ng` or `ERR` line. An unknown code stays in the sentence.
+    /// Decodes the reason of an `ng` or `ERR` line. An unknown code remains part of the detail.
     pub fn from_git_reason(reason: &str) -> Self {
         let coded =
             reason.split_once(": ").and_then(|(code, rest)| Some((code.parse().ok()?, rest)));
@@ -45,7 +45,7 @@ impl Problem {
 pub enum PushNotice {
     /// The push became this revision.
     Committed(u64),
-    /// Other commits came first, and the server created this one in place of the pushed one.
+    /// Other commits arrived first, so the server rebased the pushed commit to this one.
     Rebased(Id),
 }
 

@@ -12,11 +12,11 @@ pub fn encode(text: &str) -> String {
 /// Decodes one path segment or parameter value, once.
 ///
 /// # Errors
-/// `invalid-request` if the result is not UTF-8 or has control characters.
+/// `invalid-request` if the result is not UTF-8 or contains control characters.
 pub fn decode(encoded: &str) -> Result<String, Problem> {
     match percent_decode_str(encoded).decode_utf8() {
         Ok(decoded) if !decoded.chars().any(char::is_control) => Ok(decoded.into_owned()),
-        _ => Err(Problem::new(ErrorCode::InvalidRequest, "malformed address")),
+        _ => Err(Problem::new(ErrorCode::InvalidRequest, "malformed URL")),
     }
 }
 

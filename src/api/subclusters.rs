@@ -32,7 +32,7 @@ pub struct SubclusterHead {
     /// The revisions of stopped rollouts, which the node must revert.
     #[serde(default, skip_serializing_if = "is_default")]
     pub withdrawn: Vec<Id>,
-    /// How often the rollout of `revision` has been retried.
+    /// How many times the rollout of `revision` has been retried.
     #[serde(default, skip_serializing_if = "is_default")]
     pub attempt: u32,
     /// For the commits in the query: the account that pushed each, if that is not the author.
@@ -41,7 +41,7 @@ pub struct SubclusterHead {
     /// For the commits in the query: the reason given for `force-invalid`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub forced: Option<BTreeMap<Id, String>>,
-    /// Why the repository cannot be read. The other fields are empty then.
+    /// Why the repository cannot be read. If set, the other fields are empty.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }
@@ -49,7 +49,7 @@ pub struct SubclusterHead {
 /// The response to `DELETE /subclusters/NAME`.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct SubclusterDeletion {
-    /// For how long it can be undeleted.
+    /// For how many days it can be undeleted.
     pub days_kept: u64,
 }
 
@@ -59,7 +59,7 @@ pub struct SubclusterDeletion {
 pub struct CopyRequest {
     /// The destination subcluster.
     pub to: String,
-    /// True creates the destination with the whole history. False commits the newest files to an existing one.
+    /// True creates the destination with the full history. False commits the newest files to an existing subcluster.
     pub history: bool,
 }
 
@@ -76,7 +76,7 @@ pub struct OverrideRequest {
 pub struct Leader {
     /// The host name of the member that accepts commits. A standalone server names itself.
     pub leader: String,
-    /// Whether an administrator has chosen it.
+    /// Whether an administrator has pinned the leader.
     pub r#override: bool,
 }
 
@@ -85,7 +85,7 @@ pub struct Leader {
 pub struct Followers {
     /// The host names of the other members that respond.
     pub followers: Vec<String>,
-    /// How many log entries each of them lacks.
+    /// How many log entries each follower is behind.
     #[serde(default, skip_serializing_if = "is_default")]
     pub behind: BTreeMap<String, u64>,
 }
@@ -97,27 +97,27 @@ pub struct RolloutStatus {
     pub revision: Option<u64>,
     /// The commit of `revision`.
     pub commit: Option<Id>,
-    /// How far `revision` is.
+    /// The rollout phase of `revision`.
     pub state: RolloutPhase,
-    /// Why it has stopped.
+    /// Why the rollout stopped.
     pub reason: Option<String>,
     /// The current wave, from 1; `None` before the first and after the last.
     pub wave: Option<usize>,
-    /// The number of waves, while there is a current one.
+    /// The total number of waves; `None` if `wave` is.
     pub waves: Option<usize>,
     /// The newest revision whose rollout is complete.
     #[serde(alias = "finished")]
     pub completed: Option<u64>,
 }
 
-/// How far the rollout of the newest revision is.
+/// The progress of the newest revision's rollout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr)]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub enum RolloutPhase {
-    /// Revisions go to all nodes at once.
+    /// There are no waves: all nodes get each revision immediately.
     None,
-    /// It is in a wave, or about to begin.
+    /// A wave is in progress or about to start.
     Running,
     /// An administrator has paused it.
     Paused,
@@ -126,7 +126,7 @@ pub enum RolloutPhase {
     /// It is assigned to all nodes that are not held.
     #[serde(alias = "finished")]
     Complete,
-    /// A state of a later version.
+    /// A phase from a later version.
     #[serde(other)]
     Unknown,
 }
@@ -149,7 +149,7 @@ pub struct RolloutRequest {
 pub enum RolloutAction {
     /// Assign the revision to no further nodes.
     Pause,
-    /// End a pause.
+    /// Continue a paused rollout.
     Resume,
     /// Stop as if nodes had failed.
     Abort,
@@ -159,7 +159,7 @@ pub enum RolloutAction {
     Retry,
     /// Keep a node on its revision.
     Hold,
-    /// End a hold.
+    /// Release a held node.
     Unhold,
 }
 
@@ -182,12 +182,12 @@ pub struct ProposalStatus {
     pub proposed_by: Vec<String>,
     /// The accounts that have approved `commit`.
     pub approved_by: Vec<String>,
-    /// How many approvals it needs in all.
+    /// The total number of approvals required.
     pub required: usize,
     /// In the response to the last approval: the revision that it became.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub revision: Option<u64>,
-    /// A unified diff, if this proposal alone was requested.
+    /// A unified diff; only present if a single proposal was requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub patch: Option<String>,
     /// False if `patch` omits large or binary files.
@@ -236,7 +236,7 @@ pub enum IndexKind {
     Executable,
     /// Mode 120000.
     Link,
-    /// Mode 100644, or a type of a later version.
+    /// Mode 100644, or a type from a later version.
     #[serde(other)]
     File,
 }

@@ -134,7 +134,7 @@ fn any_error_response_can_be_decoded() {
 }
 
 #[test]
-fn the_code_of_a_push_rejection_does_not_depend_on_its_sentence() {
+fn push_rejection_code_does_not_depend_on_the_detail() {
     for &code in ErrorCode::VARIANTS {
         for detail in ["why", "fetch first", "approval-required: a file name", ""] {
             let problem = Problem::new(code, detail);

@@ -1,4 +1,4 @@
-//! The parts that all use cases share, and the background tasks that keep them current.
+//! The state that all use cases share, and the background tasks that keep it up to date.
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -45,7 +45,7 @@ pub struct App {
     pub log: Arc<Log>,
     /// The certificate that is served.
     pub tls: Arc<ServerTls>,
-    /// Tells waiting requests that the server stops.
+    /// Signals waiting requests that the server is shutting down.
     pub drain: Drain,
     /// Where request bodies, prepared commits and copies of large files are spooled.
     pub spool_dir: PathBuf,
@@ -61,33 +61,33 @@ pub struct App {
     pub nodes: NodeReports,
     /// Wakes long polls when the members change.
     pub member_list: MemberListWatch,
-    /// Files of nodes that wait to be committed.
+    /// Files saved by nodes that are waiting to be committed.
     pub saves: SaveQueue,
-    /// Commits that wait for their turn.
+    /// Serializes the commits to each subcluster.
     pub commit_queues: CommitQueues,
-    /// For readers that must not block. They may be a moment old, so changes are authorized by [`active_settings`].
+    /// For readers that must not block. It can be slightly stale, so changes are authorized with [`active_settings`].
     pub(crate) settings: watch::Sender<Arc<ActiveSettings>>,
-    /// Locked while repositories that could not be read are opened again.
+    /// Held while unreadable repositories are being reopened.
     reopening: Arc<Mutex<()>>,
 }
 
 /// One pool for each kind of blocking work, so that no kind starves another.
 pub struct Pools {
-    /// Metrics and pages of the console.
+    /// Rendering metrics and console pages.
     pub views: WorkPool,
     /// Hashing passwords.
     pub hashes: WorkPool,
-    /// Making packs for fetches.
+    /// Building packs for fetches.
     pub packs: WorkPool,
-    /// Pushes, and the changes that administrators order.
+    /// Pushes and other administrative changes.
     pub pushes: WorkPool,
-    /// Small pushes that have been validated and wait for the log.
+    /// Small pushes that have been validated and are waiting for the log.
     pub proposed_pushes: WorkPool,
     /// Reading files and directories.
     pub reads: WorkPool,
     /// Writing request bodies to the spool.
     pub writes: WorkPool,
-    /// Copying large files to the spool, which takes the memory of the whole file.
+    /// Copying large files to the spool, which loads each file fully into memory.
     pub large_reads: WorkPool,
 }
 
@@ -106,9 +106,9 @@ impl Default for Pools {
     }
 }
 
-/// What requests may hold while they are in progress.
+/// Limits on the resources that requests in progress may hold.
 pub struct Quotas {
-    /// Bytes of requests that wait for a password to be checked, or for the other members.
+    /// Bytes of requests that are waiting for a password check or for other members.
     pub requests: Arc<Quota>,
     /// Bytes of request bodies in memory.
     pub bodies: Arc<Quota>,
@@ -131,7 +131,7 @@ impl Default for Quotas {
 }
 
 impl App {
-    /// Reads the accounts and what nodes have reported. Blocks.
+    /// Loads the accounts and the saved node reports. Blocks.
     ///
     /// # Errors
     /// If the accounts cannot be read.
@@ -183,11 +183,10 @@ impl App {
         self.logins.save(&self.accounts);
     }
 
-    /// The subcluster of this name. Opening one again that could not be read blocks, and is done in
-    /// a place for reading; the others are a look into a map.
+    /// Looks up a subcluster. This is a map lookup, unless an unreadable repository has to be reopened on the read pool.
     ///
     /// # Errors
-    /// If there is no such subcluster or it still cannot be read, and [`Error::Busy`].
+    /// If the subcluster does not exist or is still unreadable, or [`Error::Busy`].
     pub async fn subcluster(
         self: &Arc<Self>,
         caller: &Caller,
@@ -197,12 +196,12 @@ impl App {
             return Ok(opened?);
         }
         let app = self.clone();
-        // Boxed, as every request would have room for this future otherwise.
+        // Boxed, so that it does not enlarge the future of every request.
         Ok(Box::pin(self.pools.reads.run_for(caller, move || app.store.get(&name))).await??)
     }
 
-    /// Opens repositories that may have been repaired, for later requests: a disk that hangs must not delay the
-    /// responses about the others.
+    /// Reopens repositories that may have been repaired. This runs in the background, so that a hung disk does not delay
+    /// responses about other repositories.
     pub fn reopen(self: &Arc<Self>, names: Vec<String>) {
         let Ok(alone) = self.reopening.clone().try_lock_owned() else { return };
         let store = self.store.clone();
@@ -215,7 +214,7 @@ impl App {
         });
     }
 
-    /// The author of a revision, with the account that pushed it if that is another.
+    /// The author of a revision, followed by the account that pushed it if they differ.
     pub fn author(&self, subcluster: &str, facts: &RevisionFacts) -> String {
         let by = self
             .log
@@ -226,7 +225,7 @@ impl App {
         format!("{}{}", facts.author, by.unwrap_or_default())
     }
 
-    /// Saves when accounts are used, for as long as the process runs.
+    /// Periodically saves the last login times.
     async fn save_logins_continuously(self: Arc<Self>) {
         loop {
             sleep(LOGINS_SAVE_INTERVAL).await;
@@ -235,7 +234,7 @@ impl App {
         }
     }
 
-    /// Forgets the nodes that administrators name at another member, for as long as the process runs.
+    /// Drops the reports of nodes that were removed through another member.
     async fn forget_nodes(self: Arc<Self>) {
         let mut named = self.log.forgotten_nodes();
         loop {
@@ -247,7 +246,7 @@ impl App {
         }
     }
 
-    /// Notes when each revision is made known, for as long as the process runs.
+    /// Records when each revision is published, for the delivery times.
     async fn note_revisions(self: Arc<Self>) {
         let heads = || {
             let names = self.store.names().into_iter().map(|name| name.as_str().to_owned());
@@ -262,7 +261,7 @@ impl App {
         let mut known = heads();
         loop {
             changes.changed().await;
-            // Listens before it looks, so that no change between the two is missed.
+            // Subscribe before reading, so that no change is missed in between.
             changes = ChangeListener::new(&self, &[]);
             let present = heads();
             for (name, commit) in &present {
@@ -274,17 +273,17 @@ impl App {
         }
     }
 
-    /// The settings that were read last. Does not block.
+    /// The most recently loaded settings. Does not block.
     pub fn settings(&self) -> Arc<ActiveSettings> {
         self.settings.borrow().clone()
     }
 
-    /// Reads the settings whenever `global` changes, for as long as the process runs.
+    /// Reloads the settings whenever `global` changes.
     async fn follow_settings(self: Arc<Self>) {
         loop {
             let mut changes = ChangeListener::new(&self, &[GLOBAL.to_owned()]);
             let app = self.clone();
-            // While they cannot be read, what held before goes on.
+            // If they cannot be read, the previous settings stay in effect.
             if let Ok(Ok(settings)) =
                 task::spawn_blocking(move || active_settings(&app.store)).await
             {

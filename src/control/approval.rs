@@ -16,14 +16,14 @@ use crate::error::Error;
 use crate::push::{Push, PushOptions};
 use crate::subclusters::Administrator;
 
-/// How often an approval is tried, because others commit or approve at the same moment.
+/// How many times an approval is attempted when it races with commits or other approvals.
 const MAX_ATTEMPTS: usize = 6;
 
-/// Records an approval. With the last one that is needed the proposal goes live.
+/// Records an approval. The last required approval commits the proposal.
 ///
 /// # Errors
-/// If there is no such proposal, the caller is its author, it is not what the caller has looked at, or its files
-/// cannot go live.
+/// If the proposal does not exist, is the caller's own, has changed since the caller reviewed it, or cannot be
+/// committed.
 pub async fn approve(
     administrator: Administrator,
     subcluster: String,
@@ -46,7 +46,7 @@ pub async fn approve(
     administrator.run(work).await
 }
 
-/// Returns `None` if the approvals have to be counted again: another one may have been recorded beside this one.
+/// Returns `None` if the approvals must be recounted, because another one may have been recorded concurrently.
 fn try_approve(
     administrator: &Administrator,
     subcluster: &Subcluster,
@@ -86,7 +86,7 @@ fn try_approve(
 /// Deletes a proposal.
 ///
 /// # Errors
-/// If there is no such proposal, or the change could not be committed.
+/// If the proposal does not exist, or the change cannot be committed.
 pub async fn reject(
     administrator: Administrator,
     subcluster: String,
@@ -118,13 +118,13 @@ fn audit(
     let (name, commit, by) =
         (&proposal.name, proposal.commit.to_string(), proposal.proposed_by.join(" and "));
     let what = format!(
-        "{verb} the proposal {name} for {} (commit {commit:.12}, pushed by {by})",
+        "{verb} proposal {name} for {} (commit {commit:.12}, pushed by {by})",
         subcluster.name()
     );
     app.log.audit(caller.audit_record(what));
 }
 
-/// What clients are told of a proposal, without its patch. Blocks.
+/// The status of a proposal, without its patch. Blocks.
 ///
 /// # Errors
 /// If the repository or the settings cannot be read.
@@ -155,12 +155,13 @@ pub fn status_of(
     })
 }
 
-/// The proposal with this name.
+/// Looks up a proposal by name.
 ///
 /// # Errors
-/// If there is none.
+/// `not-found` if it does not exist.
 pub fn find(snapshot: &Snapshot, name: &str) -> Result<ChangeProposal, Error> {
-    let missing =
-        || format!("there is no proposal {}: eccfg proposals lists all", name.escape_debug());
+    let missing = || {
+        format!("proposal {name:?} does not exist\nhint: to list proposals, run `eccfg proposals`")
+    };
     Ok(snapshot.proposal(name).ok_or_else(|| repository::Error::NotFound(missing()))?)
 }

@@ -1,4 +1,4 @@
-//! Who sends a request, and from where.
+//! The authenticated sender of a request.
 
 use std::net::IpAddr;
 
@@ -11,33 +11,32 @@ use ecconfigd_repository::Author;
 use crate::error::Error;
 use crate::node_identity::ProvenNode;
 
-/// The account whose password a request brought, or the node whose key the connection has proved, and the
-/// address that the request came from.
+/// The account or node that a request authenticated as, and the client's address.
 #[derive(Clone, Debug)]
 pub struct Caller {
-    /// For a node with a key, one named `node NAME` with the role of nodes.
+    /// For a node with a key, a pseudo-account named `node NAME` with the service role.
     pub account: Account,
     /// The peer of the connection.
     pub client: IpAddr,
-    /// The node, if it has proved with its key who it is.
+    /// The node, if it authenticated with its key.
     pub node: Option<ProvenNode>,
 }
 
 impl Caller {
-    /// What the account may do.
+    /// The role of the caller's account.
     pub fn role(&self) -> Role {
         self.account.role
     }
 
-    /// Whether the account is an administrator's.
+    /// Whether the caller has the administrator role.
     pub fn is_administrator(&self) -> bool {
         self.role() == Role::Administrator
     }
 
-    /// Lets administrators pass.
+    /// Rejects everyone except administrators.
     ///
     /// # Errors
-    /// [`Error::Forbidden`] with this sentence and the caller's role for everybody else.
+    /// [`Error::Forbidden`] with `reason` and the caller's role.
     pub fn require_administrator(&self, refusal: &'static str) -> Result<(), Error> {
         match self.is_administrator() {
             true => Ok(()),
@@ -45,18 +44,18 @@ impl Caller {
         }
     }
 
-    /// The error for somebody whose role does not allow what was asked.
+    /// The error for a request that the caller's role does not permit.
     pub fn forbidden(&self, refusal: &str) -> Error {
         let Account { name, role, .. } = &self.account;
-        Error::Forbidden(format!("{refusal}, and {name} has the role {role}").into())
+        Error::Forbidden(format!("{refusal} ({name} has the {role} role)").into())
     }
 
-    /// The record of what the caller has just changed.
+    /// An audit record of something that the caller has just done.
     pub fn audit_record(&self, what: String) -> AuditRecord {
         AuditRecord::now(&self.account.name, self.client.to_string(), what)
     }
 
-    /// The author of a change that is made now, as the log records it.
+    /// The caller as the author of a change, timestamped now.
     pub fn author(&self) -> Author {
         Author { who: self.account.name.clone(), from: self.client.to_string(), when: unix_now() }
     }

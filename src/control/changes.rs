@@ -1,4 +1,4 @@
-//! Noticing that the state of subclusters has changed.
+//! Waiting for the state of subclusters to change.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -8,17 +8,16 @@ use tokio::sync::futures::OwnedNotified;
 
 use crate::app::App;
 
-/// Everything that can change the state of some subclusters, from the moment when this was made.
-/// Nothing runs while nothing changes.
+/// A subscription to the changes of some subclusters, starting when it is created. It costs nothing while idle.
 pub struct ChangeListener(Vec<Pin<Box<OwnedNotified>>>);
 
 impl ChangeListener {
-    /// Listens for changes of these subclusters, or of all if none is named.
+    /// Subscribes to the named subclusters, or to all of them if `names` is empty.
     pub fn new(app: &App, names: &[String]) -> Self {
         let store = &app.store;
         let mut sources = vec![Box::pin(store.changed())];
         let mut add = |name: &str| {
-            // The store tells when a subcluster that cannot be read can be read again.
+            // The store itself signals when an unreadable subcluster becomes readable.
             if let Some(Ok(subcluster)) = store.get_if_open(name) {
                 sources.push(Box::pin(subcluster.changed()));
             }

@@ -1,5 +1,4 @@
-//! Why requests fail, and what the client is told. Causes of the server's own failures go to the
-//! log and nowhere else.
+//! Request errors and their messages for clients. The cause of a server error only goes to the log.
 
 use std::borrow::Cow;
 use std::error::Error as _;
@@ -16,59 +15,57 @@ use hyper::StatusCode;
 
 const LOG_HINT: &str = "hint: to see the cause, run `journalctl -u ecconfigd` on the server";
 
-/// Why a request was not done.
+/// Why a request failed.
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages describe the variants")]
 pub enum Error {
-    #[error("the address is not one of this server's")]
+    #[error("unknown URL")]
     NoRoute,
-    #[error("malformed address")]
+    #[error("malformed URL")]
     BadUrl,
     #[error("{0}")]
     BadRequest(String),
-    #[error("only {0} can be done here")]
+    #[error("method not allowed (this URL supports {0})")]
     BadMethod(&'static str),
-    #[error("there is no such method: the names of methods are written in capital letters")]
+    #[error("unknown HTTP method (method names are upper case)")]
     NoMethod,
-    #[error("name and password of an account are needed")]
+    #[error("a valid username and password are required")]
     Unauthorized,
-    /// The connection has proved a key by which no node is known.
-    #[error("no node has this key: an administrator registers it with eccfg register")]
+    /// The client authenticated with a key that is not registered.
+    #[error(
+        "no node is registered with this key\nhint: to register this node, run `eccfg register`"
+    )]
     UnknownKey,
     #[error("{0}")]
     Forbidden(Cow<'static, str>),
-    /// The name is none of a member of the cluster. The sentence lists the members.
+    /// The named server is not a cluster member. The message lists the members.
     #[error("{0}")]
     NoMember(String),
-    #[error("this content type is not the service's")]
+    #[error("unsupported content type or content encoding")]
     BadContentType,
-    #[error("the request must be of the content type application/json")]
+    #[error("the content type must be application/json")]
     NotJson,
-    #[error("the request is too large: the limit is {0} bytes")]
+    #[error("request is too large (the limit is {0} bytes)")]
     TooLarge(u64),
-    #[error("too many failed logins from your address: try again later")]
+    #[error("too many failed logins from your address; try again later")]
     TooManyLogins,
-    #[error("the server is busy: try again later")]
+    #[error("the server is busy; try again later")]
     Busy,
-    #[error(
-        "this server has been admitted to a cluster and has nothing of it yet: try again later, or ask another one"
-    )]
+    #[error("this server is still joining the cluster; try again later or use another server")]
     Joining,
     #[error(
-        "this server is no member of the cluster any more, and what it has is old: ask another one"
+        "this server was removed from the cluster and its data is out of date; use another server"
     )]
     Removed,
-    #[error(
-        "this server keeps copies and votes, and serves nobody (--vote-only): ask another one of the cluster"
-    )]
+    #[error("this server is a witness and does not serve clients; use another server")]
     OnlyVotes,
-    #[error("the request came too slowly")]
+    #[error("timed out reading the request body")]
     TooSlow,
-    #[error("the client went away")]
+    #[error("the client disconnected")]
     ClientGone,
-    #[error("the requested range does not lie within the file")]
+    #[error("the requested range is outside the file")]
     BadRange { length: u64 },
-    #[error("a worker of the server failed")]
+    #[error("a worker thread panicked")]
     Panicked,
     #[error(transparent)]
     Problem(#[from] Problem),
@@ -124,12 +121,12 @@ impl Error {
         }
     }
 
-    /// The status of the response, which follows from the error code.
+    /// The HTTP status, which follows from the error code.
     pub fn status(&self) -> StatusCode {
         StatusCode::from_u16(self.code().status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
     }
 
-    /// All that a client may know.
+    /// The problem details for the client.
     pub fn problem(&self) -> Problem {
         use repository::Error::{Exists, InConflict, NoSubcluster, Unreadable};
         let mut problem = Problem::new(self.code(), self.public());
@@ -171,8 +168,8 @@ impl Error {
         }
     }
 
-    /// Whether the server is at fault and the log does not tell of it yet. It tells of a broken
-    /// repository when the repository is found to be broken.
+    /// Whether this is a server error that has not been logged yet. An unreadable repository is logged when it is first
+    /// detected.
     pub fn is_ours(&self) -> bool {
         let is_known = matches!(
             self,
@@ -186,7 +183,7 @@ impl Error {
         self.status().is_server_error() && !is_known
     }
 
-    /// The id of the message for operators, if there is one.
+    /// The journal message ID, if this error has one.
     pub fn event(&self) -> Option<&'static str> {
         match self {
             Self::Repository(repository::Error::DiskFull) => Some(events::DISK_FULL),
@@ -228,7 +225,7 @@ fn repository_code(error: &repository::Error) -> ErrorCode {
         }
         Error::OutcomeUnknown(_) => ErrorCode::OutcomeUnknown,
         Error::Protocol(protocol::Error::TooMany { .. }) => ErrorCode::TooLarge,
-        // An error without a number of the system's comes from damaged gzip, which the client sent.
+        // An I/O error without an errno means that the client sent corrupt gzip data.
         Error::Protocol(protocol::Error::Io(cause)) if cause.raw_os_error().is_some() => {
             ErrorCode::Internal
         }

@@ -1,4 +1,4 @@
-//! Joins the reports of nodes with the subclusters. [`node_state`] decides what they mean.
+//! Joins node reports with the state of the subclusters. [`node_state`] interprets them.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -15,7 +15,7 @@ use crate::rollouts::newest;
 /// How many nodes are in each of [`NodeState::ALL`].
 pub type StateCounts = [usize; NodeState::ALL.len()];
 
-/// What a node should run of the subcluster that `snapshot` is of.
+/// The revision that a node should run of the snapshot's subcluster.
 pub fn assignment<'a>(snapshot: &'a Snapshot, node: &str) -> NodeAssignment<'a> {
     NodeAssignment::of(node, newest(snapshot), snapshot.overrides.rollouts.as_ref())
 }
@@ -23,15 +23,15 @@ pub fn assignment<'a>(snapshot: &'a Snapshot, node: &str) -> NodeAssignment<'a> 
 /// One subcluster of one node.
 #[derive(Clone, Copy)]
 pub struct FleetRow<'a> {
-    /// The last report of the node.
+    /// The node's latest report.
     pub received: &'a ReceivedReport,
-    /// What it says about this subcluster.
+    /// The part of the report about this subcluster.
     pub part: &'a ReportedSubcluster,
-    /// What follows from both.
+    /// The state derived from the report and the node's assignment.
     pub assessment: NodeAssessment<'a>,
 }
 
-/// The rows of all nodes, sorted by their names, without subclusters that are not there.
+/// The rows of all nodes, sorted by node name. Subclusters that do not exist are skipped.
 pub fn rows<'a>(app: &App, all: &'a AllReports) -> Vec<FleetRow<'a>> {
     let snapshots = app.store.snapshots();
     let snapshots: HashMap<&str, &Snapshot> =
@@ -46,7 +46,7 @@ pub fn rows<'a>(app: &App, all: &'a AllReports) -> Vec<FleetRow<'a>> {
     rows.collect()
 }
 
-/// The counts of each subcluster that has nodes.
+/// The node counts by state for each subcluster that has nodes.
 pub fn counts<'a>(rows: &[FleetRow<'a>]) -> BTreeMap<&'a str, StateCounts> {
     let mut counts: BTreeMap<&str, StateCounts> = BTreeMap::new();
     for row in rows {
@@ -56,7 +56,7 @@ pub fn counts<'a>(rows: &[FleetRow<'a>]) -> BTreeMap<&'a str, StateCounts> {
 }
 
 impl<'a> FleetRow<'a> {
-    /// `part` is one of those in `received`.
+    /// `part` must belong to `received`.
     pub fn new(
         received: &'a ReceivedReport,
         part: &'a ReportedSubcluster,
@@ -82,15 +82,15 @@ impl<'a> FleetRow<'a> {
         let NodeReport { edited, differs, restart, .. } = &self.received.report;
         match self.state() {
             NodeState::Failed => self.assessment.failure.unwrap_or_default(),
-            NodeState::Unconfirmed => "its mail server has not passed the health check",
+            NodeState::Unconfirmed => "the mail server has not passed its health check",
             NodeState::Drift => edited.as_deref().or(differs.as_deref()).unwrap_or_default(),
             NodeState::Restart => restart.as_deref().unwrap_or_default(),
             _ => "",
         }
     }
 
-    /// The subcluster and the revision with which the node has failed: the one that it has refused, or else the last that
-    /// it got before its reload failed. Other failures are the node's own. Blocks.
+    /// The subcluster and revision that caused the failure: the revision that the node rejected, or else the last one it
+    /// received before its reload failed. `None` for failures that no revision caused. Blocks.
     pub fn culprit(&self, app: &App) -> Option<(&'a str, RevisionFacts)> {
         let report = &self.received.report;
         let refused =

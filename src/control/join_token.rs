@@ -1,8 +1,8 @@
-//! Where a join token is checked. Such a token lets one node register its key without an administrator's password.
+//! Join tokens, each of which lets one node register its key without an administrator's password.
 //!
-//! `ecconfigd token` creates it, and the log keeps only its hash. [`register`] looks the hash up, and counts a miss as a
-//! failed login. The command that it then proposes carries the hash. Applying that command checks the node's name and
-//! uses the token up, so two members cannot both accept it.
+//! `ecconfigd token` creates a token, and the log stores only its hash. [`register`] looks up the hash, counts a miss
+//! as a failed login, and proposes a command that carries the hash. Applying that command checks the node's name and
+//! consumes the token, so two members cannot both accept it.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -15,29 +15,29 @@ use sha2::{Digest, Sha256};
 use crate::node_keys::{self, NodeKeyRequest};
 use crate::{App, Error, login};
 
-/// Random bytes of a token: so many that a fast hash is enough.
+/// A token has enough entropy for a fast hash to be safe.
 const TOKEN_BYTES: usize = 20;
 
-/// A new token, in hexadecimal digits.
+/// Generates a token in hexadecimal.
 ///
 /// # Errors
-/// If the system gives no random numbers.
+/// If the system's random number generator fails.
 pub fn generate() -> Result<String, getrandom::Error> {
     let mut bytes = [0; TOKEN_BYTES];
     getrandom::fill(&mut bytes)?;
     Ok(HEXLOWER.encode(&bytes))
 }
 
-/// What the log keeps of a token: its SHA-256 in hexadecimal digits.
+/// The hexadecimal SHA-256 of a token, as stored in the log.
 pub fn hash(token: &str) -> String {
     HEXLOWER.encode(&Sha256::digest(token))
 }
 
-/// Registers a node for whoever has a valid token. `key` is the one that the connection from `client` has proved.
+/// Registers a node with a join token. `key` is the key that the connection authenticated with.
 ///
 /// # Errors
-/// [`Error::Unauthorized`] if the token is unknown, expired or used by another key, [`Error::BadRequest`] for malformed
-/// names or without a key, and if the change could not be committed.
+/// [`Error::Unauthorized`] if the token is unknown, expired or already used by another key; [`Error::BadRequest`] if a
+/// name is malformed or the key is missing; or if the change cannot be committed.
 pub async fn register(
     app: &Arc<App>,
     token: &str,

@@ -2,20 +2,20 @@
 //!
 //! | module | use case |
 //! |---|---|
-//! | [`login`] | check a password, and slow down guessing |
+//! | [`login`] | check a password, and throttle guessing |
 //! | [`push`] | receive, authorize, validate and commit a change |
 //! | [`approval`] | approve or reject a proposal |
-//! | [`rollouts`] | roll a revision out in waves |
+//! | [`rollouts`] | roll out a revision in waves |
 //! | [`subclusters`] | create, copy, delete or lock a subcluster |
 //! | [`saved_files`] | commit the files that nodes save |
 //! | [`join_token`], [`node_keys`] | register a node, or revoke its key |
-//! | [`node_identity`] | what a node with a key may do |
-//! | [`node_reports`], [`fleet`] | what nodes report, from all members |
-//! | [`members`] | which servers the cluster has |
-//! | `notifications` | notice events, and send webhooks and mail |
+//! | [`node_identity`] | authenticate and authorize a node by its key |
+//! | [`node_reports`], [`fleet`] | collect node reports from all members |
+//! | [`members`] | admit or remove a member |
+//! | `notifications` | detect events, and send webhooks and mail |
 //!
 //! Invariant: every change goes through the replicated log, and every change of a subcluster's files through
-//! [`push::Push`], so that no interface can skip a rule. Nothing here reads a request.
+//! [`push::Push`], so that no interface can bypass a rule. Nothing here parses a request.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 

@@ -1,5 +1,5 @@
-//! How much the server takes on. Clients that ask for more are refused with 413, 429 or 503.
-//! The limits of connections are in [`ecconfigd_http::limits`].
+//! Resource limits. Requests that exceed them are rejected with 413, 429 or 503. Connection limits are in
+//! [`ecconfigd_http::limits`].
 //!
 //! An *address* is an IPv4 address, or the /64 of an IPv6 address. docs/limits.md explains the
 //! values to operators.
@@ -9,131 +9,127 @@ use std::time::Duration;
 use ecconfigd_base::tunable::Tunable;
 use ecconfigd_http::limits::MAX_CONNECTIONS;
 
-// Time limits
+// Timeouts
 
-/// A client that sends nothing of a request's body for this long is refused.
+/// The longest pause allowed while a request body is being received.
 pub const BODY_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
-/// The whole body of a request must have come within this time.
+/// The time allowed for receiving an entire request body.
 pub const BODY_TIMEOUT: Duration = Duration::from_secs(900);
 
-// Waiting for changes
+// Long polls and event streams
 
-/// A question that waits for a change is answered within this time.
+/// The maximum duration of a long poll.
 pub const MAX_LONG_POLL: Duration = Duration::from_secs(300);
-/// Maximum number of subclusters that one question may name.
+/// Maximum number of subclusters in one poll.
 pub const MAX_QUERY_SUBCLUSTERS: usize = 64;
-/// Maximum number of questions and streams of events that wait at once: each node has one.
+/// Maximum number of concurrent long polls and event streams. Each node has one.
 pub const MAX_LONG_POLLS: usize = MAX_CONNECTIONS as usize;
-/// The same for one address.
+/// The per-address share of [`MAX_LONG_POLLS`].
 pub const MAX_LONG_POLLS_PER_ADDRESS: usize = MAX_LONG_POLLS / 4 * 3;
-/// A stream of events ends after this time, and the client asks for another one with its password.
+/// The maximum lifetime of an event stream. The client then has to reconnect and authenticate again.
 pub const MAX_EVENT_STREAM: Duration = Duration::from_secs(3600);
-/// How often a comment is sent on a stream without events, as proxies and browsers close silent
-/// ones.
+/// How often a comment is sent on an idle event stream, so that proxies and browsers keep it open.
 pub static KEEP_ALIVE_INTERVAL: Tunable =
     Tunable::new("KEEP_ALIVE_INTERVAL", Duration::from_secs(15));
 
-// Reports of nodes
+// Node reports
 
-/// Maximum number of bytes that a node's report takes in memory.
+/// Maximum memory used by one node's report, in bytes.
 pub const NODE_BYTES: usize = 4 << 10;
-/// Maximum number of nodes whose last report is kept. For another one, some nodes of the address
-/// that reports for most are forgotten.
+/// Maximum number of nodes in the registry. When it is full, nodes of the address with the most nodes are evicted.
 pub const MAX_NODES: usize = 20_000;
-/// The same for one address. For another one, some of its own nodes are forgotten.
+/// The per-address share of [`MAX_NODES`]. An address that exceeds it evicts its own nodes.
 pub const MAX_NODES_PER_ADDRESS: usize = 5_000;
-/// Maximum number of revisions of which the server remembers how they reached the nodes.
+/// Maximum number of revisions for which delivery times are recorded.
 pub const MAX_DELIVERIES: usize = 10;
-/// Bytes that it remembers of each node that runs such a revision.
+/// Memory used per node and revision for those delivery times, in bytes.
 pub const ARRIVAL_BYTES: usize = 128;
-/// A node that has not asked for this long is forgotten.
+/// A node's report expires after this long without a poll.
 pub const NODE_FORGOTTEN_AFTER: Duration = Duration::from_secs(7 * 24 * 60 * 60);
-/// Reports are written to the disk this long after the first one that is not there yet.
+/// The delay between the first unsaved report and writing the reports to disk.
 pub const NODES_SAVE_DELAY: Duration = Duration::from_secs(30);
-/// When accounts were last used is written to the disk so often.
+/// How often the last login times are written to disk.
 pub const LOGINS_SAVE_INTERVAL: Duration = Duration::from_secs(30);
 
 // Requests
 
-/// Maximum number of bytes in the path and the query of a URL.
+/// Maximum length of a URL's path and query, in bytes.
 pub const MAX_URL: usize = 8 << 10;
-/// Maximum number of bytes in the request of a fetch, unpacked.
+/// Maximum uncompressed size of a fetch request, in bytes.
 pub const MAX_FETCH_BODY: usize = 8 << 20;
-/// Maximum number of bytes in a request in JSON, unpacked.
+/// Maximum uncompressed size of a JSON request, in bytes.
 pub const MAX_JSON_BODY: u64 = 4 << 10;
-/// Maximum number of bytes in a file that a node saves, unpacked.
+/// Maximum uncompressed size of a file that a node saves, in bytes.
 pub const MAX_SAVED_FILE: u64 = 8 << 20;
-/// After so many bytes of files that nodes save, the others go into the next commit.
+/// Once a batch of saved files reaches this many bytes, further files go into the next commit.
 pub const MAX_SAVED_TOGETHER: usize = 16 << 20;
-/// Maximum number of bytes in a push, as git sends it.
+/// Maximum size of a push as git sends it, in bytes.
 pub const MAX_PUSH_BODY: u64 = 2 << 30;
-/// Maximum number of bytes of requests that wait for a password to be checked, or for other
-/// members.
+/// Maximum memory for requests that are waiting for a password check or for other members, in bytes.
 pub const MAX_REQUESTS_IN_MEMORY: usize = 64 << 20;
-/// The same for one address.
+/// The per-address share of [`MAX_REQUESTS_IN_MEMORY`].
 pub const MAX_REQUESTS_IN_MEMORY_PER_ADDRESS: usize = 48 << 20;
-/// Maximum number of bytes of bodies in memory; the rest of each body is on disk.
+/// Maximum memory for request bodies, in bytes. Large bodies are spooled to disk.
 pub const MAX_BODIES_IN_MEMORY: usize = 120 << 20;
-/// The same for one address.
+/// The per-address share of [`MAX_BODIES_IN_MEMORY`].
 pub const MAX_BODIES_IN_MEMORY_PER_ADDRESS: usize = 90 << 20;
 /// The part of [`MAX_BODIES_IN_MEMORY`] that is reserved for administrators.
 pub const RESERVED_BODIES: usize = 16 << 20;
-/// Maximum number of pieces of bodies that are written to the disk at once.
+/// Maximum number of concurrent writes to the spool.
 pub const MAX_CONCURRENT_WRITES: usize = 32;
 
 // Blocking work
 
-/// Maximum number of packs that are made for fetches at once. The processor limits each.
+/// Maximum number of packs that are built concurrently for fetches. This work is CPU-bound.
 pub const MAX_CONCURRENT_PACKS: usize = 4;
-/// The part of them that is reserved for administrators.
+/// The part of [`MAX_CONCURRENT_PACKS`] that is reserved for administrators.
 pub const RESERVED_PACKS: usize = 1;
-/// Maximum number of pushes that are indexed and written to the disk at once.
+/// Maximum number of pushes that are indexed and written to disk concurrently.
 pub const MAX_CONCURRENT_PUSHES: usize = 8;
-/// The part of them that is reserved for administrators.
+/// The part of [`MAX_CONCURRENT_PUSHES`] that is reserved for administrators.
 pub const RESERVED_PUSHES: usize = 6;
-/// Maximum number of small pushes of administrators that wait for the log beside those. They share its writes.
+/// Maximum number of additional small pushes by administrators that are waiting for the log, which batches them.
 pub const MAX_PROPOSED_PUSHES: usize = 48;
-/// Maximum number of files and directories that are read at once.
+/// Maximum number of concurrent file and directory reads.
 pub const MAX_CONCURRENT_READS: usize = 32;
-/// The part of them that is reserved for administrators.
+/// The part of [`MAX_CONCURRENT_READS`] that is reserved for administrators.
 pub const RESERVED_READS: usize = 8;
-/// Maximum number of pages of the console and of scrapes of the metrics that are made at once.
+/// Maximum number of console pages and metrics scrapes that are rendered concurrently.
 pub const MAX_CONCURRENT_VIEWS: usize = 2;
-/// How many of these places are for administrators.
+/// The part of [`MAX_CONCURRENT_VIEWS`] that is reserved for administrators.
 pub const RESERVED_VIEWS: usize = 1;
-/// Maximum number of large files that are copied at once. Each takes its own length in memory, and
-/// if it is stored as a difference from another file, that one's too.
+/// Maximum number of large files that are copied concurrently. Each is loaded into memory, along with its base if it is
+/// stored as a delta.
 pub const MAX_CONCURRENT_LARGE_READS: usize = 2;
-/// The part of them that is reserved for administrators.
+/// The part of [`MAX_CONCURRENT_LARGE_READS`] that is reserved for administrators.
 pub const RESERVED_LARGE_READS: usize = 1;
-/// After how many seconds clients that were refused should try again.
+/// The value of the `Retry-After` header, in seconds.
 pub const RETRY_AFTER: u64 = 5;
 
-// Answers
+// Responses
 
-/// A file with more bytes than this is sent from a copy on disk, piece by piece; smaller ones from
-/// memory.
+/// Files larger than this are streamed from a copy on disk instead of being sent from memory.
 pub const LARGE_FILE: usize = 1 << 20;
-/// Maximum number of bytes of the copies of large files on disk.
+/// Maximum disk space for the copies of large files, in bytes.
 pub const MAX_LARGE_FILES: usize = 2 << 30;
-/// The same for one address.
+/// The per-address share of [`MAX_LARGE_FILES`].
 pub const MAX_LARGE_FILES_PER_ADDRESS: usize = 1 << 30;
-/// Maximum number of bytes of small files in the cache.
+/// The capacity of the file cache, in bytes.
 pub const MAX_CACHED_BYTES: usize = 20 << 20;
-/// Maximum number of bytes in one of them.
+/// Maximum size of a cached file, in bytes.
 pub const MAX_CACHED_FILE: usize = 64 << 10;
 
 // Passwords
 
-/// Maximum number of passwords that are being checked, or wait for that.
+/// Maximum number of password checks that are running or queued.
 pub const MAX_LOGINS: usize = 4096;
-/// The same for one address.
+/// The per-address share of [`MAX_LOGINS`].
 pub const MAX_LOGINS_PER_ADDRESS: usize = 128;
-/// Bytes that one of them takes: a name, a password and a task.
+/// Memory used by one password check (a name, a password and a task), in bytes.
 pub const LOGIN_BYTES: usize = 4 << 10;
-/// Maximum number of passwords that are hashed at once.
+/// Maximum number of passwords that are hashed concurrently.
 pub const MAX_CONCURRENT_HASHES: usize = 2;
-/// Bytes that hashing a password takes.
+/// Memory used while hashing a password, in bytes.
 pub const HASH_BYTES: usize = 19 << 20;
 
 #[cfg(test)]
@@ -146,35 +142,35 @@ mod tests {
     use super::*;
     use crate::login::REFUSED_BYTES;
 
-    /// The base and the result of a delta, as large as nodes may push them.
+    /// The base and the result of the largest delta that a node may push.
     const DELTA_BYTES: usize = 2 * PackLimits::NODE.object as usize;
     const PROPOSED_BYTES: usize = (PackLimits::IN_MEMORY.packed
         + PackLimits::IN_MEMORY.unpacked
         + PackLimits::IN_MEMORY.held) as usize;
     const UNIT: &str = include_str!("../../systemd/ecconfigd.service");
 
-    /// What the limits allow to be in memory at once.
+    /// The worst-case memory use that the limits allow.
     const MEMORY: &[(&str, usize)] = &[
         ("connections", MAX_CONNECTIONS as usize * CONNECTION_BYTES),
         ("unauthenticated connections", MAX_UNAUTHENTICATED * UNAUTHENTICATED_BYTES),
         ("requests", MAX_REQUESTS_IN_MEMORY),
         ("bodies", MAX_BODIES_IN_MEMORY),
-        ("pieces being written", MAX_CONCURRENT_WRITES * (256 << 10)),
+        ("chunks being spooled", MAX_CONCURRENT_WRITES * (256 << 10)),
         ("logins", MAX_LOGINS * LOGIN_BYTES),
-        ("refused passwords", REFUSED_BYTES),
+        ("rejected passwords", REFUSED_BYTES),
         ("hashes", MAX_CONCURRENT_HASHES * HASH_BYTES),
-        ("nodes, and the file made of them", 2 * MAX_NODES * NODE_BYTES),
-        ("how revisions reached the nodes", MAX_DELIVERIES * MAX_NODES * ARRIVAL_BYTES),
-        ("the list of what nodes have told all members", 3 * MAX_NODES * NODE_BYTES),
-        ("accounts that pushed revisions of others", MAX_PUSHERS * PUSHER_BYTES),
+        ("node reports and their serialized copy", 2 * MAX_NODES * NODE_BYTES),
+        ("delivery times", MAX_DELIVERIES * MAX_NODES * ARRIVAL_BYTES),
+        ("merged node reports of all members", 3 * MAX_NODES * NODE_BYTES),
+        ("pushers", MAX_PUSHERS * PUSHER_BYTES),
         ("cached files", MAX_CACHED_BYTES),
-        ("what checks have found in files", MAX_EXAMINED_BYTES),
-        ("the files that were checked last", MAX_SITE_BYTES),
-        ("answers", MAX_ANSWERS),
-        ("small answers", MAX_SMALL_ANSWERS),
-        ("large files that are copied", MAX_CONCURRENT_LARGE_READS * MAX_OBJECT),
-        ("pushes that wait for the log", MAX_PROPOSED_PUSHES * PROPOSED_BYTES),
-        ("deltas in pushes of nodes", (MAX_CONCURRENT_PUSHES - RESERVED_PUSHES) * DELTA_BYTES),
+        ("validation cache", MAX_EXAMINED_BYTES),
+        ("most recently validated files", MAX_SITE_BYTES),
+        ("responses", MAX_ANSWERS),
+        ("small responses", MAX_SMALL_ANSWERS),
+        ("large files being copied", MAX_CONCURRENT_LARGE_READS * MAX_OBJECT),
+        ("pushes waiting for the log", MAX_PROPOSED_PUSHES * PROPOSED_BYTES),
+        ("deltas in pushes from nodes", (MAX_CONCURRENT_PUSHES - RESERVED_PUSHES) * DELTA_BYTES),
     ];
 
     fn setting(name: &str) -> usize {
@@ -188,20 +184,20 @@ mod tests {
     }
 
     #[test]
-    fn what_may_be_in_memory_fits_into_that_of_the_unit() {
+    fn worst_case_memory_is_below_the_unit_limit() {
         let all: usize = MEMORY.iter().map(|(_, bytes)| bytes).sum();
         let most = setting("MemoryMax");
         assert!(all < most, "{} MiB of {}: {MEMORY:?}", all >> 20, most >> 20);
     }
 
     #[test]
-    fn unauthenticated_connections_do_not_even_slow_the_server_down() {
+    fn unauthenticated_connections_stay_well_below_memory_high() {
         let unauthenticated = MAX_UNAUTHENTICATED * (CONNECTION_BYTES + UNAUTHENTICATED_BYTES);
         assert!(unauthenticated < setting("MemoryHigh") / 2, "{} MiB", unauthenticated >> 20);
     }
 
     #[test]
-    fn connections_and_files_fit_into_the_descriptors_of_the_unit() {
+    fn worst_case_descriptors_are_below_the_unit_limit() {
         let files = MAX_CONCURRENT_PACKS
             + MAX_CONCURRENT_PUSHES
             + MAX_CONCURRENT_READS
