@@ -222,7 +222,7 @@ impl From<accounts::Error> for Failure {
 
 impl From<backup::Error> for Failure {
     fn from(error: backup::Error) -> Self {
-        use backup::Error::{File, Refused, Write};
+        use backup::Error::{File, Rejected, Write};
         match &error {
             _ if error.is_full_disk() => {
                 Self::cannot_create(format!("{error}{}", advice(&ErrorKind::StorageFull.into())))
@@ -230,7 +230,7 @@ impl From<backup::Error> for Failure {
             File { source, .. } | Write(source) => {
                 Self::cannot_create(format!("{error}{}", advice(source)))
             }
-            Refused(_) => Self::usage(error),
+Self::usage(error), =>             Rejected(_) => Self::usage(error), => Self::usage(error),
             _ if error.is_content_error() => Self::data(error),
             _ => Self::system(error),
         }

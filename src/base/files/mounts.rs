@@ -153,7 +153,7 @@ fn resolve(path: &Path) -> PathBuf {
 pub fn mount_id(opened: &File) -> io::Result<u64> {
     let info = fs::read_to_string(format!("/proc/self/fdinfo/{}", opened.as_raw_fd()))?;
     let id = info.lines().find_map(|line| line.strip_prefix("mnt_id:")?.trim().parse().ok());
-    id.ok_or_else(|| io::Error::other("/proc does not tell what is mounted"))
+    id.ok_or_else(|| io::Error::other("/proc does not report mount IDs"))
 }
 
 /// Decodes the octal escapes that stand for spaces, line breaks and backslashes.

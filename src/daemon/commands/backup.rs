@@ -79,7 +79,7 @@ pub(crate) fn restore(
     let state = layout.state();
     let no_access = |e| Failure::config(format!("cannot use {}: {e}", state.display()));
     let _owner = files::act_as_owner_of(&state).map_err(no_access)?;
-    let _lock = lock::take(layout)?;
+    let _lock = lock::acquire(layout)?;
     let host = cluster_name(layout);
     let summaries = backup::restore(layout, archive, bases, mode, &host)?;
     audit::note(layout, format!("restored this server from {}", file.display()));

@@ -101,7 +101,7 @@ pub(crate) fn unreachable_server(address: SocketAddr, error: &io::Error) -> Fail
 /// If the server is running, or its files cannot be changed.
 pub(crate) fn recover(layout: &Layout) -> Result<(), Failure> {
     system_limits::set_umask();
-    let _lock = lock::take(layout)?;
+    let _lock = lock::acquire(layout)?;
     let recovered = replication::recover(layout).map_err(|error| {
         Failure::system(format!(
             "cannot recover {}: {error}\nnote: nothing was changed",

@@ -59,7 +59,7 @@ impl OpenedState {
         system_limits::check_threads().map_err(Failure::no_thread)?;
         let layout = args.layout();
         first_start::create_state(&layout)?;
-        let lock = lock::take(&layout)?;
+        let lock = lock::acquire(&layout)?;
         backup::complete_restore(&layout)?;
         let has_lost_log = first_start::put_aside(&layout)?;
         first_start::create_directories(&layout)?;
