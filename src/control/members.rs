@@ -12,10 +12,10 @@ use tokio::sync::Notify;
 
 use crate::{App, Caller, Error};
 
-/// How soon a waiting node learns of another list.
+/// The longest delay before a polling node learns of a new member list.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Notices changes of the list. One task compares it for all long polls.
+/// Detects changes to the member list, with one task for all long polls.
 pub struct MemberListWatch {
     log: Arc<Log>,
     changed: Arc<Notify>,
@@ -31,7 +31,7 @@ impl MemberListWatch {
         self.log.members().for_nodes().filter(|list| member_list_tag(list) != known)
     }
 
-    /// Returns when the list has another tag than `known`. Never returns for a client that wants no list.
+    /// Returns when the list's tag differs from `known`. Never returns if `known` is `None`.
     pub async fn outdated(&self, known: Option<u64>) {
         loop {
             let changed = self.changed.notified();
@@ -58,10 +58,10 @@ impl MemberListWatch {
     }
 }
 
-/// Lets the server with this host name and key join, on the authority of an administrator.
+/// Allows the server with this host name and key to join the cluster. The caller must be an administrator.
 ///
 /// # Errors
-/// [`Error::BadRequest`] if the name or the key is malformed, and if the change could not be committed.
+/// [`Error::BadRequest`] if the name or key is malformed, or if the change cannot be committed.
 pub async fn admit(
     app: &Arc<App>,
     caller: &Caller,
@@ -69,15 +69,15 @@ pub async fn admit(
     key: &str,
 ) -> Result<Introduction, Error> {
     if !is_node_name(&name) {
-        return Err(Error::BadRequest("this is no host name".into()));
+        return Err(Error::BadRequest(format!("invalid host name {name:?}")));
     }
     let key: KeyId = key.parse().map_err(|()| {
-        Error::BadRequest("this is no key: it is written sha256//, and 32 bytes in base64".into())
+        Error::BadRequest("invalid key: expected sha256// followed by 32 bytes in base64".into())
     })?;
     let (worker, server) = (app.clone(), name.clone());
     let introduction =
         app.pools.pushes.run_for(caller, move || worker.log.admit(&server, key)).await??;
-    let what = format!("let the server {name} with the key {key} into the cluster");
+    let what = format!("admitted server {name} to the cluster with key {key}");
     app.log.audit(caller.audit_record(what));
     Ok(introduction)
 }
@@ -85,15 +85,15 @@ pub async fn admit(
 /// Removes a server from the cluster.
 ///
 /// # Errors
-/// [`Error::Forbidden`] for all but administrators, and if the change could not be committed.
+/// [`Error::Forbidden`] unless the caller is an administrator, or if the change cannot be committed.
 pub async fn remove(app: &Arc<App>, caller: &Caller, name: String) -> Result<(), Error> {
-    caller.require_administrator("only administrators may put servers out of the cluster")?;
+    caller.require_administrator("only administrators may remove members")?;
     let (worker, server) = (app.clone(), name.clone());
     app.pools
         .pushes
         .run_for(caller, move || worker.log.members().revoke_admission(&server))
         .await??;
-    let what = format!("put the server {name} out of the cluster");
+    let what = format!("removed member {name} from the cluster");
     app.log.audit(caller.audit_record(what));
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! Nodes that prove with their keys who they are. A key is looked up for each request, so that one that is
-//! revoked opens nothing any more, on open connections neither.
+//! Authentication and authorization of nodes by their keys. The key is looked up on every request, so revoking it also
+//! takes effect on open connections.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -12,34 +12,33 @@ use crate::app::App;
 use crate::caller::Caller;
 use crate::error::Error;
 
-/// A node whose key the connection has proved.
+/// A node that authenticated with its key in the TLS handshake.
 #[derive(Clone, Debug)]
 pub struct ProvenNode {
     /// Its name, in lower case.
     pub name: String,
     /// The subcluster with which it was registered.
     subcluster: String,
-    /// The id of its key.
     key: Arc<str>,
 }
 
 impl ProvenNode {
-    /// The node with this key as a caller.
+    /// Authenticates the node with this key.
     ///
     /// # Errors
-    /// [`Error::UnknownKey`] if no node is known by this key, [`Error::Forbidden`] if it was revoked.
+    /// [`Error::UnknownKey`] if the key is not registered, and [`Error::Forbidden`] if it was revoked.
     pub fn caller(app: &App, key: &Arc<str>, client: IpAddr) -> Result<Caller, Error> {
         let known = known(app, key)?;
         let (subcluster, name) = (known.own_subcluster().to_owned(), known.node);
-        // No account can have a name with a space, so that the log and the history do not mix them up.
+        // Account names cannot contain spaces, so this is never mistaken for an account in the log or the history.
         let account = Account { name: format!("node {name}"), role: Role::Service };
         Ok(Caller { account, client, node: Some(Self { name, subcluster, key: key.clone() }) })
     }
 
-    /// Whether the key is still the node's.
+    /// Checks that the key is still valid.
     ///
     /// # Errors
-    /// Those of [`Self::caller`].
+    /// As [`Self::caller`].
     pub fn check(&self, app: &App) -> Result<(), Error> {
         known(app, &self.key).map(drop)
     }
@@ -49,14 +48,13 @@ fn known(app: &App, key: &str) -> Result<NodeKey, Error> {
     match app.log.state().node_keys.get(key).cloned() {
         Some(known) if known.revoked.is_none() => Ok(known),
         Some(NodeKey { node, .. }) => Err(Error::Forbidden(
-            format!("the key of the node {node} was revoked: an administrator gives it another one with eccfg register").into(),
+            format!("the key of node {node} was revoked\nhint: to register a new key, run `eccfg register` on the node").into(),
         )),
         None => Err(Error::UnknownKey),
     }
 }
 
-/// Returns when the caller's key is revoked, with the error that says so. Never returns for a caller with a
-/// password.
+/// Waits until the caller's key is revoked, and returns the error. Never returns for a caller with a password.
 pub async fn revoked(app: &App, caller: &Caller) -> Error {
     let Some(node) = &caller.node else { return std::future::pending().await };
     let mut changes = app.log.watch_node_keys();
@@ -70,20 +68,20 @@ pub async fn revoked(app: &App, caller: &Caller) -> Error {
     }
 }
 
-/// Lets everybody at the files of a subcluster, except nodes that are registered with another one.
+/// Authorizes access to a subcluster's files.
 ///
 /// # Errors
-/// `wrong-subcluster` for those.
+/// `wrong-subcluster` if the caller is a node that is registered with another subcluster.
 pub fn require_access(app: &App, caller: &Caller, wanted: &str) -> Result<(), Error> {
     let Some(ProvenNode { name, subcluster, .. }) = &caller.node else { return Ok(()) };
     Ok(roles::check_node_access(&app.settings().settings, name, subcluster, wanted)?)
 }
 
-/// Whether a report about this node counts. Of a node with a key, nobody who has the nodes' shared password
-/// can say anything. `machine` is how the sending machine names itself.
+/// Whether to accept a report about `node`. The shared node password cannot be used to report for a node that has a
+/// key. `machine` is the sender's machine ID.
 ///
 /// # Errors
-/// [`Error::Forbidden`] if a node with a key reports about another one.
+/// [`Error::Forbidden`] if a node with a key reports for another node.
 pub fn may_report(
     app: &App,
     caller: &Caller,
@@ -96,18 +94,18 @@ pub fn may_report(
             Ok(true)
         }
         Some(ProvenNode { name, .. }) => Err(Error::Forbidden(
-            format!("this is the key of {name}, which cannot report for {node}").into(),
+            format!("the key of node {name} cannot be used to report for node {node}").into(),
         )),
         None => Ok(caller.is_administrator() || !app.log.state().node_keys.is_registered(node)),
     }
 }
 
-/// Who saves a file of this node: all nodes with keys are one account there, so that their files can be in one
-/// commit.
+/// The caller to commit a saved file as. All nodes with keys map to one account, so that their files can be batched
+/// into one commit.
 ///
 /// # Errors
-/// [`Error::Forbidden`] if a node with a key saves a file of another one, or somebody with the nodes' shared password
-/// one of a node with a key.
+/// [`Error::Forbidden`] if a node with a key saves another node's file, or if the shared node password is used to save
+/// a file of a node that has a key.
 pub fn saver(app: &App, caller: &Caller, node: &str) -> Result<Caller, Error> {
     match &caller.node {
         None if !caller.is_administrator()
@@ -121,7 +119,7 @@ pub fn saver(app: &App, caller: &Caller, node: &str) -> Result<Caller, Error> {
             Ok(Caller { account, client: caller.client, node: None })
         }
         Some(ProvenNode { name, .. }) => {
-            Err(Error::Forbidden(format!("the node {name} may write below {name}/ only").into()))
+            Err(Error::Forbidden(format!("node {name} may only write to {name}/").into()))
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Registering a node with the key that its connection proves, revoking that key, and removing the node.
+//! Registering a node's key, revoking it, and removing the node.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -12,14 +12,14 @@ use ecconfigd_tls::KeyId;
 
 use crate::{App, Caller, Error, rollouts};
 
-/// The node that a request is about, and what it says of it.
+/// The parameters of a request about a node's key.
 #[derive(Debug, PartialEq, Eq)]
 pub struct NodeKeyRequest {
-    /// The host name, as it came.
+    /// The host name, not yet validated.
     pub node: String,
-    /// The subcluster that the key opens; the default one if none.
+    /// The subcluster that the key grants access to; `None` means `default`.
     pub subcluster: Option<String>,
-    /// The id of the key whose place the new one takes, or [`ANY_KEY`].
+    /// The ID of the key to replace, or [`ANY_KEY`].
     pub replaces: Option<String>,
 }
 
@@ -32,17 +32,23 @@ impl NodeKeyRequest {
     ) -> Result<NodeKeyChange, Error> {
         let Self { node, subcluster, replaces } = self;
         if !is_node_name(node) {
-            return Err(Error::BadRequest("this is no name of a node".into()));
+            return Err(Error::BadRequest(format!("invalid node name {node:?}")));
         }
         if subcluster.as_ref().is_some_and(|name| SubclusterName::new(name).is_none()) {
-            return Err(Error::BadRequest("this is no name of a subcluster".into()));
+            return Err(Error::BadRequest("invalid subcluster name".into()));
         }
         let is_key = |id: &String| id == ANY_KEY || id.parse::<KeyId>().is_ok();
         if replaces.as_ref().is_some_and(|id| !is_key(id)) {
-            return Err(Error::BadRequest("replaces= takes the id of a key, or any".into()));
+            return Err(Error::BadRequest(
+                "invalid replaces= parameter: expected a key ID or \"any\"".into(),
+            ));
         }
         let key = key.ok_or_else(|| {
-            Error::BadRequest("a node is registered by itself, with eccfg register: the connection must prove its key".into())
+            Error::BadRequest(
+                "cannot register a node without its client certificate\n\
+                 hint: run `eccfg register` on the node itself"
+                    .into(),
+            )
         })?;
         let of = NodeKey {
             node: node.to_ascii_lowercase(),
@@ -56,10 +62,10 @@ impl NodeKeyRequest {
     }
 }
 
-/// Registers a node on the authority of an administrator. `key` is the one that the connection has proved.
+/// Registers a node for an administrator. `key` is the key that the connection authenticated with.
 ///
 /// # Errors
-/// [`Error::BadRequest`] for malformed names or without a key, and if the change could not be committed.
+/// [`Error::BadRequest`] if a name is malformed or the key is missing, or if the change cannot be committed.
 pub async fn register(
     app: &Arc<App>,
     wanted: &NodeKeyRequest,
@@ -67,23 +73,25 @@ pub async fn register(
     caller: &Caller,
 ) -> Result<(), Error> {
     run(app, caller.client, wanted.registration(key, &caller.account.name, None)?).await?;
-    app.log.audit(caller.audit_record(format!("registered the node {}", wanted.node)));
+    app.log.audit(caller.audit_record(format!("registered node {}", wanted.node)));
     Ok(())
 }
 
-/// Revokes the key of a node on the authority of an administrator.
+/// Revokes a node's key. The caller must be an administrator.
 ///
 /// # Errors
-/// If the node has no key, or the change could not be committed.
+/// If the node has no key, or the change cannot be committed.
 pub async fn revoke(app: &Arc<App>, node: &str, caller: &Caller) -> Result<(), Error> {
     // Another member may have registered it a moment ago.
     app.log.catch_up().await?;
     if !revoke_if_any(app, node, caller).await? {
         let node = node.escape_debug();
-        let missing = format!("the node {node} has no key: eccfg nodes keys lists all");
+        let missing = format!(
+            "node {node} has no key\nhint: to list the registered keys, run `eccfg nodes keys`"
+        );
         return Err(repository::Error::NotFound(missing).into());
     }
-    let what = format!("revoked the key of the node {}", node.escape_debug());
+    let what = format!("revoked the key of node {}", node.escape_debug());
     app.log.audit(caller.audit_record(what));
     Ok(())
 }
@@ -91,23 +99,23 @@ pub async fn revoke(app: &Arc<App>, node: &str, caller: &Caller) -> Result<(), E
 /// Removes a node from all members: its key, its hold and its reports.
 ///
 /// # Errors
-/// [`Error::Forbidden`] for all but administrators, and if a change could not be committed.
+/// [`Error::Forbidden`] unless the caller is an administrator, or if a change cannot be committed.
 pub async fn remove_node(
     app: &Arc<App>,
     node: &str,
     caller: &Caller,
 ) -> Result<NodeRemoval, Error> {
-    caller.require_administrator("only administrators may have nodes forgotten")?;
+    caller.require_administrator("only administrators may remove nodes")?;
     revoke_if_any(app, node, caller).await?;
     let (worker, name, author) = (app.clone(), node.to_owned(), caller.author());
-    // Another machine with this name would begin with the old revision.
+    // Release any hold, or a new machine with this name would start on the old revision.
     app.pools
         .pushes
         .run(caller.client, move || rollouts::unhold(&worker, &name, &author))
         .await??;
     let known = app.nodes.local.forget(node);
     let missed = app.log.forget_node(node).await;
-    let what = format!("had the node {} forgotten", node.escape_debug());
+    let what = format!("removed node {}", node.escape_debug());
     app.log.audit(caller.audit_record(what));
     Ok(NodeRemoval { known, missed })
 }

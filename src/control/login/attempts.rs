@@ -1,9 +1,8 @@
-//! Passwords that are being checked.
+//! Password checks in progress.
 //!
-//! A check does not belong to the request that started it: it goes on when that request has been
-//! given up, or guesses could be made without being counted. A request that brings the same
-//! password from the same address meanwhile is answered by the same check. So many nodes that have
-//! one password, maybe an old one, do not make many guesses.
+//! A check outlives the request that started it, or a client could guess without being counted by disconnecting.
+//! Concurrent requests with the same password from the same address share one check, so a fleet of nodes with an
+//! outdated password counts as a single guess.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -17,26 +16,25 @@ use tokio::sync::watch;
 use crate::error::Error;
 use crate::limits::{MAX_LOGINS, MAX_LOGINS_PER_ADDRESS};
 
-/// The network that an attempt comes from, and the tag of its name and password.
+/// The client's network, and the tag of the name and password.
 type Key = (IpAddr, [u8; 32]);
 
-/// The result of an attempt, as soon as there is one.
+/// `None` while the check is running.
 type LoginResult = Option<Result<Account, LoginRefusal>>;
 
-/// Why a login is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LoginRefusal {
     /// The name is unknown or the password wrong.
     WrongPassword,
-    /// Too many logins from the address have failed, and too many wait.
+    /// The address has too many failed logins and too many delayed ones.
     TooMany,
-    /// There was no place for the check in time.
+    /// Timed out waiting for a worker.
     Busy,
     /// The check itself failed.
     Failed,
 }
 
-/// All attempts that are being checked.
+/// All password checks in progress.
 #[derive(Default)]
 pub(crate) struct LoginAttempts(Mutex<PendingLogins>);
 
@@ -46,23 +44,22 @@ struct PendingLogins {
     by_network: HashMap<IpAddr, usize>,
 }
 
-/// An attempt that is to be checked. Dropping it ends the attempt.
+/// The obligation to run a check. Dropping it unregisters the attempt.
 pub(crate) struct LoginAttempt {
     attempts: Arc<LoginAttempts>,
     key: Key,
     result: watch::Sender<LoginResult>,
 }
 
-/// The result of an attempt that somebody waits for.
+/// A handle for awaiting the result of a check.
 pub(crate) struct PendingLogin(watch::Receiver<LoginResult>);
 
 impl LoginAttempts {
-    /// The result to wait for, and the attempt to check if nobody does so yet. `tag` stands for
-    /// name and password.
+    /// Joins the check for `tag`, which identifies a name and password. If none is running, this also returns an attempt
+    /// that the caller must run.
     ///
     /// # Errors
-    /// [`Error::Busy`] or [`Error::TooManyLogins`] if too many attempts are being checked, in all
-    /// or for this address.
+    /// [`Error::Busy`] or [`Error::TooManyLogins`] if too many checks are running in total or for this address.
     pub(crate) fn join(
         self: &Arc<Self>,
         client: IpAddr,
@@ -88,7 +85,7 @@ impl LoginAttempts {
 }
 
 impl LoginAttempt {
-    /// Gives the result to everybody who waits for it.
+    /// Sends the result to all waiting requests.
     pub(crate) fn finish(self, result: Result<Account, LoginRefusal>) {
         self.result.send_replace(Some(result));
     }
@@ -111,7 +108,7 @@ impl PendingLogin {
     /// Waits for the result.
     ///
     /// # Errors
-    /// Why the login is refused.
+    /// If the login is rejected.
     pub(crate) async fn result(mut self) -> Result<Account, Error> {
         match self.0.wait_for(Option::is_some).await.as_deref() {
             Ok(Some(result)) => result.clone().map_err(Error::from),
@@ -147,7 +144,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_same_password_from_the_same_address_is_one_attempt() {
+    async fn same_password_from_the_same_address_shares_one_attempt() {
         let attempts = Arc::new(LoginAttempts::default());
         let (first, attempt) = attempts.join(HERE, tag(1)).unwrap();
         let (second, none) = attempts.join(HERE, tag(1)).unwrap();
@@ -157,11 +154,11 @@ mod tests {
         for pending in [first, second] {
             assert!(matches!(pending.result().await, Err(Error::Unauthorized)));
         }
-        assert!(attempts.join(HERE, tag(1)).unwrap().1.is_some(), "a new one");
+        assert!(attempts.join(HERE, tag(1)).unwrap().1.is_some(), "a new attempt");
     }
 
     #[test]
-    fn one_address_makes_only_so_many_and_leaves_places_to_others() {
+    fn attempts_are_limited_per_address() {
         let attempts = Arc::new(LoginAttempts::default());
         let begin = |client, number| attempts.join(client, tag(number)).map(|joined| joined.1);
         let mut held: Vec<_> =
@@ -174,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_left_of_those_that_have_ended() {
+    fn finished_attempts_are_removed() {
         let attempts = Arc::new(LoginAttempts::default());
         for number in 0..3 * MAX_LOGINS_PER_ADDRESS {
             drop(attempts.join(HERE, tag(number)).unwrap());
@@ -184,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn there_are_only_so_many_in_all() {
+    fn attempts_are_limited_in_total() {
         let attempts = Arc::new(LoginAttempts::default());
         let client = |number: usize| IpAddr::V4(Ipv4Addr::from(number as u32));
         let held: Vec<_> = (0..MAX_LOGINS)

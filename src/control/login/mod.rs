@@ -1,4 +1,4 @@
-//! Logging in with a name and a password, for the API and the console alike.
+//! Password login, shared by the API and the console.
 
 mod attempts;
 mod password;
@@ -29,10 +29,10 @@ pub(crate) use self::password::refuse;
 #[cfg(test)]
 pub(crate) use self::throttle::REFUSED_BYTES;
 
-/// Maximum number of refused logins that are kept. They are not replicated: strangers could flush the records with them.
+/// How many failed logins are remembered. They are not replicated, or anyone could flush the audit trail with them.
 const MAX_REFUSED: usize = 100;
 
-/// The accounts of the cluster and of this host's files.
+/// The replicated accounts and those in this host's files.
 pub struct AccountStore {
     current: CurrentAccounts,
     file: AccountsFile,
@@ -47,15 +47,15 @@ impl AccountStore {
         Ok(Self { current, file, htdigest, log })
     }
 
-    /// The accounts as they were last read. Never blocks.
+    /// The most recently loaded accounts. Never blocks.
     pub fn load(&self) -> Arc<Accounts> {
         self.current.load()
     }
 
-    /// Reads the accounts again. Blocks.
+    /// Reloads the accounts. Blocks.
     ///
     /// # Errors
-    /// If they cannot be read. The accounts that were known stay in use then.
+    /// If they cannot be read, in which case the previous accounts stay in use.
     pub fn reload(&self) -> Result<(), accounts::Error> {
         self.current.reload(|previous| {
             let of_cluster = self.log.accounts();
@@ -63,7 +63,8 @@ impl AccountStore {
             for name in accounts.ignored_htdigest_changes(previous) {
                 tracing::warn!(
                     account = name,
-                    "the new password of {name} in {} has no effect, for {name} has one here since the first login: set it with ecconfigd passwd {name}",
+                    "ignoring the new password of account {name} in {}, because the account was migrated at \
+                     its first login; run `ecconfigd passwd {name}`",
                     self.htdigest.display(),
                 );
             }
@@ -71,27 +72,25 @@ impl AccountStore {
         })
     }
 
-    /// The accounts as they are on disk now. The server notices changes of the files a moment late,
-    /// and somebody who has just been given a password need not wait for that. Blocks.
+    /// The accounts as they are on disk right now. File changes are otherwise detected with a delay, and a new password
+    /// should work immediately. Blocks.
     pub fn fresh(&self) -> Arc<Accounts> {
         let of_cluster = self.log.accounts();
         let known = self.current.load();
         if !known.are_current(&self.file, &self.htdigest, of_cluster.as_ref())
             && let Err(error) = self.reload()
         {
-            tracing::error!(
-                "the accounts could not be read again, and those that were known stay in use: {error}"
-            );
+            tracing::error!("cannot reload the accounts, keeping the previous ones: {error}");
         }
         self.current.load()
     }
 }
 
-/// What this server remembers of logins.
+/// This server's login state.
 pub struct Logins {
     pub(crate) throttle: LoginThrottle,
     attempts: Arc<LoginAttempts>,
-    /// When and from where each account was last used here.
+    /// The time and address of each account's last login to this server.
     pub last: LastLogins,
     refused: Mutex<VecDeque<AuditRecord>>,
 }
@@ -102,25 +101,25 @@ impl Logins {
         Self { throttle, attempts, last: LastLogins::load(layout.logins()), refused }
     }
 
-    /// Saves when accounts were last used. Blocks.
+    /// Saves the last login times. Blocks.
     pub fn save(&self, accounts: &AccountStore) {
         let accounts = accounts.load();
         self.last.save(|name| accounts.contains(name));
     }
 
-    /// An unknown name is not kept: it may be a password that was typed into the wrong field.
+    /// An unknown name is not recorded, because it may be a password typed into the wrong field.
     fn note_refused(&self, name: &str, is_known: bool, client: IpAddr) {
-        let who = if is_known { name } else { "an unknown name" };
+        let who = if is_known { name } else { "an unknown user" };
         let mut refused = self.refused.lock();
         refused.truncate(MAX_REFUSED - 1);
         refused.push_front(AuditRecord::now(
             who,
             client.to_string(),
-            "was refused a login at this server",
+            "failed to log in to this server",
         ));
     }
 
-    /// The most recent refused logins, the newest first.
+    /// The most recent failed logins, newest first.
     pub fn refused(&self) -> VecDeque<AuditRecord> {
         self.refused.lock().clone()
     }
@@ -129,12 +128,12 @@ impl Logins {
 /// The longest name, in bytes, that is looked up.
 const MAX_NAME: usize = 64;
 
-/// The caller with this name and password, from a header or a form. `bytes` tells what the request takes in memory
-/// while it waits.
+/// Authenticates a name and password from a header or a form. `bytes` returns the memory that the request holds while
+/// it waits.
 ///
 /// # Errors
-/// [`Error::Unauthorized`] if the password is wrong, [`Error::Forbidden`] if the nodes' shared password is switched off,
-/// [`Error::TooManyLogins`] and [`Error::Busy`] if the password could not be checked.
+/// [`Error::Unauthorized`] if the password is wrong, [`Error::Forbidden`] if the shared node password is disabled, and
+/// [`Error::TooManyLogins`] or [`Error::Busy`] if the password cannot be checked now.
 pub async fn log_in(
     app: &Arc<App>,
     (name, password): (&str, &str),
@@ -152,15 +151,15 @@ pub async fn log_in(
         return admit(app, account, client);
     }
     let _share = app.quotas.requests.take(client, bytes())?;
-    // Boxed, as every request would have room for this future otherwise.
+    // Boxed, so that it does not enlarge the future of every request.
     let account = Box::pin(check(app, (name, password), client)).await?;
     admit(app, account, client)
 }
 
-/// Admits an account whose password is right, unless it is that of all nodes and these have keys of their own.
+/// Completes the login of an account whose password is correct.
 ///
 /// # Errors
-/// [`Error::Forbidden`] in that case.
+/// [`Error::Forbidden`] for the shared node account if the settings require node keys.
 pub fn admit(app: &App, account: Account, client: IpAddr) -> Result<Caller, Error> {
     if account.name == SERVICE && account.role == Role::Service {
         roles::check_shared_password(&app.settings())?;
@@ -169,7 +168,7 @@ pub fn admit(app: &App, account: Account, client: IpAddr) -> Result<Caller, Erro
     Ok(Caller { account, client, node: None })
 }
 
-/// Has a password checked that has not been verified before.
+/// Checks a password, subject to throttling.
 async fn check(
     app: &Arc<App>,
     (name, password): (&str, &str),
@@ -195,7 +194,7 @@ async fn check(
     pending.result().await
 }
 
-/// Checks that a password still gives the caller the role with which a request began.
+/// Checks that a password is still valid and still grants the role that the request started with.
 ///
 /// # Errors
 /// As [`log_in`].
@@ -215,10 +214,10 @@ pub async fn confirm(
     }
 }
 
-/// Sets the password of the caller's account, if it still is `old`. The new one is in use when this returns.
+/// Changes the caller's password from `old`. The new password is in effect when this returns.
 ///
 /// # Errors
-/// [`Error::BadRequest`] if it cannot be used or is weak, and [`Error::Unauthorized`] if it is no longer `old`.
+/// [`Error::BadRequest`] if the new password is invalid or weak, and [`Error::Unauthorized`] if `old` is out of date.
 pub async fn change_password(
     app: &Arc<App>,
     caller: &Caller,
@@ -240,6 +239,6 @@ pub async fn change_password(
         }
         error => ecconfigd_repository::Error::Io(std::io::Error::other(error)).into(),
     })?;
-    app.log.audit(caller.audit_record("changed the password of this account".into()));
+    app.log.audit(caller.audit_record("changed their own password".into()));
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Checking a password: in turn, and counted even if the request that brought it is given up.
+//! Checks passwords one at a time per address. A failure counts even if the request is canceled.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -12,25 +12,24 @@ use super::attempts::LoginRefusal;
 use super::throttle::{Decision, FREE_FAILURES};
 use crate::app::App;
 
-/// A name and a password that a request brought.
+/// The name and password in a request.
 pub(crate) struct OfferedCredentials {
     pub(crate) name: String,
     pub(crate) password: String,
     pub(crate) client: IpAddr,
-    /// Stands for name and password.
+    /// Identifies the name and password.
     pub(crate) tag: [u8; 32],
 }
 
 impl OfferedCredentials {
-    /// The account that they belong to. A failure has been counted and logged when this returns,
-    /// and a right password is remembered.
+    /// Returns the matching account. A correct password is cached, and a failure is counted and logged.
     ///
     /// # Errors
-    /// Why the login is refused.
+    /// If the login is rejected.
     pub(crate) async fn check(&self, app: &Arc<App>) -> Result<Account, LoginRefusal> {
         let Self { name, client, .. } = self;
         let mut turn = app.logins.throttle.turn(*client).await?;
-        // The password may have been verified while this request waited for its turn.
+        // The password may have been verified while this request waited for the lock.
         let recalled = app.accounts.load().recall(name, &self.password);
         match app.logins.throttle.decide(*client, name, recalled.is_some()) {
             Decision::Check => {}
@@ -55,7 +54,7 @@ impl OfferedCredentials {
         let (name, password, worker) = (self.name.clone(), self.password.clone(), app.clone());
         let verified = app.pools.hashes.run(self.client, move || {
             let accounts = worker.accounts.fresh();
-            // The password may have been verified while this check waited for its place.
+            // The password may have been verified while this check waited for a worker.
             if let Some(account) = accounts.recall(&name, &password) {
                 return Some(account);
             }
@@ -74,17 +73,17 @@ impl OfferedCredentials {
     }
 }
 
-/// Moves a password from the original's file, which has MD5 digests, to this server's.
+/// Migrates a password from the original's MD5 digest file to our accounts file.
 fn rehash(app: &App, account: &Account, password: &str) {
     let name = &account.name;
     match app.accounts.file.add(name, account.role, password) {
         Ok(()) => tracing::info!(
             account = name,
-            "the password of {name} is now kept as an argon2id hash; its line in svn-auth.htdigest stays, and has no effect any more",
+            "migrated the password of account {name} to argon2id; its line in svn-auth.htdigest is now ignored",
         ),
         Err(error) => tracing::warn!(
             account = name,
-            "the password of {name} stays an MD5 digest in svn-auth.htdigest: {error}",
+            "cannot migrate the password of account {name} from its MD5 digest in svn-auth.htdigest: {error}",
         ),
     }
 }
@@ -99,15 +98,14 @@ pub(crate) fn refuse(app: &App, name: &str, client: IpAddr, tag: [u8; 32]) -> Lo
     LoginRefusal::WrongPassword
 }
 
-/// The first failures are logged one by one, further ones ever more rarely, so that an attacker
-/// cannot fill the log.
+/// Logs each of the first few failures and then exponentially fewer, so that an attacker cannot flood the log.
 fn log_refused(account: &str, client: IpAddr, failures: u32) {
     if failures <= FREE_FAILURES {
         tracing::info!(
             account,
             %client,
             failures,
-            "login of {account} from {client} refused: unknown name or wrong password",
+            "failed login for {account} from {client}: unknown user or wrong password",
         );
     } else if (failures - FREE_FAILURES).is_power_of_two() {
         tracing::warn!(
@@ -115,7 +113,7 @@ fn log_refused(account: &str, client: IpAddr, failures: u32) {
             account,
             %client,
             failures,
-            "{failures} logins from {client} have been refused, the last one of {account}: its further ones are slowed down",
+            "throttling logins from {client} after {failures} failed logins, most recently for {account}",
         );
     }
 }

@@ -1,4 +1,4 @@
-//! Slows down clients that guess passwords, and no others.
+//! Throttles clients that guess passwords, without affecting other clients.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -13,25 +13,24 @@ use tokio::time::timeout;
 
 use super::attempts::LoginRefusal;
 
-/// Failed logins that are not slowed down: people mistype.
+/// How many failed logins are allowed without a delay, to tolerate typos.
 pub(crate) const FREE_FAILURES: u32 = 5;
-/// One failure is forgotten after this time.
+/// The failure count drops by one per interval.
 const FORGIVEN_AFTER: Duration = Duration::from_secs(30);
-/// The delay after the first failure that counts; each further one doubles it.
+/// The delay after the first counted failure. Each further failure doubles it.
 const FIRST_DELAY: Duration = Duration::from_millis(250);
-/// The longest delay.
 const MAX_DELAY: Duration = Duration::from_secs(8);
-/// Logins of one address that may be delayed at once.
+/// Maximum number of concurrently delayed logins per address.
 const MAX_DELAYED: u32 = 16;
-/// Addresses that are remembered. The one with the fewest failures is forgotten for a new one.
+/// Maximum number of tracked addresses. The one with the fewest failures is evicted first.
 const MAX_ADDRESSES: usize = 16_384;
-/// Accounts that are remembered to have logged in from one address.
+/// Maximum number of trusted accounts per address.
 const MAX_ACCOUNTS: usize = 64;
-/// Who shows a wrong password again within this time has not guessed again.
+/// Repeating a wrong password within this time does not count as another guess.
 const REFUSED_FOR: Duration = Duration::from_secs(60);
-/// Refused passwords that are remembered of one address.
+/// Maximum number of rejected passwords that are remembered per address.
 const MAX_REFUSED: usize = 16;
-/// Bytes that all refused passwords take.
+/// Worst-case memory for rejected passwords.
 #[cfg(test)]
 pub(crate) const REFUSED_BYTES: usize =
     MAX_ADDRESSES * MAX_REFUSED * size_of::<([u8; 32], Instant)>();
@@ -46,31 +45,31 @@ struct Record {
     failures: u32,
     last: Instant,
     delayed: u32,
-    /// Passwords of one address are checked one after the other.
+    /// Serializes the password checks of this address.
     turn: Arc<Semaphore>,
-    /// Accounts that have logged in from this address: their known passwords are no guesses.
+    /// Accounts that have logged in from this address. Their cached passwords are exempt from throttling.
     trusted: Vec<String>,
-    /// The tags of names and passwords that were refused of late, and when.
+    /// The tags of recently rejected credentials, with the time of rejection.
     refused: Vec<([u8; 32], Instant)>,
 }
 
-/// What happens to a login.
+/// How to handle a login.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Decision {
-    /// The password is checked now.
+    /// Check the password now.
     Check,
-    /// The login waits this long first, and calls [`LoginThrottle::delayed`] then.
+    /// Wait this long first, then call [`LoginThrottle::delayed`].
     Delay(Duration),
-    /// The login is refused without a check.
+    /// Reject the login without checking the password.
     Refuse,
 }
 
 impl LoginThrottle {
-    /// Waits for the turn of a login among those of its address. Guesses that are made all at once
-    /// are counted one by one so, and do not keep other addresses waiting.
+    /// Acquires the address's login lock, so that parallel guesses are counted one by one and cannot starve other
+    /// addresses.
     ///
     /// # Errors
-    /// [`LoginRefusal::Busy`] if the turn does not come in time.
+    /// [`LoginRefusal::Busy`] on timeout.
     pub(crate) async fn turn(&self, client: IpAddr) -> Result<OwnedSemaphorePermit, LoginRefusal> {
         let turn = {
             let mut addresses = self.addresses.lock();
@@ -82,8 +81,7 @@ impl LoginThrottle {
         }
     }
 
-    /// Whether a password of `account` that was verified before may skip all of this. If so, the
-    /// login has succeeded.
+    /// Whether a cached password of `account` bypasses throttling. If so, this records a successful login.
     pub(crate) fn lets_pass(&self, client: IpAddr, account: &str) -> bool {
         let mut addresses = self.addresses.lock();
         let record = record(&mut addresses, client);
@@ -94,8 +92,8 @@ impl LoginThrottle {
         passes
     }
 
-    /// Decides on a login. A password that was verified before (`is_recalled`), of an `account`
-    /// that has logged in from this address before, is no guess and is never delayed.
+    /// Decides how to handle a login. A cached password (`is_recalled`) is never delayed if `account` has logged in from
+    /// this address before.
     pub(crate) fn decide(&self, client: IpAddr, account: &str, is_recalled: bool) -> Decision {
         let mut addresses = self.addresses.lock();
         let Some(record) = addresses.get_mut(&network(client)) else { return Decision::Check };
@@ -110,27 +108,27 @@ impl LoginThrottle {
         Decision::Delay((FIRST_DELAY * (1 << (counted - 1).min(16))).min(MAX_DELAY))
     }
 
-    /// Whether logins of this address wait because others have failed.
+    /// Whether logins from this address are being delayed.
     pub(crate) fn is_slowed(&self, client: IpAddr) -> bool {
         self.addresses.lock().get_mut(&network(client)).is_some_and(|record| record.counted() > 0)
     }
 
-    /// Notes that the delay of a login is over.
+    /// Records that a login's delay has elapsed.
     pub(crate) fn delayed(&self, client: IpAddr) {
         if let Some(record) = self.addresses.lock().get_mut(&network(client)) {
             record.delayed = record.delayed.saturating_sub(1);
         }
     }
 
-    /// Whether this name and password, for which `tag` stands, were refused a moment ago. So many nodes that
-    /// still have an old password make no guesses, and lock nobody out who has their address, too.
+    /// Whether these credentials were rejected recently. This keeps nodes with an outdated password from counting as
+    /// guesses and locking out other users at the same address.
     pub(crate) fn was_refused(&self, client: IpAddr, tag: &[u8; 32]) -> bool {
         let addresses = self.addresses.lock();
         let refused = addresses.get(&network(client)).map(|record| &record.refused);
         refused.into_iter().flatten().any(|(it, at)| it == tag && at.elapsed() < REFUSED_FOR)
     }
 
-    /// Counts a failed login. Returns how many failures the address has.
+    /// Counts a failed login and returns the address's failure count.
     pub(crate) fn failed(&self, client: IpAddr, tag: [u8; 32]) -> u32 {
         let mut addresses = self.addresses.lock();
         let record = record(&mut addresses, client);
@@ -145,8 +143,8 @@ impl LoginThrottle {
         record.failures
     }
 
-    /// Notes a successful login of `account`. It forgives no failures, or whoever knows one
-    /// password could guess at the others for ever.
+    /// Records a successful login. This does not reset the failure count, or anyone who knows one password could guess
+    /// the others indefinitely.
     pub(crate) fn succeeded(&self, client: IpAddr, account: &str) {
         let mut addresses = self.addresses.lock();
         record(&mut addresses, client).trust(account);
@@ -170,7 +168,7 @@ impl Record {
         }
     }
 
-    /// Failures that count.
+    /// The number of failures beyond [`FREE_FAILURES`].
     fn counted(&mut self) -> u32 {
         self.forgive();
         self.failures.saturating_sub(FREE_FAILURES)
@@ -221,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn a_few_failures_cost_nothing_and_more_cost_ever_more() {
+    fn delay_doubles_after_the_free_failures() {
         assert_eq!(guessed(FREE_FAILURES).decide(HERE, "admin", false), Decision::Check);
         let sixth = guessed(FREE_FAILURES + 1).decide(HERE, "admin", false);
         let seventh = guessed(FREE_FAILURES + 2).decide(HERE, "admin", false);
@@ -238,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_known_password_from_where_it_was_used_before_does_not_wait() {
+    fn cached_password_from_a_known_address_is_not_delayed() {
         let throttle = guessed(100);
         throttle.succeeded(HERE, "ecuser");
         assert_eq!(throttle.decide(HERE, "ecuser", true), Decision::Check);
@@ -247,15 +245,15 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_password_is_known_where_it_came_from() {
+    fn rejected_passwords_are_remembered_per_address() {
         let throttle = LoginThrottle::default();
         (0..=MAX_REFUSED as u8).for_each(|number| _ = throttle.failed(HERE, [number; 32]));
         assert!(throttle.was_refused(HERE, &[1; 32]) && !throttle.was_refused(THERE, &[1; 32]));
-        assert!(!throttle.was_refused(HERE, &[0; 32]), "the oldest one is forgotten");
+        assert!(!throttle.was_refused(HERE, &[0; 32]), "the oldest entry is evicted");
     }
 
     #[test]
-    fn only_so_many_are_delayed_at_once() {
+    fn delayed_logins_are_limited() {
         let throttle = guessed(100);
         for _ in 0..MAX_DELAYED {
             assert_eq!(throttle.decide(HERE, "admin", false), Decision::Delay(MAX_DELAY));
@@ -275,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ipv6_host_cannot_change_its_address_to_go_on() {
+    fn ipv6_host_cannot_evade_throttling_by_changing_its_address() {
         let throttle = LoginThrottle::default();
         for number in 0..100 {
             throttle.failed(format!("2001:db8::{number:x}").parse().unwrap(), [0; 32]);

@@ -1,18 +1,18 @@
-//! Notices that the clock of the machine was set.
+//! Detects steps of the system clock.
 
 use std::time::{Instant, SystemTime};
 
 use ecconfigd_api::Timestamp;
 
-/// Smaller steps are corrections, and the moment between two readings. In milliseconds.
+/// In milliseconds. Smaller differences are slewing or the time between two readings.
 const SMALLEST_STEP: i64 = 5000;
 
-/// The time by the clock of this server.
+/// The current time on this server's clock.
 pub fn now() -> Timestamp {
     SystemTime::now().into()
 }
 
-/// What the clock showed when it was read last.
+/// The last reading of the monotonic clock and the system clock.
 #[derive(Debug)]
 pub(super) struct Clock {
     read: Instant,
@@ -26,7 +26,7 @@ impl Default for Clock {
 }
 
 impl Clock {
-    /// By how many milliseconds the clock has been set since this was last asked. Negative if it was set back.
+    /// The size of the clock step since the last call, in milliseconds. Negative if the clock was set back.
     pub(super) fn step(&mut self) -> i64 {
         let last = std::mem::take(self);
         let passed = self.read.saturating_duration_since(last.read).as_millis();
@@ -35,7 +35,7 @@ impl Clock {
         if step.abs() < SMALLEST_STEP { 0 } else { step }
     }
 
-    /// A clock that was set by so many milliseconds just now.
+    /// A clock that has just been stepped by `milliseconds`.
     #[cfg(test)]
     pub(super) fn set_by(milliseconds: i64) -> Self {
         Self { read: Instant::now(), time: now().shifted(-milliseconds) }

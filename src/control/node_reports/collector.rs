@@ -1,4 +1,4 @@
-//! What all members know of the nodes, as one list.
+//! Merges the node reports of all members into one list.
 
 use std::ops::Range;
 use std::path::PathBuf;
@@ -19,32 +19,32 @@ use super::received::ReceivedReport;
 use super::registry::NodeRegistry;
 use crate::shared_keys::SharedKeys;
 
-/// How old the reports of a cluster may be for those who only look at them.
+/// How stale the cluster's reports may be when they are only displayed.
 const RECENT: Duration = Duration::from_secs(1);
 
-/// The last report of each node, whichever member it asked.
+/// The latest report of each node, whichever member received it.
 pub struct AllReports {
-    /// Sorted by the names of the nodes.
+    /// Sorted by node name.
     pub reports: Vec<ReceivedReport>,
-    /// The members that did not answer.
+    /// The members that did not respond.
     pub silent: Vec<String>,
 }
 
-/// Asks the other members. Requests that come while they are asked share the next answer, so that many requests
-/// take no more memory than one.
+/// Queries the other members. Requests that arrive during a query share the result of the next one, so memory use does
+/// not grow with the number of requests.
 pub struct NodeReports {
-    /// What nodes have reported to this server.
+    /// The reports that this server received.
     pub local: Arc<NodeRegistry>,
     pub(crate) shared_keys: SharedKeys,
     log: Arc<Log>,
-    /// When the members were asked last, from the question to the answer, and what came of it.
+    /// The start and end of the last query, and its result.
     last: Mutex<Option<(Range<Instant>, Weak<AllReports>)>>,
-    /// Held while they are asked for deliveries. Rollouts must not wait for those who look at these.
+    /// Serializes queries for deliveries. It is a separate lock, so that they cannot delay rollouts.
     asking_deliveries: Mutex<()>,
 }
 
 impl NodeReports {
-    /// Reads the saved reports, and offers them to the other members. Blocks.
+    /// Loads the saved reports and makes them available to the other members. Blocks.
     pub(crate) fn load(file: PathBuf, log: Arc<Log>) -> Self {
         let local = Arc::new(NodeRegistry::load(file));
         let shared = local.clone();
@@ -53,13 +53,12 @@ impl NodeReports {
         Self { local, shared_keys, log, last, asking_deliveries }
     }
 
-    /// Everything that has been reported anywhere before this call, except to members that do not answer
-    /// within a second.
+    /// All reports received before this call by any member that responds within a second.
     pub async fn collect(&self) -> Arc<AllReports> {
         self.collect_within(Duration::ZERO).await
     }
 
-    /// The same as it was up to a second ago, so that many who look do not keep the members busy.
+    /// Like [`Self::collect`], but up to a second old, which limits the load on the other members.
     pub async fn recent(&self) -> Arc<AllReports> {
         self.collect_within(if self.log.is_member() { RECENT } else { Duration::ZERO }).await
     }
@@ -67,7 +66,7 @@ impl NodeReports {
     async fn collect_within(&self, age: Duration) -> Arc<AllReports> {
         let called = Instant::now();
         let mut last = self.last.lock().await;
-        // The age counts from the answer, or a member that hangs would make each one too old.
+        // Measure the age from the end of the query, or a hung member would make every result too old.
         if let Some((asked, all)) = &*last
             && (asked.start >= called || !age.is_zero() && asked.end + age >= called)
             && let Some(all) = all.upgrade()
@@ -89,7 +88,7 @@ impl NodeReports {
         all
     }
 
-    /// How the last revisions of a subcluster have reached the nodes, as far as members answer within a second.
+    /// The deliveries of a subcluster's recent revisions, from all members that respond within a second.
     pub async fn deliveries(&self, subcluster: String) -> Vec<RevisionDelivery> {
         let _one_at_a_time = self.asking_deliveries.lock().await;
         let own = self.local.deliveries(&subcluster);
@@ -103,7 +102,7 @@ impl NodeReports {
     }
 }
 
-/// Puts the reports of this server and those of the others together.
+/// Merges this server's reports with those of the other members.
 fn merge(mut reports: Vec<ReceivedReport>, others: NodeReportAnswers) -> AllReports {
     let is_alone = others.answers.is_empty();
     for (came, answer) in &others.answers {
@@ -115,7 +114,7 @@ fn merge(mut reports: Vec<ReceivedReport>, others: NodeReportAnswers) -> AllRepo
     AllReports { reports, silent: others.silent }
 }
 
-/// Keeps the newest report of each node, sorted as [`ReceivedReport::key`] is.
+/// Keeps the newest report of each node, sorted by [`ReceivedReport::key`].
 fn newest_of_each(mut reports: Vec<ReceivedReport>) -> Vec<ReceivedReport> {
     reports.sort_by(|a, b| a.key().cmp(&b.key()).then(b.seen.cmp(&a.seen)));
     reports.dedup_by(|older, newest| {
@@ -127,7 +126,7 @@ fn newest_of_each(mut reports: Vec<ReceivedReport>) -> Vec<ReceivedReport> {
     });
     let mut is_current = Vec::with_capacity(reports.len());
     for namesakes in reports.chunk_by(|a, b| a.report.node == b.report.node) {
-        // As at one server: whoever asks takes the place of namesakes that had fallen silent.
+        // As in the local registry, an active node replaces offline nodes with the same name.
         let last = last_seen(namesakes.iter());
         for addresses in namesakes.chunk_by(|a, b| a.report.instance == b.report.instance) {
             let last_anywhere = last_seen(addresses.iter());
@@ -147,7 +146,7 @@ fn last_seen<'a>(reports: impl Iterator<Item = &'a ReceivedReport>) -> Timestamp
     reports.map(|received| received.seen).max().unwrap_or_default()
 }
 
-/// Whether the node is on the machine of the server that it has asked. Others see it come from another address.
+/// Whether the node runs on the same host as the server it polled. Other members see it under another address.
 fn is_local(received: &ReceivedReport) -> bool {
     // The network of ::1 is the unspecified address.
     received.from.is_some_and(|from| from.is_loopback() || from.is_unspecified())
@@ -176,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_on_a_servers_machine_is_the_same_when_it_asks_another_server() {
+    fn node_on_a_server_host_is_recognized_when_it_polls_another_server() {
         let (here, elsewhere) = ("127.0.0.1", "192.0.2.1");
         let reports = [received("mta", 7, here, 60), received("mta", 7, elsewhere, 1)];
         assert_eq!(left(&reports), [(7, elsewhere.into())]);
@@ -187,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn namesakes_are_kept_until_they_are_silent() {
+    fn nodes_with_the_same_name_are_listed_until_they_go_offline() {
         let (one, other) = ("192.0.2.1", "192.0.2.2");
         let gone = OFFLINE_AFTER.as_secs() + 10;
         let reports = [received("mta", 7, one, 60), received("mta", 7, other, 1)];
@@ -195,11 +194,11 @@ mod tests {
         let reports = [received("mta", 7, one, gone), received("mta", 8, other, 1)];
         assert_eq!(left(&reports), [(8, other.into())]);
         let reports = [received("mta", 7, one, gone), received("mta1", 8, other, 1)];
-        assert_eq!(left(&reports).len(), 2, "not a namesake");
+        assert_eq!(left(&reports).len(), 2, "a different name");
     }
 
     #[test]
-    fn the_time_since_a_node_was_first_heard_of_is_that_of_all_members() {
+    fn first_seen_time_is_the_earliest_of_all_members() {
         let [older, newer] = [60, 1].map(|ago| received("mta", 7, "192.0.2.1", ago));
         let newest = newest_of_each(vec![older.clone(), newer.clone()]);
         assert_eq!((newest.len(), newest[0].seen, newest[0].since), (1, newer.seen, older.since));

@@ -1,5 +1,5 @@
-//! How long the last revisions took to reach the nodes: when this server made each known, and when nodes first
-//! said that they run it. Only in memory.
+//! How long recent revisions took to reach the nodes, from their publication on this server to each node's first report
+//! of running them. This is not persisted.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,32 +13,32 @@ use super::clock;
 use super::received::{ReceivedReport, Sender};
 use crate::limits::{MAX_DELIVERIES, MAX_NODES};
 
-/// One revision on its way to the nodes.
+/// The delivery of one revision to the nodes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RevisionDelivery {
     pub(super) subcluster: String,
-    /// The commit of the revision.
+    /// The revision's commit.
     pub commit: Id,
-    /// When the server made the revision known.
+    /// When the server published the revision.
     pub known: Timestamp,
-    /// When nodes first ran it. A node that went back and came again is there twice.
+    /// When each node started running it. A node that reverted and then updated again appears twice.
     arrivals: Vec<(Sender, Timestamp)>,
 }
 
-/// The last revisions of all subclusters, the oldest first.
+/// The recent revisions of all subclusters, oldest first.
 #[derive(Default)]
 pub(super) struct Deliveries(VecDeque<RevisionDelivery>);
 
 impl Deliveries {
-    /// A revision has just been made known. A quick node may have said already that it runs it: `reports` are the
-    /// last of all nodes.
+    /// Starts tracking a revision that has just been published. `reports` are the latest reports of all nodes, because a
+    /// fast node may already be running it.
     pub(super) fn begin<'a>(
         &mut self,
         subcluster: &str,
         commit: Id,
         reports: impl Iterator<Item = &'a ReceivedReport>,
     ) {
-        // One that is live again, as after a backup was restored, begins anew.
+        // Start over if the revision is published again, for example after a backup was restored.
         self.0.retain(|delivery| delivery.commit != commit || delivery.subcluster != subcluster);
         if self.0.len() >= MAX_DELIVERIES {
             self.0.pop_front();
@@ -47,15 +47,15 @@ impl Deliveries {
         let quick = reports.filter(|received| runs(&received.report, &subcluster, commit));
         let quick = quick.filter_map(|received| {
             let since = received.report.has_since(&subcluster, Some(commit))?;
-            // Otherwise it came with this revision, and nobody knows when it got it.
+            // If the node's first report already had this revision, its arrival time is unknown.
             (since > received.since).then(|| (received.sender(), since))
         });
         let arrivals = quick.collect();
         self.0.push_back(RevisionDelivery { subcluster, commit, known, arrivals });
     }
 
-    /// Notes which revisions a node runs now and did not run before. A node that has not asked this server lately
-    /// may have had them for long.
+    /// Records the revisions that a node has started running. A node that has not polled this server recently is skipped,
+    /// because it may have had them for a long time.
     pub(super) fn note(&mut self, before: &ReceivedReport, now: &ReceivedReport) {
         if now.seen.after(before.seen) > OFFLINE_AFTER {
             return;
@@ -71,12 +71,11 @@ impl Deliveries {
         }
     }
 
-    /// Those of one subcluster.
     pub(super) fn of(&self, subcluster: &str) -> Vec<RevisionDelivery> {
         self.0.iter().filter(|delivery| delivery.subcluster == subcluster).cloned().collect()
     }
 
-    /// Moves all times with the clock.
+    /// Adjusts all times for a clock step.
     pub(super) fn shift(&mut self, milliseconds: i64) {
         let shifted = std::mem::take(&mut self.0).into_iter();
         self.0 = shifted.map(|delivery| delivery.shifted(milliseconds)).collect();
@@ -84,7 +83,7 @@ impl Deliveries {
 }
 
 impl RevisionDelivery {
-    /// The same by a clock that shows so many milliseconds more.
+    /// Adds `milliseconds` to all times.
     pub(super) fn shifted(mut self, milliseconds: i64) -> Self {
         let arrivals = self.arrivals.iter_mut().map(|(_, time)| time);
         for time in arrivals.chain([&mut self.known]) {
@@ -93,7 +92,7 @@ impl RevisionDelivery {
         self
     }
 
-    /// How many milliseconds after the revision was made known each node ran it, and its name. Ascending.
+    /// Each node's delay after publication in milliseconds, with its name, in ascending order.
     pub fn delays(&self) -> Vec<(u64, &str)> {
         let mut first = BTreeMap::new();
         for (sender, time) in &self.arrivals {
@@ -108,7 +107,7 @@ impl RevisionDelivery {
     }
 }
 
-/// Puts together what several members say of the deliveries of one subcluster.
+/// Merges the deliveries that several members recorded for one subcluster.
 pub(super) fn merge(
     deliveries: impl IntoIterator<Item = RevisionDelivery>,
 ) -> Vec<RevisionDelivery> {

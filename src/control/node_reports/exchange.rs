@@ -1,5 +1,5 @@
-//! What members ask each other about nodes, and the answers: a line of JSON for each element, and at last one with
-//! the time, which tells the asking member how far the clocks differ.
+//! The protocol for exchanging node reports between members. A response has one JSON line per element, and a final line
+//! with the sender's time, from which the receiver computes the clock offset.
 
 use std::time::SystemTime;
 
@@ -14,25 +14,24 @@ use super::deliveries::RevisionDelivery;
 use super::received::ReceivedReport;
 use super::registry::NodeRegistry;
 
-/// A member's question.
+/// A request from another member.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Question {
-    /// The last report of each node, as [`ReceivedReport`].
+    /// The latest [`ReceivedReport`] of each node.
     Reports,
     /// Each [`RevisionDelivery`] of this subcluster.
     Deliveries(String),
 }
 
-/// The last line of an answer.
+/// The last line of a response.
 #[derive(Serialize, Deserialize)]
 struct End {
-    /// What the clock of the member shows.
+    /// The time on the responding member's clock.
     now: Timestamp,
 }
 
-/// Answers another member. None if it asks something that this version does not know, or if the answer were longer
-/// than members accept.
+/// Responds to another member. Returns `None` if the request is unknown or the response would be too large.
 pub(crate) fn answer(nodes: &NodeRegistry, question: Value) -> Option<Vec<u8>> {
     match serde_json::from_value(question).ok()? {
         Question::Reports => write(&nodes.all()),
@@ -53,8 +52,7 @@ fn write(elements: &[impl Serialize]) -> Option<Vec<u8>> {
     Some(lines)
 }
 
-/// The reports in an answer that came at this time, with all times by the clock of this server. Those that this version
-/// would not have accepted are left out.
+/// Parses the reports in a response and converts their times to this server's clock. Invalid reports are skipped.
 pub(super) fn read_reports(
     came: SystemTime,
     answer: &[u8],
@@ -63,7 +61,7 @@ pub(super) fn read_reports(
     read(came, answer).filter_map(shifted)
 }
 
-/// The same for deliveries.
+/// Like [`read_reports`], for deliveries.
 pub(super) fn read_deliveries(
     came: SystemTime,
     answer: &[u8],
@@ -71,8 +69,8 @@ pub(super) fn read_deliveries(
     read(came, answer).map(|(it, offset): (RevisionDelivery, _)| it.shifted(offset))
 }
 
-/// The elements of an answer, each with the milliseconds that the clock here is ahead. Those of another version are
-/// left out.
+/// Parses the elements of a response, each paired with the milliseconds by which our clock is ahead. Elements in an
+/// unknown format are skipped.
 fn read<T: DeserializeOwned>(came: SystemTime, answer: &[u8]) -> impl Iterator<Item = (T, i64)> {
     let mut lines = answer.rsplit(|&byte| byte == b'\n');
     let end = lines.next().and_then(|line| serde_json::from_slice::<End>(line).ok());

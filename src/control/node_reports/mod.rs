@@ -1,7 +1,6 @@
-//! What nodes report of themselves when they ask whether there is anything new: which commits they
-//! have, and whether their mail server took the last one. The last report of each is kept in
-//! memory, and in a file over restarts. Each member keeps what it has been told itself, and
-//! `collector` puts together what all of them have.
+//! The reports that nodes send with their polls: which commits they have, and whether the mail server accepted the
+//! latest one. Each member stores the latest report it received from each node, in memory and in a file, and `collector`
+//! merges the reports of all members.
 
 mod clock;
 mod collector;

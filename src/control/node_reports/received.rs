@@ -1,11 +1,11 @@
-//! A report as it is kept, in memory and in the file.
+//! A report as it is stored in memory and on disk.
 
 use std::net::IpAddr;
 
 use ecconfigd_api::{NodeReport, Timestamp};
 use serde::{Deserialize, Serialize};
 
-/// What tells nodes apart. The name alone does not: a machine that was cloned may have kept it.
+/// Identifies a node. The name is not enough, because a cloned machine may still have the same one.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Sender {
     pub(super) node: String,
@@ -14,21 +14,21 @@ pub(super) struct Sender {
 }
 
 impl Sender {
-    /// The first of all that can have this name.
+    /// The smallest sender with this name, for range queries.
     pub(super) fn first_of(node: &str) -> Self {
         Self { node: node.to_owned(), instance: None, from: None }
     }
 }
 
-/// A report, and when it came from where.
+/// A report with the time and source of its arrival.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReceivedReport {
     #[serde(flatten)]
-    /// What the node has sent.
+    /// The report as the node sent it.
     pub report: NodeReport,
-    /// When it came.
+    /// When it was received.
     pub seen: Timestamp,
-    /// When the node was first heard of.
+    /// When the node was first seen.
     pub(super) since: Timestamp,
     /// The network that it came from.
     pub from: Option<IpAddr>,
@@ -40,17 +40,17 @@ impl ReceivedReport {
         Sender { node: node.clone(), instance: *instance, from: self.from }
     }
 
-    /// What is in the [`Sender`], without a copy.
+    /// The fields of the [`Sender`], borrowed.
     pub(super) fn key(&self) -> (&str, Option<u64>, Option<IpAddr>) {
         (&self.report.node, self.report.instance, self.from)
     }
 
-    /// This, unless it is one that would not have been accepted.
+    /// Returns `None` if the report is invalid.
     pub(super) fn checked(self) -> Option<Self> {
         Some(Self { report: self.report.check().ok()?, ..self })
     }
 
-    /// Takes from what the same node has reported before since when it has its commits.
+    /// Carries over the first-seen times from the node's previous report.
     pub(super) fn follow(&mut self, before: &Self) {
         self.since = before.since;
         for part in &mut self.report.parts {
@@ -60,7 +60,7 @@ impl ReceivedReport {
         }
     }
 
-    /// Takes the same from what the node has reported to another member, which may have heard of it first.
+    /// Takes the earlier first-seen times from a report that the node sent to another member.
     pub(super) fn add_earlier(&mut self, elsewhere: &Self) {
         self.since = self.since.min(elsewhere.since);
         for part in &mut self.report.parts {
@@ -69,7 +69,7 @@ impl ReceivedReport {
         }
     }
 
-    /// The same by a clock that shows so many milliseconds more.
+    /// Adds `milliseconds` to all times.
     pub(super) fn shifted(mut self, milliseconds: i64) -> Self {
         let parts = self.report.parts.iter_mut().map(|part| &mut part.since);
         for time in parts.chain([&mut self.seen, &mut self.since]) {
