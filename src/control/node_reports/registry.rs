@@ -1,11 +1,10 @@
-//! The last report of each node, in memory, and in a file over a restart. The file is written now and then: the last
-//! seconds may be lost, which the nodes soon report again.
+//! The latest report of each node, in memory and in a file that survives restarts. The file is written with a delay, so
+//! the last few seconds can be lost, but nodes soon report again.
 //!
-//! All nodes have one account, so nothing but the address tells a node from somebody else who has
-//! its password. So one address may report for a limited number of nodes. When there are too many
-//! nodes, the address that reports for most of them loses some: first those that have been silent
-//! for long, then those that were first heard of last. So a flood of invented names replaces
-//! itself, and no real node.
+//! Nodes may share one account, so only the address distinguishes a node from an attacker with its password. Each
+//! address may therefore report for a limited number of nodes. When the registry is full, nodes of the address with the
+//! most nodes are evicted: offline nodes first, then the most recently added. A flood of forged names thus evicts itself
+//! instead of real nodes.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
@@ -30,12 +29,12 @@ use super::deliveries::{Deliveries, RevisionDelivery};
 use super::received::{ReceivedReport, Sender};
 use crate::limits::{MAX_NODES, MAX_NODES_PER_ADDRESS, NODE_FORGOTTEN_AFTER, NODES_SAVE_DELAY};
 
-/// The last reports of all nodes.
+/// The latest reports of all nodes that poll this server.
 pub struct NodeRegistry {
     reports: Mutex<Reports>,
     changed: Notify,
     is_unsaved: AtomicBool,
-    /// The file that keeps them over a restart. Locked while it is written.
+    /// The file that persists the reports. Locked while it is being written.
     file: Mutex<PathBuf>,
 }
 
@@ -49,12 +48,12 @@ struct Reports {
 }
 
 impl NodeRegistry {
-    /// The nodes that this file has, which need not be there. Blocks.
+    /// Loads the reports from `file`, if it exists. Blocks.
     pub(crate) fn load(file: PathBuf) -> Self {
         let mut reports = Reports::default();
         let now = clock::now();
         for mut received in read_file(&file) {
-            // The clock may have been ahead then, or be behind now.
+            // The clock may have been set back since the file was written.
             received.seen = received.seen.min(now);
             reports.insert(received, MAX_NODES, MAX_NODES);
         }
@@ -62,7 +61,7 @@ impl NodeRegistry {
         Self { reports, changed, is_unsaved, file: file.into() }
     }
 
-    /// Keeps a report in the place of the one that the node sent before.
+    /// Stores a report, replacing the node's previous one.
     pub fn receive(&self, mut report: NodeReport, client: IpAddr) {
         let now = clock::now();
         report.parts.iter_mut().for_each(|part| part.since = now);
@@ -73,7 +72,7 @@ impl NodeRegistry {
         self.changed.notify_one();
     }
 
-    /// Forgets what a node has said. Returns whether it had said anything.
+    /// Removes a node's reports. Returns whether there were any.
     pub fn forget(&self, node: &str) -> bool {
         let mut reports = self.lock();
         let senders: Vec<Sender> = reports
@@ -92,25 +91,25 @@ impl NodeRegistry {
         is_known
     }
 
-    /// The reports of all nodes that are not forgotten yet, sorted by the names of the nodes.
+    /// All reports that have not expired, sorted by node name.
     pub fn all(&self) -> Vec<ReceivedReport> {
         let mut reports = self.lock();
         reports.remove_silent();
         reports.by_sender.values().cloned().collect()
     }
 
-    /// This server has just made a revision of a subcluster known.
+    /// Records that this server has just published a revision.
     pub(crate) fn revision_made_known(&self, subcluster: &str, commit: Id) {
         let Reports { deliveries, by_sender, .. } = &mut *self.lock();
         deliveries.begin(subcluster, commit, by_sender.values());
     }
 
-    /// How the last revisions of a subcluster have reached the nodes that ask this server.
+    /// The deliveries of a subcluster's recent revisions to the nodes that poll this server.
     pub(super) fn deliveries(&self, subcluster: &str) -> Vec<RevisionDelivery> {
         self.lock().deliveries.of(subcluster)
     }
 
-    /// Saves changes for as long as the process runs, each a while after it was made.
+    /// Saves the reports shortly after each change.
     pub(crate) async fn save_changes(self: Arc<Self>) {
         loop {
             self.changed.notified().await;
@@ -120,7 +119,7 @@ impl NodeRegistry {
         }
     }
 
-    /// Writes the file if anything has changed since it was written. Blocks.
+    /// Writes the file if there are unsaved changes. Blocks.
     pub fn save(&self) {
         let file = self.file.lock();
         if self.is_unsaved.swap(false, Ordering::Relaxed) {
@@ -158,8 +157,8 @@ impl Reports {
         self.by_sender.insert(sender, received);
     }
 
-    /// Removes what others of the same name have reported before they fell silent: mostly it was the
-    /// same node, with another address or before it was set up anew.
+    /// Removes offline entries with the same name. They are usually the same node, before its address changed or before it
+    /// was reinstalled.
     fn remove_predecessors(&mut self, sender: &Sender) {
         let gone = clock::now().minus(OFFLINE_AFTER);
         let namesakes = self.by_sender.range(Sender::first_of(&sender.node)..);
@@ -180,8 +179,7 @@ impl Reports {
         Some(received)
     }
 
-    /// Removes a sixteenth of the nodes that this network reports for, so that the next report need
-    /// not do it again.
+    /// Evicts a sixteenth of this network's nodes, which amortizes the cost over the following reports.
     fn make_room(&mut self, from: Option<IpAddr>) {
         let gone = clock::now().minus(OFFLINE_AFTER);
         let theirs = self.by_sender.values().filter(|received| received.from == from);
@@ -196,8 +194,8 @@ impl Reports {
         theirs.iter().take(count).for_each(|(.., sender)| _ = self.remove(sender));
     }
 
-    /// Moves all times with the clock if it was set: a host may boot a year behind, and no node has been
-    /// silent for a year because of that.
+    /// Adjusts all times after a clock step. A host may boot with its clock a year behind, and correcting that must not
+    /// make every node look offline.
     fn follow_clock(&mut self) {
         let step = self.clock.step();
         if step != 0 {
@@ -216,15 +214,14 @@ impl Reports {
     }
 }
 
-/// Reads the reports that were saved. A file that cannot be read is no reason not to serve: the log
-/// tells of it, and the nodes will report again.
+/// Reads the saved reports. An unreadable file is only logged, because the nodes will report again.
 fn read_file(path: &Path) -> Vec<ReceivedReport> {
     match fs::read(path).and_then(|text| Ok(serde_json::from_slice::<Vec<_>>(&text)?)) {
         Ok(reports) => reports.into_iter().filter_map(ReceivedReport::checked).collect(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         Err(error) => {
             tracing::warn!(
-                "what nodes have reported before is forgotten, as {} cannot be read: {error}; each node appears again when it asks next",
+                "cannot read the saved node reports from {}: {error}; each node will reappear at its next poll",
                 path.display(),
             );
             Vec::new()
@@ -232,12 +229,13 @@ fn read_file(path: &Path) -> Vec<ReceivedReport> {
     }
 }
 
-/// Replaces the file. A failure is logged, and the next change is written again.
+/// Replaces the file. A failure is logged, and the write is retried after the next change.
 fn write_file(path: &Path, reports: &[ReceivedReport]) {
     let text = serde_json::to_string(reports).expect("reports can be written as JSON");
     if let Err(error) = files::replace(path, &text, 0o640, None) {
         tracing::warn!(
-            "what nodes have reported could not be written to {}: {error}; after a restart, nodes are missing until they ask again",
+            "cannot save the node reports to {}: {error}; after a restart, nodes will be missing until \
+             their next poll",
             path.display(),
         );
     }
@@ -254,7 +252,6 @@ mod tests {
     const MAX: usize = 64;
     const MAX_PER_ADDRESS: usize = 48;
 
-    /// The time that is `seconds` before now.
     fn ago(seconds: u64) -> Timestamp {
         clock::now().minus(Duration::from_secs(seconds))
     }
@@ -283,11 +280,11 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_of_names_replaces_itself_and_no_node() {
+    fn flood_of_forged_names_does_not_evict_real_nodes() {
         let nodes = registry();
         let begun = 100;
         (0..20).for_each(|number| insert(&nodes, received(&format!("mta{number}"), ago(begun), 1)));
-        // Behind the address that the flood comes from.
+        // These share their address with the attacker.
         (0..20)
             .for_each(|number| insert(&nodes, received(&format!("near{number}"), ago(begun), 2)));
         for number in 0..1000 {
@@ -298,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_comes_late_is_heard_all_the_same() {
+    fn new_node_is_accepted_when_the_registry_is_full() {
         let nodes = registry();
         for number in 0..200 {
             insert(&nodes, received(&format!("forged{number}"), ago(50), 1 + number % 3));
@@ -309,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn those_that_have_been_silent_for_long_go_first() {
+    fn offline_nodes_are_evicted_first() {
         let nodes = registry();
         let gone = ago(OFFLINE_AFTER.as_secs() + 10);
         (0..8).for_each(|number| insert(&nodes, received(&format!("gone{number}"), gone, 1)));
@@ -319,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_counted_is_what_is_there() {
+    fn per_address_counts_match_the_entries() {
         let nodes = registry();
         for number in 0..500_u32 {
             let silent = if number % 7 == 0 { NODE_FORGOTTEN_AFTER.as_secs() + 9 } else { 0 };
@@ -332,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_has_been_silent_for_very_long_is_forgotten() {
+    fn old_reports_expire() {
         let nodes = registry();
         insert(&nodes, received("old", ago(NODE_FORGOTTEN_AFTER.as_secs() + 1), 1));
         insert(&nodes, received("new", ago(NODE_FORGOTTEN_AFTER.as_secs() - 60), 1));
@@ -340,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_with_one_name_each_is_kept_until_it_is_silent() {
+    fn nodes_with_the_same_name_are_listed_until_they_go_offline() {
         let nodes = registry();
         let mut twin = received("mta1", ago(0), 1);
         twin.report.instance = Some(7);
@@ -356,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_is_set_makes_no_node_silent() {
+    fn clock_step_does_not_make_nodes_offline() {
         const YEAR: u64 = 365 * 24 * 60 * 60;
         let nodes = registry();
         insert(&nodes, received("mta1", ago(YEAR), 1));
@@ -365,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn who_says_nothing_of_a_reload_takes_nothing_back() {
+    fn report_without_a_reload_result_preserves_the_previous_one() {
         let nodes = registry();
         let client = Ipv4Addr::LOCALHOST.into();
         let mut failed = received("mta1", ago(0), 1);

@@ -1,4 +1,4 @@
-//! Without a leader nothing gets into the log, so each member tells of that by itself, once each time.
+//! Without a leader nothing can be written to the log, so each member reports that outage itself, once per outage.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,23 +12,23 @@ use tokio::time::{Instant, sleep};
 use super::INTERVAL;
 use crate::app::App;
 
-/// No election takes so long.
+/// Longer than any election.
 const PATIENCE: Duration = Duration::from_secs(15);
-/// The pause after an attempt that has failed.
 const PAUSE: Duration = Duration::from_secs(60);
 
-/// Runs for as long as the process does.
+/// Sends a notification whenever the cluster has had no leader for too long.
 pub(crate) async fn watch(app: Arc<App>) {
     let wants = |receiver: &EventReceiver| receiver.wants(EventKind::NoLeader);
     let mut settings = app.settings.subscribe();
     while settings.wait_for(|it| it.settings.receivers.iter().any(wants)).await.is_ok() {
-        // The attempts end with this set, when there is a leader again.
+        // Dropping the set cancels the retries once there is a leader again.
         let (since, mut attempts) = (Instant::now(), JoinSet::new());
         while !app.log.log_status().await.has_leader && !app.log.is_removed() {
             if since.elapsed() > PATIENCE && attempts.is_empty() {
                 let name = app.log.members().own_name();
                 let text = format!(
-                    "{name} knows no leader, so nothing can be changed there: ecconfigd members tells which servers are away"
+                    "{name} has no leader and cannot accept changes. To see which members are unreachable, \
+                     run `ecconfigd members`."
                 );
                 let event = new_event(EventKind::NoLeader, name, &text);
                 attempts = settings
@@ -49,7 +49,7 @@ pub(crate) async fn watch(app: Arc<App>) {
 async fn tell(receiver: EventReceiver, event: Event) {
     while let Err(why) = ecconfigd_notify::send(&receiver, event.clone(), |_| String::new()).await {
         tracing::warn!(
-            "{} was not told that there is no leader, which is tried again: {why}",
+            "cannot notify {} that there is no leader, will retry: {why}",
             receiver.name
         );
         sleep(PAUSE).await;

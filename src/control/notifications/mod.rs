@@ -1,7 +1,7 @@
-//! From what happens to a notification. The leader compares the cluster with what the replicated outbox has noticed
-//! last (`observer`), puts what is new into the log, and sends what waits there (`sender`). So a new leader loses
-//! nothing, and repeats at most what the old one was just sending. Each member watches its own certificate, and tells by
-//! itself when there is no leader (`leaderless`).
+//! Turns events into notifications. The leader compares the cluster's state with the last state recorded in the
+//! replicated outbox (`observer`), writes the differences to the log, and sends pending notifications (`sender`). A new
+//! leader therefore loses nothing, and at most repeats what the old one was sending. Each member monitors its own
+//! certificate, and reports the lack of a leader itself (`leaderless`).
 
 mod leaderless;
 mod observer;
@@ -19,12 +19,12 @@ use self::observer::Observer;
 use self::sender::NotificationSender;
 use crate::app::App;
 
-/// How often the cluster is looked at.
+/// How often the cluster's state is checked.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// How often the members are asked for the nodes. Those that fail within this time are told of together.
+/// How often node reports are collected. Nodes that fail within one interval share a notification.
 const NODES_INTERVAL: Duration = Duration::from_secs(3);
 
-/// Runs for as long as the process does. Nothing is done where nobody wants to be told.
+/// The notification loop. It is idle while no receivers are configured.
 pub(crate) async fn run(app: Arc<App>) {
     let (mut settings, mut sender) = (app.settings.subscribe(), NotificationSender::default());
     let mut nodes_due = Instant::now();
@@ -35,11 +35,11 @@ pub(crate) async fn run(app: Arc<App>) {
         let is_needed = !receivers.is_empty()
             || outbox.noticed("").next().is_some()
             || outbox.notifications().any(|(_, it)| !it.is_over);
-        // Without the settings, all receivers would seem to be gone.
+        // Without the settings, all receivers would appear to have been removed.
         let has_settings =
             app.store.get_if_open(ecconfigd_momentum::GLOBAL).is_some() && !active.is_locked();
         if is_needed && has_settings && app.log.impairment().is_none() {
-            // A leader that is cut off, or has just begun, does not know what has been sent.
+            // A partitioned or newly elected leader may not know what has already been sent.
             let leads = app.log.is_leader() && app.log.catch_up().await.is_ok();
             observe(&app, receivers, leads, &mut nodes_due).await;
             if leads {
@@ -73,9 +73,7 @@ async fn observe(
     let changes = task::spawn_blocking(move || observer.look(leads, reports.as_deref())).await;
     for change in changes.unwrap_or_default() {
         if let Err(error) = app.log.change_outbox(change).await {
-            return tracing::debug!(
-                "an event is not in the log yet, and is noticed again: {error}"
-            );
+            return tracing::debug!("cannot record an event in the log, will retry: {error}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What has happened since the outbox has noticed it last. Everything here blocks.
+//! Detects what has changed since the state recorded in the outbox. Everything here blocks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,16 +17,16 @@ use crate::app::App;
 use crate::fleet::{self, FleetRow};
 use crate::node_reports::AllReports;
 
-/// More new revisions than this are one event.
+/// A larger batch of new revisions is reported as a single event.
 const MAX_SINGLE_COMMITS: u64 = 20;
-/// Maximum number of observations in one entry of the log.
+/// Maximum number of observations in one log entry.
 const MAX_OBSERVATIONS: usize = 500;
 /// Maximum number of nodes that an event names.
 const MAX_NAMED: usize = 20;
-/// When the end of a certificate is announced, in days before it. The server renews its own ones earlier.
+/// Days before a certificate expires at which to notify. The server renews its own certificates earlier.
 const CERTIFICATE_DAYS: [i64; 5] = [1, 3, 7, 14, 28];
 
-/// One look at the cluster.
+/// One pass over the cluster's state.
 pub(super) struct Observer {
     pub(super) app: Arc<App>,
     pub(super) outbox: Outbox,
@@ -34,7 +34,7 @@ pub(super) struct Observer {
 }
 
 impl Observer {
-    /// The entries for what is new.
+    /// The outbox changes for all new events.
     pub(super) fn look(&self, leads: bool, reports: Option<&AllReports>) -> Vec<OutboxChange> {
         let mut changes = Vec::from_iter(self.certificate());
         if !leads {
@@ -52,7 +52,7 @@ impl Observer {
         changes.extend(
             self.forget(EventKind::Commit, |name| names.iter().all(|it| it.as_str() != name)),
         );
-        // Whoever asks for a kind again later is not told what has happened meanwhile.
+        // Drop the state of unwanted kinds, so that subscribing again later does not report a backlog.
         let unwanted = EventKind::VARIANTS.iter().filter(|kind| !self.is_wanted(**kind));
         changes.extend(unwanted.filter_map(|kind| self.forget(*kind, |_| true)));
         changes
@@ -67,7 +67,7 @@ impl Observer {
         let Head { revision: newest, commit, .. } = subcluster.snapshot().head?;
         let observation = self.observe(kind, name, Some(format!("{newest} {commit}")))?;
         let last = observation.from.as_ref().and_then(|it| it.split(' ').next()?.parse().ok());
-        // Who has just asked for commits is not told of the history, and neither is anybody of that of a copy.
+        // Existing history is not reported, either to a new subscriber or for a copied subcluster.
         let last = last.unwrap_or(newest);
         let steps: Vec<(u64, u64)> = match newest.checked_sub(last).filter(|new| *new > 0) {
             _ if observation.from.is_none() => Vec::new(),
@@ -75,7 +75,7 @@ impl Observer {
                 (last..newest).map(|before| (before, before + 1)).collect()
             }
             Some(_) => vec![(last, newest)],
-            // A merge has given the revisions other numbers.
+            // A merge has renumbered the revisions.
             None => vec![(newest - 1, newest)],
         };
         let event = |(previous, number): (u64, u64)| {
@@ -102,7 +102,7 @@ impl Observer {
     fn stopped_rollout(&self, subcluster: &Subcluster) -> Option<OutboxChange> {
         let (kind, name, snapshot) =
             (EventKind::RolloutStopped, subcluster.name().as_str(), subcluster.snapshot());
-        // A newer revision may have taken its place already.
+        // A newer revision may already have superseded the stopped one.
         let underway = &snapshot.overrides.rollouts.as_ref()?.underway;
         let rollout = underway.iter().rfind(|it| it.is_stopped() || it.attempt > 0)?;
         let RolloutState::Stopped(why) = &rollout.state else { return None };
@@ -113,7 +113,7 @@ impl Observer {
         )?;
         let facts = browse::facts(subcluster, rollout.target.revision).ok()?;
         let text = format!(
-            "Revision {} of {name} by {} has stopped in wave {}: {why}",
+            "Rollout of revision {} of {name} by {} stopped in wave {}: {why}",
             facts.number,
             self.app.author(name, &facts),
             rollout.wave() + 1
@@ -125,7 +125,7 @@ impl Observer {
         ))
     }
 
-    /// The nodes that have failed anew, and those that have recovered.
+    /// The changes for nodes that have newly failed and for nodes that have recovered.
     fn nodes(&self, reports: &AllReports) -> [Option<OutboxChange>; 2] {
         let rows = fleet::rows(&self.app, reports);
         let failed = rows.iter().filter(|row| row.state() == NodeState::Failed);
@@ -155,13 +155,10 @@ impl Observer {
         let with = culprit.as_ref().map(|(name, it)| {
             format!(" with revision {} of {name} by {}", it.number, self.app.author(name, it))
         });
-        let more = if others.is_empty() {
-            String::new()
-        } else {
-            format!(", and so have {} more", others.len())
-        };
+        let more =
+            if others.is_empty() { String::new() } else { format!(" (and {} more)", others.len()) };
         let text = format!(
-            "{} has failed{}{more}: {}",
+            "{}{more} failed{}: {}",
             first.node(),
             with.unwrap_or_default(),
             first.reason()
@@ -182,13 +179,13 @@ impl Observer {
         let observation =
             self.observe(kind, name, Some(format!("{} {days}", pair.expiry_date())))?;
         let text = format!(
-            "The certificate of {name} ends on {}: put a new one into /var/ecconfigd/apache",
+            "The certificate of {name} expires on {}. Install a new one in /var/ecconfigd/apache.",
             pair.expiry_date()
         );
         Some(self.notice(kind, vec![observation], vec![self.event(kind, &text, None)]))
     }
 
-    /// None if this is as it was, or nobody wants to know.
+    /// Returns `None` if the value is unchanged or no receiver wants this kind of event.
     fn observe(&self, kind: EventKind, what: &str, to: Option<String>) -> Option<Observation> {
         let key = format!("{}/{what}", <&str>::from(kind));
         let from = self

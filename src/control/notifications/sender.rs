@@ -1,4 +1,4 @@
-//! Sends what waits in the outbox: one notification at a time to each receiver, so that one that hangs delays no other.
+//! Sends pending notifications, one at a time per receiver, so that a hung receiver does not delay the others.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,28 +12,28 @@ use tokio::task::{self, JoinSet};
 
 use crate::app::App;
 
-/// The pause after the first attempt, which doubles up to the second value.
+/// The initial and the maximum backoff between attempts.
 const PAUSES: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(600)];
-/// Seconds after its event from which a notification that fails is given up.
+/// A failing notification is abandoned this many seconds after its event.
 const GIVE_UP_AFTER: i64 = 24 * 60 * 60;
 
-/// The attempts of this leader.
+/// This leader's delivery attempts.
 #[derive(Default)]
 pub(super) struct NotificationSender {
     running: JoinSet<()>,
-    /// The receiver of each of these tasks.
+    /// The receiver that each running task is sending to.
     busy: HashMap<task::Id, String>,
-    /// By their keys, when notifications were tried last and how long the pause after that is.
+    /// The time of the last attempt and the current backoff, by notification key.
     tried: HashMap<String, (Instant, Duration)>,
 }
 
 impl NotificationSender {
-    /// Starts an attempt for each receiver that has none running and something due.
+    /// Starts an attempt for each idle receiver that has a notification due.
     pub(super) fn start_due(&mut self, app: &Arc<App>, receivers: &[EventReceiver]) {
         let outbox = app.log.state().outbox.clone();
         let mut waiting: Vec<_> = outbox.notifications().filter(|(_, it)| !it.is_over).collect();
         self.tried.retain(|key, _| waiting.binary_search_by_key(&key, |(key, _)| key).is_ok());
-        // One that a receiver never takes must not keep the later ones from being tried.
+        // A notification that always fails must not starve later ones.
         waiting.sort_by_key(|(key, _)| self.tried.get(*key).map(|(when, _)| *when));
         for (key, notification) in waiting {
             let (name, last) = (&notification.receiver, self.tried.get(key));
@@ -55,7 +55,7 @@ impl NotificationSender {
         }
     }
 
-    /// Returns when an attempt has ended; never while there is none.
+    /// Waits for an attempt to finish. Never returns if none is running.
     pub(super) async fn finished(&mut self) {
         match self.running.join_next_with_id().await {
             Some(ended) => {
@@ -80,25 +80,27 @@ async fn attempt(
         })
         .await
         .err(),
-        None => Some("it is not in the settings any more".to_owned()),
+        None => Some("the receiver was removed from the settings".to_owned()),
     };
     let age = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().cast_signed() - event.time;
     let is_over =
         failure.is_none() || age > GIVE_UP_AFTER || receiver.is_none() && before.is_some();
     let Event { event: kind, id, .. } = event;
     match &failure {
-        None => tracing::debug!("{name} was told of the event {kind} {id}"),
-        Some(why) if is_over => tracing::error!(
-            "{name} was not told of the event {kind} {id}, which is given up: {why}"
-        ),
+        None => tracing::debug!("notified {name} of {kind} event {id}"),
+        Some(why) if is_over => {
+            tracing::error!("cannot notify {name} of {kind} event {id}, giving up: {why}")
+        }
         Some(_) if failure == before => return,
         Some(why) => tracing::warn!(
-            "{name} was not told of the event {kind} {id}, which is tried again for a day: {why}"
+            "cannot notify {name} of {kind} event {id}, will retry for up to a day: {why}"
         ),
     }
     if let Err(error) = app.log.change_outbox(OutboxChange::Attempt { key, failure, is_over }).await
     {
-        tracing::debug!("{name} may be told of the event {id} again: {error}");
+        tracing::debug!(
+            "cannot record the attempt to notify {name} of event {id}, so it may be sent twice: {error}"
+        );
     }
 }
 
@@ -109,6 +111,6 @@ fn details(app: &App, event: &Event) -> Option<String> {
     };
     let subcluster = app.store.get(event.subcluster.as_deref()?).ok()?;
     let (patch, is_whole) = browse::patch_between(&subcluster, from, to).ok()?;
-    let rest = if is_whole { "" } else { "\nLarge and binary files are left out.\n" };
+    let rest = if is_whole { "" } else { "\nLarge and binary files are omitted.\n" };
     Some(format!("{}\n\n{patch}{rest}", browse::facts(&subcluster, to).ok()?.message))
 }

@@ -1,4 +1,4 @@
-//! What the journal is told of a push.
+//! The journal entries for a push.
 
 use ecconfigd_base::events;
 use ecconfigd_git::protocol::RefCommand;
@@ -10,7 +10,7 @@ use crate::caller::Caller;
 use crate::error::Error;
 
 impl Push<'_> {
-    /// Tells what has become of a command.
+    /// Logs the outcome of a command.
     pub fn log(&self, command: &RefCommand, verdict: &Verdict, outcome: &CommandOutcome) {
         let Self { caller: Caller { account, client, .. }, subcluster, .. } = self;
         let (who, name, reference) = (&account.name, subcluster.name(), &command.name);
@@ -46,7 +46,7 @@ impl Push<'_> {
                 subcluster = %name,
                 reference,
                 commit = %command.old,
-                "{who} deleted {reference} of {name} from {client}; it was {}",
+                "{who} deleted {reference} of {name} from {client} (was {})",
                 command.old,
             ),
             Ok(_) => tracing::info!(
@@ -57,13 +57,13 @@ impl Push<'_> {
                 reference,
                 commit = %command.new,
                 paths,
-                "{who} changed {reference} of {name} from {client} to {}: {paths}",
+                "{who} updated {reference} of {name} to {} from {client}: {paths}",
                 command.new,
             ),
         }
     }
 
-    /// Tells the journal of mistakes that have gone live. That of a refused push has them as the reason.
+    /// Logs the diagnostics of a committed revision. For a rejected push, they are part of the logged reason.
     pub(crate) fn log_findings(
         &self,
         commands: &[RefCommand],
@@ -85,7 +85,7 @@ impl Push<'_> {
                 revision,
                 reason,
                 found,
-                "{who} had revision {revision} of {name} go live from {client} although it is invalid ({found}): {reason}",
+                "{who} forced invalid revision {revision} of {name} from {client} ({found}): {reason}",
             ),
             None if !found.is_empty() => tracing::info!(
                 account = who,
@@ -93,33 +93,33 @@ impl Push<'_> {
                 subcluster = %name,
                 revision,
                 found,
-                "revision {revision} of {name} has what may be a mistake: {found}",
+                "revision {revision} of {name} was committed with validation warnings: {found}",
             ),
             None => {}
         }
     }
 
-    /// Tells why a push has failed: the client does not learn all of it.
+    /// Logs the full cause of a failure, which the client does not see.
     pub(crate) fn log_failure(&self, error: &Error) {
         let Self { caller: Caller { account, client, .. }, subcluster, .. } = self;
         let (who, name, cause) = (&account.name, subcluster.name(), error.chain());
         if error.is_ours() {
             let message_id = error.event();
-            tracing::error!(message_id, account = who, %client, subcluster = %name, "push of {who} to {name} failed: {cause}");
+            tracing::error!(message_id, account = who, %client, subcluster = %name, "push by {who} to {name} failed: {cause}");
         } else {
-            tracing::debug!(account = who, %client, subcluster = %name, "push of {who} to {name} refused: {cause}");
+            tracing::debug!(account = who, %client, subcluster = %name, "rejected push by {who} to {name}: {cause}");
         }
     }
 
-    /// Warns that revision numbers have changed their meaning.
+    /// Warns that revision numbers now refer to different commits.
     pub(crate) fn warn_renumbered(&self, revisions: usize) {
         let (who, name) = (&self.caller.account.name, self.subcluster.name());
         tracing::warn!(
             account = who,
             subcluster = %name,
             revisions,
-            "the merge that {who} pushed to {name} has the old head as its second parent: \
-             the last {revisions} revision numbers now name other commits; use commit ids for those",
+            "{who} pushed a merge to {name} whose second parent is the old head, so the last {revisions} \
+             revision numbers now refer to different commits; use commit IDs for those revisions",
         );
     }
 }

@@ -1,4 +1,4 @@
-//! One push, from its bytes to its report: received into a quarantine, judged, proposed.
+//! Handles a push: receives it into a quarantine, validates it, proposes it to the log, and reports the result.
 
 mod log;
 mod options;
@@ -31,20 +31,20 @@ use crate::rollouts;
 /// receive-pack.c).
 const ATOMIC_FAILURE: &str = "atomic push failure";
 
-/// Maximum number of references that change together unless the client asks for it: each takes an open file.
+/// Maximum number of references updated together in a non-atomic push. Each needs an open file.
 const MAX_TOGETHER: usize = 64;
 
 /// A push to a subcluster.
 pub struct Push<'a> {
     /// The server that receives it.
     pub app: &'a App,
-    /// Whose references it changes.
+    /// The subcluster whose references are updated.
     pub subcluster: &'a Subcluster,
-    /// Whose rights apply, and whom the log names.
+    /// The caller to authorize and to log.
     pub caller: &'a Caller,
 }
 
-/// What a push brings beside the values of references.
+/// The parts of a push other than its reference updates.
 #[derive(Clone, Copy)]
 struct Pushed<'a> {
     quarantine: Option<&'a Quarantine>,
@@ -65,15 +65,14 @@ impl<'a> Pushed<'a> {
 }
 
 impl Push<'_> {
-    /// Does the push, and returns the report for the client. `used_quarantine` is set to the
-    /// quarantine whose pack has been taken in, for the caller to remove: only directories are left
-    /// of it. The quarantine of a refused push is removed here. Ends early when the client does not
-    /// wait any more (`is_wanted`), unless the change has been proposed. Calls `only_waits` when a small
-    /// push has nothing left to do but to wait for the log. Blocks.
+    /// Processes the push and returns the report for the client. Blocks.
+    ///
+    /// If the pack is accepted, `used_quarantine` is set to the emptied quarantine for the caller to remove. A rejected
+    /// push's quarantine is removed here. The push is canceled when `is_wanted` returns false, unless it has already been
+    /// proposed. `only_waits` is called when a small push has nothing left to do but wait for the log.
     ///
     /// # Errors
-    /// If the request is malformed, or the client has gone away. Whatever is wrong with the push
-    /// itself is in the report.
+    /// If the request is malformed or the client has disconnected. Problems with the push itself are in the report.
     pub fn run(
         &self,
         input: impl BufRead,
@@ -113,7 +112,7 @@ impl Push<'_> {
         let pusher = Pusher { force_invalid, ..self.pusher(&keyed) };
         let mut judgement =
             match self.judge(quarantine.as_ref(), &request.commands, pusher, is_wanted) {
-                // The settings are in another repository, and git would hide a status.
+                // The settings are in another repository. Use the report, because git would hide an HTTP error.
                 Err(error @ repository::Error::Unreadable { .. }) => {
                     return Ok(self.refuse(&request, error.into()));
                 }
@@ -130,7 +129,7 @@ impl Push<'_> {
             only_waits();
         }
         let outcomes = self.decide(&request, &judgement, quarantine.as_ref(), &options);
-        // Another member's commit has come first.
+        // A commit through another member won the race.
         if matches!(&outcomes[..], [Err(why)] if why.code == ErrorCode::Stale)
             && let Some(report) = rebase()
         {
@@ -142,7 +141,7 @@ impl Push<'_> {
         Ok(self.report_of(&request, &judgement, outcomes))
     }
 
-    /// Refuses all commands before the pack is looked at.
+    /// Rejects all commands without reading the pack.
     fn refuse(&self, request: &PushRequest, error: Error) -> Vec<u8> {
         let refused = |_: &RefCommand| Verdict::Refused(error.problem());
         let verdicts = request.commands.iter().map(refused).collect();
@@ -175,11 +174,11 @@ impl Push<'_> {
         Ok(judgement)
     }
 
-    /// Returns a report that tells why the push could not be received: git takes a status for a
-    /// broken connection and prints "Everything up-to-date". Blocks.
+    /// Returns a report of why the push could not be received. git treats an HTTP error here as a broken connection and
+    /// prints "Everything up-to-date". Blocks.
     ///
     /// # Errors
-    /// The same failure if the client wants no report.
+    /// `failure`, if the client did not request a report.
     pub fn fail(&self, input: impl BufRead, failure: Error) -> Result<Vec<u8>, Error> {
         match PushRequest::parse(input) {
             Ok((request, _)) if request.reporting == Reporting::Status => {
@@ -189,8 +188,8 @@ impl Push<'_> {
         }
     }
 
-    /// The nodes whose files this caller may not write, as they have keys. Sorted. Administrators may write all files,
-    /// and a node with a key its own alone.
+    /// The sorted names of the nodes that have keys, whose files the shared node password may not write. Empty for
+    /// administrators, who may write all files, and for nodes with keys, which may only write their own.
     fn nodes_with_keys(&self) -> Vec<String> {
         if self.caller.is_administrator() || self.caller.node.is_some() {
             return Vec::new();
@@ -255,8 +254,8 @@ impl Push<'_> {
         outcomes
     }
 
-    /// Changes references that do not depend on each other: many with one entry of the log and, if one of
-    /// them is in the way of the others, each half of them by itself.
+    /// Updates independent references in batches of one log entry each. If one reference fails a batch, the batch is
+    /// bisected.
     fn change_each(&self, commands: &[RefCommand], pushed: Pushed<'_>) -> Vec<CommandOutcome> {
         use repository::Error::{BadRef, Locked, Stale};
         let halves = || {
@@ -273,7 +272,7 @@ impl Push<'_> {
         }
     }
 
-    /// The outcome of each command, which is logged. `changed` are the outcomes of those that are allowed.
+    /// Logs and returns the outcome of each command. `changed` has the outcomes of the allowed commands.
     fn outcomes(
         &self,
         request: &PushRequest,
@@ -284,7 +283,9 @@ impl Push<'_> {
         judged
             .map(|(command, verdict)| {
                 let outcome = match verdict {
-                    Verdict::Allowed { .. } => changed.next().expect("each allowed one has one"),
+                    Verdict::Allowed { .. } => {
+                        changed.next().expect("each allowed command has an outcome")
+                    }
                     Verdict::Refused(reason) => Err(reason.clone()),
                 };
                 self.log(command, verdict, &outcome);
@@ -293,7 +294,7 @@ impl Push<'_> {
             .collect()
     }
 
-    /// Changes the references of all commands together.
+    /// Updates the references of all commands atomically.
     fn propose(
         &self,
         commands: &[RefCommand],
@@ -314,27 +315,28 @@ impl Push<'_> {
         Ok(applied)
     }
 
-    /// Skips the waves of a new revision if that is asked for, and records who has deviated from the settings.
+    /// Skips the waves of a new revision if requested, and audits any override of the rollout settings.
     fn deviate_from_waves(&self, boot: &RefCommand, options: &PushOptions) {
         let Self { app, subcluster, caller } = *self;
         let name = subcluster.name();
         let record = |what| app.log.audit(caller.audit_record(what));
         if options.plan.is_some() {
-            record(format!("gave a revision of {name} waves of its own"));
+            record(format!("set custom waves for a revision of {name}"));
         }
         if options.now {
             match rollouts::skip_waves(app, subcluster, boot.new, &caller.author()) {
-                Ok(()) => record(format!("let all nodes of {name} have a revision at once")),
-                // The revision is committed, and the client must be told so.
+                Ok(()) => record(format!("skipped the waves for a revision of {name}")),
+                // The revision is committed, so the push must still report success.
                 Err(error) => tracing::error!(
                     subcluster = %name,
-                    "the waves of the new revision of {name} could not be skipped; eccfg rollout promote does that: {error}",
+                    "cannot skip the waves for the new revision of {name}: {error}; run `eccfg rollout \
+                     promote --subcluster {name}`",
                 ),
             }
         }
     }
 
-    /// The outcome that the client is told.
+    /// Converts a result to the outcome for the client.
     fn outcome(&self, result: Result<Applied, repository::Error>) -> CommandOutcome {
         match result {
             Ok(applied) => Ok(applied),
@@ -374,11 +376,10 @@ impl Push<'_> {
         }
     }
 
-    /// Commits a change that the server itself has prepared. It is judged and logged like a push.
-    /// Blocks.
+    /// Commits a change that the server has prepared. It is validated and logged like a push. Blocks.
     ///
     /// # Errors
-    /// If the change is refused or could not be committed.
+    /// If the change is rejected or cannot be committed.
     pub fn commit(&self, prepared: &PreparedChange) -> Result<(), Error> {
         let PreparedChange { change, quarantine } = prepared;
         let command = |RefUpdate { name, old, new }| RefCommand { old, new, name };
@@ -392,10 +393,10 @@ impl Push<'_> {
         .map(drop)
     }
 
-    /// The same for any commands, which succeed or fail together. Blocks.
+    /// Like [`Self::commit`], for arbitrary commands, which are applied atomically. Blocks.
     ///
     /// # Errors
-    /// If one is refused, or they could not be committed.
+    /// If a command is rejected or the change cannot be committed.
     pub fn commit_commands(
         &self,
         commands: &[RefCommand],
@@ -404,7 +405,7 @@ impl Push<'_> {
         options: &PushOptions,
     ) -> Result<Applied, Error> {
         let force_invalid = options.force_invalid.as_deref();
-        // Which node's files they change was judged when the server took those.
+        // Access to each node's files was authorized when the server received them.
         let pusher = Pusher { source, force_invalid, ..self.pusher(&[]) };
         let judgement = self.judge(quarantine, commands, pusher, &|| true)?;
         for verdict in &judgement.verdicts {

@@ -1,32 +1,32 @@
-//! What a person may say with a push: `git push -o force-invalid=REASON`, `-o now`, `-o waves=…` and `-o bake=…`.
+//! Push options: `git push -o force-invalid=REASON`, `-o now`, `-o waves=…` and `-o bake=…`.
 
 use ecconfigd_fleet::rollout::PlanRequest;
 use ecconfigd_git::protocol::{BAKE, FORCE_INVALID, NOW, WAVES};
 use ecconfigd_settings::MAX_BAKE;
 
-/// Maximum number of characters of a reason, which is kept with the revision.
+/// Maximum length of a reason, in characters. The reason is stored with the revision.
 const MAX_REASON: usize = 200;
-/// Maximum number of waves that can be asked for.
+/// Maximum number of custom waves.
 const MAX_WAVES: usize = 16;
 
 /// The options of a push.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct PushOptions {
-    /// Why the configuration is to go live although it is invalid.
+    /// The reason for committing an invalid configuration.
     pub(crate) force_invalid: Option<String>,
-    /// Whether all nodes are to have the new revision at once, although there are waves.
+    /// Whether to skip the waves and assign the revision to all nodes immediately.
     pub(crate) now: bool,
-    /// How the new revision is to go out, if not as the settings say.
+    /// A rollout plan that overrides the settings.
     pub(crate) plan: Option<PlanRequest>,
-    /// Options that this server does not have, a sentence for each.
+    /// A warning line for each unknown option.
     pub unknown: Vec<String>,
 }
 
 impl PushOptions {
-    /// Reads them.
+    /// Parses the options.
     ///
     /// # Errors
-    /// A sentence for the person, if a value is missing or wrong.
+    /// A message for the user if a value is missing or invalid.
     pub fn read(options: &[String]) -> Result<Self, String> {
         let mut read = Self::default();
         for option in options {
@@ -39,7 +39,7 @@ impl PushOptions {
             }
         }
         match read.now && read.plan.is_some() {
-            true => Err(format!("{NOW} contradicts {WAVES} and {BAKE}: leave one out")),
+            true => Err(format!("{NOW} cannot be combined with {WAVES} or {BAKE}")),
             false => Ok(read),
         }
     }
@@ -48,9 +48,9 @@ impl PushOptions {
 fn reason(text: &str) -> Result<String, String> {
     let reason = text.replace(char::is_control, " ").trim().to_owned();
     match reason.chars().count() {
-        0 => Err(format!("say why: {FORCE_INVALID}=REASON")),
+        0 => Err(format!("{FORCE_INVALID} requires a reason: {FORCE_INVALID}=REASON")),
         1..=MAX_REASON => Ok(reason),
-        _ => Err(format!("the reason has more than {MAX_REASON} characters")),
+        _ => Err(format!("the reason for {FORCE_INVALID} is longer than {MAX_REASON} characters")),
     }
 }
 
@@ -59,19 +59,23 @@ fn waves(text: &str) -> Result<Vec<String>, String> {
     let waves: Vec<String> = words.map(str::to_owned).collect();
     match waves.len() {
         1..=MAX_WAVES => Ok(waves),
-        _ => Err(format!("name 1 to {MAX_WAVES} waves, such as {WAVES}=canary,10%,50%")),
+        _ => {
+            Err(format!("{WAVES} must list 1 to {MAX_WAVES} waves, such as {WAVES}=canary,10%,50%"))
+        }
     }
 }
 
 fn bake(text: &str) -> Result<u32, String> {
     let seconds = text.parse().ok().filter(|seconds| *seconds <= MAX_BAKE);
-    seconds.ok_or_else(|| format!("{BAKE} is a number of seconds from 0 to {MAX_BAKE}"))
+    seconds.ok_or_else(|| format!("{BAKE} must be a number of seconds from 0 to {MAX_BAKE}"))
 }
 
 fn unknown(name: &str) -> String {
     let name: String = name.chars().take(40).collect();
     format!(
-        "the push option {name:?} has no effect here; there is {FORCE_INVALID}=REASON, {NOW}, {WAVES}=LIST and {BAKE}=SECONDS\n"
+        "warning: ignoring unknown push option {name:?} (supported: {FORCE_INVALID}=REASON, {NOW}, \
+         {WAVES}=LIST, {BAKE}=SECONDS)\n\
+         "
     )
 }
 
@@ -93,22 +97,28 @@ mod tests {
             Some("the module=x is new".into())
         );
         for option in ["force-invalid", "force-invalid=", "force-invalid= \t"] {
-            assert_eq!(read(option).unwrap_err(), "say why: force-invalid=REASON");
+            assert_eq!(
+                read(option).unwrap_err(),
+                "force-invalid requires a reason: force-invalid=REASON"
+            );
         }
         assert!(read(&format!("force-invalid={}", "ü".repeat(200))).is_ok());
         assert!(read(&format!("force-invalid={}", "ü".repeat(201))).is_err());
     }
 
     #[test]
-    fn other_options_are_named_and_do_no_harm() {
+    fn unknown_options_are_ignored_with_a_warning() {
         let options = read("force_invalid=because").unwrap();
         assert_eq!(options.force_invalid, None);
-        assert!(options.unknown[0].starts_with("the push option \"force_invalid\" has no effect"));
+        assert!(
+            options.unknown[0]
+                .starts_with("warning: ignoring unknown push option \"force_invalid\"")
+        );
     }
 
     proptest! {
         #[test]
-        fn whatever_comes_is_told_in_lines_without_control_characters(options: Vec<String>) {
+        fn control_characters_never_reach_the_output(options: Vec<String>) {
             if let Ok(PushOptions { force_invalid, unknown, .. }) = PushOptions::read(&options) {
                 prop_assert!(!force_invalid.unwrap_or_default().contains(char::is_control));
                 prop_assert!(unknown.iter().all(|line| line.matches(char::is_control).count() == 1));

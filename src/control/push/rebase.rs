@@ -1,4 +1,4 @@
-//! Commits that meet on the live branch: they take turns, and each is put on top of those before it.
+//! Concurrent commits to the live branch are queued, and each is rebased onto the ones before it.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -13,17 +13,17 @@ use tokio::sync::OwnedMutexGuard;
 
 use super::{Push, PushOptions};
 
-/// How often a commit is rebased because others come through other members meanwhile.
+/// How many times a commit is rebased when it races with commits through other members.
 const MAX_ATTEMPTS: usize = 20;
-/// Time limit for the wait. After it a commit takes its chance beside the others, as a push of git does.
+/// After waiting this long, a commit leaves the queue and races with the others, like a plain git push.
 const TURN_TIME: Duration = Duration::from_secs(20);
 
-/// Who waits to commit to each subcluster. tokio's lock is handed on in the order of arrival.
+/// The commit queue of each subcluster. tokio's mutex is fair, so it acts as a FIFO queue.
 #[derive(Default)]
 pub struct CommitQueues(Mutex<HashMap<SubclusterName, Arc<tokio::sync::Mutex<()>>>>);
 
 impl CommitQueues {
-    /// Waits for the turn to commit to a subcluster. `None` after the time limit.
+    /// Acquires a subcluster's commit lock. Returns `None` on timeout.
     pub async fn turn(&self, name: &SubclusterName) -> Option<OwnedMutexGuard<()>> {
         let queue = self.0.lock().entry(name.clone()).or_default().clone();
         tokio::time::timeout(TURN_TIME, queue.lock_owned()).await.ok()
@@ -31,8 +31,8 @@ impl CommitQueues {
 }
 
 impl Push<'_> {
-    /// Commits the one allowed command of a request upon the newest revision, judged again as it is then, and returns the
-    /// report. With `None` nothing was changed, and the push goes on as it came.
+    /// Rebases the request's single command onto the newest revision, validates it again, commits it and returns the
+    /// report. `None` means that nothing was changed, and the push should proceed as it was sent.
     pub(super) fn rebase(
         &self,
         request: &PushRequest,
@@ -41,7 +41,7 @@ impl Push<'_> {
         options: &PushOptions,
     ) -> Option<Vec<u8>> {
         for _ in 0..MAX_ATTEMPTS {
-            // With a pinned master, the log does not tell through which member a commit came.
+            // With a pinned leader, the log does not record which member a commit came through.
             if self.subcluster.snapshot().overrides.master.is_none() {
                 self.app.log.wait_for_turn(self.subcluster.name().as_str());
             }

@@ -1,4 +1,4 @@
-//! The report on a push, with the message that the person sees behind `remote:`.
+//! The report on a push, including the lines that git prints after `remote:`.
 
 use ecconfigd_api::{Problem, PushNotice};
 use ecconfigd_git::protocol::{FORCE_INVALID, PushRequest, RefCommand, RefResult, report};
@@ -11,7 +11,6 @@ const MAX_AUTHORS: usize = 5;
 /// The maximum number of rejections that are repeated on the side-band with their hints.
 const MAX_EXPLAINED: usize = 3;
 
-/// The outcome of a command: done, or why not.
 pub(crate) type CommandOutcome = Result<Applied, Problem>;
 
 impl Push<'_> {
@@ -70,7 +69,7 @@ fn committed(
     format!("{committed}{label}: {}{more} (via {account})\n", named.join(", "))
 }
 
-/// The revisions of a push that name another author than the account, if there are any.
+/// The pushed revisions whose author is not the pushing account, if any.
 pub(crate) fn of_others(verdicts: &[Verdict]) -> Option<&OthersRevisions> {
     verdicts.iter().find_map(|verdict| match verdict {
         Verdict::Allowed { of_others, .. } if !of_others.commits.is_empty() => Some(of_others),
@@ -78,12 +77,12 @@ pub(crate) fn of_others(verdicts: &[Verdict]) -> Option<&OthersRevisions> {
     })
 }
 
-/// The line of a command in the report.
+/// A command's status line in the report.
 pub(crate) fn result(command: &RefCommand, refused: Option<String>) -> RefResult {
     RefResult { name: command.name.clone(), refused }
 }
 
-/// The text for the person who pushes: each mistake, and what becomes of them.
+/// The validation diagnostics, followed by their effect on the push.
 fn findings_text(Judgement { findings, forced, .. }: &Judgement) -> String {
     let end = match forced {
         Some(reason) => {

@@ -1,4 +1,4 @@
-//! The leader brings revisions to the nodes, wave by wave, and stops those that fail.
+//! The leader rolls out revisions wave by wave, and stops rollouts that fail.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -18,16 +18,16 @@ use crate::app::App;
 use crate::changes::ChangeListener;
 use crate::node_reports::{self, AllReports};
 
-/// How often the nodes are looked at while a revision is on its way.
+/// How often node reports are checked during a rollout.
 const ACTIVE_INTERVAL: Duration = Duration::from_millis(500);
-/// How often it is looked whether this server leads, and whether a policy has gone.
+/// How often to check for a change of leader or a removed rollout policy.
 const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Drives the rollouts of all subclusters whenever this server leads, for as long as the process runs.
+/// Drives the rollouts of all subclusters whenever this server is the leader.
 pub(crate) async fn drive(app: Arc<App>) {
     let mut seen: HashMap<String, RolloutWatch> = HashMap::new();
     loop {
-        // Listens before it looks, so that no change between the two is missed.
+        // Subscribe before reading, so that no change is missed in between.
         let mut changes = ChangeListener::new(&app, &[]);
         let mut is_active = false;
         match app.log.is_leader() {
@@ -47,7 +47,7 @@ pub(crate) async fn drive(app: Arc<App>) {
     }
 }
 
-/// Does what is next for one subcluster. Returns whether nodes have to be looked at soon again.
+/// Advances one subcluster's rollout. Returns whether the nodes should be checked again soon.
 async fn drive_one(
     app: &Arc<App>,
     subcluster: &Arc<Subcluster>,
@@ -70,7 +70,7 @@ async fn drive_one(
             watch.next_order(name, rollout, &nodes, now).and_then(|order| rollouts.after(order))
         }
         _ => with_new_revision(app, subcluster, &rollouts).await.unwrap_or_else(|error| {
-            tracing::warn!(subcluster = %subcluster.name(), "nodes wait for a new revision: {error}");
+            tracing::warn!(subcluster = %subcluster.name(), "cannot start the rollout of a new revision: {error}");
             None
         }),
     };
@@ -83,13 +83,13 @@ async fn drive_one(
         Ok(Ok(true)) => tell(subcluster, &rollouts, &next),
         Ok(Ok(false)) | Err(_) => {}
         Ok(Err(error)) => {
-            tracing::warn!(subcluster = %subcluster.name(), "a rollout could not go on and is tried again: {error}");
+            tracing::warn!(subcluster = %subcluster.name(), "cannot advance the rollout, will retry: {error}");
         }
     }
     true
 }
 
-/// The state with a revision that it does not know yet. None if there is none, and the policy is what it was.
+/// The rollout state after adding the newest revision, or `None` if neither the revision nor the policy has changed.
 async fn with_new_revision(
     app: &Arc<App>,
     subcluster: &Arc<Subcluster>,
@@ -109,7 +109,7 @@ async fn with_new_revision(
             let reports = app.nodes.collect().await;
             let fleet =
                 count_nodes(&trusted_reports(app, &reports, rollouts), subcluster.name().as_str());
-            // After a loss of power no report may be left, and the nodes are there all the same.
+            // A power loss may have erased all reports even though the nodes still exist.
             let fleet = fleet.max(has_registered_node(app, subcluster, rollouts).into());
             rollouts.after(Order::Begin(newest, plan, fleet as u32))
         }
@@ -121,8 +121,8 @@ fn is_running(rollouts: &Rollouts) -> bool {
     rollouts.current().is_some_and(|rollout| rollout.state == RolloutState::Running)
 }
 
-/// The reports that count. Where nodes have keys, anybody with the password that the others share could stop a rollout.
-/// Held nodes take no part.
+/// The reports that affect a rollout. Once any node has a key, only nodes with keys count, or anyone with the shared
+/// password could stop a rollout. Held nodes are excluded.
 fn trusted_reports<'a>(
     app: &App,
     reports: &'a AllReports,
@@ -145,32 +145,36 @@ fn has_registered_node(app: &App, subcluster: &Subcluster, rollouts: &Rollouts) 
     state.node_keys.valid().any(|(_, key)| is_of(key) && !rollouts.held.contains_key(&key.node))
 }
 
-/// Tells the journal what has happened.
+/// Logs the progress of a rollout.
 pub(super) fn tell(subcluster: &Subcluster, before: &Rollouts, after: &Rollouts) {
     let name = subcluster.name();
     let Some(rollout) = after.current() else {
         if let Some(target) = after.stable.filter(|_| before.current().is_some()) {
             let revision = target.revision;
-            tracing::info!(subcluster = %name, revision, "revision {revision} of {name} is for all nodes now");
+            tracing::info!(subcluster = %name, revision, "rollout of revision {revision} of {name} is complete");
         }
         return;
     };
     let revision = rollout.target.revision;
     if let RolloutState::Stopped(why) = &rollout.state {
-        let back = if rollout.plan.goes_back { "its nodes go back" } else { "its nodes keep it" };
+        let back = if rollout.plan.goes_back {
+            "updated nodes will revert"
+        } else {
+            "updated nodes keep it"
+        };
         tracing::error!(
             message_id = events::ROLLOUT_STOPPED,
             subcluster = %name,
             revision,
-            "revision {revision} of {name} goes no further, and {back}: {why}",
+            "rollout of revision {revision} of {name} stopped ({back}): {why}",
         );
     } else if before.current().is_none_or(|it| it.target != rollout.target) {
-        tracing::info!(subcluster = %name, revision, "revision {revision} of {name} goes out in {} waves", rollout.plan.waves.len());
+        tracing::info!(subcluster = %name, revision, "started rollout of revision {revision} of {name} in {} waves", rollout.plan.waves.len());
     } else if before.current().is_some_and(|it| it.wave() != rollout.wave()) {
         tracing::info!(
             subcluster = %name,
             revision,
-            "revision {revision} of {name} is in wave {} of {}",
+            "rollout of revision {revision} of {name} is in wave {} of {}",
             rollout.wave() + 1,
             rollout.plan.waves.len(),
         );
