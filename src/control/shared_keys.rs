@@ -1,7 +1,6 @@
-//! Notices when two machines use the key of one node, such as a machine and its clone.
+//! Detects two machines that use the same node key, such as a machine and its clone.
 //!
-//! A machine names itself by a number that it has until it is started again. Whoever comes back with the number
-//! before has not been started again: there are two.
+//! A machine sends an ID that changes whenever it reboots. If an earlier ID reappears, there must be two machines.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -13,12 +12,12 @@ use parking_lot::Mutex;
 
 use crate::limits::MAX_NODES;
 
-/// Maximum length of the name of a machine, in bytes.
+/// Maximum length of a machine ID, in bytes.
 const MAX_MACHINE: usize = 32;
-/// The log tells of one key at most once in this time.
+/// The minimum interval between warnings about the same key.
 const TOLD_FOR: Duration = Duration::from_secs(3600);
 
-/// The machines that have used keys, as far as this server has heard of them.
+/// The machines that this server has seen using each key.
 #[derive(Default)]
 pub(crate) struct SharedKeys(Mutex<HashMap<Arc<str>, KeyUse>>);
 
@@ -30,7 +29,7 @@ struct KeyUse {
 }
 
 impl SharedKeys {
-    /// Notes that a node has used its key, and warns if another machine does, too.
+    /// Records a use of a node's key, and warns if another machine is also using it.
     pub(crate) fn note(&self, key: &Arc<str>, node: &str, client: IpAddr, machine: Option<&str>) {
         let Some(machine) = machine.filter(|machine| machine.len() <= MAX_MACHINE) else { return };
         if self.is_shared(key, machine) {
@@ -38,12 +37,13 @@ impl SharedKeys {
                 message_id = events::SHARED_KEY,
                 node,
                 %client,
-                "two machines use the key of the node {node}, one of them at {client}: run eccfg register --node-name NAME on the one that was cloned",
+                "two machines are using the key of node {node}, one of them at {client}; run `eccfg \
+                 register --node-name NAME` on the clone",
             );
         }
     }
 
-    /// Whether two machines take turns with this key, and the log does not tell yet.
+    /// Whether two machines are alternating with this key and no warning was logged recently.
     fn is_shared(&self, key: &Arc<str>, machine: &str) -> bool {
         let mut keys = self.0.lock();
         if keys.len() >= MAX_NODES && !keys.contains_key(key) {
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn machines_that_take_turns_are_two_and_one_that_is_started_again_is_one() {
+    fn alternating_machines_are_detected_but_a_reboot_is_not() {
         let (keys, key) = (SharedKeys::default(), Arc::from("key"));
         let shared = |machine| keys.is_shared(&key, machine);
         assert!(["first", "first", "second", "third"].iter().all(|machine| !shared(machine)));

@@ -1,5 +1,4 @@
-//! Revisions that go out to the nodes in waves: how the state of that changes, and who changes it. What it means is in
-//! [`ecconfigd_fleet::rollout`].
+//! Proposes changes to the rollout state. [`ecconfigd_fleet::rollout`] defines what that state means.
 
 mod driver;
 
@@ -18,16 +17,16 @@ use crate::app::App;
 
 pub(crate) use self::driver::drive;
 
-/// How far the newest revision of a snapshot is on its way to the nodes.
+/// The rollout status of a snapshot's newest revision.
 pub fn status(snapshot: &Snapshot) -> RolloutStatus {
     rollout_status(newest(snapshot), snapshot.overrides.rollouts.as_ref())
 }
 
-/// Has all nodes keep what they have when the live configuration is about to move, if revisions go out in waves. The
-/// leader then decides who gets the new one. Blocks.
+/// Pins all nodes to their current revision before `boot` moves, if the subcluster uses waves. The leader then decides
+/// which nodes get the new revision. Blocks.
 ///
 /// # Errors
-/// If the settings cannot be read, the request does not fit them, or the state could not be changed.
+/// If the settings cannot be read, the requested plan is invalid, or the state cannot be changed.
 pub(crate) fn hold_nodes(
     app: &App,
     subcluster: &Subcluster,
@@ -51,10 +50,10 @@ pub(crate) fn hold_nodes(
     })
 }
 
-/// Has all nodes run this commit, whatever was planned, unless somebody has committed upon it meanwhile. Blocks.
+/// Assigns this commit to all nodes, unless a newer commit has superseded it. Blocks.
 ///
 /// # Errors
-/// If the state could not be changed.
+/// If the state cannot be changed.
 pub(crate) fn skip_waves(
     app: &App,
     subcluster: &Subcluster,
@@ -67,10 +66,10 @@ pub(crate) fn skip_waves(
     })
 }
 
-/// Ends that administrators hold a node, in all subclusters. Blocks.
+/// Releases a held node in all subclusters. Blocks.
 ///
 /// # Errors
-/// If the state could not be changed.
+/// If the state cannot be changed.
 pub(crate) fn unhold(app: &App, node: &str, author: &Author) -> Result<(), Error> {
     for name in app.store.names() {
         let Some(Ok(subcluster)) = app.store.get_if_open(name.as_str()) else { continue };
@@ -81,8 +80,7 @@ pub(crate) fn unhold(app: &App, node: &str, author: &Author) -> Result<(), Error
     Ok(())
 }
 
-/// Proposes what `next` makes of the state and the newest revision, if anything. If the leader has just decided
-/// something, that counts first. Blocks.
+/// Proposes the state that `next` returns, if any, and retries if it races with the leader. Blocks.
 fn change(
     app: &App,
     subcluster: &Subcluster,
@@ -98,10 +96,10 @@ fn change(
     }
 }
 
-/// Proposes a new state. Returns false, with nothing changed, if it was made of an older one than there is. Blocks.
+/// Proposes a new state. Returns false, and changes nothing, if it is based on an outdated state. Blocks.
 ///
 /// # Errors
-/// If it could not be committed.
+/// If the change cannot be committed.
 pub(crate) fn propose(
     app: &App,
     subcluster: &Subcluster,
@@ -120,7 +118,6 @@ pub(crate) fn propose(
     }
 }
 
-/// The state that a snapshot has.
 fn rollouts_of(snapshot: &Snapshot) -> Rollouts {
     snapshot.overrides.rollouts.clone().unwrap_or_default()
 }
@@ -130,41 +127,44 @@ pub(crate) fn newest(snapshot: &Snapshot) -> Option<Target> {
     snapshot.head.map(|head| Target { commit: head.commit, revision: head.revision })
 }
 
-/// How often an order is given again because the leader has just decided something.
+/// How many times a command is attempted when it races with the leader.
 const MAX_ATTEMPTS: usize = 10;
 
-/// Carries out the command of an administrator, and records it. Blocks, on a thread of the runtime's blocking pool.
+/// Executes and audits an administrator's command. Must run on the runtime's blocking pool.
 ///
 /// # Errors
-/// If it makes no sense now, or could not be committed.
+/// If the command does not apply to the current state, or cannot be committed.
 pub fn give_order(
     (app, caller): (&App, &Caller),
     subcluster: &Subcluster,
     RolloutRequest { command, node }: RolloutRequest,
 ) -> Result<(), crate::Error> {
-    let node =
-        || node.ok_or_else(|| crate::Error::BadRequest("name the node that is meant".into()));
+    let node = || {
+        node.ok_or_else(|| crate::Error::BadRequest("hold and unhold require a node name".into()))
+    };
     let (what, order) = match command {
         RolloutAction::Pause => ("paused", Order::Pause),
         RolloutAction::Resume => ("resumed", Order::Resume),
         RolloutAction::Abort => {
-            ("stopped", Order::Stop(format!("{} has stopped it", caller.account.name)))
+            ("stopped", Order::Stop(format!("aborted by {}", caller.account.name)))
         }
-        RolloutAction::Promote => ("ended", Order::Promote),
-        RolloutAction::Retry => ("began again with", Order::Retry),
+        RolloutAction::Promote => ("promoted", Order::Promote),
+        RolloutAction::Retry => ("retried", Order::Retry),
         RolloutAction::Hold => {
             let node = node()?;
             let present = present_revision(app, subcluster, &node)?;
             ("held a node in", Order::Hold(node, present))
         }
-        RolloutAction::Unhold => ("let a node go in", Order::Unhold(node()?)),
+        RolloutAction::Unhold => ("released a node in", Order::Unhold(node()?)),
     };
     let name = subcluster.name();
     for _ in 0..MAX_ATTEMPTS {
         let rollouts = rollouts_of(&subcluster.snapshot());
         let Some(next) = rollouts.after(order.clone()) else {
             return Err(crate::Error::BadRequest(format!(
-                "this makes no sense for {name} now: eccfg rollout tells how its rollout is, and eccfg nodes which nodes are held"
+                "this command does not apply to the current state of the rollout of {name}\n\
+                 hint: to see the rollout, run `eccfg rollout status --subcluster {name}`\n\
+                 hint: to see which nodes are held, run `eccfg nodes`"
             )));
         };
         if propose(app, subcluster, next, caller.author())? {
@@ -175,7 +175,7 @@ pub fn give_order(
     Err(crate::Error::Busy)
 }
 
-/// The revision that a node has, as far as it has told. Blocks.
+/// The revision that a node last reported. Blocks.
 fn present_revision(
     app: &App,
     subcluster: &Subcluster,
@@ -190,12 +190,13 @@ fn present_revision(
     let (commit, node) = (commits.next(), node.escape_debug());
     if commits.any(|other| Some(other) != commit) {
         return Err(crate::Error::BadRequest(format!(
-            "several machines say that they are {node}, with different revisions: eccfg nodes tells from where"
+            "several machines report as node {node}, with different revisions\n\
+             hint: to see their addresses, run `eccfg nodes {node}`"
         )));
     }
     let revision = |commit| Some(Target { commit, revision: subcluster.revision_of(commit)? });
     commit.and_then(revision).ok_or_else(|| {
         let name = subcluster.name();
-        crate::Error::BadRequest(format!("no node {node} has told which revision of {name} it has"))
+        crate::Error::BadRequest(format!("node {node} has not reported a revision of {name}"))
     })
 }

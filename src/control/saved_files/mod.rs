@@ -1,5 +1,4 @@
-//! Files that wait to be committed. Those of one subcluster that come while a commit is made go together into the
-//! next one.
+//! Commits the files that nodes save. Files that arrive during a commit are batched into the next one.
 
 mod pace;
 
@@ -24,20 +23,20 @@ use crate::error::Error;
 use crate::limits::MAX_SAVED_TOGETHER;
 use crate::push::Push;
 
-/// How often a commit is made again because another server has committed meanwhile.
+/// How many times a commit is attempted when it races with commits through other members.
 const MAX_ATTEMPTS: usize = 50;
 
-/// The files that wait, by what they have in common.
+/// The files waiting to be committed, grouped into batches.
 #[derive(Default)]
 pub struct SaveQueue {
-    /// There is an entry while somebody commits the files in it.
+    /// An entry exists for as long as a task is committing its files.
     waiting: Mutex<HashMap<Together, Vec<Waiting>>>,
     paces: Mutex<HashMap<Together, Pace>>,
-    /// Told when so much waits that nobody should pause.
+    /// Notified when enough files are waiting to commit without further delay.
     full: Notify,
 }
 
-/// Files that can be in one commit: those of one subcluster that one account saves.
+/// Files can share a commit if they have the same subcluster and account.
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Together {
     subcluster: String,
@@ -46,13 +45,13 @@ struct Together {
 
 struct Waiting {
     file: Arc<SavedFile>,
-    /// Its share of the memory for bodies.
+    /// Its share of the request body quota.
     _share: QuotaShare,
     result: Sender<Result<Option<Id>, Error>>,
 }
 
 impl SaveQueue {
-    /// Has a file committed, and returns the commit; none if the file was there already.
+    /// Commits a file and returns the commit, or `None` if the content is unchanged.
     ///
     /// # Errors
     /// As [`Push::commit`].
@@ -71,15 +70,15 @@ impl SaveQueue {
         let waiting = Waiting { file: file.into(), _share, result };
         if self.add(together.clone(), waiting) {
             let saving = Saving { app: app.clone(), subcluster, caller: caller.clone() };
-            // The others' files are saved although this client may go away.
-            // After a panic the entry would stay, and all later files would wait forever.
+            // A separate task, so that other nodes' files are saved even if this client disconnects. It is supervised
+            // because a panic would leave the entry behind, and all later files would wait forever.
             let save_all = async move { saving.save_all(&together).await };
             tokio::spawn(supervisor::finite_task("saved files", save_all));
         }
         saved.await.map_err(|_| Error::Panicked)?
     }
 
-    /// Returns whether nobody is committing yet.
+    /// Queues a file. Returns whether the caller must start the commit task.
     fn add(&self, together: Together, waiting: Waiting) -> bool {
         let begins_herd = self.with_pace(&together, Pace::arrive);
         let mut all = self.waiting.lock();
@@ -92,7 +91,7 @@ impl SaveQueue {
         is_first
     }
 
-    /// How long the files that wait are to wait for more.
+    /// How long to wait for more files before committing.
     fn delay(&self, together: &Together) -> Duration {
         if self
             .waiting
@@ -110,7 +109,7 @@ impl SaveQueue {
         work(paces.entry(together.clone()).or_insert(Pace::new(now)), now)
     }
 
-    /// The files for the next commit. If there are none, somebody else has to begin again.
+    /// The files for the next commit. `None` means that the queue is empty and the commit task must exit.
     fn next(&self, together: &Together) -> Option<Vec<Waiting>> {
         let mut all = self.waiting.lock();
         let waiting = all.get_mut(together)?;
@@ -129,18 +128,18 @@ impl SaveQueue {
     }
 }
 
-/// Whether these are worth a commit at any time. Files that wait take the memory for bodies from others.
+/// Whether to commit these files without delay. Waiting files use up the request body quota.
 fn is_enough(files: &[Waiting]) -> bool {
     const MANY: usize = 100;
     files.len() >= MANY
         || files.iter().map(|it| it.file.content.len()).sum::<usize>() >= MAX_SAVED_TOGETHER / 4
 }
 
-/// Commits what waits for one subcluster.
+/// The task that commits the queued files of one subcluster.
 struct Saving {
     app: Arc<App>,
     subcluster: Arc<Subcluster>,
-    /// The first who has sent a file.
+    /// The caller that queued the first file.
     caller: Caller,
 }
 
@@ -155,14 +154,13 @@ impl Saving {
             let files: Vec<_> = waiting.iter().map(|it| it.file.clone()).collect();
             let results = self.commit_each(&files).await;
             for (waiting, result) in waiting.into_iter().zip(results) {
-                // Nobody may wait for it any more.
+                // The client may have disconnected.
                 let _ = waiting.result.send(result);
             }
         }
     }
 
-    /// Commits all of these files together. If that fails, each is committed by itself: one of them may be to blame,
-    /// and the others must not suffer.
+    /// Commits the files together. If that fails, commits them one by one, so that one bad file cannot fail the rest.
     async fn commit_each(&self, files: &[Arc<SavedFile>]) -> Vec<Result<Option<Id>, Error>> {
         match self.commit(files).await {
             Ok(commit) => files.iter().map(|_| Ok(commit)).collect(),
@@ -181,7 +179,7 @@ impl Saving {
         for _ in 1..MAX_ATTEMPTS {
             match self.commit_once(files).await {
                 Err(Error::Repository(repository::Error::Stale { .. })) => {
-                    // Another member has committed, and this one has to know that first.
+                    // Another member has committed, so catch up before retrying.
                     self.app.log.catch_up().await?;
                 }
                 result => return result,

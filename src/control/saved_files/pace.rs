@@ -1,23 +1,23 @@
-//! How often saved files are committed. Each commit writes the directory of all nodes anew, so a fleet whose files come
-//! one after the other has them gathered. A few files never wait.
+//! Rate-limits the commits of saved files. Each commit rewrites the tree that lists all nodes, so a steady stream of
+//! files is batched. Occasional files are never delayed.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-/// Time between two commits in the long run.
+/// The sustained interval between commits.
 const INTERVAL: Duration = Duration::from_secs(3);
-/// Number of commits that are made without a pause after a quiet time.
+/// The number of commits allowed without delay after an idle period.
 const BURST: u32 = 20;
 /// The number of files within one interval that counts as a herd, as when cron starts all nodes in the same second.
 const HERD: usize = 60;
-/// Maximum time between two commits for a herd, whose last files have nobody to wait for.
+/// The maximum delay during a herd, whose last files would otherwise wait in vain for more.
 const HERD_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The recent commits and files of one queue.
 pub(super) struct Pace {
     /// A token bucket of commits, as the time at which it is full again.
     full_at: Instant,
-    /// When the newest files came, up to [`HERD`] of them.
+    /// The arrival times of the latest files, up to [`HERD`] of them.
     arrivals: VecDeque<Instant>,
 }
 
@@ -26,7 +26,7 @@ impl Pace {
         Self { full_at: now, arrivals: VecDeque::new() }
     }
 
-    /// Counts a file. Returns whether a herd begins with it.
+    /// Records a file's arrival. Returns whether it starts a herd.
     pub(super) fn arrive(&mut self, now: Instant) -> bool {
         let was_herd = self.arrivals.back().is_some_and(|last| self.is_herd(*last));
         if self.arrivals.len() == HERD {
@@ -52,7 +52,7 @@ impl Pace {
 mod tests {
     use super::*;
 
-    /// One whose commits without a pause are used up.
+    /// A limiter whose burst allowance is used up.
     fn busy(now: Instant) -> Pace {
         let mut pace = Pace::new(now);
         assert!((0..BURST).all(|_| pace.delay(now).is_zero()));
@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn files_that_keep_coming_are_gathered_until_it_has_been_quiet() {
+    fn steady_stream_is_batched_until_an_idle_period() {
         let now = Instant::now();
         let mut pace = busy(now);
         assert_eq!([pace.delay(now), pace.delay(now)], [INTERVAL; 2]);

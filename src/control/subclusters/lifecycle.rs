@@ -1,5 +1,4 @@
-//! Creating a subcluster from the packaged templates or as a copy, copying over one, deleting one, and restoring it for
-//! as long as its repository is kept.
+//! Creating, copying, deleting and undeleting subclusters.
 
 use ecconfigd_api::{ErrorCode, Problem};
 use ecconfigd_momentum::GLOBAL;
@@ -13,21 +12,20 @@ use super::{Administrator, new_name};
 use crate::error::Error;
 use crate::push::Push;
 
-/// Creates the subcluster.
+/// Creates a subcluster from the packaged templates.
 ///
 /// # Errors
-/// If there is one of this name, if none can have it, or if the change could not be committed.
+/// If the name is invalid or already in use, or the change cannot be committed.
 pub async fn create(administrator: Administrator, name: String) -> Result<(), Error> {
     let name = new_name(&name)?;
     require_absent(&administrator, &name)?;
     administrator.run(move |administrator| from_templates(administrator, &name)).await
 }
 
-/// Looks for a subcluster of this name before there is any work. One that is created in the
-/// meantime is noticed when the change is proposed.
+/// Fails early if the subcluster exists. A concurrent creation is detected when the change is proposed.
 ///
 /// # Errors
-/// [`repository::Error::Exists`] if there is one.
+/// [`repository::Error::Exists`].
 fn require_absent(administrator: &Administrator, name: &SubclusterName) -> Result<(), Error> {
     match administrator.app.store.get_if_open(name.as_str()) {
         Some(Err(repository::Error::NoSubcluster(_))) => Ok(()),
@@ -43,15 +41,15 @@ fn from_templates(administrator: &Administrator, name: &SubclusterName) -> Resul
         account = who,
         %client,
         subcluster = %name,
-        "{who} created subcluster {name} from {client}, from the templates",
+        "{who} created subcluster {name} from the templates (client {client})",
     );
     Ok(())
 }
 
-/// Creates a subcluster with the content that has been prepared for it. Blocks.
+/// Creates a subcluster with the prepared content. Blocks.
 ///
 /// # Errors
-/// If there is one of this name, or the change could not be committed.
+/// If the subcluster exists, or the change cannot be committed.
 pub(super) fn propose(
     administrator: &Administrator,
     name: &SubclusterName,
@@ -60,14 +58,14 @@ pub(super) fn propose(
     check(administrator, name, &prepared)?;
     let PreparedChange { change, quarantine } = prepared;
     match administrator.propose(name, Operation::Create(change), Some(&quarantine))?.unchanged {
-        // Somebody else has just created the very same.
+        // An identical subcluster was created concurrently.
         true => Err(repository::Error::Exists(name.clone()).into()),
         false => Ok(()),
     }
 }
 
-/// Checks the files that go live with a new subcluster. Mistakes of files that were live before, in another
-/// subcluster or in this one before it was deleted, are told in the journal.
+/// Validates the files of a new subcluster. Errors are only logged if the files were already live, either in another
+/// subcluster or in this one before it was deleted.
 fn check(
     administrator: &Administrator,
     name: &SubclusterName,
@@ -82,19 +80,19 @@ fn check(
         tracing::warn!(
             subcluster = %name,
             found = summary,
-            "the files of the new subcluster {name} have what may be a mistake: {summary}",
+            "new subcluster {name} has validation problems: {summary}",
         );
     }
     Ok(())
 }
 
-/// How often a copy is made again because somebody has committed to the destination meanwhile.
+/// How many times a copy is attempted when it races with commits to the destination.
 const MAX_ATTEMPTS: usize = 5;
 
-/// With `history`, `to` must not exist and gets everything. Without it, `to` must exist and gets the newest files.
+/// Copies a subcluster. With `history`, creates `to` as a full copy. Otherwise, commits the newest files to `to`.
 ///
 /// # Errors
-/// If a subcluster is missing or in the way, or the change could not be committed.
+/// If a subcluster is missing, `to` already exists with `history`, or the change cannot be committed.
 pub async fn copy(
     administrator: Administrator,
     source: String,
@@ -125,7 +123,7 @@ fn with_history(
         account = who,
         %client,
         subcluster = %name,
-        "{who} created subcluster {name} from {client}, with the history of {from}",
+        "{who} created subcluster {name} with the history of {from} (client {client})",
     );
     Ok(())
 }
@@ -142,8 +140,7 @@ fn overlay(administrator: &Administrator, source: &str, destination: &str) -> Re
     overlay_once(administrator, &source, &destination)
 }
 
-/// Commits the files of one subcluster over those of another. The commit is judged and logged like
-/// one that was pushed.
+/// Commits the files of one subcluster over those of another. The commit is validated and logged like a push.
 fn overlay_once(
     administrator: &Administrator,
     source: &Subcluster,
@@ -159,22 +156,24 @@ fn overlay_once(
         account = who,
         %client,
         subcluster = %name,
-        "{who} laid the files of subcluster {from} over those of {name} from {client}",
+        "{who} copied the files of subcluster {from} into {name} (client {client})",
     );
     Ok(())
 }
 
-/// The subcluster that nodes get if nobody says otherwise.
+/// The subcluster that nodes use by default.
 const DEFAULT: &str = "default";
 
-/// Deletes the subcluster at all members.
+/// Deletes a subcluster on all members.
 ///
 /// # Errors
-/// If there is no such subcluster, if every cluster needs it, or if the change could not be committed.
+/// If the subcluster does not exist or is `global` or `default`, or the change cannot be committed.
 pub async fn delete(administrator: Administrator, name: String) -> Result<(), Error> {
     let name = new_name(&name)?;
     if [GLOBAL, DEFAULT].contains(&name.as_str()) {
-        return Err(Error::BadRequest(format!("{name} cannot be deleted: every cluster needs it")));
+        return Err(Error::BadRequest(format!(
+            "cannot delete subcluster {name}: every cluster requires it"
+        )));
     }
     administrator.run(move |administrator| remove(administrator, &name)).await
 }
@@ -183,22 +182,21 @@ fn remove(
     Administrator { app, caller }: &Administrator,
     name: &SubclusterName,
 ) -> Result<(), Error> {
-    // The only error here is that there is none of this name. One that cannot be read gives `None`,
-    // and can be deleted, too.
+    // This only fails if the subcluster does not exist. An unreadable one yields `None` and can be deleted.
     if let Some(Err(error)) = app.store.get_if_open(name.as_str()) {
         return Err(error.into());
     }
     let active = active_settings(&app.store)?;
     authorize_deletion(&active, name.as_str(), &caller.account.name)?;
     app.log.remove_subcluster(name.as_str())?;
-    app.log.audit(caller.audit_record(format!("deleted the subcluster {name}")));
+    app.log.audit(caller.audit_record(format!("deleted subcluster {name}")));
     Ok(())
 }
 
-/// Makes the subcluster again, with all that it had when it was deleted.
+/// Restores a deleted subcluster with its history.
 ///
 /// # Errors
-/// If there is one of this name, if no deleted one is kept, or if the change could not be committed.
+/// If the name is in use, the deleted repository is no longer available, or the change cannot be committed.
 pub async fn undelete(administrator: Administrator, name: String) -> Result<(), Error> {
     let name = new_name(&name)?;
     require_absent(&administrator, &name)?;
@@ -214,7 +212,7 @@ fn restore(administrator: &Administrator, name: &SubclusterName) -> Result<(), E
         account = who,
         %client,
         subcluster = %name,
-        "{who} brought the deleted subcluster {name} back from {client}",
+        "{who} restored deleted subcluster {name} (client {client})",
     );
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! What administrators do with whole subclusters.
+//! Administrative operations on subclusters.
 
 mod lifecycle;
 mod overrides;
@@ -14,29 +14,29 @@ use crate::error::Error;
 pub use self::lifecycle::{copy, create, delete, undelete};
 pub use self::overrides::{enter_conflict, override_leader, resolve_conflict};
 
-/// An administrator who changes subclusters.
+/// A caller that is known to be an administrator.
 #[derive(Clone)]
 pub struct Administrator {
-    /// The server that the request came to.
+    /// The server that received the request.
     pub app: Arc<App>,
-    /// Always has the role of an administrator.
+    /// Always has the administrator role.
     pub caller: Caller,
 }
 
 impl Administrator {
-    /// The caller, if it is an administrator.
+    /// Authorizes the caller to change subclusters.
     ///
     /// # Errors
-    /// [`Error::Forbidden`] for everybody else.
+    /// [`Error::Forbidden`] unless the caller is an administrator.
     pub fn new(app: &Arc<App>, caller: &Caller) -> Result<Self, Error> {
         caller.require_administrator("only administrators may change subclusters")?;
         Ok(Self { app: app.clone(), caller: caller.clone() })
     }
 
-    /// Does blocking work of this administrator in a place for pushes.
+    /// Runs blocking work on the push pool.
     ///
     /// # Errors
-    /// Those of the work, and [`Error::Busy`] if there is no place in time.
+    /// The error from `work`, or [`Error::Busy`] if no worker becomes free in time.
     pub async fn run<T: Send + 'static>(
         self,
         work: impl FnOnce(&Self) -> Result<T, Error> + Send + 'static,
@@ -45,10 +45,10 @@ impl Administrator {
         app.pools.pushes.run_for(&caller, move || work(&self)).await?
     }
 
-    /// Proposes a change, and returns when it is applied. Blocks.
+    /// Proposes a change and waits until it is applied. Blocks.
     ///
     /// # Errors
-    /// If the change is refused or could not be committed.
+    /// If the change is rejected or cannot be committed.
     pub(crate) fn propose(
         &self,
         name: &SubclusterName,
@@ -61,14 +61,15 @@ impl Administrator {
     }
 }
 
-/// Takes `text` for the name of a new subcluster.
+/// Parses the name of a new subcluster.
 ///
 /// # Errors
-/// [`Error::BadRequest`] if no subcluster can have this name.
+/// [`Error::BadRequest`] if the name is invalid.
 pub(crate) fn new_name(text: &str) -> Result<SubclusterName, Error> {
     SubclusterName::new(text).ok_or_else(|| {
         Error::BadRequest(format!(
-            "\"{}\" cannot be a subcluster's name: that is a lower-case letter, then up to 63 lower-case letters, digits, - and _",
+            "invalid subcluster name \"{}\": use up to 64 lower-case letters, digits, - and _, starting \
+             with a letter",
             text.escape_default(),
         ))
     })

@@ -1,4 +1,4 @@
-//! The overrides of a subcluster: putting it into CONFLICT, and choosing the member that leads it.
+//! Subcluster overrides: entering or resolving CONFLICT, and pinning the leader.
 
 use ecconfigd_base::events;
 use ecconfigd_repository::{Error as RepositoryError, Operation, Subcluster};
@@ -10,16 +10,15 @@ use crate::error::Error;
 /// Puts the subcluster into CONFLICT.
 ///
 /// # Errors
-/// If there is no such subcluster, or the change could not be committed.
+/// If the subcluster does not exist, or the change cannot be committed.
 pub async fn enter_conflict(administrator: Administrator, name: String) -> Result<(), Error> {
     administrator.run(move |administrator| begin_conflict(administrator, &name)).await
 }
 
-/// Ends the CONFLICT of the subcluster.
+/// Resolves the subcluster's CONFLICT.
 ///
 /// # Errors
-/// If there is no such subcluster, if its repository differs from the others', or if the change
-/// could not be committed.
+/// If the subcluster does not exist, its repository differs between members, or the change cannot be committed.
 pub async fn resolve_conflict(administrator: Administrator, name: String) -> Result<(), Error> {
     administrator.run(move |administrator| end_conflict(administrator, &name)).await
 }
@@ -35,7 +34,8 @@ fn begin_conflict(administrator: &Administrator, name: &str) -> Result<(), Error
             account = who,
             %client,
             subcluster = %name,
-            "{who} put subcluster {name} into CONFLICT from {client}: updates and commits are refused until an administrator runs `eccfg subcluster resolve {name}`",
+            "{who} put subcluster {name} into CONFLICT (client {client}), so updates and commits are \
+             rejected; to resolve it, run `eccfg subcluster resolve {name}`",
         );
     }
     Ok(())
@@ -56,7 +56,7 @@ fn end_conflict(administrator: &Administrator, name: &str) -> Result<(), Error> 
             account = who,
             %client,
             subcluster = %name,
-            "{who} ended the CONFLICT of subcluster {name} from {client}",
+            "{who} resolved the CONFLICT of subcluster {name} (client {client})",
         );
     }
     Ok(())
@@ -66,15 +66,16 @@ fn still_in_conflict(subcluster: &Subcluster, error: RepositoryError) -> Error {
     let RepositoryError::Corrupt(what) = error else { return error.into() };
     let name = subcluster.name();
     RepositoryError::Corrupt(format!(
-        "subcluster {name} stays in CONFLICT: {what}; fix its repository on the server and try again"
+        "subcluster {name} is still in CONFLICT: {what}\n\
+         hint: repair its repository on the server, then run `eccfg subcluster resolve {name}` again"
     ))
     .into()
 }
 
-/// Begins or ends an override. `change` makes [`Operation::Pin`] or [`Operation::Resume`] of the member's name.
+/// Pins or unpins the leader. `change` builds [`Operation::Pin`] or [`Operation::Resume`] from the member's name.
 ///
 /// # Errors
-/// If the subcluster or the member does not exist, or the change could not be committed.
+/// If the subcluster or the member does not exist, or the change cannot be committed.
 pub async fn override_leader(
     administrator: Administrator,
     subcluster: String,
@@ -99,7 +100,7 @@ pub async fn override_leader(
 
 fn no_member(app: &App, node: &str) -> Error {
     let (node, members) = (node.escape_default(), app.log.members().names().join(", "));
-    Error::NoMember(format!("{node} is no member of the cluster: the members are {members}"))
+    Error::NoMember(format!("{node} is not a member of the cluster (members: {members})"))
 }
 
 fn propose_leader(
@@ -120,14 +121,15 @@ fn propose_leader(
             %client,
             subcluster = %name,
             node,
-            "{who} made {node} the MASTER of subcluster {name} from {client}, until `eccfg subcluster resume`",
+            "{who} pinned the leader of subcluster {name} to {node} (client {client}); to undo this, run \
+             `eccfg subcluster resume {name} {node}`",
         ),
         Operation::Resume { node } => tracing::info!(
             account = who,
             %client,
             subcluster = %name,
             node,
-            "{who} ended the override of subcluster {name} from {client}; {node} is its MASTER for now",
+            "{who} unpinned the leader of subcluster {name} (client {client}); the current leader is {node}",
         ),
         _ => {}
     }
