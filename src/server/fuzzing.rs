@@ -8,8 +8,7 @@ use hyper::{HeaderMap, StatusCode};
 use crate::routes::files::conditional::{FileContent, Representation};
 use crate::routes::{Resource, Route};
 
-/// The address of a request, and below it its headers, of which those of conditional and partial
-/// requests are read.
+/// Treats the first line as a URL, and the remaining lines as the headers of a conditional or range request.
 pub fn http_request(data: &[u8]) {
     let mut lines = data.split(|&byte| byte == b'\n');
     let Ok(address) = std::str::from_utf8(lines.next().unwrap_or_default()) else { return };

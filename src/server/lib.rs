@@ -1,10 +1,10 @@
 //! The HTTP API: parses a request, calls `control`, and formats the response.
 //!
-//! `service` logs each request and turns errors into responses, `auth` finds out who sent it, `routes` what it asks for,
-//! and one module below `routes` responds. `request` has what several routes check and read.
+//! `service` logs each request and turns errors into responses, `auth` authenticates it, `routes` parses its URL, and a
+//! module below `routes` handles it. `request` has the checks and body readers that several routes share.
 //!
 //! Invariant: nothing but the health checks (and the metrics, for the networks that the settings name) is served before
-//! authentication, and a cached file or a poll is answered from memory, without waiting for a thread or a writer.
+//! authentication, and a cached file or a poll is served from memory, without waiting for a thread or a writer.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 

@@ -1,4 +1,4 @@
-//! The log of requests, at level 6, and of those that the server failed to answer, at level 3. Each is counted.
+//! Logs and counts requests. Every request is logged at level 6, and server errors at level 3.
 
 use std::fmt::{self, Display};
 use std::hash::{BuildHasher, RandomState};
@@ -14,13 +14,13 @@ use hyper::header::HeaderName;
 use hyper::{Method, Request, Response};
 use tracing::Span;
 
-/// The header that gives the client of a change the id of its request.
+/// Returns the request ID to the client, for requests that change something.
 const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 
 static NEXT_ID: AtomicU64 = AtomicU64::new(1);
 
-/// The number of a request. It is shown as a hash with a random key, so that ids differ between members and across
-/// restarts, and requests that are not logged pay nothing for that.
+/// A request's sequence number. It is displayed as a randomly keyed hash, so that IDs differ between members and across
+/// restarts. Requests that are not logged never compute the hash.
 #[derive(Clone, Copy)]
 struct RequestId(u64);
 
@@ -31,20 +31,18 @@ impl Display for RequestId {
     }
 }
 
-/// What the log tells of one request.
+/// The data that is logged for a request.
 pub(crate) struct RequestLog {
     id: RequestId,
     started: Instant,
     client: IpAddr,
     method: Method,
     route: RouteKind,
-    /// A copy, as the buffer that the head came in would be kept in memory until the answer
-    /// otherwise.
+    /// A copy, because a reference would keep the request head's buffer alive until the response.
     path: Box<str>,
 }
 
 impl RequestLog {
-    /// Notes the request and the time.
     pub(crate) fn new<B>(client: IpAddr, request: &Request<B>) -> Self {
         let (method, path) = (request.method().clone(), request.uri().path().into());
         let id = RequestId(NEXT_ID.fetch_add(1, Ordering::Relaxed));
@@ -59,7 +57,7 @@ impl RequestLog {
             && &*self.path != "/subclusters"
     }
 
-    /// The span that adds the id to everything that is logged for a change; a disabled one for other requests.
+    /// A span that adds the request ID to every entry logged for a change. It is disabled for other requests.
     pub(crate) fn span(&self) -> Span {
         match self.is_change() {
             // At this level it is enabled whenever anything is logged.
@@ -73,7 +71,7 @@ impl RequestLog {
         fmt::from_fn(|f| write!(f, "{} {}", self.method, self.path.escape_default()))
     }
 
-    /// Logs why the request was not done.
+    /// Logs why the request failed.
     pub(crate) fn failed(&self, error: &Error) {
         let Self { id: request_id, client, .. } = self;
         let what = self.summary();
@@ -88,13 +86,13 @@ impl RequestLog {
         }
         if error.is_ours() {
             let message_id = error.event();
-            tracing::error!(message_id, %request_id, %client, "{what} of {client} failed: {cause}");
+            tracing::error!(message_id, %request_id, %client, "{what} from {client} failed: {cause}");
         } else {
-            tracing::debug!(%request_id, %client, "{what} of {client} refused: {cause}");
+            tracing::debug!(%request_id, %client, "{what} from {client} was rejected: {cause}");
         }
     }
 
-    /// Logs the status of the answer and the time that it took, and gives the client of a change its id.
+    /// Logs the response's status and duration, and adds the request ID header for changes.
     pub(crate) fn answered(&self, response: &mut Response<Body>) {
         let Self { id: request_id, client, .. } = self;
         let what = self.summary();
@@ -111,7 +109,7 @@ impl RequestLog {
             %client,
             status,
             duration_us,
-            "{what} of {client}: {status} after {duration_us} µs",
+            "{what} from {client}: {status} in {duration_us} µs",
         );
     }
 }

@@ -1,9 +1,8 @@
-//! Protection against requests that pages of other sites have a browser send. The browser adds the
-//! name and the password that it remembers, so such a request looks like one of the person who uses
-//! it.
+//! Protection against cross-site request forgery. A browser adds its cached credentials to requests that other sites
+//! trigger, so those requests appear to come from the user.
 //!
-//! Browsers tell where a request comes from (`Sec-Fetch-Site` of W3C's Fetch Metadata, `Origin` of
-//! the Fetch standard, `Referer`). git, curl and eccfg send none of these headers.
+//! Browsers identify the source of a request with `Sec-Fetch-Site`, `Origin` and `Referer`. git, curl and eccfg send
+//! none of these headers.
 
 use ecconfigd_control::Error;
 use hyper::header::{HOST, HeaderMap, HeaderName, ORIGIN, REFERER};
@@ -12,7 +11,7 @@ use hyper::{Method, Request};
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 const SEC_FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 
-/// Refuses requests of other sites' pages, unless a person follows a link.
+/// Rejects cross-site requests, except for following a link.
 ///
 /// # Errors
 /// [`Error::Forbidden`].
@@ -22,25 +21,23 @@ pub(crate) fn check<B>(request: &Request<B>) -> Result<(), Error> {
         _ => is_foreign(request),
     };
     match refused {
-        true => Err(Error::Forbidden(
-            "a page of another site may not do this with your password".into(),
-        )),
+        true => Err(Error::Forbidden("cross-site requests are not allowed".into())),
         false => Ok(()),
     }
 }
 
-/// Whether no header tells that a browser sent the request.
+/// Whether the request has none of the headers that browsers add.
 pub(crate) fn is_no_browser(headers: &HeaderMap) -> bool {
     ![SEC_FETCH_SITE, ORIGIN, REFERER].iter().any(|name| headers.contains_key(name))
 }
 
-/// Whether a page of another site wants to embed the answer.
+/// Whether another site is trying to embed the response.
 fn is_embedded(headers: &HeaderMap) -> bool {
     let is_link = |mode: &[u8]| mode == b"navigate";
     is_from_elsewhere(headers) && !all(headers, SEC_FETCH_MODE).all(is_link)
 }
 
-/// Whether a page of another site sent the request. Another port of this host is another site.
+/// Whether another site sent the request. A different port on this host counts as another site.
 fn is_foreign<B>(request: &Request<B>) -> bool {
     let headers = request.headers();
     let is_ours = |from: &[u8]| is_ours(request, from);
@@ -53,7 +50,7 @@ fn is_from_elsewhere(headers: &HeaderMap) -> bool {
     !all(headers, SEC_FETCH_SITE).all(|site| matches!(site, b"same-origin" | b"none"))
 }
 
-/// Whether an origin is the one that the request is for.
+/// Whether `origin` matches the request's host.
 fn is_ours<B>(request: &Request<B>, origin: &[u8]) -> bool {
     let host = request.headers().get(HOST).map(|host| host.as_bytes());
     let authority = request.uri().authority().map(|authority| authority.as_str().as_bytes());
@@ -61,7 +58,7 @@ fn is_ours<B>(request: &Request<B>, origin: &[u8]) -> bool {
     !origin.is_empty() && host.or(authority).is_some_and(|host| host.eq_ignore_ascii_case(origin))
 }
 
-/// The scheme and the host of an address.
+/// The scheme and authority of a URL.
 fn origin_of(address: &[u8]) -> &[u8] {
     let slashes = address.iter().enumerate().filter(|&(_, &byte)| byte == b'/');
     match slashes.map(|(at, _)| at).nth(2) {
@@ -88,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn what_changes_something_comes_from_no_other_site() {
+    fn cross_site_changes_are_rejected() {
         for method in [Method::POST, Method::PUT, Method::DELETE] {
             for good in [
                 &[][..],
@@ -117,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn links_may_be_followed_and_nothing_be_embedded() {
+    fn cross_site_links_are_allowed_but_embedding_is_not() {
         let cross = ("sec-fetch-site", "cross-site");
         for method in [Method::GET, Method::HEAD] {
             assert!(!is_refused(&method, &[cross, ("sec-fetch-mode", "navigate")]));

@@ -12,13 +12,12 @@ use headers::HeaderMapExt;
 use headers::authorization::{Authorization, Basic};
 use hyper::{HeaderMap, Request};
 
-/// The caller whose name and password the request brings; without them the node with this `key`, which the
-/// connection has proved.
+/// Authenticates a request by its name and password or, if it has none, by the connection's node key.
 ///
 /// # Errors
-/// [`Error::Unauthorized`] and [`Error::UnknownKey`] if there is neither, or the password is wrong;
-/// [`Error::Forbidden`] if the key was revoked, or the nodes' shared password is switched off;
-/// [`Error::TooManyLogins`] and [`Error::Busy`] if the password could not be checked.
+/// [`Error::Unauthorized`] or [`Error::UnknownKey`] if the credentials are missing or wrong; [`Error::Forbidden`] if the
+/// key was revoked or the shared node password is disabled; [`Error::TooManyLogins`] or [`Error::Busy`] if the password
+/// cannot be checked now.
 pub(crate) async fn authenticate(
     app: &Arc<App>,
     request: &Request<RequestBody>,
@@ -32,11 +31,11 @@ pub(crate) async fn authenticate(
         .await
 }
 
-/// Checks once more that the caller has the rights with which a request began: its body may come many
-/// minutes after its head, and the account may have been deleted or changed meanwhile.
+/// Checks that the caller still has the role that the request started with. The body may arrive many minutes after the
+/// head, and the account may have been changed or deleted in between.
 ///
 /// # Errors
-/// Like [`authenticate`].
+/// As [`authenticate`].
 pub(crate) async fn confirm(
     app: &Arc<App>,
     headers: &HeaderMap,

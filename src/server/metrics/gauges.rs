@@ -1,4 +1,4 @@
-//! What is so at the moment of a scrape, from the same sources as `/readyz`, `/members` and `/nodes`.
+//! Metrics that are computed at scrape time, from the same sources as `/readyz`, `/members` and `/nodes`.
 
 use std::fs;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -25,26 +25,35 @@ pub(super) fn of_log(
     log: &LogStatus,
     members: &[MemberStatus],
 ) {
-    gauge(registry, "has_leader", "Whether a leader is known", log.has_leader.into());
+    gauge(registry, "has_leader", "Whether this server knows of a leader", log.has_leader.into());
     gauge(
         registry,
         "is_leader",
-        "Whether this server leads",
+        "Whether this server is the leader",
         (log.has_leader && app.log.is_leader()).into(),
     );
     registry.register(
         "proposals_committed",
-        "The last committed entry",
+        "Index of the last committed log entry",
         ConstCounter::new(log.committed),
     );
     registry.register(
         "proposals_applied",
-        "The last applied entry",
+        "Index of the last applied log entry",
         ConstCounter::new(log.applied),
     );
-    let up = labelled(registry, "member_up", "Whether a member answers this one", ["member"]);
-    let behind =
-        labelled(registry, "member_behind_entries", "Entries that a member lacks", ["member"]);
+    let up = labelled(
+        registry,
+        "member_up",
+        "Whether the member is reachable from this server",
+        ["member"],
+    );
+    let behind = labelled(
+        registry,
+        "member_behind_entries",
+        "Number of log entries that the member is behind",
+        ["member"],
+    );
     for member in members {
         up([&member.name], member.own.is_some().into());
         member.behind.into_iter().for_each(|entries| behind([&member.name], entries));
@@ -52,12 +61,17 @@ pub(super) fn of_log(
 }
 
 pub(super) fn of_subclusters(registry: &mut Registry, app: &App, reports: &AllReports) {
-    let head = labelled(registry, "head_revision", "The newest revision", ["subcluster"]);
-    let nodes = labelled(registry, "nodes", "Nodes of the whole cluster", ["subcluster", "state"]);
+    let head = labelled(registry, "head_revision", "Number of the newest revision", ["subcluster"]);
+    let nodes = labelled(
+        registry,
+        "nodes",
+        "Number of nodes in each state, across all members",
+        ["subcluster", "state"],
+    );
     let rollouts = labelled(
         registry,
         "rollouts",
-        "Whether the newest revision is in this state",
+        "Whether the rollout of the newest revision is in this state",
         ["subcluster", "state"],
     );
     let counts = fleet::counts(&fleet::rows(app, reports));
@@ -82,28 +96,38 @@ pub(super) fn of_server(registry: &mut Registry, app: &App) {
         ("version", ecconfigd_base::version::NUMBER),
         ("commit", ecconfigd_base::version::commit()),
     ];
-    registry.register("build", "The version and the commit of this build", Info::new(build));
+    registry.register("build", "Version and commit of this build", Info::new(build));
     gauge(
         registry,
         "ready",
-        "Whether /readyz answers 200",
+        "Whether /readyz returns 200",
         health::ready(app).status().is_success().into(),
     );
     gauge(
         registry,
         "waiting",
-        "Requests that wait for a change",
+        "Number of open long polls and event streams",
         app.quotas.long_polls.taken() as u64,
     );
     let waiting = app.log.state().outbox.notifications().filter(|(_, it)| !it.is_over).count();
-    gauge(registry, "notifications_pending", "Notifications that are not sent yet", waiting as u64);
+    gauge(
+        registry,
+        "notifications_pending",
+        "Number of notifications waiting to be sent",
+        waiting as u64,
+    );
     let end = app.tls.pair().expires().duration_since(UNIX_EPOCH).unwrap_or_default();
-    gauge(registry, "certificate_not_after_seconds", "The end of the certificate", end.as_secs());
+    gauge(
+        registry,
+        "certificate_not_after_seconds",
+        "Expiry time of the server certificate, in seconds since the Unix epoch",
+        end.as_secs(),
+    );
     if let Ok(disk) = statvfs(&app.spool_dir) {
         gauge(
             registry,
             "disk_free_bytes",
-            "Room for repositories and log",
+            "Free disk space for the repositories and the log, in bytes",
             disk.blocks_available() * disk.fragment_size(),
         );
     }
@@ -113,7 +137,7 @@ fn gauge(registry: &mut Registry, name: &str, help: &str, value: u64) {
     registry.register(name, help, ConstGauge::new(i64::try_from(value).unwrap_or(i64::MAX)));
 }
 
-/// Registers gauges with these labels, and returns what sets one of them.
+/// Registers a family of gauges and returns a setter for it.
 fn labelled<const N: usize>(
     registry: &mut Registry,
     name: &str,
@@ -128,13 +152,13 @@ fn labelled<const N: usize>(
     }
 }
 
-/// The metrics that Prometheus expects of every process. The crates for them read files of /proc that the sandbox of
-/// the service hides (`ProcSubset=pid`). What the system does not tell is left out. Blocks.
+/// The standard process metrics. The existing crates for them read files in /proc that the service's sandbox hides
+/// (`ProcSubset=pid`). Unavailable values are omitted. Blocks.
 pub(super) fn of_process(registry: &mut Registry, started: SystemTime) {
     if let Ok(time) = clock_gettime(ClockId::CLOCK_PROCESS_CPUTIME_ID) {
         registry.register(
             "process_cpu_seconds",
-            "Processor time",
+            "Total user and system CPU time, in seconds",
             ConstCounter::new(Duration::from(time).as_secs_f64()),
         );
     }
@@ -144,21 +168,21 @@ pub(super) fn of_process(registry: &mut Registry, started: SystemTime) {
         Some(value.split_whitespace().next()?.parse::<u64>().ok()? << 10)
     };
     let values = [
-        ("process_resident_memory_bytes", "Resident memory", bytes("VmRSS:")),
-        ("process_virtual_memory_bytes", "Virtual memory", bytes("VmSize:")),
+        ("process_resident_memory_bytes", "Resident memory size, in bytes", bytes("VmRSS:")),
+        ("process_virtual_memory_bytes", "Virtual memory size, in bytes", bytes("VmSize:")),
         (
             "process_open_fds",
-            "Open descriptors",
+            "Number of open file descriptors",
             fs::read_dir("/proc/self/fd").ok().map(|all| all.count() as u64),
         ),
         (
             "process_max_fds",
-            "The limit of descriptors",
+            "Maximum number of open file descriptors",
             getrlimit(Resource::RLIMIT_NOFILE).ok().map(|(soft, _)| soft),
         ),
         (
             "process_start_time_seconds",
-            "The start",
+            "Start time of the process, in seconds since the Unix epoch",
             started.duration_since(UNIX_EPOCH).ok().map(|it| it.as_secs()),
         ),
     ];

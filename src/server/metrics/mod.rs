@@ -1,4 +1,4 @@
-//! `GET /metrics`, in OpenMetrics: what [`ecconfigd_base::metrics`] has counted, and what is so at this moment.
+//! `GET /metrics` in OpenMetrics format: the counters of [`ecconfigd_base::metrics`] and the current gauges.
 
 mod gauges;
 
@@ -18,10 +18,10 @@ use crate::request::require_get;
 pub(crate) const PATH: &str = "/metrics";
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-/// Answers a scrape.
+/// Handles a scrape.
 ///
 /// # Errors
-/// [`Error::Busy`] if there is no place for it in time.
+/// [`Error::Busy`] if no worker becomes free in time.
 pub(crate) async fn get(
     &Server { ref app, started, .. }: &Server,
     client: IpAddr,

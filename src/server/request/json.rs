@@ -1,4 +1,4 @@
-//! Requests and answers in JSON.
+//! JSON requests and responses.
 
 use std::io::Read;
 use std::sync::Arc;
@@ -16,12 +16,12 @@ use serde::de::DeserializeOwned;
 use super::upload::Upload;
 use crate::auth;
 
-/// Reads a request's body, which must have the content type of JSON: a page that a browser shows
-/// cannot send such a request to another server without that server's consent.
+/// Reads a JSON request body. The content type is required, because browsers do not send it cross-site without the
+/// server's consent.
 ///
 /// # Errors
-/// [`Error::NotJson`], [`Error::TooLarge`], [`Error::BadRequest`] if it is not what `T` expects,
-/// and those of [`Upload::receive`] and [`auth::confirm`].
+/// [`Error::NotJson`], [`Error::TooLarge`], [`Error::BadRequest`] if the body does not match `T`, and the errors of
+/// [`Upload::receive`] and [`auth::confirm`].
 pub(crate) async fn read<T: DeserializeOwned>(
     app: &Arc<App>,
     caller: &Caller,
@@ -33,7 +33,7 @@ pub(crate) async fn read<T: DeserializeOwned>(
     if !kind.is_some_and(|kind| kind.trim().eq_ignore_ascii_case(JSON)) {
         return Err(Error::NotJson);
     }
-    // Nobody reads on for git's sake here.
+    // Reject early. Only git needs an oversized body to be read to the end.
     if body.size_hint().lower() > MAX_JSON_BODY {
         return Err(Error::TooLarge(MAX_JSON_BODY));
     }
@@ -51,12 +51,11 @@ pub(crate) async fn read<T: DeserializeOwned>(
     })
 }
 
-/// An answer in JSON.
 pub(crate) fn respond(status: StatusCode, content: &impl Serialize) -> Response<Body> {
     answer(status, JSON, full(line(content)))
 }
 
-/// A value in JSON, with the end of the line that terminals need.
+/// Serializes a value as JSON, with a trailing newline for terminals.
 pub(crate) fn line(value: &impl Serialize) -> Vec<u8> {
     let mut line = serde_json::to_vec(value).expect("names and numbers can be written as JSON");
     line.push(b'\n');

@@ -1,4 +1,4 @@
-//! What several routes check and read of a request.
+//! Request checks and body readers that several routes share.
 
 pub(crate) mod json;
 pub(crate) mod upload;
@@ -7,11 +7,11 @@ use ecconfigd_control::Error;
 use hyper::header::HOST;
 use hyper::{Method, Request, Version};
 
-/// Refuses methods that no server knows. The names of methods know capital letters from small ones,
-/// and no method that there is has any of these (RFC 9110, section 9.1).
+/// Rejects methods that cannot exist. Method names are case-sensitive, and all standard ones are upper case (RFC 9110,
+/// section 9.1).
 ///
 /// # Errors
-/// [`Error::NoMethod`] if the method's name has a small letter.
+/// [`Error::NoMethod`] if the name contains a lower-case letter.
 pub(crate) fn require_known<B>(request: &Request<B>) -> Result<(), Error> {
     match request.method().as_str().bytes().any(|letter| letter.is_ascii_lowercase()) {
         true => Err(Error::NoMethod),
@@ -19,10 +19,10 @@ pub(crate) fn require_known<B>(request: &Request<B>) -> Result<(), Error> {
     }
 }
 
-/// Lets requests pass that only read.
+/// Requires GET or HEAD.
 ///
 /// # Errors
-/// [`Error::BadMethod`] for others.
+/// [`Error::BadMethod`].
 pub(crate) fn require_get<B>(request: &Request<B>) -> Result<(), Error> {
     match *request.method() {
         Method::GET | Method::HEAD => Ok(()),
@@ -30,10 +30,10 @@ pub(crate) fn require_get<B>(request: &Request<B>) -> Result<(), Error> {
     }
 }
 
-/// Lets requests with this method pass.
+/// Requires the given method.
 ///
 /// # Errors
-/// [`Error::BadMethod`] for others.
+/// [`Error::BadMethod`].
 pub(crate) fn require_method<B>(request: &Request<B>, method: &'static str) -> Result<(), Error> {
     match request.method() == method {
         true => Ok(()),
@@ -41,9 +41,9 @@ pub(crate) fn require_method<B>(request: &Request<B>, method: &'static str) -> R
     }
 }
 
-/// Refuses a request that names more than one host, and one of HTTP/1.1 that names none: neither
-/// HTTP/1.0 nor HTTP/2 requires one (RFC 9112, section 3.2, and RFC 9113, section 8.3.1). With two, a proxy
-/// and this server could each believe another one.
+/// Rejects a request with more than one host, because a proxy and this server could each use a different one. Also
+/// rejects an HTTP/1.1 request without a host; HTTP/1.0 and HTTP/2 do not require one (RFC 9112, section 3.2, and
+/// RFC 9113, section 8.3.1).
 ///
 /// # Errors
 /// [`Error::BadRequest`].
@@ -59,7 +59,7 @@ pub(crate) fn require_one_host<B>(request: &Request<B>) -> Result<(), Error> {
         (Version::HTTP_2, Some(host))
             if authority.is_some_and(|it| !host.as_bytes().eq_ignore_ascii_case(it)) =>
         {
-            Err(bad("the request names two hosts: :authority and Host differ"))
+            Err(bad("the request's :authority and Host header differ"))
         }
         _ => Ok(()),
     }
@@ -69,7 +69,7 @@ fn bad(what: &str) -> Error {
     Error::BadRequest(what.into())
 }
 
-/// Whether `Accept` names this media type, and not with a weight of zero (RFC 9110, section 12.5.1).
+/// Whether `Accept` lists this media type with a non-zero weight (RFC 9110, section 12.5.1).
 pub(crate) fn accepts(headers: &hyper::HeaderMap, media_type: &str) -> bool {
     let accepts =
         headers.get_all(hyper::header::ACCEPT).iter().filter_map(|value| value.to_str().ok());

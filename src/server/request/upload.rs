@@ -1,4 +1,4 @@
-//! Taking in a request's body: bounded in size and time, spooled to disk when it is large.
+//! Receives a request body within size and time limits, and spools it to disk if it is large.
 
 use std::io::{BufReader, Read, Write};
 use std::path::Path;
@@ -15,29 +15,28 @@ use hyper::body::Body as _;
 use hyper::header::{CONTENT_ENCODING, HeaderMap};
 use tokio::time::{Instant, timeout};
 
-/// Bytes gathered before they are written to a file.
+/// How many bytes are buffered before each write to the spool.
 const CHUNK: usize = 256 << 10;
 
-/// A body that has been received as a whole.
+/// A fully received request body.
 pub(crate) struct Upload {
     spool: Spool,
     is_gzip: bool,
-    /// Of the memory for bodies.
+    /// Its share of the request body quota.
     _share: QuotaShare,
 }
 
 impl Upload {
-    /// How many bytes have come.
+    /// The size of the body as received.
     pub(crate) fn bytes(&self) -> u64 {
         self.spool.len()
     }
 
-    /// Receives the body. No thread waits for the client.
+    /// Receives the body without blocking a thread on the client.
     ///
     /// # Errors
-    /// [`Error::TooLarge`] if it has more than `limit` bytes, which are read to their end:
-    /// git shows no answer that comes before. [`Error::TooSlow`], [`Error::ClientGone`],
-    /// [`Error::Busy`] if there is no memory for it, and the failure to write it to the disk.
+    /// [`Error::TooLarge`] if it exceeds `limit`. It is still read to the end, because git ignores an earlier response.
+    /// Also [`Error::TooSlow`], [`Error::ClientGone`], [`Error::Busy`] if the quota is exhausted, and disk errors.
     pub(crate) async fn receive(
         headers: &HeaderMap,
         body: RequestBody,
@@ -51,11 +50,10 @@ impl Upload {
         }
     }
 
-    /// The same, but if it is too large or the disk does not take all of it, its beginning and the
-    /// reason.
+    /// Like [`Upload::receive`], but if the body is too large or cannot be spooled, returns its prefix and the error.
     ///
     /// # Errors
-    /// As [`Upload::receive`], but for these two.
+    /// The other errors of [`Upload::receive`].
     pub(crate) async fn receive_what_fits(
         headers: &HeaderMap,
         body: RequestBody,
@@ -74,7 +72,7 @@ impl Upload {
         Ok((Self { spool, is_gzip, _share: share }, failure))
     }
 
-    /// Reads the body from its start, unpacked. Blocks.
+    /// A blocking reader of the decompressed body.
     pub(crate) fn reader(&self) -> UploadReader<'_> {
         let plain = self.spool.reader();
         BufReader::new(match self.is_gzip {
@@ -97,7 +95,7 @@ async fn receive(
     let mut spooler = BodySpooler::new(&app.spool_dir);
     let deadline = Instant::now() + BODY_TIMEOUT;
     let mut received = 0;
-    // As it was announced, or as it turns out.
+    // The declared length, or the received length if that is greater.
     let mut length = body.size_hint().lower();
     let mut gathered = BytesMut::new();
     loop {
@@ -125,28 +123,26 @@ async fn receive(
     Ok(spooler)
 }
 
-/// Bytes of a body that are kept in memory even if the disk takes nothing: the commands of a push,
-/// unless it is of a hundred branches. They are needed to tell git of the failure.
+/// How much of a body stays in memory even if spooling fails. This covers the commands of a push of up to a hundred
+/// branches, which are needed to report the failure to git.
 const BEGINNING: usize = 16 << 10;
 
-/// A body on its way into a [`Spool`]. When the disk fails or the body is refused, its beginning and
-/// the reason are kept, and the rest is thrown away.
+/// Writes a body to a [`Spool`]. If the disk fails or the body is rejected, it retains the prefix and the error, and
+/// discards the rest.
 pub(crate) struct BodySpooler {
     writer: Result<SpoolWriter, Error>,
     beginning: Bytes,
 }
 
 impl BodySpooler {
-    /// Files are made in `spool_dir`.
     pub(crate) fn new(spool_dir: &Path) -> Self {
         Self { writer: Ok(SpoolWriter::new(spool_dir)), beginning: Bytes::new() }
     }
 
-    /// Adds the next piece.
+    /// Appends a chunk.
     ///
     /// # Errors
-    /// [`Error::Busy`] if too much is being written already. Failures of the disk come with
-    /// [`BodySpooler::finish`].
+    /// [`Error::Busy`] if too many writes are in progress. Disk errors are returned by [`BodySpooler::finish`].
     async fn add(mut self, data: Bytes, app: &App, caller: &Caller) -> Result<Self, Error> {
         if self.beginning.is_empty() {
             self.beginning = Bytes::copy_from_slice(&data[..data.len().min(BEGINNING)]);
@@ -156,19 +152,19 @@ impl BodySpooler {
         let write = move || writer.write_all(&data).map(|()| writer);
         let written = match cannot_block {
             true => write(),
-            // Counted until it ends, as the piece stays in memory even if the client has gone.
+            // Counted until the write finishes, because the chunk stays in memory even if the client disconnects.
             false => app.pools.writes.run(caller.client, write).await?,
         };
         let written = written.map_err(|failure| repository::Error::from(failure).into());
         Ok(Self { writer: written, ..self })
     }
 
-    /// Refuses the body if it has more than `limit` bytes.
+    /// Rejects the body if `length` exceeds `limit`.
     fn check_length(self, length: u64, limit: u64) -> Self {
         let Self { writer, beginning } = self;
         let writer = match writer {
             Ok(full) if length > limit => {
-                // The disk needs a while to free a large file.
+                // Deleting a large file can block.
                 tokio::task::spawn_blocking(move || drop(full));
                 Err(Error::TooLarge(limit))
             }
@@ -182,7 +178,7 @@ impl BodySpooler {
         self.writer.as_ref().map_or(0, SpoolWriter::in_memory) + self.beginning.len()
     }
 
-    /// The whole body; or its beginning, and why the rest is missing.
+    /// Returns the complete body, or its prefix and the error.
     pub(crate) fn finish(self) -> (Spool, Option<Error>) {
         let finish = |writer: SpoolWriter| Ok(writer.finish().map_err(repository::Error::from)?);
         match self.writer.and_then(finish) {

@@ -1,4 +1,4 @@
-//! A cache of small files in memory: a fleet of nodes asks for the same ones again and again.
+//! An in-memory cache of small files, because all nodes request the same ones.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,16 +9,14 @@ use ecconfigd_git::protocol::Id;
 
 use super::conditional::Representation;
 
-/// The commit, its number if it is a revision of the live configuration, and the path. Together
-/// they always name the same content.
+/// The commit, its revision number if it has one, and the path. A key always refers to the same content.
 type Key = (Id, Option<u64>, String);
 
-/// What an entry takes beside its content and its path.
+/// The memory that an entry uses in addition to its content and path.
 const OVERHEAD: usize = 3072;
-/// A file that is not asked for stays at least this long, and at most twice as long.
+/// An unused file is evicted after one to two of these intervals.
 const UNUSED_TIME: Duration = Duration::from_secs(15);
 
-/// The cache.
 pub(crate) struct FileCache(BoundedCache<Key, Arc<Representation>>);
 
 impl Default for FileCache {
@@ -28,7 +26,7 @@ impl Default for FileCache {
 }
 
 impl FileCache {
-    /// Drops files that nobody asks for any more. Each revision leaves some behind.
+    /// Periodically evicts unused files, which every new revision leaves behind.
     pub(super) async fn expire(self: Arc<Self>) {
         loop {
             tokio::time::sleep(UNUSED_TIME).await;
@@ -36,12 +34,11 @@ impl FileCache {
         }
     }
 
-    /// The file, if it is in the cache.
     pub(crate) fn get(&self, key: &Key) -> Option<Arc<Representation>> {
         self.0.get(key)
     }
 
-    /// Adds a file that has been read, if it is small.
+    /// Caches a file if it is small enough.
     pub(crate) fn insert(&self, key: Key, file: &Arc<Representation>) {
         if file.len() <= MAX_CACHED_FILE as u64 {
             let bytes = file.len() as usize + key.2.len() + OVERHEAD;

@@ -1,4 +1,4 @@
-//! Content with a tag, and conditional and partial requests for it (RFC 9110, sections 13 and 14).
+//! Entity tags, and conditional and range requests (RFC 9110, sections 13 and 14).
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -18,14 +18,13 @@ use sha2::{Digest, Sha256};
 
 use super::large::{FileBody, LargeFile};
 
-/// The header that tells which revision of the live configuration an answer is about.
+/// The revision that a response refers to.
 pub(crate) const X_CONFIG_REVISION: HeaderName = HeaderName::from_static("x-config-revision");
 
-/// The header that tells which commit an answer is about.
+/// The commit that a response refers to.
 pub(crate) const X_CONFIG_COMMIT: HeaderName = HeaderName::from_static("x-config-commit");
 
-/// Adds the headers that tell which commit an answer is about, and which revision that is, if it is
-/// one.
+/// Adds the commit header, and the revision header if the commit is a revision.
 pub(crate) fn add_commit(headers: &mut HeaderMap, commit: Id, revision: Option<u64>) {
     if let Some(revision) = revision {
         headers.insert(X_CONFIG_REVISION, revision.into());
@@ -41,19 +40,19 @@ pub(crate) enum FileContent {
     Large(Arc<LargeFile>),
 }
 
-/// A file's content with its tag and its date.
+/// A file's content with its entity tag and modification time.
 pub(crate) struct Representation {
     content: FileContent,
     etag: ETag,
     modified: SystemTime,
-    /// The headers that every answer with content has.
+    /// The headers of every response with content.
     headers: HeaderMap,
-    /// Those of the answer 304, which describes no content (RFC 9110, section 15.4.5).
+    /// The headers of a 304 response, which does not describe content (RFC 9110, section 15.4.5).
     unchanged_headers: HeaderMap,
 }
 
 impl Representation {
-    /// `modified` is in seconds since 1970.
+    /// `modified` is a Unix timestamp.
     pub(crate) fn new(
         content_type: &'static str,
         content: FileContent,
@@ -70,7 +69,7 @@ impl Representation {
         Self { content, etag, modified, headers, unchanged_headers: kept.into_iter().collect() }
     }
 
-    /// The same for a file of this commit, which the answers name.
+    /// Adds the commit and revision headers to all responses.
     pub(crate) fn at(mut self, commit: Id, revision: Option<u64>) -> Self {
         add_commit(&mut self.headers, commit, revision);
         add_commit(&mut self.unchanged_headers, commit, revision);
@@ -85,16 +84,16 @@ impl Representation {
         }
     }
 
-    /// The answer 304, if the client has this content already.
+    /// A 304 response, if the client already has this content.
     pub(crate) fn not_modified(&self, request: &HeaderMap) -> Option<Response<Body>> {
         let is_unchanged = is_unchanged(request, &self.etag, self.modified);
         is_unchanged.then(|| response(StatusCode::NOT_MODIFIED, &self.unchanged_headers, empty()))
     }
 
-    /// Answers with all of the content, with a part of it, or that it has not changed.
+    /// Responds with 200, 206 or 304, depending on the request's headers.
     ///
     /// # Errors
-    /// [`Error::BadRange`] if the part does not lie within the content.
+    /// [`Error::BadRange`] if the requested range is outside the content.
     pub(crate) fn respond(&self, request: &HeaderMap) -> Result<Response<Body>, Error> {
         if let Some(not_modified) = self.not_modified(request) {
             return Ok(not_modified);
@@ -109,7 +108,7 @@ impl Representation {
         Ok(response)
     }
 
-    /// Answers with the bytes from `start` up to `end`.
+    /// Responds with the bytes in `start..end`.
     fn part(&self, status: StatusCode, start: u64, end: u64) -> Response<Body> {
         match &self.content {
             FileContent::Memory(content) => {
@@ -133,14 +132,13 @@ fn response(status: StatusCode, headers: &HeaderMap, body: Body) -> Response<Bod
 }
 
 fn time(seconds: i64) -> SystemTime {
-    // Commits can have dates that HTTP cannot express. Those become the first or the last that it
-    // can.
+    // Clamp commit dates to the range that HTTP can express.
     const LAST: u64 = 253_402_300_799;
     let seconds = u64::try_from(seconds).unwrap_or(0).min(LAST);
     UNIX_EPOCH + Duration::from_secs(seconds)
 }
 
-/// Content in memory that has a tag and no date.
+/// In-memory content with an entity tag and no modification time.
 pub(crate) struct TaggedContent {
     content: Vec<u8>,
     tag: String,
@@ -148,7 +146,7 @@ pub(crate) struct TaggedContent {
 }
 
 impl TaggedContent {
-    /// Makes the tag, which is a hash of the content.
+    /// The tag is a hash of the content.
     pub(crate) fn new(content: Vec<u8>) -> Self {
         let hash: [u8; 32] = Sha256::digest(&content).into();
         let (half, _) = hash.split_first_chunk().expect("the hash has 32 bytes");
@@ -157,7 +155,7 @@ impl TaggedContent {
         Self { content, tag, etag }
     }
 
-    /// The tag, as it stands in headers.
+    /// The tag as it appears in headers, including quotes.
     pub(crate) fn tag(&self) -> &str {
         &self.tag
     }
@@ -166,12 +164,12 @@ impl TaggedContent {
         &self.content
     }
 
-    /// Whether the condition of a request names this content as known.
+    /// Whether `If-None-Match` matches this content.
     pub(crate) fn is_known(&self, condition: Option<&IfNoneMatch>) -> bool {
         condition.is_some_and(|condition| !condition.precondition_passes(&self.etag))
     }
 
-    /// The answer: the content, or that it has not changed.
+    /// Responds with 304 if `is_known`, and otherwise with the content.
     pub(crate) fn respond(self, is_known: bool, content_type: &str) -> Response<Body> {
         let mut response = match is_known {
             true => answer(StatusCode::NOT_MODIFIED, content_type, empty()),
@@ -186,16 +184,16 @@ fn is_unchanged(request: &HeaderMap, etag: &ETag, modified: SystemTime) -> bool 
     match request.typed_get::<IfNoneMatch>() {
         Some(known) => !known.precondition_passes(etag),
         None => {
-            // A committer's clock may be behind, so a later date does not tell that the client has
-            // this content: only the very date does, as for nginx.
+            // A committer's clock may be behind, so a later date does not prove that the client has this content. Like
+            // nginx, require an exact match.
             let since = request.typed_get::<IfModifiedSince>().map(SystemTime::from);
             since.is_some_and(|since| since == modified)
         }
     }
 }
 
-/// The part that is asked for, as a half-open interval; none for all. Several parts at once are
-/// answered with all, as the RFC allows.
+/// The requested range as a half-open interval, or `None` for the entire content. A request for several ranges gets the
+/// entire content, as the RFC allows.
 fn wanted_range(
     request: &HeaderMap,
     etag: &ETag,
@@ -205,7 +203,7 @@ fn wanted_range(
     let Some(range) = request.typed_get::<Range>() else { return Ok(None) };
     let changed = request
         .typed_get::<IfRange>()
-        // Two commits may have the same date, so a date does not tell that the parts fit together.
+        // Two commits may have the same date, so only the tag proves that the content is unchanged.
         .is_some_and(|known| known.is_modified(Some(etag), None));
     if changed {
         return Ok(None);
@@ -224,7 +222,7 @@ fn wanted_range(
         Unbounded => 0,
     };
     let end = match end {
-        // A client may name any last byte, also the last there can be.
+        // The last byte position may be as large as `u64::MAX`.
         Included(last) => last.saturating_add(1).min(length),
         Excluded(end) => end.min(length),
         Unbounded => length,
@@ -232,8 +230,8 @@ fn wanted_range(
     if start < end { Ok(Some((start, end))) } else { Err(Error::BadRange { length }) }
 }
 
-/// Whether the last bytes are asked for, and at least one. More than there are mean all of them
-/// (RFC 9110, section 14.1.3), which the headers crate takes for none.
+/// Whether this is a non-empty suffix range. A suffix longer than the content selects all of it (RFC 9110, section
+/// 14.1.3), but the headers crate treats it as unsatisfiable.
 fn is_suffix(asked: &[u8]) -> bool {
     let digits = asked.strip_prefix(b"bytes=-").unwrap_or_default();
     digits.iter().all(u8::is_ascii_digit) && digits.iter().any(|&digit| digit != b'0')
@@ -244,7 +242,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_tag_with_a_blank_is_that_of_another_file() {
+    fn tag_with_a_space_does_not_match() {
         let file =
             Representation::new("text/plain", FileContent::Memory(Bytes::new()), Id::ZERO, 0);
         let mut request = HeaderMap::new();

@@ -1,4 +1,4 @@
-//! An index of a directory: JSON for programs, HTML for people.
+//! Directory listings, in JSON or HTML.
 
 use std::fmt::Write;
 
@@ -11,7 +11,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::request::{accepts, json};
 
-/// Characters that are escaped within one part of a path.
+/// The characters to percent-encode in a path segment.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
 const STYLE: &str = "body{font:1rem/1.5 monospace;margin:2rem}td{padding-right:2rem}";
@@ -26,18 +26,17 @@ pub(super) fn index_entry(entry: DirEntry) -> IndexEntry {
     IndexEntry { name: entry.name, kind, size: entry.size, id: Some(entry.id) }
 }
 
-/// An index.
 pub(crate) struct DirectoryIndex<'a> {
     pub(crate) title: &'a str,
-    /// The revision that was asked for. Links lead to the same one.
+    /// The requested revision, which the links preserve.
     pub(crate) revision: Option<&'a str>,
-    /// What people read above the entries: which revision this is, and whose.
+    /// The revision and author, shown above the entries.
     pub(crate) heading: Option<String>,
     pub(crate) entries: Vec<IndexEntry>,
 }
 
 impl DirectoryIndex<'_> {
-    /// Answers with JSON if the client accepts that by name, else with HTML.
+    /// Responds with JSON if the client explicitly accepts it, and otherwise with HTML.
     pub(crate) fn respond(&self, headers: &HeaderMap) -> Response<Body> {
         let mut response = match accepts(headers, JSON) {
             true => answer(StatusCode::OK, "application/json", full(json::line(&self.entries))),

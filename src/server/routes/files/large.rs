@@ -1,5 +1,5 @@
-//! Copies of large files on disk, from which they are sent piece by piece. All clients that ask for
-//! a file at the same time share one copy, so memory does not grow with the number of slow clients.
+//! Large files are streamed from a temporary copy on disk. Concurrent clients share one copy, so memory use does not
+//! grow with the number of slow clients.
 
 use std::collections::HashMap;
 use std::io;
@@ -20,15 +20,15 @@ use hyper::body::{Body, Frame, SizeHint};
 use parking_lot::Mutex;
 use tokio::task::{JoinHandle, spawn_blocking};
 
-/// A copy of a large file. It is deleted when nobody has this any more.
+/// A temporary copy of a large file, deleted on drop.
 pub(crate) struct LargeFile {
     pub(crate) spool: Spool,
     pub(crate) is_text: bool,
-    /// Of the disk, taken by the client that asked first.
+    /// Its share of the disk quota, charged to the first client that requested the file.
     _share: QuotaShare,
 }
 
-/// The copies that there are.
+/// The copies that are currently in use.
 pub(crate) struct LargeFiles {
     copies: Mutex<HashMap<Id, Weak<LargeFile>>>,
     disk: Arc<Quota>,
@@ -42,11 +42,11 @@ impl Default for LargeFiles {
 }
 
 impl LargeFiles {
-    /// The copy of a file of `length` bytes. If there is none, it is made in `spool_dir`, which
-    /// blocks and takes the memory of the whole file for a moment.
+    /// Returns the copy of a file, creating it in `spool_dir` if needed. That blocks, and briefly loads the entire file
+    /// into memory.
     ///
     /// # Errors
-    /// [`Error::Busy`] if copies take too much of the disk, and failures of reading and writing.
+    /// [`Error::Busy`] if the disk quota is exhausted, and I/O errors.
     pub(crate) fn get(
         &self,
         subcluster: &Subcluster,
@@ -66,13 +66,13 @@ impl LargeFiles {
         Ok(file)
     }
 
-    /// The copy of a file, if there is one.
+    /// The existing copy of a file, if any.
     pub(crate) fn find(&self, id: Id) -> Option<Arc<LargeFile>> {
         self.copies.lock().get(&id)?.upgrade()
     }
 }
 
-/// Reads each piece of the file when hyper asks for it, and none ahead.
+/// Reads each chunk of the file on demand, without read-ahead.
 pub(crate) struct FileBody {
     file: Arc<LargeFile>,
     offset: u64,
@@ -81,7 +81,7 @@ pub(crate) struct FileBody {
 }
 
 impl FileBody {
-    /// The bytes from `start` up to `end`.
+    /// Streams the bytes in `start..end`.
     pub(crate) fn new(file: Arc<LargeFile>, start: u64, end: u64) -> Self {
         Self { file, offset: start, end, reading: None }
     }

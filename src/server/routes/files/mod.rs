@@ -29,7 +29,7 @@ use crate::Server;
 
 const BINARY: &str = "application/octet-stream";
 
-/// The files that are ready to be sent.
+/// The cached files and the copies of large files.
 #[derive(Default)]
 pub(crate) struct FileService {
     cache: Arc<FileCache>,
@@ -42,11 +42,11 @@ impl FileService {
     }
 }
 
-/// A request for something below a subcluster's address.
+/// A request for a path below a subcluster's URL.
 pub(crate) struct FileRequest<'a> {
-    /// The branch, and the path in it.
+    /// The branch, followed by the path within it.
     pub(crate) path: String,
-    /// Whether the address ended in a slash.
+    /// Whether the URL ended in a slash.
     pub(crate) slash: bool,
     pub(crate) revision: Option<String>,
     pub(crate) uri: &'a Uri,
@@ -54,11 +54,10 @@ pub(crate) struct FileRequest<'a> {
     pub(crate) caller: &'a Caller,
 }
 
-/// Answers with a file, a directory, the branches of the subcluster, or the way to the right
-/// address.
+/// Responds with a file, a directory listing, the list of branches, or a redirect.
 ///
 /// # Errors
-/// If there is no such thing, if it cannot be read, or if there is no place for reading in time.
+/// If the path does not exist or cannot be read, or no worker becomes free in time.
 pub(crate) async fn get(
     server: &Server,
     subcluster: Arc<Subcluster>,
@@ -78,11 +77,11 @@ pub(crate) async fn get(
     {
         return file.respond(request.headers);
     }
-    // Boxed, as every request would have room for this future otherwise.
+    // Boxed, so that it does not enlarge the future of every request.
     Box::pin(read(server, subcluster, &request, branch, path)).await
 }
 
-/// Answers with what is not in the cache of files.
+/// Handles a cache miss.
 async fn read(
     server: &Server,
     subcluster: Arc<Subcluster>,
@@ -114,7 +113,7 @@ async fn read(
         .respond(request.headers),
         PathContent::File(_) | PathContent::Large(..) if request.slash => {
             let text = format!(
-                "\"{}\" is a file: leave the slash at the end out",
+                "\"{}\" is a file, not a directory (remove the trailing slash)",
                 request.path.escape_default()
             );
             return Err(repository::Error::NotFound(text).into());
@@ -135,7 +134,7 @@ async fn read(
     Ok(response)
 }
 
-/// Which revision a page shows, its author, and the account that pushed it if that is another.
+/// The revision and its author, followed by the account that pushed it if they differ.
 fn heading(app: &App, subcluster: &Subcluster, place: &ResolvedRevision, author: &str) -> String {
     let revision = match place.revision {
         Some(number) => format!("Revision {number}"),
@@ -146,7 +145,7 @@ fn heading(app: &App, subcluster: &Subcluster, place: &ResolvedRevision, author:
     format!("{revision}: {author}{account}")
 }
 
-/// Answers with a file that is too large to be in memory for each client that asks for it.
+/// Responds with a file that is too large to hold in memory for each client.
 async fn large(
     server: &Server,
     subcluster: Arc<Subcluster>,
@@ -158,7 +157,7 @@ async fn large(
     let answer = |content_type, content| {
         Representation::new(content_type, content, id, place.time).at(place.commit, place.revision)
     };
-    // If the client has the file already, it need not be read.
+    // Avoid reading the file if the client already has it.
     let representation = answer(BINARY, FileContent::Memory(Bytes::new()));
     if let Some(not_modified) = representation.not_modified(request.headers) {
         return Ok(not_modified);
@@ -183,8 +182,8 @@ fn newest(snapshot: &Snapshot, branch: &str) -> Option<(Id, Option<u64>)> {
     Some((newest.target, snapshot.head.filter(is_live).map(|head| head.revision)))
 }
 
-/// Splits a path into a branch and the path in it. Names of branches may hold slashes, but no
-/// branch's name is the beginning of another's up to a slash.
+/// Splits a path into a branch and the path within it. Branch names may contain slashes, but git does not allow one
+/// branch name to be a directory prefix of another.
 fn split_branch<'a>(snapshot: &Snapshot, path: &'a str) -> Result<(&'a str, &'a str), Error> {
     let ends = path.match_indices('/').map(|(index, _)| index).chain([path.len()]);
     for end in ends {
@@ -193,7 +192,7 @@ fn split_branch<'a>(snapshot: &Snapshot, path: &'a str) -> Result<(&'a str, &'a 
             return Ok((branch, rest.trim_start_matches('/')));
         }
     }
-    let text = format!("there is no branch that \"{}\" begins with", path.escape_default());
+    let text = format!("\"{}\" does not start with the name of a branch", path.escape_default());
     Err(repository::Error::NotFound(text).into())
 }
 
@@ -204,7 +203,7 @@ fn file(path: &str, blob: Blob, place: &ResolvedRevision) -> Representation {
     Representation::new(content_type, content, id, place.time).at(place.commit, place.revision)
 }
 
-/// The content type of a file: text, JSON or bytes, and nothing that a browser would run.
+/// Text, JSON or binary, and never a type that a browser would execute.
 fn content_type(path: &str, is_text: bool) -> &'static str {
     match is_text {
         true if path.ends_with(".json") => JSON,
@@ -234,11 +233,11 @@ fn branches(subcluster: &Subcluster, headers: &HeaderMap) -> Response<Body> {
     .respond(headers)
 }
 
-/// Redirects to the same address with a slash at its end: relative links in an index only work so.
+/// Redirects to the same URL with a trailing slash, which the relative links in a listing need.
 fn add_slash(uri: &Uri) -> Response<Body> {
-    // Relative, so that the address stays right behind a proxy; the last part is repeated.
+    // A relative redirect also works behind a proxy.
     let last = uri.path().rsplit('/').next().unwrap_or_default();
     let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
-    // With the dot, a name such as `a:b` is not taken for a scheme, nor `\\b` for a host.
+    // The leading dot keeps a name such as `a:b` from being parsed as a scheme, or `\\b` as a host.
     redirect(&format!("./{last}/{query}"))
 }

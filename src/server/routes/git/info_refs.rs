@@ -13,7 +13,7 @@ use crate::routes::git;
 /// Lists the references for a fetch or a push.
 ///
 /// # Errors
-/// [`Error::Forbidden`] if the caller may not push, and a refusal if the subcluster is in CONFLICT.
+/// [`Error::Forbidden`] if the caller may not push, or if the subcluster is in CONFLICT.
 pub(crate) fn get(
     subcluster: &Subcluster,
     service: Service,
@@ -26,7 +26,7 @@ pub(crate) fn get(
     subcluster.check_not_in_conflict()?;
     let body = match (service, git::version(headers)) {
         (Service::UploadPack, Version::V2) => advertise_v2(),
-        // There is no version 2 of pushing; git's servers answer as for version 0.
+        // Protocol version 2 does not cover pushes, so git's own servers fall back to version 0.
         (service, version) => {
             let version = if version == Version::V1 { Version::V1 } else { Version::V0 };
             advertise(service, version, BOOT, subcluster.snapshot().advertised())
@@ -35,13 +35,13 @@ pub(crate) fn get(
     Ok(git::service_answer(service, "advertisement", full(body)))
 }
 
-/// Lets those pass that may push. Readers learn before they send anything that they may not.
+/// Authorizes a push. Read-only accounts are rejected before they upload anything.
 ///
 /// # Errors
 /// [`Error::Forbidden`].
 pub(crate) fn may_push(caller: &Caller) -> Result<(), Error> {
     match roles::may_write(caller.role()) {
         true => Ok(()),
-        false => Err(caller.forbidden("this account may only read")),
+        false => Err(caller.forbidden("this account is read-only")),
     }
 }

@@ -1,4 +1,4 @@
-//! What the routes of git's protocol have in common.
+//! Helpers shared by the routes of git's protocol.
 
 pub(crate) mod info_refs;
 mod pack_body;
@@ -11,13 +11,13 @@ use ecconfigd_http::response::{Body, answer};
 use hyper::header::{CONTENT_TYPE, HeaderMap};
 use hyper::{Response, StatusCode};
 
-/// The version of the protocol that a client asks for.
+/// The protocol version that the client requests.
 pub(crate) fn version(headers: &HeaderMap) -> Version {
     let header = headers.get("git-protocol");
     header.map(|value| Version::from_header(value.as_bytes())).unwrap_or_default()
 }
 
-/// Refuses a request that does not have the content type of the service, as git's servers do.
+/// Requires the service's content type, as git's own servers do.
 ///
 /// # Errors
 /// [`Error::BadContentType`].
@@ -29,7 +29,7 @@ pub(crate) fn check_content_type(headers: &HeaderMap, service: Service) -> Resul
     }
 }
 
-/// The answer of a service; `kind` is `advertisement` or `result`.
+/// A response of the service. `kind` is `advertisement` or `result`.
 pub(crate) fn service_answer(service: Service, kind: &str, body: Body) -> Response<Body> {
     let content_type = format!("application/x-{}-{kind}", service.name());
     answer(StatusCode::OK, &content_type, body)

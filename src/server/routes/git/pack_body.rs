@@ -1,4 +1,4 @@
-//! The body of an answer that has a pack.
+//! The body of a response that contains a pack.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -13,13 +13,13 @@ use http_body_util::BodyExt;
 use hyper::body::Frame;
 use tokio::task::{JoinHandle, spawn_blocking};
 
-/// Bytes of the pack that are read and framed at a time. A slow client keeps two pieces in memory
-/// at most: hyper asks for the next one when little is left of the one before.
+/// How many bytes of the pack are read and framed at a time. A slow client holds at most two chunks in memory, because
+/// hyper only requests the next one when the previous one is almost sent.
 const PIECE: usize = ANSWER_IN_PIECES / 2;
-/// Room for the heads of the packets of one piece, however small the client wants them.
+/// Enough for the packet headers of one chunk, even with the smallest packet size.
 const FRAMING: usize = 512;
 
-/// The body: the lines, then the pack in its side-band.
+/// Sends `lines`, followed by the pack on the side-band.
 pub(crate) fn pack_body(lines: Vec<u8>, pack: Spool, sideband: Sideband) -> Body {
     if let Spool::Memory(content) = &pack {
         let mut body = lines;
@@ -30,16 +30,16 @@ pub(crate) fn pack_body(lines: Vec<u8>, pack: Spool, sideband: Sideband) -> Body
     PackBody { pack, sideband, offset: 0, next: Next::Ready(lines) }.boxed_unsync()
 }
 
-/// Reads each piece of the pack when hyper asks for it, and none ahead.
+/// Reads each chunk of the pack on demand, without read-ahead.
 struct PackBody {
     pack: Spool,
     sideband: Sideband,
-    /// Where the next piece begins.
+    /// The offset of the next chunk.
     offset: u64,
     next: Next,
 }
 
-/// What hyper gets when it asks the next time.
+/// What the next poll returns.
 enum Next {
     Ready(Vec<u8>),
     Piece,
@@ -48,7 +48,7 @@ enum Next {
 }
 
 impl PackBody {
-    /// Mostly the system has the pack in memory, and handing the read to another thread would cost more than the read.
+    /// The pack is usually in the page cache, where reading it is cheaper than handing the read to another thread.
     fn read_piece(&mut self) -> Next {
         let offset = self.offset;
         self.offset += PIECE as u64;
@@ -71,21 +71,22 @@ impl PackBody {
         end
     }
 
-    /// Tells the client of a failure in side-band 3, as the status has been sent already. The body ends in
-    /// order then: hyper would discard the message together with a body that fails.
+    /// Reports a failure on side-band 3, because the status has already been sent. The body then ends normally, since
+    /// hyper would discard the message if the body failed.
     ///
     /// # Errors
-    /// The same failure if the client has no side-bands: the answer is broken off.
+    /// `error`, if the client does not support side-bands. This aborts the response.
     fn fail(&mut self, error: io::Error) -> io::Result<Vec<u8>> {
         tracing::error!(
-            "a pack could not be read while it was being sent, and the client's fetch fails: {error}; look at the disk that has the spool directory"
+            "fetch failed: cannot read the pack while sending it: {error}; check the disk that holds the \
+             spool directory"
         );
         self.next = Next::End;
         if self.sideband == Sideband::None {
             return Err(error);
         }
         let mut message = Vec::new();
-        let text = b"the server failed; its log tells its administrator why";
+        let text = b"internal server error (see the server's log)";
         self.sideband.write(&mut message, Band::Fatal, text);
         Ok(message)
     }
@@ -130,7 +131,7 @@ mod tests {
 
     use super::*;
 
-    /// The answer with a pack whose file has lost its second half.
+    /// The response for a pack whose file has been truncated to half its length.
     async fn cut_short(sideband: Sideband) -> io::Result<Bytes> {
         let mut file = tempfile::tempfile().unwrap();
         file.write_all(&[0; PIECE]).unwrap();
@@ -139,9 +140,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_pack_that_cannot_be_read_ends_with_a_message_or_is_broken_off() {
+    async fn unreadable_pack_ends_with_a_message_or_aborts_the_response() {
         let answer = cut_short(Sideband::Large).await.unwrap();
-        assert!(answer.ends_with(b"\x03the server failed; its log tells its administrator why"));
+        assert!(answer.ends_with(b"\x03internal server error (see the server's log)"));
         assert!(cut_short(Sideband::None).await.is_err());
     }
 }

@@ -19,11 +19,11 @@ use crate::request::upload::Upload;
 use crate::routes::git;
 use crate::{Server, auth};
 
-/// Takes in a push, and answers with git's report of it.
+/// Receives a push and responds with git's status report.
 ///
 /// # Errors
-/// [`Error::Forbidden`] if the caller may not push, and if the push could not be taken in. Whatever
-/// is wrong with the push itself is in the report.
+/// [`Error::Forbidden`] if the caller may not push, or if the push cannot be received. Problems with the push itself
+/// are in the report.
 pub(crate) async fn post(
     Server { app, answers, .. }: &Server,
     subcluster: Arc<Subcluster>,
@@ -37,7 +37,7 @@ pub(crate) async fn post(
     let (upload, failure) = received.await?;
     METRICS.receive_pack_bytes.inc_by(upload.bytes());
     auth::confirm(app, &head.headers, caller).await?;
-    // Taken before the work begins, as the report must be sent in any case afterwards.
+    // Reserved up front, because the report must be sent once the push has been applied.
     let report_share = answers.reserve(caller, SMALL_ANSWER + MAX_FINDINGS)?;
     let may_rebase = head.headers.contains_key(REBASE_HEADER) && caller.is_administrator();
     let _turn = if may_rebase { app.commit_queues.turn(subcluster.name()).await } else { None };
@@ -60,10 +60,9 @@ pub(crate) async fn post(
             ),
             Some(failure) => push.fail(upload.reader(), failure),
         };
-        // A client that has gone away meanwhile needs no report.
+        // The client may have disconnected.
         let _ = answer.send(report);
-        // After the answer, as removing directories takes the disk as long as much of the push
-        // itself.
+        // Clean up after responding, because removing the directories takes about as long as the push itself.
         drop(used_quarantine);
     };
     let report = app.pools.pushes.place_for(caller).await?.run_with_place(work).await??;
