@@ -1,19 +1,22 @@
-//! `/livez` and `/readyz`, for monitoring. They need no password, and tell nothing else.
+//! `/livez` and `/readyz`, for monitoring. They need no authentication, so they reveal only the server's health.
 
 use ecconfigd_control::App;
 use ecconfigd_http::response::{Body, text};
 use ecconfigd_settings::{SETTINGS_FILE, SettingsProblem};
 use hyper::{Response, StatusCode};
 
-/// `/livez`: the process answers.
+/// `/livez`: the process is responding.
 pub(crate) fn live() -> Response<Body> {
     text(StatusCode::OK, "ok")
 }
 
-/// `/readyz`: whether the server answers reads that are of now, and can take changes or hand them on.
+/// `/readyz`: whether the server can serve up-to-date reads, and accept or forward changes.
 pub(crate) fn ready(app: &App) -> Response<Body> {
     if app.log.only_votes() {
-        return text(StatusCode::SERVICE_UNAVAILABLE, "this server serves nobody");
+        return text(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "this server is a witness and does not serve clients",
+        );
     }
     let behind = app.log.behind_since();
     if let Some(impairment) = app.log.impairment().filter(|_| behind.is_none()) {
@@ -21,7 +24,7 @@ pub(crate) fn ready(app: &App) -> Response<Body> {
     }
     let broken = app.store.count_unreadable().max(app.log.count_damaged());
     match (app.store.names().len(), broken) {
-        (0, _) => text(StatusCode::SERVICE_UNAVAILABLE, "there are no repositories"),
+        (0, _) => text(StatusCode::SERVICE_UNAVAILABLE, "this server has no repositories"),
         (all, broken) if all == broken => {
             text(StatusCode::SERVICE_UNAVAILABLE, "no repository can be read")
         }

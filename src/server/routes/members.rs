@@ -1,4 +1,4 @@
-//! `/members`: the servers of the cluster. Administrators admit servers here, and put them out.
+//! `/members`: lists, admits and removes cluster members.
 
 use std::sync::Arc;
 
@@ -14,8 +14,8 @@ use crate::request::{json, require_method};
 /// Lists the members, or admits a server.
 ///
 /// # Errors
-/// [`Error::BadMethod`], [`Error::Forbidden`] for all but administrators who admit one, and
-/// [`Error::BadRequest`] if its name or key is malformed.
+/// [`Error::BadMethod`]; when admitting a server, [`Error::Forbidden`] unless the caller is an administrator, and
+/// [`Error::BadRequest`] if the name or key is malformed.
 pub(crate) async fn answer(
     app: &Arc<App>,
     caller: &Caller,
@@ -37,17 +37,16 @@ async fn admit(
     caller: &Caller,
     request: Request<RequestBody>,
 ) -> Result<Response<Body>, Error> {
-    caller.require_administrator("only administrators may let servers into the cluster")?;
+    caller.require_administrator("only administrators may admit servers to the cluster")?;
     let AdmitRequest { name, key } = json::read(app, caller, request).await?;
     let introduction = members::admit(app, caller, name, &key).await?;
     Ok(json::respond(StatusCode::OK, &introduction))
 }
 
-/// `DELETE /members/NAME`: puts the server out of the cluster.
+/// `DELETE /members/NAME`: removes a member.
 ///
 /// # Errors
-/// [`Error::BadMethod`], [`Error::Forbidden`] for all but administrators, and if the change could
-/// not be committed.
+/// [`Error::BadMethod`], and the errors of [`members::remove`].
 pub(crate) async fn answer_for_one(
     app: &Arc<App>,
     name: String,
@@ -59,7 +58,7 @@ pub(crate) async fn answer_for_one(
     Ok(json::respond(StatusCode::OK, &()))
 }
 
-/// The tag of the member list that a client knows; `None` if it wants no list.
+/// The tag of the client's cached member list, or `None` if the client does not want the list.
 pub(crate) fn known_list(headers: &HeaderMap) -> Option<u64> {
     headers.get(KNOWN_MEMBERS_HEADER)?.to_str().ok()?.parse().ok()
 }

@@ -1,7 +1,7 @@
-//! What each address means. `service` calls the function that answers it.
+//! URL parsing. `service` dispatches each [`Route`] to its handler.
 //!
-//! The patterns of a router do not fit these addresses: names of branches and files hold slashes,
-//! and git adds its own parts behind them. So the path is taken apart here, once, into a [`Route`].
+//! A pattern-based router does not suit these URLs, because branch and file names contain slashes and git appends its
+//! own suffixes.
 
 pub(crate) mod files;
 pub(crate) mod git;
@@ -22,17 +22,17 @@ use ecconfigd_git::protocol::Service;
 use self::nodes::NodesQuery;
 use self::subclusters::SubclustersRoute;
 
-/// An address that is answered without a password.
+/// A URL that needs no authentication.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum PublicRoute {
-    /// `/livez`: whether the process answers.
+    /// `/livez`: whether the process is responding.
     Live,
-    /// `/readyz`: whether the server can serve.
+    /// `/readyz`: whether the server is ready for requests.
     Ready,
 }
 
 impl PublicRoute {
-    /// None for addresses that need a password.
+    /// `None` for URLs that require authentication.
     pub(crate) fn parse(path: &str) -> Option<Self> {
         match path {
             "/livez" => Some(Self::Live),
@@ -42,53 +42,53 @@ impl PublicRoute {
     }
 }
 
-/// The parts of an address that needs a password.
+/// A parsed URL that requires authentication.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Route {
     /// `/config`, which redirects to the list of subclusters.
     ToList,
     /// `/config/`: the list of subclusters.
     List,
-    /// `/subclusters…`: the state of subclusters, and changes of them.
+    /// `/subclusters…`: subcluster status and administration.
     Subclusters(SubclustersRoute),
-    /// `/nodes?…`: what the nodes have.
+    /// `/nodes?…`: the status of the nodes.
     Nodes(NodesQuery),
-    /// `/nodes/NAME`: one of them.
+    /// `/nodes/NAME`: one node.
     Node(String),
-    /// `/nodes/NAME/key?subcluster=NAME&replaces=KEY`: its key.
+    /// `/nodes/NAME/key?subcluster=NAME&replaces=KEY`: a node's key.
     NodeKey(NodeKeyRequest),
-    /// `/node-keys`: which nodes have one.
+    /// `/node-keys`: the nodes that have keys.
     NodeKeys,
     /// `/metrics`: for Prometheus.
     Metrics,
-    /// `/password`: that of the account that asks.
+    /// `/password`: the caller's password.
     Password,
-    /// `/members`: the servers of the cluster.
+    /// `/members`: the cluster's members.
     Members,
-    /// `/members/NAME`: one of these servers.
+    /// `/members/NAME`: one member.
     Member(String),
-    /// `/config/NAME…`: something of one subcluster.
+    /// `/config/NAME…`: a resource in one subcluster's repository.
     Subcluster { name: String, resource: Resource },
 }
 
-/// Something of one subcluster.
+/// A resource in a subcluster's repository.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Resource {
     /// `NAME/info/refs?service=…`
     InfoRefs(Service),
     /// `NAME/git-upload-pack` or `NAME/git-receive-pack`
     Rpc(Service),
-    /// `NAME/`, `NAME/BRANCH/PATH`: the branches, a directory or a file. `path` is what follows the
-    /// name, and `slash` tells whether it ended in one.
+    /// `NAME/`, `NAME/BRANCH/PATH`: the branches, a directory or a file. `path` is what follows the name, and `slash` is
+    /// whether it had a trailing slash.
     File { path: String, slash: bool, revision: Option<String> },
 }
 
 impl Route {
-    /// Reads an address as it came: percent-encoded, and possibly hostile.
+    /// Parses an untrusted, percent-encoded URL.
     ///
     /// # Errors
-    /// [`Error::NoRoute`] if there is no such address, [`Error::BadUrl`] if it is malformed or too
-    /// long, and [`Error::BadRequest`] if a parameter is.
+    /// [`Error::NoRoute`] if the URL is unknown, [`Error::BadUrl`] if it is malformed or too long, and
+    /// [`Error::BadRequest`] if a parameter is invalid.
     pub(crate) fn parse(path: &str, query: Option<&str>) -> Result<Self, Error> {
         if path.len() + query.map_or(0, str::len) > MAX_URL {
             return Err(Error::BadUrl);
@@ -137,7 +137,7 @@ impl Resource {
             return Ok(Self::Rpc(service));
         }
         if let ("info/refs", Some(name)) = (below_text, parameter(query, "service")?) {
-            let unknown = || Error::BadRequest("there is no such service".into());
+            let unknown = || Error::BadRequest("unknown git service".into());
             return Service::from_name(&name).map(Self::InfoRefs).ok_or_else(unknown);
         }
         let slash = below.is_some_and(|below| below.is_empty() || below.ends_with('/'));
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn every_address_of_the_manual_is_understood() {
+    fn documented_urls_are_parsed() {
         let cases = [
             ("/config/", None, Route::List),
             ("/config/default", None, subcluster("default", tree("", false))),
@@ -194,14 +194,14 @@ mod tests {
     }
 
     #[test]
-    fn two_addresses_need_no_password() {
+    fn health_checks_are_public() {
         assert_eq!(PublicRoute::parse("/livez"), Some(PublicRoute::Live));
         assert_eq!(PublicRoute::parse("/readyz"), Some(PublicRoute::Ready));
         assert_eq!(PublicRoute::parse("/config/"), None);
     }
 
     #[test]
-    fn a_revision_can_be_asked_for() {
+    fn revision_parameter_is_parsed() {
         let route = Route::parse("/config/west/boot/x", Some("a=b&r=12")).unwrap();
         let Route::Subcluster { resource: Resource::File { revision, .. }, .. } = route else {
             panic!("not a file")
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn hostile_addresses_are_refused() {
+    fn malicious_urls_are_rejected() {
         for path in [
             "/config/default/boot/../../../etc/passwd",
             "/config/default/boot/%2e%2e/x",
@@ -224,7 +224,7 @@ mod tests {
         ] {
             assert_eq!(
                 Route::parse(path, None).unwrap_err().to_string(),
-                "malformed address",
+                "malformed URL",
                 "{path}"
             );
         }
@@ -235,7 +235,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_address_leads_outside(path in "/config/[a-z./%0-9A-F]{0,40}") {
+        fn no_url_allows_path_traversal(path in "/config/[a-z./%0-9A-F]{0,40}") {
             if let Ok(Route::Subcluster { resource: Resource::File { path, .. }, .. }) = Route::parse(&path, None) {
                 prop_assert!(path.split('/').all(|part| part != ".." && part != "."));
             }

@@ -1,4 +1,4 @@
-//! `/nodes/NAME/key`: a node is registered with the key that its connection proves, and its key is revoked.
+//! `/nodes/NAME/key`: registers the connection's key for a node, or revokes a node's key.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -27,17 +27,18 @@ pub(crate) fn list(app: &App) -> Response<Body> {
     json::respond(StatusCode::OK, &keys)
 }
 
-/// Registers the node for an administrator, or revokes its key.
+/// Registers a node or revokes its key.
 ///
 /// # Errors
-/// [`Error::BadMethod`], [`Error::Forbidden`] for everybody else, and if the change could not be committed.
+/// [`Error::BadMethod`], [`Error::Forbidden`] unless the caller is an administrator, or if the change cannot be
+/// committed.
 pub(crate) async fn answer<B>(
     app: &Arc<App>,
     wanted: NodeKeyRequest,
     (caller, client): (&Caller, &ConnectedClient),
     request: &Request<B>,
 ) -> Result<Response<Body>, Error> {
-    caller.require_administrator("only administrators may change the keys of nodes")?;
+    caller.require_administrator("only administrators may change node keys")?;
     match *request.method() {
         Method::PUT => {
             node_keys::register(app, &wanted, client.key().map(|key| &**key), caller).await?
@@ -48,17 +49,17 @@ pub(crate) async fn answer<B>(
     Ok(json::respond(StatusCode::OK, &Done {}))
 }
 
-/// The one-time token that a request brings in place of a password.
+/// The join token that a request sends instead of a password.
 pub(crate) fn token_of(headers: &HeaderMap) -> Option<String> {
     let Authorization(token) = headers.typed_get::<Authorization<Bearer>>()?;
     Some(token.token().to_owned())
 }
 
-/// Registers a node for whoever has a one-time token for it.
+/// Registers a node with a join token.
 ///
 /// # Errors
-/// [`Error::Unauthorized`] if the token is not valid, which counts as a failed login, [`Error::BadMethod`], and
-/// if the change could not be committed.
+/// [`Error::Unauthorized`] if the token is invalid, which counts as a failed login; [`Error::BadMethod`]; or if the
+/// change cannot be committed.
 pub(crate) async fn register_with_token(
     app: &Arc<App>,
     token: &str,

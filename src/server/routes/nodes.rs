@@ -1,4 +1,4 @@
-//! `/nodes`: which commits the nodes have.
+//! `/nodes`: the revision and state of each node.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,20 +19,20 @@ use hyper::{Request, Response, StatusCode};
 
 use crate::request::{json, require_method};
 
-/// The header that names the members that did not tell what nodes have reported to them.
+/// Lists the members that did not respond with their node reports.
 const X_SILENT_MEMBERS: HeaderName = HeaderName::from_static("x-silent-members");
 
-/// A question for the nodes.
+/// The query of `GET /nodes`.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct NodesQuery {
-    /// The subcluster whose nodes are meant; all if none is named.
+    /// Restricts the list to one subcluster.
     subcluster: Option<String>,
-    /// Whether what this member has been told itself is enough.
+    /// Whether to use only the reports that this member received.
     is_local: bool,
 }
 
 impl NodesQuery {
-    /// Reads `subcluster=` and `local`.
+    /// Parses `subcluster=` and `local`.
     ///
     /// # Errors
     /// `invalid-request` if a value is malformed.
@@ -42,10 +42,10 @@ impl NodesQuery {
     }
 }
 
-/// Answers with all nodes, or with those of one subcluster.
+/// Lists all nodes, or the nodes of one subcluster.
 ///
 /// # Errors
-/// If there is no such subcluster, or no place for reading in time.
+/// If the subcluster does not exist, or no worker becomes free in time.
 pub(crate) async fn get(
     app: &Arc<App>,
     caller: &Caller,
@@ -62,7 +62,7 @@ pub(crate) async fn get(
     };
     let silent = HeaderValue::from_str(&all.silent.join(", ")).ok();
     let worker = app.clone();
-    // The numbers of revisions may have to be read from the disk.
+    // Revision numbers may have to be read from disk.
     let list = move || write_list(&worker, &all.reports, query.subcluster.as_deref());
     let list = app.pools.reads.run_for(caller, list).await?;
     let mut response = answer(StatusCode::OK, JSON, full(list));
@@ -72,11 +72,11 @@ pub(crate) async fn get(
     Ok(response)
 }
 
-/// `DELETE /nodes/NAME`: forgets what a node has said, at all members. Answers whether this one knew it, and
-/// which others could not be told.
+/// `DELETE /nodes/NAME`: removes a node from all members. The response indicates whether this member knew the node, and
+/// which members were unreachable.
 ///
 /// # Errors
-/// [`Error::BadMethod`], and [`Error::Forbidden`] for all but administrators.
+/// [`Error::BadMethod`], and [`Error::Forbidden`] unless the caller is an administrator.
 pub(crate) async fn forget(
     app: &Arc<App>,
     node: &str,
@@ -87,10 +87,10 @@ pub(crate) async fn forget(
     Ok(json::respond(StatusCode::OK, &node_keys::remove_node(app, node, caller).await?))
 }
 
-/// The number of a revision, its author, and the account that pushed it if that is another.
+/// A revision's number, its author, and the account that pushed it if they differ.
 type Revision = (Option<u64>, Option<String>, Option<String>);
 
-/// Writes the list of all nodes, or of those of one subcluster, as JSON. Blocks.
+/// Serializes the list of nodes as JSON. Blocks.
 fn write_list(app: &App, reports: &[ReceivedReport], subcluster: Option<&str>) -> Vec<u8> {
     let (now, snapshots) = (now(), app.store.snapshots());
     let snapshots: HashMap<&str, _> =

@@ -13,12 +13,10 @@ use hyper::{Request, Response, StatusCode};
 
 use crate::request::{json, require_method};
 
-/// Sets the password of the caller's account. It is in use when this answers.
+/// Changes the caller's password. The new password is in effect when this responds.
 ///
 /// # Errors
-/// [`Error::BadMethod`], [`Error::Forbidden`] for the account of the nodes, [`Error::BadRequest`] with the
-/// reason if the password cannot be used or is weak, and [`Error::Unauthorized`] if the old password has been
-/// changed meanwhile.
+/// [`Error::BadMethod`], [`Error::Forbidden`] for a service account, and the errors of [`login::change_password`].
 pub(crate) async fn put(
     app: &Arc<App>,
     caller: &Caller,
@@ -26,10 +24,12 @@ pub(crate) async fn put(
 ) -> Result<Response<Body>, Error> {
     require_method(&request, "PUT")?;
     if caller.role() == Role::Service {
-        return Err(Error::Forbidden(
-            "all nodes use the password of this account: set it on a server, with ecconfigd passwd"
-                .into(),
-        ));
+        let name = &caller.account.name;
+        let message = format!(
+            "cannot change the password of {name} remotely, because all nodes share it\n\
+             hint: run `ecconfigd passwd ACCOUNT` on a server"
+        );
+        return Err(Error::Forbidden(message.into()));
     }
     let Authorization(old) =
         request.headers().typed_get::<Authorization<Basic>>().ok_or(Error::Unauthorized)?;

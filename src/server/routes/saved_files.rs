@@ -1,7 +1,6 @@
-//! `PUT /config/NAME/running/NODE/FILE`: a node saves a file of its own.
+//! `PUT /config/NAME/running/NODE/FILE`: a node saves one of its files.
 //!
-//! The server makes the commit, upon whatever the newest one is. So nodes that save at the same moment do not
-//! get in each other's way, as they do with pushes.
+//! The server creates the commit on top of the newest one, so concurrent saves do not conflict the way pushes do.
 
 use std::io::Read;
 use std::sync::Arc;
@@ -20,14 +19,14 @@ use crate::auth;
 use crate::request::json;
 use crate::request::upload::Upload;
 
-/// The directory of addresses in which files can be saved: the branch `running`.
+/// Files can only be saved on the `running` branch.
 const BRANCH: &str = "running/";
 
-/// Answers with the commit that has the file, or `null` if that was there already.
+/// Responds with the commit that contains the file, or `null` if the content is unchanged.
 ///
 /// # Errors
-/// [`Error::BadMethod`] for other branches, [`Error::Forbidden`] for readers, [`Error::BadRequest`] if the path
-/// does not begin with the name of a node, [`Error::TooLarge`], and those of a push.
+/// [`Error::BadMethod`] for other branches, [`Error::Forbidden`] for read-only accounts, [`Error::BadRequest`] if the
+/// path does not start with a node name, [`Error::TooLarge`], and the errors of a push.
 pub(crate) async fn put(
     app: &Arc<App>,
     subcluster: Arc<Subcluster>,
@@ -43,7 +42,7 @@ pub(crate) async fn put(
         Some((node, _)) if is_node_name(node) => (node.to_owned(), path.to_owned()),
         _ => {
             return Err(Error::BadRequest(
-                "the path of a saved file begins with the name of its node".into(),
+                "the path of a saved file must start with the node's name".into(),
             ));
         }
     };
@@ -58,11 +57,11 @@ pub(crate) async fn put(
     Ok(json::respond(StatusCode::OK, &SavedCommit { commit }))
 }
 
-/// The content of a file, unpacked. Blocks.
+/// The decompressed content. Blocks.
 fn read(upload: &Upload) -> Result<Vec<u8>, Error> {
     let mut content = Vec::new();
     let read = upload.reader().take(MAX_SAVED_FILE + 1).read_to_end(&mut content);
-    read.map_err(|_| Error::BadRequest("the file cannot be unpacked".into()))?;
+    read.map_err(|_| Error::BadRequest("cannot decompress the request body".into()))?;
     match content.len() as u64 > MAX_SAVED_FILE {
         true => Err(Error::TooLarge(MAX_SAVED_FILE)),
         false => Ok(content),

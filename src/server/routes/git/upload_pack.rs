@@ -20,19 +20,18 @@ use super::pack_body;
 use crate::request::upload::Upload;
 use crate::routes::git;
 
-/// What a client asks for.
+/// A parsed upload-pack request.
 enum FetchCommand {
     Nothing,
     LsRefs(LsRefs),
-    /// A pack. Version 0 of the protocol tells how the batch of commits that the client has ended.
+    /// In protocol version 0, this includes how the client ended its batch of `have` lines.
     Pack(FetchRequest, Option<BatchEnd>),
 }
 
-/// Answers a command of a fetch.
+/// Handles an upload-pack request.
 ///
 /// # Errors
-/// If the request is malformed or too large, or the pack cannot be made. What git shows to the
-/// person is in the answer instead.
+/// If the request is malformed or the pack cannot be built. Errors that git can display are sent in the response body.
 pub(crate) async fn post(
     app: &Arc<App>,
     subcluster: Arc<Subcluster>,
@@ -55,7 +54,7 @@ pub(crate) async fn post(
             full(ls_refs.answer(BOOT, subcluster.snapshot().advertised()))
         }
         (Ok(FetchCommand::Pack(request, end)), Ok(())) => {
-            // The request is in memory until it is answered, and may have many ids.
+            // The request may contain many IDs, and stays in memory until the response is ready.
             let ids = request.wants.len() + request.haves.len() + request.shallow.len();
             let bytes = ids * size_of::<Id>();
             let _share = app.quotas.bodies.take_for(caller, bytes)?;
@@ -93,11 +92,11 @@ async fn fetch(
         let work = move |answer: Sender<_>| {
             let is_wanted = || !answer.is_closed();
             let found = subcluster.fetch(&request, end, &shared.spool_dir, &is_wanted);
-            // A client that has gone away meanwhile needs no answer.
+            // The client may have disconnected.
             let _ = answer.send(found);
         };
         match app.pools.packs.run_with_sender(caller, work).await? {
-            // Another fetch is making the same pack. Others need the place meanwhile.
+            // Another fetch is building the same pack. Wait for it without occupying a worker.
             Err(repository::Error::InProgress(making)) => {
                 app.pools.packs.wait_for(caller, making.finished()).await?;
             }
@@ -114,8 +113,7 @@ async fn fetch(
     }
 }
 
-/// Refuses a well-formed request within the protocol, where git shows the reason to the person. Any
-/// other error becomes a status.
+/// Rejects a well-formed request with an `ERR` line, which git displays. Any other error becomes an HTTP status.
 fn refusal(error: Error) -> Result<Body, Error> {
     use protocol::Error::{Filter, TooMany, Unsupported};
     use repository::Error::{InConflict, NotFound, Protocol};

@@ -1,4 +1,4 @@
-//! `GET /subclusters/NAME/deliveries`: how long the last revisions took to reach the nodes.
+//! `GET /subclusters/NAME/deliveries`: how long recent revisions took to reach the nodes.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::request::json;
 
 fn times_of(subcluster: &Subcluster, delivery: &RevisionDelivery) -> DeliveryTimes {
     let delays = delivery.delays();
-    // The smallest time within which so many of a hundred nodes were done.
+    // The nearest-rank method.
     let percentile = |percent: usize| {
         let rank = (delays.len() * percent).div_ceil(100);
         delays.get(rank.checked_sub(1)?).map(|(delay, _)| *delay)
@@ -30,10 +30,10 @@ fn times_of(subcluster: &Subcluster, delivery: &RevisionDelivery) -> DeliveryTim
     }
 }
 
-/// Answers with the last revisions, the newest first.
+/// Responds with the recent revisions, newest first.
 ///
 /// # Errors
-/// If there is no such subcluster, it cannot be read, or there is no place for reading in time.
+/// If the subcluster does not exist or cannot be read, or no worker becomes free in time.
 pub(super) async fn get(
     app: &Arc<App>,
     caller: &Caller,
@@ -47,7 +47,7 @@ pub(super) async fn get(
         times.sort_by_key(|times| std::cmp::Reverse(times.revision));
         times
     };
-    // The numbers of revisions may have to be read from the disk.
+    // Revision numbers may have to be read from disk.
     let times = app.pools.reads.run_for(caller, times).await?;
     Ok(json::respond(StatusCode::OK, &times))
 }

@@ -1,5 +1,4 @@
-//! The state of subclusters as server-sent events (WHATWG HTML, section 9.2), one for each change:
-//! for browsers and scripts.
+//! Subcluster status as server-sent events (WHATWG HTML, section 9.2), one per change, for browsers and scripts.
 
 use std::io;
 use std::pin::Pin;
@@ -21,11 +20,10 @@ use tokio::time::{Instant, timeout_at};
 use super::status::{status_list, wait_for_change};
 use crate::routes::files::conditional::TaggedContent;
 
-/// A comment, which tells nothing but that the connection is alive.
+/// An empty comment, sent as a keep-alive.
 const COMMENT: &[u8] = b":\n\n";
 
-/// Answers with all changes from now on, and with what the client has missed: its request tells
-/// what it has, and `status` is the present state.
+/// Streams all future changes. The first event is the current `status`, unless the client already has it.
 pub(super) fn respond(
     app: &Arc<App>,
     names: Vec<String>,
@@ -42,15 +40,15 @@ pub(super) fn respond(
     let events = EventSource { app: app.clone(), names, caller, known, ends, _share: share };
     let body = EventBody(Box::pin(events.next())).boxed_unsync();
     let mut response = answer(StatusCode::OK, EVENTS, body);
-    // nginx would keep events until it has 4 kB of them.
+    // Otherwise nginx buffers events until it has 4 kB of them.
     response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
     response
 }
 
-/// Answers with the changes of all subclusters.
+/// Streams the changes of all subclusters.
 ///
 /// # Errors
-/// [`Error::Busy`] if too many requests wait.
+/// [`Error::Busy`] if there are too many long polls.
 pub(crate) fn all_events(
     app: &Arc<App>,
     caller: &Caller,
@@ -61,7 +59,7 @@ pub(crate) fn all_events(
     Ok(respond(app, Vec::new(), caller, share, (headers, &status)))
 }
 
-/// Whether the client would rather have events than one answer.
+/// Whether the client accepts an event stream.
 pub(super) fn is_wanted(headers: &HeaderMap) -> bool {
     let accepted = headers.get_all(hyper::header::ACCEPT).iter().filter_map(|it| it.to_str().ok());
     let kinds = accepted.flat_map(|accepted| accepted.split(','));
@@ -77,12 +75,12 @@ struct EventSource {
     /// The tag of the state that the client has.
     known: Option<String>,
     ends: Instant,
-    /// Of the requests that may wait.
+    /// Its share of the long-poll quota.
     _share: QuotaShare,
 }
 
 impl EventSource {
-    /// The next piece of the answer; none at its end.
+    /// The next chunk of the response, or `None` at the end of the stream.
     async fn next(mut self) -> (Self, Option<Bytes>) {
         let Some(known) = &self.known else {
             let status = status_list(&self.app, &self.names, None).ok();
@@ -100,7 +98,7 @@ impl EventSource {
             // A stream that is left open must not outlive its account.
             _ if is_over => None,
             Err(_) => Some(Bytes::from_static(COMMENT)),
-            // The client asks again, and is told what is wrong.
+            // The client reconnects, and then receives the error.
             Ok(Err(_)) => None,
             Ok(Ok(status)) => Some(self.event(&status)),
         };
@@ -127,7 +125,7 @@ impl EventSource {
     }
 }
 
-/// The body that consists of the events. It holds the future that makes the next one.
+/// A response body of events. It holds the future that produces the next one.
 struct EventBody(Pin<Box<dyn Future<Output = (EventSource, Option<Bytes>)> + Send>>);
 
 impl HttpBody for EventBody {

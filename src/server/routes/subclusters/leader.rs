@@ -1,4 +1,4 @@
-//! Which member leads a subcluster, which follow, and the override by which an administrator chooses the leader.
+//! A subcluster's leader and followers, and the override that pins the leader.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::request::json;
 /// `GET /subclusters/NAME/leader`
 ///
 /// # Errors
-/// If there is no such subcluster, or it cannot be read.
+/// If the subcluster does not exist or cannot be read.
 pub(super) async fn leader(
     app: &Arc<App>,
     caller: &Caller,
@@ -50,10 +50,10 @@ pub(super) async fn followers(
     Ok(json::respond(StatusCode::OK, &Followers { followers, behind }))
 }
 
-/// `PUT` and `DELETE /subclusters/NAME/override`. `change` makes the operation of the member's name.
+/// `PUT` and `DELETE /subclusters/NAME/override`. `change` builds the operation from the member's name.
 ///
 /// # Errors
-/// If the subcluster or the member does not exist, or the change could not be committed.
+/// If the subcluster or the member does not exist, or the change cannot be committed.
 pub(super) async fn change(
     administrator: Administrator,
     name: String,

@@ -1,4 +1,4 @@
-//! `/subclusters`: the state of subclusters, and what administrators do with them, by `eccfg`.
+//! `/subclusters`: subcluster status and administration.
 
 mod deliveries;
 mod event_stream;
@@ -25,10 +25,10 @@ use crate::request::{json, require_get, require_method};
 pub(crate) use self::event_stream::all_events;
 pub(crate) use self::route::SubclustersRoute;
 
-/// Answers a request for an address below `/subclusters`.
+/// Handles a request for a URL below `/subclusters`.
 ///
 /// # Errors
-/// Those of the address's own function, and [`Error::BadMethod`].
+/// [`Error::BadMethod`], and the errors of the route's handler.
 pub(crate) async fn answer(
     app: &Arc<App>,
     route: SubclustersRoute,
@@ -40,7 +40,7 @@ pub(crate) async fn answer(
             query.check(&request)?;
             query.answer(app, caller, request).await
         }
-        // Boxed, as every request for the status would have room for this future otherwise.
+        // Boxed, so that it does not enlarge the future of every poll.
         SubclustersRoute::One(name, resource) => {
             Box::pin(answer_for_one(app, name, resource, caller, *request)).await
         }

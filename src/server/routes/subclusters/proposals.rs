@@ -1,4 +1,4 @@
-//! `/subclusters/NAME/proposals…`: the changes that wait for approval.
+//! `/subclusters/NAME/proposals…`: changes that await approval.
 
 use std::sync::Arc;
 
@@ -14,13 +14,13 @@ use hyper::{Request, Response, StatusCode};
 
 use crate::request::json;
 
-/// Maximum number of proposals of one subcluster that are listed.
+/// Maximum number of proposals listed per subcluster.
 const MAX_LISTED: usize = 200;
 
 /// Lists the proposals of a subcluster.
 ///
 /// # Errors
-/// If there is no such subcluster, or it cannot be read.
+/// If the subcluster does not exist or cannot be read.
 pub(super) async fn list(
     app: &Arc<App>,
     caller: &Caller,
@@ -37,10 +37,10 @@ pub(super) async fn list(
     Ok(json::respond(StatusCode::OK, &app.pools.reads.run_for(caller, read).await??))
 }
 
-/// Answers with one proposal and its patch.
+/// Responds with one proposal and its patch.
 ///
 /// # Errors
-/// If there is no such proposal, or it cannot be read.
+/// If the proposal does not exist or cannot be read.
 pub(super) async fn get(
     app: &Arc<App>,
     caller: &Caller,

@@ -1,4 +1,4 @@
-//! `/subclusters/NAME/rollout`: the revision that goes out to the nodes in waves.
+//! `/subclusters/NAME/rollout`: the rollout of the newest revision.
 
 use std::sync::Arc;
 
@@ -11,11 +11,11 @@ use hyper::{Method, Request, Response, StatusCode};
 
 use crate::request::json;
 
-/// Answers with the state, after an order if there is one.
+/// Responds with the rollout status. For POST, executes the command first.
 ///
 /// # Errors
-/// If there is no such subcluster, [`Error::Forbidden`] if somebody else than an administrator gives an order, and
-/// [`Error::BadRequest`] if it makes no sense now.
+/// If the subcluster does not exist. For POST, [`Error::Forbidden`] unless the caller is an administrator, and
+/// [`Error::BadRequest`] if the command does not apply to the current state.
 pub(super) async fn answer(
     app: &Arc<App>,
     name: String,

@@ -1,19 +1,17 @@
-//! The addresses below `/subclusters`.
+//! The URLs below `/subclusters`.
 
 use ecconfigd_control::Error;
 
 use super::status_query::StatusQuery;
 
-/// An address below `/subclusters`.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum SubclustersRoute {
-    /// `/subclusters?name=NAME&name=…`: the state of these, or of all if none is named.
+    /// `/subclusters?name=NAME&name=…`: the status of the named subclusters (default: all).
     Status(Box<StatusQuery>),
-    /// `/subclusters/NAME…`: something of one.
+    /// `/subclusters/NAME…`: a resource of one subcluster.
     One(String, SubclusterResource),
 }
 
-/// What is asked of one subcluster.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum SubclusterResource {
     /// `/subclusters/NAME`
@@ -41,10 +39,10 @@ pub(crate) enum SubclusterResource {
 }
 
 impl SubclustersRoute {
-    /// Reads what follows `/subclusters`, decoded, and the query as it came.
+    /// Parses the decoded path after `/subclusters`, and the raw query.
     ///
     /// # Errors
-    /// [`Error::NoRoute`] if there is no such address, and those of [`StatusQuery::parse`].
+    /// [`Error::NoRoute`] if the URL is unknown, and the errors of [`StatusQuery::parse`].
     pub(crate) fn parse(below: &str, query: Option<&str>) -> Result<Self, Error> {
         let Some(below) = below.strip_prefix('/') else {
             return match below {
@@ -95,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn every_address_is_understood_and_no_other() {
+    fn only_known_urls_are_parsed() {
         let one = |below: &str| SubclustersRoute::parse(below, None).map_err(|_| ());
         assert_eq!(
             one("/west"),

@@ -1,4 +1,4 @@
-//! The state of subclusters as clients are told it, from memory: at once, or held back until there is something new.
+//! Subcluster status, served from memory, either immediately or as a long poll.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,7 +38,7 @@ pub(super) fn head(name: &str, snapshot: &Snapshot, node: Option<&str>) -> Subcl
     }
 }
 
-/// What is known of a subcluster whose repository cannot be read.
+/// The status of a subcluster whose repository cannot be read.
 fn unreadable_head(name: &str) -> SubclusterHead {
     SubclusterHead { name: name.to_owned(), error: Some(unreadable(name)), ..Default::default() }
 }
@@ -50,21 +50,22 @@ fn load(app: &App, name: &str) -> Result<SubclusterHead, Error> {
     }
 }
 
-/// Answers with the present state of a subcluster.
+/// Responds with a subcluster's current status.
 ///
 /// # Errors
-/// If there is no such subcluster.
+/// If the subcluster does not exist.
 pub(super) fn respond(app: &App, status: StatusCode, name: &str) -> Result<Response<Body>, Error> {
     Ok(json::respond(status, &load(app, name)?))
 }
 
-/// Answers `GET /subclusters/NAME`, to which `commit=ID&commit=…` adds who pushed these revisions,
-/// and why they went live although they were invalid.
+/// Handles `GET /subclusters/NAME`. For each `commit=ID`, the response includes who pushed it and any reason given for
+/// `force-invalid`.
 ///
 /// # Errors
-/// If there is no such subcluster, and [`Error::BadRequest`] if a value is no id of a commit.
+/// If the subcluster does not exist, and [`Error::BadRequest`] if a commit ID is malformed.
 pub(super) fn get<B>(app: &App, name: &str, request: &Request<B>) -> Result<Response<Body>, Error> {
-    let invalid = || Error::BadRequest("commit= takes the id of a commit in full".into());
+    let invalid =
+        || Error::BadRequest("invalid commit= parameter: expected a full commit ID".into());
     let commits = parameters(request.uri().query(), "commit");
     let commits = commits.map(|text| Id::from_hex(text?.as_bytes()).ok_or_else(invalid));
     let commits: Vec<Id> = commits.collect::<Result<_, _>>()?;
@@ -76,11 +77,11 @@ pub(super) fn get<B>(app: &App, name: &str, request: &Request<B>) -> Result<Resp
     Ok(json::respond(StatusCode::OK, &status))
 }
 
-/// The state of these subclusters as JSON, or of all if none is named; as it is for this node, if one asks that
-/// follows rollouts. Never blocks.
+/// The status of the named subclusters (default: all) as JSON. With `node`, it shows the revisions assigned to that
+/// node. Never blocks.
 ///
 /// # Errors
-/// If one of those that are named does not exist.
+/// If a named subcluster does not exist.
 pub(super) fn status_list(
     app: &Arc<App>,
     names: &[String],
@@ -112,11 +113,11 @@ pub(super) fn status_list(
     Ok(TaggedContent::new(json::line(&list)))
 }
 
-/// Returns the state of these subclusters as soon as it has another tag than `known`, and the
-/// unchanged state when the time is over or the server stops.
+/// Waits until the status has a tag other than `known`, and returns it. Returns the unchanged status on timeout or
+/// shutdown.
 ///
 /// # Errors
-/// If one of the subclusters does not exist any more.
+/// If one of the subclusters is deleted.
 pub(super) async fn wait_for_change(
     app: &Arc<App>,
     (names, node): (&[String], Option<&str>),
@@ -132,13 +133,13 @@ pub(super) async fn wait_for_change(
     };
     tokio::pin!(over);
     loop {
-        // Listens before it looks, so that no change between the two is missed.
+        // Subscribe before reading, so that no change is missed in between.
         let mut changes = ChangeListener::new(app, names);
         let status = status_list(app, names, node)?;
         if status.tag() != known {
             return Ok(status);
         }
-        tracing::trace!("a question waits for news");
+        tracing::trace!("long poll is waiting for a change");
         tokio::select! {
             () = changes.changed() => {}
             () = &mut over => return Ok(status),

@@ -1,6 +1,5 @@
-//! `GET /subclusters`: is there anything new? Every node asks all the time, so the answer comes
-//! from memory, and is mostly 304. A node that reports something of itself asks with POST: whatever
-//! GET does, any web page can have a browser do.
+//! `GET /subclusters`: the poll. Every node polls continuously, so the response comes from memory and is usually 304. A
+//! poll that includes a node report uses POST, because any web page can make a browser send a GET.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,28 +18,27 @@ use super::status::{status_list, wait_for_change};
 use crate::auth::cross_site::is_no_browser;
 use crate::routes::members;
 
-/// The header in which a machine names itself.
+/// The header with the sender's machine ID.
 const MACHINE: &str = "ecconfigd-machine";
 
-/// A question for the state of subclusters.
+/// The query of a poll.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct StatusQuery {
-    /// The subclusters that are meant; all if none is named.
+    /// The subclusters to report on; empty for all.
     pub(super) names: Vec<String>,
-    /// How long the answer may take if there is nothing new.
+    /// How long to wait for a change.
     wait: Duration,
-    /// What the node that asks reports of itself. Boxed, so that its memory is free while the node waits.
+    /// The polling node's report. Boxed, so that its memory is freed during the long poll.
     report: Option<Box<NodeReport>>,
-    /// The node whose turn counts where revisions go out in waves. Without it, the newest revision is told.
+    /// The node whose assigned revisions to return. By default, the newest revisions are returned.
     node: Option<String>,
 }
 
 impl StatusQuery {
-    /// Reads `name=`, `wait=`, `rollouts=` and what [`NodeReport::parse`] reads.
+    /// Parses `name=`, `wait=`, `rollouts=` and the parameters of [`NodeReport::parse`].
     ///
     /// # Errors
-    /// [`Error::BadRequest`] if a value is malformed, or if there are too
-    /// many.
+    /// [`Error::BadRequest`] if a value is malformed or there are too many subclusters.
     pub(super) fn parse(query: Option<&str>) -> Result<Self, Error> {
         let names: Vec<String> = parameters(query, "name").collect::<Result<_, _>>()?;
         let wait = parameter(query, "wait")?.map_or(Ok(Duration::ZERO), |text| seconds(&text))?;
@@ -49,27 +47,25 @@ impl StatusQuery {
         Ok(Self { names: distinct(names)?, wait, report, node })
     }
 
-    /// Refuses other methods, and the report of a node where a page that a browser shows could have
-    /// sent it. An eccfg that is older than the question by POST asks with GET.
+    /// Rejects unsupported methods, and node reports that a web page could have forged. Old versions of eccfg send their
+    /// reports with GET.
     ///
     /// # Errors
     /// [`Error::BadMethod`] and [`Error::Forbidden`].
     pub(super) fn check<B>(&self, request: &Request<B>) -> Result<(), Error> {
         match *request.method() {
             Method::GET if self.report.is_some() && !is_no_browser(request.headers()) => {
-                Err(Error::Forbidden(
-                    "what a node says of itself comes by POST, and from no browser".into(),
-                ))
+                Err(Error::Forbidden("browsers may not send node reports with GET".into()))
             }
             Method::GET | Method::HEAD | Method::POST => Ok(()),
             _ => Err(Error::BadMethod("GET, HEAD, POST")),
         }
     }
 
-    /// Answers at once, when there is something new, or with a stream of events.
+    /// Responds immediately, as a long poll, or with an event stream.
     ///
     /// # Errors
-    /// If one of the subclusters does not exist, and [`Error::Busy`] if too many requests wait.
+    /// If a subcluster does not exist, and [`Error::Busy`] if there are too many long polls.
     pub(super) async fn answer(
         self,
         app: &Arc<App>,
@@ -91,19 +87,18 @@ impl StatusQuery {
             let share = app.quotas.long_polls.take(caller.client, 1)?;
             return Ok(event_stream::respond(app, names, caller, share, (headers, &status)));
         }
-        // Whoever does not know the present state has nothing to wait for.
+        // A client that does not have the current status gets it immediately.
         if is_head || self.wait.is_zero() || !is_known {
             return Ok(status.respond(is_known, JSON));
         }
         let share = app.quotas.long_polls.take(caller.client, 1)?;
-        // Of all tags that the request may have named, the one that matched is enough.
+        // The request may list several tags, but only the one that matched is needed.
         let known = status.tag().to_owned();
         let known_members = members::known_list(headers);
         request.body().in_flight().mark_waiting();
-        // This frees the buffer that the request came in, and what there is of a body that nobody
-        // reads.
+        // Free the request's buffer and any unread body before waiting.
         drop((request, status));
-        // Boxed, as every connection would have room for this future otherwise.
+        // Boxed, so that it does not enlarge the future of every connection.
         let answered = Box::pin(async {
             tokio::select! {
                 status = wait_for_change(app, (&names, node.as_deref()), &known, self.wait) => status,
@@ -119,13 +114,14 @@ impl StatusQuery {
     }
 }
 
-/// Each name once.
+/// Sorts and deduplicates the names, and enforces the limit.
 fn distinct(mut names: Vec<String>) -> Result<Vec<String>, Error> {
     names.sort_unstable();
     names.dedup();
     match names.len() > MAX_QUERY_SUBCLUSTERS {
         true => Err(Error::BadRequest(format!(
-            "a question may name {MAX_QUERY_SUBCLUSTERS} subclusters at the most; without name= it is about all of them"
+            "too many subclusters in one request (the limit is {MAX_QUERY_SUBCLUSTERS}); omit name= to \
+             request all of them"
         ))),
         false => Ok(names),
     }
@@ -134,7 +130,9 @@ fn distinct(mut names: Vec<String>) -> Result<Vec<String>, Error> {
 fn seconds(text: &str) -> Result<Duration, Error> {
     let seconds: Option<u32> = text.parse().ok();
     let seconds = seconds.ok_or_else(|| {
-        Error::BadRequest("wait= takes a number of seconds, such as wait=60".into())
+        Error::BadRequest(
+            "invalid wait= parameter: expected a number of seconds, such as wait=60".into(),
+        )
     })?;
     Ok(Duration::from_secs(seconds.into()).min(MAX_LONG_POLL))
 }
