@@ -1,4 +1,4 @@
-//! From a request to its answer.
+//! Dispatches each request to its handler, and turns errors into responses.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -38,8 +38,7 @@ use crate::routes::{
     subclusters,
 };
 
-/// The parameter by which a client asks to see everything that has been acknowledged anywhere in
-/// the cluster before.
+/// The query parameter that requests a linearizable read, which sees every change acknowledged by any member.
 const CONSISTENT: &str = "consistent";
 
 /// The API and the console of one server, with the state that only they need.
@@ -60,7 +59,7 @@ impl Server {
         Self { app, started: SystemTime::now(), answers: AnswerQuota::default(), files, console }
     }
 
-    /// The response for an error. If there is no memory for its text, the status must do.
+    /// The response for an error. If the response quota is exhausted, this is a 503 without a body.
     fn failure(
         &self,
         error: &Error,
@@ -146,12 +145,12 @@ fn wants_problem<B>(request: &Request<B>) -> bool {
         || is_api && accepts("*/*") && !accepts("text/plain") && !accepts("text/html")
 }
 
-/// What is known of a request when it is answered or refused.
+/// What is known about a request by the time it succeeds or fails.
 #[derive(Default)]
 struct Progress {
-    /// Who sent it, once the password has been accepted.
+    /// Set after authentication.
     caller: Option<Caller>,
-    /// The subcluster that it is about, once that has been found.
+    /// Set after the subcluster has been looked up.
     subcluster: Option<Arc<Subcluster>>,
 }
 
@@ -175,7 +174,7 @@ async fn respond(
     {
         return Box::pin(metrics::get(server, client, *request)).await;
     }
-    // A server that joins a cluster does not have the accounts yet either.
+    // A joining server does not have the accounts yet, so it cannot authenticate anyone.
     if app.log.is_joining() {
         return Err(Error::Joining);
     }
@@ -201,7 +200,7 @@ async fn respond(
     let caller = &*progress.caller.insert(authenticate(app, &request, client, key).await?);
     drop(head);
     slot.authenticated();
-    // After the password, so that nobody without one learns which addresses there are.
+    // Parse after authentication, so that anonymous clients cannot probe which URLs exist.
     let route = Route::parse(request.uri().path(), request.uri().query());
     if app.log.only_votes()
         && !(matches!(route, Ok(Route::Members | Route::Metrics)) && require_get(&request).is_ok())
@@ -210,7 +209,7 @@ async fn respond(
     }
     let route = route?;
     if request.uri().query().is_some_and(|query| query.split('&').any(|word| word == CONSISTENT)) {
-        // Boxed, as are others below: every request would have room for this future otherwise.
+        // Boxed, like the handlers below, so that it does not enlarge the future of every request.
         let _share = app.quotas.requests.take(client, request_bytes(&request))?;
         Box::pin(app.log.catch_up()).await?;
     }
@@ -298,7 +297,7 @@ fn list(app: &App, request: &Request<RequestBody>) -> Response<Body> {
         .respond(request.headers())
 }
 
-/// The response for an error: RFC 9457 problem details, or else only their sentence as plain text.
+/// The response for an error: RFC 9457 problem details, or the rendered message as plain text.
 fn error_response(error: &Error, as_problem: bool) -> Response<Body> {
     let mut response = if as_problem {
         let document = serde_json::to_string(&error.problem().document()).unwrap_or_default();
@@ -325,7 +324,7 @@ fn error_response(error: &Error, as_problem: bool) -> Response<Body> {
         Error::BadRange { length } => {
             headers.typed_insert(ContentRange::unsatisfied_bytes(*length));
         }
-        // So the client does not send the rest of the body.
+        // Stops the client from sending the rest of the body.
         Error::TooLarge(_) | Error::TooSlow => {
             headers.insert(CONNECTION, HeaderValue::from_static("close"));
         }
