@@ -1,4 +1,4 @@
-//! Accepting connections, and ending them when the server stops.
+//! Accepts connections, and drains them at shutdown.
 
 use std::io;
 use std::net::SocketAddr;
@@ -17,19 +17,18 @@ use crate::connection::Connection;
 use crate::drain::Drain;
 use crate::limits::{ANONYMOUS_DRAIN_TIMEOUT, DRAIN_TIMEOUT};
 
-/// How long to wait for a connection to end when the system has no descriptor for another one.
+/// How long to wait for a connection to close when there are no file descriptors left.
 const NO_DESCRIPTOR_PAUSE: Duration = Duration::from_millis(500);
 
-/// A socket that listens.
+/// A listening socket.
 pub struct Listener {
-    /// The socket.
+    /// Already bound and listening.
     pub socket: std::net::TcpListener,
-    /// Whether another process, such as systemd, has the socket too, so that connections may wait
-    /// in it after this process has stopped.
+    /// Whether another process, such as systemd, also holds the socket, so that its backlog survives our exit.
     pub is_shared: bool,
 }
 
-/// A question whether connections are still accepted. The answer is sent through it.
+/// A liveness check. The acceptor replies through it if it is still accepting connections.
 pub type Ping = oneshot::Sender<()>;
 
 /// Accepts connections on one socket.
@@ -44,7 +43,7 @@ pub struct Acceptor<H> {
 }
 
 impl<H: Handler> Acceptor<H> {
-    /// Makes an acceptor, which answers `pings` while it accepts connections.
+    /// Creates an acceptor, which replies to `pings` while it accepts connections.
     pub fn new(
         handler: Arc<H>,
         tls: Arc<ServerTls>,
@@ -63,8 +62,7 @@ impl<H: Handler> Acceptor<H> {
         }
     }
 
-    /// Accepts connections until the server stops, then waits for them to end, for
-    /// [`DRAIN_TIMEOUT`] at the most.
+    /// Accepts connections until shutdown, then waits up to [`DRAIN_TIMEOUT`] for them to close.
     ///
     /// # Errors
     /// If the socket cannot be used.
@@ -98,7 +96,7 @@ impl<H: Handler> Acceptor<H> {
         }
     }
 
-    /// Serves a connection in a task of its own, or closes it if there is no place for it.
+    /// Serves a connection in its own task, or closes it if no slot is available.
     fn serve(&mut self, stream: TcpStream, client: SocketAddr) {
         self.out_of_descriptors = false;
         let client = client.ip().to_canonical();
@@ -113,17 +111,17 @@ impl<H: Handler> Acceptor<H> {
         self.connections.spawn(serve(connection, stream));
     }
 
-    /// Waits for another connection to end if there is no descriptor for the next one. All other
-    /// failures are of connections that the client gave up before they were accepted.
+    /// Backs off if there are no file descriptors left. Any other error means that the client closed the connection
+    /// before it was accepted.
     async fn handle_failure(&mut self, error: io::Error) {
         const EMFILE: i32 = 24;
         const ENFILE: i32 = 23;
         if !matches!(error.raw_os_error(), Some(EMFILE | ENFILE)) {
-            return tracing::debug!("a connection could not be accepted: {error}");
+            return tracing::debug!("cannot accept a connection: {error}");
         }
         if !self.out_of_descriptors {
             tracing::error!(
-                "no more connections can be accepted until others end: {error}; raise LimitNOFILE of the service",
+                "cannot accept connections until others close: {error}; raise LimitNOFILE in the service unit",
             );
         }
         self.out_of_descriptors = true;
@@ -133,8 +131,7 @@ impl<H: Handler> Acceptor<H> {
         }
     }
 
-    /// Accepts the connections that the system has already completed. They would be reset with the
-    /// socket.
+    /// Accepts the connections in the kernel's backlog, which would otherwise be reset when the socket is closed.
     fn accept_backlog(&mut self, socket: &std::net::TcpListener) {
         while let Ok((stream, client)) = socket.accept() {
             if stream.set_nonblocking(true).is_ok()
@@ -149,7 +146,7 @@ impl<H: Handler> Acceptor<H> {
         let all = async { while self.connections.join_next().await.is_some() {} };
         if timeout(DRAIN_TIMEOUT, all).await.is_err() {
             tracing::warn!(
-                "{} connections were cut: they had not ended {} s after the server was told to stop",
+                "aborted {} connections that were still open {} s after shutdown began",
                 self.connections.len(),
                 DRAIN_TIMEOUT.as_secs(),
             );
@@ -157,11 +154,11 @@ impl<H: Handler> Acceptor<H> {
     }
 }
 
-/// Serves a connection until it ends, or has to make room for another one.
+/// Serves a connection until it closes or is evicted.
 async fn serve(connection: Connection<impl Handler>, stream: TcpStream) {
     let (slot, client) = (connection.slot.clone(), connection.client);
     let mut drain = connection.drain.clone();
-    // Anybody can connect and stall in the handshake or in a request, and nobody is served during a restart.
+    // An anonymous client must not be able to prolong a restart by stalling in the handshake or in a request.
     let delays_stop = async {
         drain.requested().await;
         Box::pin(sleep(ANONYMOUS_DRAIN_TIMEOUT.get())).await;
@@ -173,14 +170,14 @@ async fn serve(connection: Connection<impl Handler>, stream: TcpStream) {
         match connection.slot.admitted().await {
             true => connection.run(stream).await,
             false => {
-                tracing::debug!(%client, "the connection of {client} is closed: too many others have shown no password yet")
+                tracing::debug!(%client, "closed connection from {client}: too many unauthenticated connections")
             }
         }
     };
     tokio::select! {
         () = served => {}
-        () = delays_stop => tracing::debug!(%client, "closed the unauthenticated connection of {client} to stop the server"),
-        () = slot.client().evicted() => tracing::debug!(%client, "the connection of {client} is closed to make room for others"),
+        () = delays_stop => tracing::debug!(%client, "closed unauthenticated connection from {client}: the server is shutting down"),
+        () = slot.client().evicted() => tracing::debug!(%client, "closed connection from {client}: evicted to free a connection slot"),
     }
 }
 

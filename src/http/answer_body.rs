@@ -1,4 +1,4 @@
-//! The body of an answer as hyper takes it.
+//! The response body that is handed to hyper.
 
 use std::io;
 use std::pin::Pin;
@@ -13,16 +13,15 @@ use crate::in_flight::InFlight;
 use crate::limits::{ANSWER_PIECE, HTTP1_BUFFER};
 use crate::response::Body;
 
-/// An answer's body. Its request is in flight until this is dropped, and what the answer holds in
-/// memory is counted until then.
+/// A response body. Until it is dropped, its request counts as in flight and its memory counts against the quota.
 ///
-/// hyper drops a body as soon as it has been given the last piece, which may then stay in hyper's
-/// buffers for as long as the client likes. It asks for another piece only when its buffers have
-/// room. So the last byte of what may stay there is a piece of its own: when hyper asks for that,
-/// all before it is on its way. Large pieces are cut, so that a slow client is seen to take them.
+/// hyper drops a body as soon as it has the last chunk, which can then stay in hyper's buffers for as long as the client
+/// likes. But it only polls for another chunk when its buffers have space. The last byte is therefore sent as a separate
+/// chunk: by the time hyper polls for it, everything before it has been sent. Large chunks are split, so that a slow
+/// client's progress is visible.
 pub(crate) struct AnswerBody {
     body: Body,
-    /// What the body has given and hyper has not asked for yet.
+    /// Data from the inner body that hyper has not polled for yet.
     rest: Option<Bytes>,
     delivery: Arc<Delivery>,
     in_flight: Arc<InFlight>,
@@ -37,7 +36,7 @@ impl AnswerBody {
         let unwatched = if self.in_flight.is_http2() { 1 } else { HTTP1_BUFFER };
         let length = match data.len() {
             length if length > ANSWER_PIECE => ANSWER_PIECE,
-            // Of an answer in pieces the last one is small, or the client has asked for it by then.
+            // For a streamed response, the last chunk is either small or already requested by the client.
             length if length > unwatched && hyper::body::Body::is_end_stream(&self.body) => {
                 length - 1
             }
@@ -115,7 +114,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_last_byte_of_what_may_stay_in_buffers_comes_by_itself() {
+    async fn last_byte_is_sent_as_a_separate_chunk() {
         assert_eq!(pieces(true, 100).await, [99, 1]);
         assert_eq!(pieces(true, ANSWER_PIECE + 10).await, [ANSWER_PIECE, 9, 1]);
         assert_eq!(pieces(false, HTTP1_BUFFER).await, [HTTP1_BUFFER]);

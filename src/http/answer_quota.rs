@@ -1,5 +1,5 @@
-//! Bounds what answers hold in memory until their clients have taken them, in all and for each
-//! address: HTTP/2 lets a client ask for as much as it likes and take nothing.
+//! Limits the memory held by unread responses, in total and per address. With HTTP/2, a client can send any number of
+//! requests and read nothing.
 
 use std::io;
 use std::pin::Pin;
@@ -21,13 +21,11 @@ use crate::limits::{
 use crate::quota::{Quota, QuotaShare, Requester};
 use crate::response::{Body, ReadInPieces};
 
-/// Marks an answer that tells what has been done already. It must be sent in any case, so its share
-/// was taken before the work began.
+/// Marks a response that reports a completed change. It must always be sent, so its share was reserved in advance.
 #[derive(Clone)]
 pub struct Reserved(Arc<QuotaShare>);
 
-/// Marks the answer to a question that has waited. Its stream counts as waiting until it is
-/// answered.
+/// Marks the response to a long poll. Its stream counts against the long-poll quota until the response is sent.
 #[derive(Clone)]
 pub struct CountedStream(pub Arc<QuotaShare>);
 
@@ -55,15 +53,15 @@ impl AnswerQuota {
     /// Reserves memory for a response of up to `bytes`, before the work that it reports begins.
     ///
     /// # Errors
-    /// [`Error::Busy`] if too much is on its way already.
+    /// [`Error::Busy`] if the quota is exhausted.
     pub fn reserve(&self, to: &impl Requester, bytes: usize) -> Result<Reserved, Error> {
         Ok(Reserved(Arc::new(self.small.take_for(to, bytes)?)))
     }
 
-    /// The answer, which counts for as long as it is on its way.
+    /// Charges a response to the quota until it has been sent.
     ///
     /// # Errors
-    /// [`Error::Busy`] if too much is on its way already.
+    /// [`Error::Busy`] if the quota is exhausted.
     pub fn count(
         &self,
         mut response: Response<Body>,
@@ -84,7 +82,7 @@ impl AnswerQuota {
             _ => ANSWER_IN_PIECES,
         };
         let is_small = content <= SMALL_ANSWER;
-        // hyper's buffer for HTTP/1, which a connection has anyhow, takes it as a whole.
+        // It fits in hyper's HTTP/1 buffer, which the connection has anyway.
         if is_small && !in_flight.is_http2() {
             return Ok(response);
         }

@@ -1,26 +1,26 @@
-//! The signal that the server stops.
+//! The shutdown signal.
 
 use tokio::sync::watch;
 
-/// Tells the parts of the server to finish what they do and to begin nothing new.
+/// Signals all parts of the server to finish their current work and start nothing new.
 #[derive(Clone, Debug)]
 pub struct Drain(watch::Receiver<bool>);
 
 impl Drain {
-    /// The signal, and the sender that gives it: send `true`.
+    /// Creates the signal and its trigger. Send `true` to start the shutdown.
     pub fn new() -> (watch::Sender<bool>, Self) {
         let (sender, receiver) = watch::channel(false);
         (sender, Self(receiver))
     }
 
-    /// Whether the server stops.
+    /// Whether shutdown has started.
     pub fn is_requested(&self) -> bool {
         *self.0.borrow()
     }
 
-    /// Returns when the server stops.
+    /// Waits until shutdown starts.
     pub async fn requested(&mut self) {
-        // A sender that has been dropped means the same.
+        // Dropping the sender also means shutdown.
         let _ = self.0.wait_for(|&stopping| stopping).await;
     }
 }

@@ -14,21 +14,20 @@ pub(crate) struct RequestsInFlight {
     is_http2: bool,
     read_ahead: Arc<ReadAhead>,
     count: AtomicUsize,
-    /// Whether the newest one waits for news.
+    /// Whether the newest request is a long poll.
     waits_for_news: AtomicBool,
     started: Notify,
     ended: Notify,
 }
 
 impl RequestsInFlight {
-    /// None yet, on a connection that speaks HTTP/2 or HTTP/1.
     pub(crate) fn new(is_http2: bool, read_ahead: Arc<ReadAhead>) -> Arc<Self> {
         let (started, ended) = (Notify::new(), Notify::new());
         let (count, waits_for_news) = Default::default();
         Arc::new(Self { is_http2, read_ahead, count, waits_for_news, started, ended })
     }
 
-    /// Counts a request until the last copy of what this returns is dropped.
+    /// Counts a request until the last clone of the returned guard is dropped.
     pub(crate) fn start(self: &Arc<Self>) -> Arc<InFlight> {
         self.count.fetch_add(1, Ordering::Relaxed);
         self.waits_for_news.store(false, Ordering::Relaxed);
@@ -36,12 +35,11 @@ impl RequestsInFlight {
         Arc::new(InFlight(self.clone()))
     }
 
-    /// How many there are.
     pub(crate) fn count(&self) -> usize {
         self.count.load(Ordering::Relaxed)
     }
 
-    /// Whether the newest one may take minutes, during which it needs nothing of the connection.
+    /// Whether the newest request is a long poll, which may not need the connection for minutes.
     pub(crate) fn waits_for_news(&self) -> bool {
         self.waits_for_news.load(Ordering::Relaxed)
     }
@@ -63,17 +61,16 @@ impl RequestsInFlight {
 pub struct InFlight(Arc<RequestsInFlight>);
 
 impl InFlight {
-    /// Whether it came over HTTP/2.
     pub(crate) fn is_http2(&self) -> bool {
         self.0.is_http2
     }
 
-    /// Notes that so many bytes of a body have been taken.
+    /// Records that body bytes have been consumed.
     pub(crate) fn has_taken(&self, bytes: usize) {
         self.0.read_ahead.has_taken(bytes);
     }
 
-    /// Notes that it waits for news from now on.
+    /// Marks the request as a long poll, which allows its connection to be parked.
     pub fn mark_waiting(&self) {
         self.0.waits_for_news.store(true, Ordering::Relaxed);
     }

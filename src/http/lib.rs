@@ -1,8 +1,8 @@
 //! HTTP over TLS: connections, admission control, quotas, long-poll parking and draining.
 //!
-//! [`Acceptor`] accepts a connection if `admission` has a slot for it. `connection` does the handshake, speaks HTTP/1.1
-//! or HTTP/2, and passes each request to a [`Handler`]. [`Quota`] shares out memory, [`WorkPool`] threads for blocking
-//! work, and [`limits`] has the numbers.
+//! [`Acceptor`] accepts a connection if `admission` has a slot for it. `connection` performs the handshake, serves
+//! HTTP/1.1 or HTTP/2, and passes each request to a [`Handler`]. [`Quota`] allocates memory, [`WorkPool`] allocates
+//! threads for blocking work, and [`limits`] defines the limits.
 //!
 //! Invariant: this crate knows no route, account or repository, and whatever a client can make it hold (connections,
 //! bytes, queue entries, time) is bounded, in total and per address.
@@ -46,7 +46,7 @@ pub use self::work_pool::{WorkPermit, WorkPool};
 pub enum Error {
     /// A quota is used up, or no thread became free in time.
     Busy,
-    /// Too many requests of one connection wait for its first password to be checked.
+    /// Too many requests on one connection are waiting for its first password check.
     TooManyLogins,
     /// Blocking work panicked.
     Panicked,
@@ -70,7 +70,7 @@ pub trait Handler: Send + Sync + 'static {
     /// The TLS configuration for members of the cluster. It must accept no other client.
     fn member_tls(&self) -> Arc<ServerConfig>;
 
-    /// Serves the connection of the member that has proved this key, until it ends.
+    /// Serves the connection of the member that authenticated with this key, until it closes.
     fn serve_member(
         &self,
         stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,

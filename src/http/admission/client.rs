@@ -1,4 +1,4 @@
-//! One connection's client, as the code that gives out places for connections sees it.
+//! The state that admission control tracks for each connection.
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -14,21 +14,20 @@ use crate::connection::read_ahead::ReadAhead;
 use crate::limits::MAX_UNAUTHENTICATED_HEADS;
 use crate::request_body::head_bytes;
 
-/// The time that others are counted from, as they must fit into an atomic number.
+/// The origin for times that are stored in atomic integers.
 static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);
 
-/// A client that is connected.
+/// The client of one connection.
 pub struct ConnectedClient {
     /// Its IPv4 address, or the /64 of its IPv6 address.
     pub(crate) network: IpAddr,
-    /// The id of the key that it has proved to have, if it is a node with one.
+    /// The ID of the node key that it authenticated with, if any.
     key: OnceLock<Arc<str>>,
     is_authenticated: AtomicBool,
     /// In milliseconds since [`EPOCH`].
     last_active: AtomicU64,
-    /// Bytes of the request heads that wait for their password to be checked.
+    /// The total size of the request heads that are waiting for authentication.
     waiting_heads: AtomicUsize,
-    /// What the server has read from it ahead of time.
     pub(crate) read_ahead: Arc<ReadAhead>,
     is_evicted: AtomicBool,
     evicted: Notify,
@@ -50,18 +49,17 @@ impl ConnectedClient {
         Arc::new(client)
     }
 
-    /// Notes that the client has proved to have this key.
+    /// Records the key that the client authenticated with in the handshake.
     pub(crate) fn has_key(&self, key: &KeyId) {
         let _ = self.key.set(key.to_string().into());
     }
 
-    /// The id of the key that the client has proved to have.
+    /// The ID of the key that the client authenticated with in the handshake.
     pub fn key(&self) -> Option<&Arc<str>> {
         self.key.get()
     }
 
-    /// Notes that a password of this client has been accepted. Returns whether it is the first.
-    /// Costs next to nothing otherwise.
+    /// Marks the client as authenticated. Returns true the first time; later calls are nearly free.
     pub(crate) fn authenticate(&self) -> bool {
         let is_first = !self.is_authenticated.load(Ordering::Relaxed)
             && !self.is_authenticated.swap(true, Ordering::Relaxed);
@@ -75,7 +73,7 @@ impl ConnectedClient {
         self.is_authenticated.load(Ordering::Relaxed)
     }
 
-    /// Notes that the client has sent something. Only that of unauthenticated clients matters.
+    /// Records activity, which only matters for unauthenticated clients.
     pub fn is_active(&self) {
         if !self.is_authenticated.load(Ordering::Relaxed) {
             self.was_active(Instant::now());
@@ -91,7 +89,7 @@ impl ConnectedClient {
         *EPOCH + Duration::from_millis(self.last_active.load(Ordering::Relaxed))
     }
 
-    /// Has the connection closed to make room for another one.
+    /// Signals the connection to close, to free its slot.
     pub(crate) fn evict(&self) {
         self.is_evicted.store(true, Ordering::Relaxed);
         self.evicted.notify_one();
@@ -102,17 +100,16 @@ impl ConnectedClient {
         self.is_evicted.load(Ordering::Relaxed)
     }
 
-    /// Returns when the connection has to make room for another one.
+    /// Returns when the connection is evicted.
     pub(crate) async fn evicted(&self) {
         self.evicted.notified().await;
     }
 
-    /// Counts the head of an unauthenticated client's request until its password has been checked:
-    /// HTTP/2 brings many at once. A request that is too much is dropped here and now, and not when
-    /// it is its turn to be refused.
+    /// Counts a request head until the client is authenticated, because HTTP/2 can deliver many at a time. A request over
+    /// the limit is dropped immediately, so that it holds no memory while its rejection is pending.
     ///
     /// # Errors
-    /// [`Error::TooManyLogins`] if too many bytes wait already.
+    /// [`Error::TooManyLogins`] if too many bytes are already waiting.
     pub(crate) fn count_head<B>(
         self: &Arc<Self>,
         request: Request<B>,
@@ -123,7 +120,7 @@ impl ConnectedClient {
         let bytes = head_bytes(request.headers());
         let before = self.waiting_heads.fetch_add(bytes, Ordering::Relaxed);
         let head = WaitingHead { client: self.clone(), bytes };
-        // One head alone is never too large: its connection has taken it.
+        // A single head is always allowed, because the connection's own limit has accepted it.
         match before == 0 || before + bytes <= MAX_UNAUTHENTICATED_HEADS {
             true => Ok((request, Some(head))),
             false => Err(Error::TooManyLogins),
@@ -131,10 +128,10 @@ impl ConnectedClient {
     }
 }
 
-/// A request, and its head if that counts.
+/// A request, with a guard for its head if that is being counted.
 pub(crate) type CountedRequest<B> = (Request<B>, Option<WaitingHead>);
 
-/// A request's head that counts as waiting. To be dropped when the password has been checked.
+/// Counts a request head as waiting for authentication. Drop it once the password has been checked.
 pub struct WaitingHead {
     client: Arc<ConnectedClient>,
     bytes: usize,
@@ -161,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn of_the_heads_of_an_unauthenticated_client_only_so_much_waits() {
+    fn waiting_heads_of_an_unauthenticated_client_are_limited() {
         let client = client();
         let mut waiting = Vec::new();
         while let Ok(counted) = client.count_head(request(8 << 10)) {
@@ -175,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn one_head_alone_is_not_refused_and_many_small_ones_neither() {
+    fn one_large_head_or_many_small_ones_are_accepted() {
         let client = client();
         assert!(client.count_head(request(MAX_UNAUTHENTICATED_HEADS + 1)).is_ok());
         let counted: Vec<_> = (0..64).map(|_| client.count_head(request(300))).collect();

@@ -1,11 +1,10 @@
-//! The places for connections, and who gets them.
+//! Admission control: allocates connection slots.
 //!
-//! A client that has not shown a right password yet is unauthenticated. Only so many of them are
-//! served at once, as each may send a request head that does not end; more wait, and cost a
-//! descriptor. When there is no place, the network with the most unauthenticated connections loses
-//! the one that has been idle longest. So whoever has no account takes places from himself, and
-//! from nobody else. The last eighth of all places is reserved for networks that have few
-//! connections, so that one account cannot take them all either.
+//! Only a limited number of unauthenticated connections are served at a time, because each may send an endless request
+//! head. Further connections wait, and cost only a descriptor. When no slot is free, the longest-idle connection of the
+//! network with the most unauthenticated connections is evicted, so an attacker without an account only displaces its
+//! own connections. The last eighth of the slots is reserved for networks with few connections, so that one account
+//! cannot take all slots either.
 
 mod client;
 mod table;
@@ -27,7 +26,7 @@ use crate::quota::network;
 
 pub use self::client::{ConnectedClient, WaitingHead};
 
-/// The places for connections, which all acceptors of the process share.
+/// The connection slots, shared by all acceptors in the process.
 #[derive(Clone)]
 pub struct ConnectionSlots(Arc<Shared>);
 
@@ -38,23 +37,23 @@ struct Shared {
     released: Notify,
 }
 
-/// A connection's place. Dropping it gives the place back.
+/// One connection's slot, released on drop.
 pub struct ConnectionSlot {
     slots: ConnectionSlots,
     client: Arc<ConnectedClient>,
 }
 
-/// Whether a client is served that has not shown a password yet.
+/// Whether an unauthenticated client may be served.
 enum Admission {
     Admitted,
-    /// The client has to wait for this.
+    /// The client must wait for this signal.
     Waiting(oneshot::Receiver<()>),
-    /// Too many clients of its network wait already.
+    /// Too many clients from its network are already waiting.
     Refused,
 }
 
 impl ConnectionSlots {
-    /// As many places as the descriptors of the process allow.
+    /// Creates as many slots as the file descriptor limit allows.
     pub fn new(descriptors: u64) -> Self {
         let slots = descriptors.saturating_sub(RESERVED_DESCRIPTORS).clamp(16, MAX_CONNECTIONS);
         Self::with_limits(slots as usize, MAX_UNAUTHENTICATED)
@@ -65,8 +64,7 @@ impl ConnectionSlots {
         Self(Arc::new(Shared { slots, max_unauthenticated, table, released }))
     }
 
-    /// Returns when a connection that is accepted may get a place: one is free, or an
-    /// unauthenticated connection could be closed.
+    /// Waits until a slot is free or an unauthenticated connection could be evicted.
     pub(crate) async fn available(&self) {
         loop {
             let released = self.0.released.notified();
@@ -81,7 +79,7 @@ impl ConnectionSlots {
         }
     }
 
-    /// A place for a connection from this address, unless its network has enough of them.
+    /// Allocates a slot for a connection from this address, or returns `None` if its network has reached its limit.
     pub fn take(&self, client: IpAddr) -> Option<ConnectionSlot> {
         let network = network(client);
         let mut table = self.lock();
@@ -91,7 +89,8 @@ impl ConnectionSlots {
         if is_full && !table.evict_for(network, Shortage::Connections) {
             table.warn(network, || {
                 format!(
-                    "no place is left for another connection from {network}, which has {has}: the new one is closed; raise LimitNOFILE of the service if there are so many nodes"
+                    "connection limit reached: rejected a connection from {network}, which already has \
+                     {has}; if the cluster has this many nodes, raise LimitNOFILE in the service unit"
                 )
             });
             return None;
@@ -107,13 +106,12 @@ impl ConnectionSlots {
 }
 
 impl ConnectionSlot {
-    /// The client of the connection.
+    /// The client that holds this slot.
     pub fn client(&self) -> &Arc<ConnectedClient> {
         &self.client
     }
 
-    /// Waits until the client may be served before it has shown a password. Returns false if it may
-    /// not in time.
+    /// Waits until the unauthenticated client may be served. Returns false if it is rejected or the wait times out.
     pub async fn admitted(&self) -> bool {
         let mut turn = match self.admit() {
             Admission::Admitted => return true,
@@ -131,8 +129,7 @@ impl ConnectionSlot {
         false
     }
 
-    /// Notes that the client has shown a right password. Costs next to nothing but for the first
-    /// time.
+    /// Marks the client as authenticated. Repeated calls are nearly free.
     pub fn authenticated(&self) {
         if self.client.authenticate() {
             let mut table = self.slots.lock();
@@ -160,7 +157,7 @@ impl ConnectionSlot {
         Admission::Waiting(turn)
     }
 
-    /// Closes a connection that has become idle while this client waited.
+    /// Evicts a connection that became idle while this client was waiting.
     fn evict_idle(&self) {
         let mut table = self.slots.lock();
         if table.evict_for(self.client.network, Shortage::Unauthenticated) {
@@ -198,13 +195,13 @@ mod tests {
         Ipv4Addr::new(192, 0, 2, number).into()
     }
 
-    /// Connections from there that are served.
+    /// Opens and admits `count` connections from one address.
     fn unauthenticated(slots: &ConnectionSlots, from: u8, count: usize) -> Vec<ConnectionSlot> {
         let connected = (0..count).map(|_| slots.take(address(from)).unwrap());
         connected.inspect(|place| assert!(matches!(place.admit(), Admission::Admitted))).collect()
     }
 
-    /// They are not idle, however slow the machine is.
+    /// Keeps the connections from counting as idle, however slow the machine is.
     fn are_busy(places: &[ConnectionSlot]) {
         let later = Instant::now() + Duration::from_secs(3600);
         places.iter().for_each(|place| place.client().was_active(later));
@@ -221,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn one_address_with_all_places_makes_room_for_another() {
+    fn address_that_holds_all_slots_yields_to_another() {
         let slots = ConnectionSlots::with_limits(16, 100);
         let first = unauthenticated(&slots, 1, 14);
         let few = unauthenticated(&slots, 2, 7);
@@ -229,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn the_one_that_has_been_idle_longest_goes_first() {
+    fn longest_idle_connection_is_evicted_first() {
         let slots = ConnectionSlots::with_limits(100, 3);
         let first = unauthenticated(&slots, 1, 3);
         are_busy(&first[..1]);
@@ -240,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn those_with_an_account_are_not_evicted() {
+    fn authenticated_connections_are_not_evicted() {
         let slots = ConnectionSlots::with_limits(16, 100);
         let nodes = authenticated(&slots, 1, 14);
         let others = unauthenticated(&slots, 2, 2);
@@ -258,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn one_account_does_not_take_all_places() {
+    fn one_account_cannot_take_all_slots() {
         let slots = ConnectionSlots::with_limits(32, 100);
         let mut nodes = authenticated(&slots, 1, 28);
         assert!(slots.take(address(1)).is_none());
@@ -269,17 +266,17 @@ mod tests {
     }
 
     #[test]
-    fn whoever_comes_all_at_once_from_one_address_waits_and_is_let_in() {
+    fn burst_from_one_address_waits_and_is_then_admitted() {
         let slots = ConnectionSlots::with_limits(100, 2);
         let mut talking = unauthenticated(&slots, 1, 2);
         are_busy(&talking);
         let waiting = slots.take(address(1)).unwrap();
-        let Admission::Waiting(mut turn) = waiting.admit() else { panic!("no wait") };
+        let Admission::Waiting(mut turn) = waiting.admit() else { panic!("expected to wait") };
         assert!(turn.try_recv().is_err());
         talking[0].authenticated();
         assert!(turn.try_recv().is_ok());
         assert_eq!(evicted(&talking), 0);
-        // Its place among the unauthenticated is taken.
+        // It now holds the unauthenticated slot that was freed.
         are_busy(std::slice::from_ref(&waiting));
         let other = slots.take(address(1)).unwrap();
         assert!(matches!(other.admit(), Admission::Waiting(_)));
@@ -287,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn of_those_who_wait_the_networks_with_fewest_come_first() {
+    fn waiting_networks_with_the_fewest_connections_are_admitted_first() {
         let slots = ConnectionSlots::with_limits(100, 2);
         let mut talking = unauthenticated(&slots, 1, 1);
         talking.extend(unauthenticated(&slots, 2, 1));
@@ -296,7 +293,7 @@ mod tests {
         let (Admission::Waiting(mut one_turn), Admission::Waiting(mut two_turn)) =
             (one.admit(), two.admit())
         else {
-            panic!("no wait")
+            panic!("expected to wait")
         };
         drop(talking.pop());
         assert!(one_turn.try_recv().is_err());
@@ -304,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_left_when_all_have_gone() {
+    fn table_is_empty_after_all_connections_close() {
         let slots = ConnectionSlots::with_limits(16, 3);
         for _ in 0..3 {
             let mut places: Vec<ConnectionSlot> = Vec::new();

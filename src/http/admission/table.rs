@@ -1,4 +1,4 @@
-//! Who has the places for connections, and whose connection makes room for another one.
+//! Tracks connection slots by network, and chooses which connection to evict.
 
 use std::collections::{HashMap, VecDeque};
 use std::net::IpAddr;
@@ -11,10 +11,10 @@ use tokio::sync::oneshot;
 use super::client::ConnectedClient;
 use crate::limits::EVICTION_IDLE_TIME;
 
-/// How often the log tells that there is no place.
+/// The minimum interval between warnings about the connection limit.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The connections that there are.
+/// All open connections.
 #[derive(Default)]
 pub(crate) struct SlotTable {
     pub(crate) connections: usize,
@@ -29,15 +29,15 @@ pub(crate) struct SlotTable {
 pub(crate) struct NetworkConnections {
     pub(crate) connections: usize,
     unauthenticated: Vec<Arc<ConnectedClient>>,
-    /// Clients that wait until another one may be unauthenticated.
+    /// Clients waiting for an unauthenticated slot.
     pub(crate) waiting: VecDeque<(Arc<ConnectedClient>, oneshot::Sender<()>)>,
 }
 
-/// What there are too many of.
+/// Which limit has been reached.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Shortage {
     Connections,
-    /// Unauthenticated connections, for which newcomers can wait.
+    /// The limit on unauthenticated connections, for which new clients can wait.
     Unauthenticated,
 }
 
@@ -57,7 +57,7 @@ impl SlotTable {
         self.networks.entry(client.network).or_default().unauthenticated.push(client);
     }
 
-    /// Removes a client from the unauthenticated ones, and from those that wait to be one.
+    /// Removes a client from the unauthenticated or the waiting list.
     pub(crate) fn remove(&mut self, client: &Arc<ConnectedClient>) {
         let Some(network) = self.networks.get_mut(&client.network) else { return };
         let is_client = |other: &Arc<ConnectedClient>| Arc::ptr_eq(other, client);
@@ -70,7 +70,7 @@ impl SlotTable {
         }
     }
 
-    /// Closes an unauthenticated connection, if one has to make room for one of this network.
+    /// Evicts an unauthenticated connection in favor of `newcomer`, if that is fair. Returns whether it did.
     pub(crate) fn evict_for(&mut self, newcomer: IpAddr, shortage: Shortage) -> bool {
         let Some(client) = self.eviction_candidate(newcomer, shortage) else { return false };
         let (from, total) = (client.network, self.unauthenticated);
@@ -79,16 +79,17 @@ impl SlotTable {
         client.evict();
         self.warn(from, || {
             format!(
-                "no place is left for another connection: of the {total} connections without an accepted password those that have been idle longest are closed, beginning with those of {from}, which has {has}"
+                "connection limit reached: closing the longest-idle of {total} unauthenticated connections, \
+                 starting with {from}, which has {has}"
             )
         });
         true
     }
 
-    /// The client that has been idle longest, of the network that has most connections of the kind.
+    /// The longest-idle client of the network with the most connections of this kind.
     ///
-    /// None makes room for a network that has more, and no busy one for a network that has as many.
-    /// Among the connections of one network all make room for new ones.
+    /// No connection yields to a network that has more connections, and no busy connection yields to a network that has
+    /// as many. Within one network, any connection yields to a new one.
     fn eviction_candidate(
         &self,
         newcomer: IpAddr,
@@ -104,8 +105,7 @@ impl SlotTable {
         (most > own + 1 || most >= own && (may_be_busy || is_idle())).then(|| oldest.clone())
     }
 
-    /// Admits clients that have waited until there may be another unauthenticated one: first those
-    /// of the networks that have fewest.
+    /// Admits waiting clients while there are free slots, starting with the networks that have the fewest.
     pub(crate) fn admit_waiting(&mut self, max_unauthenticated: usize) {
         while self.waiting > 0 && self.unauthenticated < max_unauthenticated {
             let waiting = self.networks.values_mut().filter(|network| !network.waiting.is_empty());
@@ -121,7 +121,7 @@ impl SlotTable {
         }
     }
 
-    /// Logs that connections are refused or closed, unless that was logged a moment ago.
+    /// Logs a rate-limited warning about rejected or evicted connections.
     pub(crate) fn warn(&mut self, client: IpAddr, sentence: impl FnOnce() -> String) {
         if self.warned.is_none_or(|warned| warned.elapsed() >= WARNING_INTERVAL) {
             self.warned = Some(Instant::now());

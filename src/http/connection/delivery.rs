@@ -1,5 +1,5 @@
-//! Notices clients that ask and take nothing. The system notices a socket that nobody reads; a
-//! client of HTTP/2 can read, answer pings, and leave its answers where they are.
+//! Detects clients that stop reading their responses. A write timeout catches an unread socket, but an HTTP/2 client can
+//! keep reading and acknowledging pings while it never opens its flow-control window.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,28 +12,27 @@ tokio::task_local! {
     static CURRENT: Arc<Delivery>;
 }
 
-/// How the client takes an answer.
+/// Tracks a client's progress in reading a response.
 #[derive(Default)]
 pub(crate) struct Delivery {
-    /// When the client was offered a piece that it has not taken yet.
+    /// When the chunk that the client has not read yet was offered.
     offered: Mutex<Option<Instant>>,
     has_begun: Notify,
 }
 
 impl Delivery {
-    /// Runs work whose answers this watches: it is what [`Delivery::current`] returns within. The
-    /// work has one answer at a time.
+    /// Runs `work` with this tracker as [`Delivery::current`]. The work must send one response at a time.
     pub(crate) fn watch<F: Future>(self: Arc<Self>, work: F) -> impl Future<Output = F::Output> {
-        // An async function would have room for the work twice.
+        // An async function would store the future twice.
         CURRENT.scope(self, work)
     }
 
-    /// What watches the answers of the work that calls this.
+    /// The tracker of the current task.
     pub(crate) fn current() -> Arc<Self> {
         CURRENT.with(Arc::clone)
     }
 
-    /// The client has been offered another piece, which means that it has taken the one before.
+    /// Records that another chunk was offered, which implies that the client read the previous one.
     pub(crate) fn offered(&self) {
         let before = self.offered.lock().replace(Instant::now());
         if before.is_none() {
@@ -41,20 +40,19 @@ impl Delivery {
         }
     }
 
-    /// The client has taken what it was offered: the server has to make more of the answer, or the
-    /// answer has ended.
+    /// Records that the client has read everything offered so far.
     pub(crate) fn taken(&self) {
         *self.offered.lock() = None;
     }
 
-    /// Returns when the client has left a piece untaken for this long.
+    /// Returns when a chunk has remained unread for `limit`.
     pub(crate) async fn stalled(&self, limit: Duration) {
         loop {
             let offered = *self.offered.lock();
             match offered {
                 None => self.has_begun.notified().await,
                 Some(offered) if offered.elapsed() >= limit => return,
-                // Another piece may have been offered by then.
+                // Another chunk may have been offered by then.
                 Some(offered) => sleep_until(offered + limit).await,
             }
         }
@@ -74,15 +72,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_client_that_takes_nothing_is_noticed_and_nobody_else() {
+    async fn only_a_client_that_stops_reading_is_stalled() {
         let delivery = Delivery::default();
         delivery.offered();
         delivery.taken();
-        assert!(!is_stalled(&delivery, 2 * LIMIT).await, "the client waits for the server");
+        assert!(!is_stalled(&delivery, 2 * LIMIT).await, "the client is waiting for the server");
         delivery.offered();
         assert!(is_stalled(&delivery, 100 * LIMIT).await);
         delivery.offered();
-        assert!(!is_stalled(&delivery, LIMIT / 10).await, "the client has taken something");
+        assert!(!is_stalled(&delivery, LIMIT / 10).await, "the client has made progress");
         assert!(is_stalled(&delivery, 100 * LIMIT).await);
         delivery.taken();
         assert!(!is_stalled(&delivery, 2 * LIMIT).await);

@@ -1,4 +1,4 @@
-//! A connection that speaks HTTP/1, as those of nodes do.
+//! HTTP/1 connections, which nodes use.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -21,24 +21,24 @@ use crate::limits::{HEAD_TIMEOUT, HTTP1_BUFFER, WRITE_TIMEOUT};
 
 const CLOSE: HeaderValue = HeaderValue::from_static("close");
 
-/// A connection whose request waits without hyper.
+/// A connection that has been detached from hyper during a long poll.
 struct Parked {
     stream: Stream,
     answer: PendingAnswer,
-    /// Whether hyper had read something behind the request. That is lost, so the connection ends with the answer, and
-    /// the client sends it again (RFC 9112, section 9.3.2).
+    /// Whether hyper had read past the request. That input is lost, so the connection is closed after the response and
+    /// the client resends it (RFC 9112, section 9.3.2).
     has_lost_input: bool,
 }
 
 impl<H: Handler> Connection<H> {
-    /// Serves requests until the connection ends.
+    /// Serves requests until the connection closes.
     pub(super) async fn http1(
         mut self,
         mut stream: Stream,
         has_unsent: &Arc<AtomicBool>,
         delivery: &Delivery,
     ) -> hyper::Result<()> {
-        // Boxed, so that its memory is free while the connection is parked.
+        // Boxed, so that its memory is freed while the connection is parked.
         while let Some(parked) = Box::pin(self.until_parked(stream, has_unsent, delivery)).await? {
             let Some(open) = self.answer_parked(parked).await? else { break };
             stream = open;
@@ -46,11 +46,10 @@ impl<H: Handler> Connection<H> {
         Ok(())
     }
 
-    /// Has hyper serve requests until one waits for news. `None` if the connection ends first.
+    /// Serves requests with hyper until one becomes a long poll. Returns `None` if the connection closes first.
     ///
-    /// When the server stops, a client that sends another request learns from the answer that the
-    /// connection ends. Without a request the connection is closed after a moment, as one may be on
-    /// its way.
+    /// During shutdown, the next response tells the client that the connection is closing. An idle connection is closed
+    /// after a short delay, because a request may already be in transit.
     async fn until_parked(
         &mut self,
         stream: Stream,
@@ -83,7 +82,7 @@ impl<H: Handler> Connection<H> {
                 () = all_answered(&requests, has_unsent) => {}
             }
             Pin::new(&mut connection).graceful_shutdown();
-            // hyper goes on waiting for a request head that has begun.
+            // hyper keeps waiting for a partially received request head.
             tokio::select! {
                 result = &mut connection => result,
                 () = all_answered(&requests, has_unsent) => Ok(()),
@@ -98,8 +97,8 @@ impl<H: Handler> Connection<H> {
         Ok(Some(Parked { stream: io.into_inner(), answer, has_lost_input: !read_buf.is_empty() }))
     }
 
-    /// Waits for the answer and writes it. Returns the stream when hyper is needed again, and `None` if the connection
-    /// ends first.
+    /// Waits for the response and writes it. Returns the stream when hyper is needed again, or `None` if the connection
+    /// closes first.
     async fn answer_parked(&mut self, parked: Parked) -> hyper::Result<Option<Stream>> {
         let Parked { mut stream, answer, has_lost_input } = parked;
         let Ok(mut response) = tokio::select! {
@@ -111,7 +110,7 @@ impl<H: Handler> Connection<H> {
         }
         let is_last = response.headers().get(CONNECTION).is_some_and(|value| value == CLOSE);
         Box::pin(parking::write_answer(&mut stream, response)).await?;
-        // All nodes are answered at once, and update their files before they ask again.
+        // Stay parked: all nodes get their responses together, and update their files before they poll again.
         let is_needed = !is_last
             && tokio::select! {
                 sent = timeout(HEAD_TIMEOUT, stream.fill_buf()) => matches!(sent, Ok(Ok([_, ..]))),

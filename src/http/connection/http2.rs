@@ -1,4 +1,4 @@
-//! The tasks that answer the streams of one HTTP/2 connection.
+//! The tasks that serve the streams of an HTTP/2 connection.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -10,14 +10,13 @@ use super::delivery::Delivery;
 use crate::in_flight::RequestsInFlight;
 use crate::limits::WRITE_TIMEOUT;
 
-/// Runs each stream in a task of its own, and ends it when the client takes nothing of its answer
-/// for [`WRITE_TIMEOUT`]. That resets the stream and no other: behind a reverse proxy, the others
-/// are other people's.
+/// Runs each stream in its own task, and cancels it if the client reads nothing for [`WRITE_TIMEOUT`]. Only that stream
+/// is reset, because behind a reverse proxy the other streams belong to other users.
 #[derive(Clone)]
 pub(crate) struct StreamExecutor {
     pub(crate) client: IpAddr,
     pub(crate) requests: Arc<RequestsInFlight>,
-    /// Told when the stream that is reset was the last one: nothing moves on the connection then.
+    /// Notified when the connection's last stream is reset.
     pub(crate) all_stalled: Arc<Notify>,
 }
 
@@ -39,7 +38,7 @@ impl StreamExecutor {
     /// Called when the stream has been dropped.
     fn stalled(&self) {
         let client = self.client;
-        tracing::debug!(%client, "{client} does not take an answer: its HTTP/2 stream is reset");
+        tracing::debug!(%client, "reset an HTTP/2 stream: {client} is not reading the response");
         if self.requests.count() == 0 {
             self.all_stalled.notify_one();
         }

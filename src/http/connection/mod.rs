@@ -1,4 +1,4 @@
-//! One connection: TLS, then HTTP/1.1 or HTTP/2, until either side ends it.
+//! Serves one connection: the TLS handshake, then HTTP/1.1 or HTTP/2.
 
 pub(crate) mod delivery;
 mod http1;
@@ -40,10 +40,10 @@ use crate::limits::{
 };
 use crate::request_body::RequestBody;
 
-/// Boxed, as each future that hands it on would keep room for it otherwise.
+/// Boxed, so that it does not enlarge every future that it passes through.
 type Stream = Box<TlsStream<Socket>>;
 
-/// A connection that has been accepted.
+/// An accepted connection.
 pub(crate) struct Connection<H> {
     pub(crate) handler: Arc<H>,
     pub(crate) tls: Arc<ServerTls>,
@@ -53,7 +53,7 @@ pub(crate) struct Connection<H> {
 }
 
 impl<H: Handler> Connection<H> {
-    /// Serves the connection until it ends. Failures are the client's, and are logged at level 6.
+    /// Serves the connection until it closes. Errors are caused by the client, so they are logged at level 6.
     pub(crate) async fn run(self, stream: TcpStream) {
         let client = self.client;
         if let Err(error) = stream.set_nodelay(true) {
@@ -61,14 +61,14 @@ impl<H: Handler> Connection<H> {
         }
         let socket = Socket::new(stream, self.slot.client().read_ahead.clone());
         let has_unsent = socket.has_unsent.clone();
-        // Boxed, so that its memory is free while the connection waits for requests.
+        // Boxed, so that its memory is freed while the connection waits for requests.
         let handshake = Box::pin(self.handshake(socket));
         let stream = match timeout(HANDSHAKE_TIMEOUT.get(), handshake).await {
             Ok(Ok(stream)) => stream,
             Ok(Err(error)) => {
                 return tracing::debug!(%client, "TLS handshake with {client} failed: {error}");
             }
-            Err(_) => return tracing::debug!(%client, "TLS handshake with {client} took too long"),
+            Err(_) => return tracing::debug!(%client, "TLS handshake with {client} timed out"),
         };
         if stream.get_ref().1.alpn_protocol() == Some(MEMBER_PROTOCOL) {
             return self.serve_member(*stream);
@@ -79,7 +79,7 @@ impl<H: Handler> Connection<H> {
         self.slot.client().is_active();
         let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
         let result = match is_http2 {
-            // Boxed, as nodes speak HTTP/1, which needs less room.
+            // Boxed, because nodes use HTTP/1, whose future is smaller.
             true => Box::pin(self.http2(stream, &has_unsent)).await,
             false => {
                 let delivery = Arc::new(Delivery::default());
@@ -87,12 +87,11 @@ impl<H: Handler> Connection<H> {
             }
         };
         if let Err(error) = result {
-            tracing::debug!(%client, "connection from {client} ended: {error}");
+            tracing::debug!(%client, "connection from {client} closed: {error}");
         }
     }
 
-    /// Members of the cluster and nodes with a key connect to the same port, and show certificates of their
-    /// own.
+    /// Members and nodes with keys use the same port as other clients, but present client certificates.
     async fn handshake(&self, socket: Socket) -> io::Result<Stream> {
         let start = LazyConfigAcceptor::new(Acceptor::default(), socket).await?;
         let hello = start.client_hello();
@@ -107,8 +106,8 @@ impl<H: Handler> Connection<H> {
         start.into_stream(config).await.map(Box::new)
     }
 
-    /// Serves a member in a task of its own, which goes on while the connections of clients are
-    /// drained: their last requests need the other members.
+    /// Serves a member in a separate task, which keeps running while client connections drain, because their last
+    /// requests need the other members.
     fn serve_member(self, stream: TlsStream<Socket>) {
         let Some(key) = proved_key(&stream) else { return };
         // The handshake has proved that it is a member.
@@ -117,8 +116,8 @@ impl<H: Handler> Connection<H> {
         tokio::spawn(async move { self.handler.serve_member(stream, key, self.client).await });
     }
 
-    /// When the server stops, HTTP/2 tells the client which requests will still be answered. The
-    /// connection of a client that does not close it then is closed when it has its answers.
+    /// At shutdown, a GOAWAY frame tells the client which requests will still be served. If the client does not close the
+    /// connection, it is closed once those responses have been sent.
     async fn http2(mut self, stream: Stream, has_unsent: &AtomicBool) -> hyper::Result<()> {
         let read_ahead = &self.slot.client().read_ahead;
         read_ahead.limit();
@@ -136,9 +135,9 @@ impl<H: Handler> Connection<H> {
             .max_header_list_size(MAX_HEAD as u32)
             .initial_stream_window_size(HTTP2_WINDOW)
             .initial_connection_window_size(HTTP2_WINDOW)
-            // It asks whether the client is still there, and closes no idle connection.
+            // This detects dead clients, but does not close idle connections.
             .keep_alive_interval(HEAD_TIMEOUT)
-            // hyper takes the next piece of an answer only when all before it is on its way.
+            // Makes hyper poll for the next chunk only after everything before it has been sent.
             .max_send_buf_size(1)
             .serve_connection(TokioIo::new(stream), service);
         tokio::pin!(connection);
@@ -157,10 +156,10 @@ impl<H: Handler> Connection<H> {
 
     fn log_stalled(&self) {
         let client = self.client;
-        tracing::debug!(%client, "{client} does not take its answers: the connection is closed");
+        tracing::debug!(%client, "closed connection from {client}: it is not reading its responses");
     }
 
-    /// Answers each request of this connection. With HTTP/2, each is answered in a task of its own.
+    /// The service for this connection's requests. With HTTP/2, each request runs in its own task.
     fn service(
         &self,
         requests: &Arc<RequestsInFlight>,
@@ -176,7 +175,7 @@ impl<H: Handler> Connection<H> {
             let (handler, drain, slot) = (handler.clone(), drain.clone(), slot.clone());
             let in_flight = requests.start();
             let counted = slot.client().count_head(request);
-            // Boxed, as each future that hands it on would keep room for it while a node waits.
+            // Boxed, so that it does not enlarge every future that it passes through during a long poll.
             let counted = counted.map(|(request, head)| {
                 (Box::new(RequestBody::of(request, in_flight.clone())), head)
             });
@@ -195,14 +194,13 @@ impl<H: Handler> Connection<H> {
     }
 }
 
-/// The key of the certificate that the client has shown, if it was asked for one.
+/// The key of the client certificate, if one was requested.
 fn proved_key(stream: &TlsStream<Socket>) -> Option<KeyId> {
     let certificate = stream.get_ref().1.peer_certificates()?.first()?;
     KeyId::of(certificate).ok()
 }
 
-/// Returns when every request has been answered to its last byte, and no other one has come for a
-/// moment.
+/// Returns when all responses have been sent completely and no new request has arrived for a moment.
 async fn all_answered(requests: &RequestsInFlight, has_unsent: &AtomicBool) {
     let has_unsent = || has_unsent.load(Ordering::Relaxed);
     loop {

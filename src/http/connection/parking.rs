@@ -1,7 +1,7 @@
-//! A connection of HTTP/1 whose request waits for news is parked: hyper lets go of it until the answer is there.
+//! During a long poll, an HTTP/1 connection is *parked*: it is detached from hyper until the response is ready.
 //!
-//! hyper keeps 16 kB of buffers for each connection, which is half of what a waiting node costs. It keeps nothing
-//! else between two requests, so a new connection of hyper can go on where the old one has ended.
+//! hyper holds 16 kB of buffers per connection, which is half the cost of a waiting node. It has no other state between
+//! requests, so a new hyper connection can continue where the old one stopped.
 
 use std::convert::Infallible;
 use std::future::{pending, poll_fn, ready};
@@ -26,10 +26,10 @@ use crate::limits::HTTP1_BUFFER;
 
 type Answered = Result<Response<AnswerBody>, Infallible>;
 
-/// The answer that the request of a parked connection waits for.
+/// The response that a parked connection is waiting for.
 pub(super) type PendingAnswer = Pin<Box<dyn Future<Output = Answered> + Send>>;
 
-/// Takes the pending answers of one connection from hyper.
+/// Takes over a connection's pending response from hyper.
 pub(super) struct Parking {
     requests: Arc<RequestsInFlight>,
     has_unsent: Arc<AtomicBool>,
@@ -41,8 +41,8 @@ impl Parking {
         Arc::new(Self { requests, has_unsent, taken: Mutex::default() })
     }
 
-    /// Whether hyper need not remember anything of a request: its answer is written like that to a plain GET, and the
-    /// next request begins after its head.
+    /// Whether hyper needs no state for this request: the response is framed like that of a plain GET, and the next
+    /// request starts right after the head.
     pub(super) fn allows(request: &Request<impl Body>) -> bool {
         request.version() == Version::HTTP_11
             && request.method() != Method::HEAD
@@ -54,7 +54,7 @@ impl Parking {
                 .all(|value| value.as_bytes().eq_ignore_ascii_case(b"keep-alive"))
     }
 
-    /// The answer as hyper is to wait for it: for ever, once it has gone to [`Parking::taken`].
+    /// Wraps the response future for hyper. Once it has moved to [`Parking::taken`], the wrapper never completes.
     pub(super) fn offer<F>(
         self: Arc<Self>,
         is_allowed: bool,
@@ -66,7 +66,7 @@ impl Parking {
         let mut answer = Some(answer);
         poll_fn(move |context| {
             let polled = answer.as_mut().map_or(Poll::Pending, |it| Pin::new(it).poll(context));
-            // Not while the answer before is unsent: the end of it would be lost with hyper's buffer.
+            // Do not park while the previous response is unsent, or its tail would be lost with hyper's buffer.
             if polled.is_pending()
                 && is_allowed
                 && self.requests.waits_for_news()
@@ -79,26 +79,26 @@ impl Parking {
         })
     }
 
-    /// Returns the answer that was taken from hyper. Wakes nobody: it must be polled after hyper, by the same task.
+    /// Returns the response taken from hyper. It registers no waker, so the same task must poll it after hyper.
     pub(super) fn taken(&self) -> impl Future<Output = PendingAnswer> {
         poll_fn(|_| self.taken.lock().take().map_or(Poll::Pending, Poll::Ready))
     }
 }
 
-/// Returns when the client has gone away. What it sends instead stays to be read.
+/// Returns when the client disconnects. Any data that it sends instead remains unread.
 pub(super) async fn closed(stream: &mut (impl AsyncBufRead + Unpin)) {
     if stream.fill_buf().await.is_ok_and(|sent| !sent.is_empty()) {
         pending().await
     }
 }
 
-/// Writes the answer of a parked connection, and leaves the stream open.
+/// Writes the response of a parked connection, and leaves the stream open.
 pub(super) async fn write_answer(
     stream: &mut (impl AsyncWrite + Unpin),
     response: Response<AnswerBody>,
 ) -> hyper::Result<()> {
-    // hyper writes only answers to what it has read, so it gets a request that is made up. Without `half_close` it
-    // would take the end of that for a client that has gone.
+    // hyper only writes responses to requests that it has read, so feed it a dummy request. Without `half_close`, it
+    // would treat the end of that request as a disconnect.
     let request = &b"GET / HTTP/1.1\r\n\r\n"[..];
     let response = Mutex::new(Some(response));
     let service = service_fn(|_| {

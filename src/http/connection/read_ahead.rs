@@ -1,6 +1,6 @@
-//! How much is read from an unauthenticated client of HTTP/2 before anybody wants it.
+//! Limits how much data is buffered from an unauthenticated HTTP/2 client.
 //!
-//! The window of HTTP/2 cannot bound this: it has to be large for pushes, see [`HTTP2_WINDOW`].
+//! The flow-control window cannot do this, because it must be large for pushes: see [`HTTP2_WINDOW`].
 //!
 //! [`HTTP2_WINDOW`]: crate::limits::HTTP2_WINDOW
 
@@ -11,23 +11,23 @@ use parking_lot::Mutex;
 
 use crate::limits::MAX_UNAUTHENTICATED_READ_AHEAD;
 
-/// What has come over one connection and waits in the server's memory.
+/// The data received on one connection that has not been consumed yet.
 #[derive(Default)]
 pub(crate) struct ReadAhead {
     is_limited: AtomicBool,
-    /// Bytes that were read from the socket, without those of bodies that were taken since. Heads, and what
-    /// TLS and HTTP/2 add, count until no request is in flight.
+    /// Bytes read from the socket, minus the body bytes consumed since. Heads and TLS and HTTP/2 overhead count until no
+    /// request is in flight.
     waiting: AtomicUsize,
     reader: Mutex<Option<Waker>>,
 }
 
 impl ReadAhead {
-    /// Counts from now on.
+    /// Starts enforcing the limit.
     pub(crate) fn limit(&self) {
         self.is_limited.store(true, Ordering::Relaxed);
     }
 
-    /// The client may send as much as HTTP/2 allows.
+    /// Lets the client send as much as HTTP/2 allows.
     pub(crate) fn lift_limit(&self) {
         if self.is_limited.swap(false, Ordering::Relaxed) {
             self.wake_reader();
@@ -40,18 +40,18 @@ impl ReadAhead {
             return Poll::Ready(());
         }
         *self.reader.lock() = Some(context.waker().clone());
-        // Room may have been made before the waker was there.
+        // Space may have been freed before the waker was stored.
         if self.is_full() { Poll::Pending } else { Poll::Ready(()) }
     }
 
-    /// Counts bytes that have been read from the socket.
+    /// Counts bytes read from the socket.
     pub(crate) fn has_read(&self, bytes: usize) {
         if self.is_limited() {
             self.waiting.fetch_add(bytes, Ordering::Relaxed);
         }
     }
 
-    /// Counts bytes of a body that have been taken.
+    /// Counts body bytes that have been consumed.
     pub(crate) fn has_taken(&self, bytes: usize) {
         if self.is_limited() {
             let rest = |waiting: usize| Some(waiting.saturating_sub(bytes));
@@ -60,7 +60,7 @@ impl ReadAhead {
         }
     }
 
-    /// No request is in flight any more.
+    /// Resets the count when no request is in flight.
     pub(crate) fn is_idle(&self) {
         if self.is_limited() {
             self.waiting.store(0, Ordering::Relaxed);
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_that_waits_goes_on_when_there_is_room() {
+    fn blocked_reader_is_woken_when_space_is_freed() {
         assert!(is_woken_by(|read_ahead| read_ahead.has_taken(1)));
         assert!(is_woken_by(ReadAhead::is_idle));
         assert!(is_woken_by(ReadAhead::lift_limit));

@@ -1,4 +1,4 @@
-//! The socket of a connection, with a time limit for writing and a limit for reading.
+//! A connection's socket, with a write timeout and a read-ahead limit.
 
 use std::io;
 use std::pin::Pin;
@@ -13,11 +13,10 @@ use tokio_io_timeout::TimeoutStream;
 use super::read_ahead::ReadAhead;
 use crate::limits::WRITE_TIMEOUT;
 
-/// A socket. Writing fails when the other side takes nothing for [`WRITE_TIMEOUT`].
+/// Writes fail if the peer reads nothing for [`WRITE_TIMEOUT`].
 pub(crate) struct Socket {
     stream: Pin<Box<TimeoutStream<TcpStream>>>,
-    /// Whether something has been written that the system has not taken yet. hyper and TLS flush
-    /// after the last piece of it.
+    /// Whether there is output that the kernel has not accepted yet. hyper and rustls flush after the last write.
     pub(crate) has_unsent: Arc<AtomicBool>,
     read_ahead: Arc<ReadAhead>,
 }
@@ -61,7 +60,7 @@ impl AsyncWrite for Socket {
     ) -> Poll<io::Result<usize>> {
         self.has_unsent.store(true, Ordering::Relaxed);
         match content {
-            // TLS mostly writes one record, and the system call for one piece is cheaper.
+            // TLS usually writes a single record, for which a plain write is cheaper.
             [piece] => self.stream.as_mut().poll_write(context, piece),
             pieces => self.stream.as_mut().poll_write_vectored(context, pieces),
         }
