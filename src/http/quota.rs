@@ -1,5 +1,4 @@
-//! A limited amount of something, such as bytes of memory, of which one address and everybody but
-//! administrators get only a part.
+//! Quotas on resources such as memory, with a per-address limit and a reserve for administrators.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -9,12 +8,12 @@ use parking_lot::Mutex;
 
 use crate::Error;
 
-/// Whose request it is, as far as quotas and queues care.
+/// The sender of a request, as quotas and queues see it.
 pub trait Requester: Sync {
     /// The address that the request came from.
     fn address(&self) -> IpAddr;
 
-    /// Whether it may use what is reserved for administrators.
+    /// Whether it may use the reserve for administrators.
     fn is_privileged(&self) -> bool;
 }
 
@@ -44,11 +43,11 @@ impl Requester for Privileged {
     }
 }
 
-/// An amount that requests take shares of.
+/// A limited resource from which requests take shares.
 pub struct Quota {
     total: usize,
     per_address: usize,
-    /// The part of `total` that only administrators get.
+    /// The part of `total` that only administrators may use.
     reserved: usize,
     taken: Mutex<Taken>,
 }
@@ -59,8 +58,7 @@ struct Taken {
     by_network: HashMap<IpAddr, usize>,
 }
 
-/// A part of a [`Quota`] that somebody holds. Dropping it gives the part back, so whatever uses the
-/// part holds this.
+/// A share of a [`Quota`], released on drop. Store it alongside the resource that it accounts for.
 pub struct QuotaShare {
     quota: Arc<Quota>,
     network: IpAddr,
@@ -69,18 +67,18 @@ pub struct QuotaShare {
 }
 
 impl Quota {
-    /// A quota of `total`, of which one address gets `per_address` at the most.
+    /// A quota of `total`, of which one address may use at most `per_address`.
     pub fn new(total: usize, per_address: usize) -> Arc<Self> {
         Self::with_reserve(0, total, per_address)
     }
 
-    /// The same, with `reserved` of it for administrators alone. The limit for one address does not
-    /// hold for them either, as others behind their address may have reached it.
+    /// Like [`Quota::new`], with `reserved` set aside for administrators. They are also exempt from the per-address
+    /// limit, because other clients at their address may have reached it.
     pub fn with_reserve(reserved: usize, total: usize, per_address: usize) -> Arc<Self> {
         Arc::new(Self { total, per_address, reserved, taken: Mutex::default() })
     }
 
-    /// Takes a share for a client whose account does not matter or is not known yet.
+    /// Takes a share for an unprivileged or unauthenticated client.
     ///
     /// # Errors
     /// [`Error::Busy`] if less than `amount` is left for this client.
@@ -104,17 +102,17 @@ impl Quota {
         Ok(share)
     }
 
-    /// How much is taken.
+    /// The total amount in use.
     pub fn taken(&self) -> usize {
         self.taken.lock().total
     }
 }
 
 impl QuotaShare {
-    /// Takes more, or gives some back.
+    /// Grows or shrinks the share.
     ///
     /// # Errors
-    /// [`Error::Busy`] if there is not so much left; the share stays as it is.
+    /// [`Error::Busy`] if not enough is left, in which case the share is unchanged.
     pub fn resize(&mut self, amount: usize) -> Result<(), Error> {
         if amount == self.amount {
             return Ok(());
@@ -144,12 +142,12 @@ impl QuotaShare {
 
 impl Drop for QuotaShare {
     fn drop(&mut self) {
-        self.resize(0).expect("giving back is never refused");
+        self.resize(0).expect("shrinking a share cannot fail");
     }
 }
 
-/// The network that limits are counted for: an IPv4 address, or the /64 of an IPv6 address, as one
-/// host has all addresses of that to choose from.
+/// The network that limits apply to: an IPv4 address, or the /64 of an IPv6 address, because one host can use any
+/// address in its /64.
 pub fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(v6) => {
@@ -170,7 +168,7 @@ mod tests {
     const THERE: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 2));
 
     #[test]
-    fn one_address_does_not_get_all() {
+    fn one_address_cannot_exhaust_the_quota() {
         let quota = Quota::new(3, 2);
         let mut held = vec![quota.take(HERE, 1).unwrap(), quota.take(HERE, 1).unwrap()];
         assert!(quota.take(HERE, 1).is_err());
@@ -181,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn administrators_have_some_left_when_others_have_all_they_may() {
+    fn reserve_remains_available_to_administrators() {
         let quota = Quota::with_reserve(1, 4, 2);
         let others = [HERE, HERE, THERE].map(|client| quota.take(client, 1).unwrap());
         assert!(quota.take(THERE, 1).is_err());
@@ -194,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_given_back_can_be_had_and_nothing_is_left_in_the_end() {
+    fn released_shares_can_be_reused() {
         let quota = Quota::new(100, 80);
         let mut share = quota.take(HERE, 50).unwrap();
         assert!(share.resize(81).is_err());
@@ -209,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_of_one_ipv6_network_are_one_and_those_of_ipv4_are_not() {
+    fn ipv6_addresses_are_grouped_by_network_but_ipv4_addresses_are_not() {
         let of = |text: &str| network(text.parse().unwrap());
         assert_eq!(of("2001:db8::1"), of("2001:db8::ffff:1"));
         assert_ne!(of("2001:db8::1"), of("2001:db8:0:1::1"));

@@ -1,4 +1,4 @@
-//! The body of a request, which is read to its end even if nobody wants it.
+//! A request body that is drained even if the handler ignores it.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -16,11 +16,10 @@ use crate::limits::{DISCARD_TIMEOUT, HTTP2_WINDOW, MAX_DISCARDED_BODY};
 /// A request's body. When the body of an HTTP/2 request is dropped, the rest of it is read and
 /// discarded, up to a limit.
 ///
-/// With HTTP/2, an answer may come before the end of the body (RFC 9113, section 8.1). But libcurl
-/// 7.88, and so the git of many nodes, reports a broken stream then instead of the answer. With
-/// HTTP/1 it reports the answer.
+/// HTTP/2 allows a response before the end of the request body (RFC 9113, section 8.1). But libcurl 7.88, which git uses
+/// on many nodes, then reports a broken stream instead of the response. HTTP/1 is not affected.
 pub struct RequestBody {
-    /// None only while this is dropped.
+    /// `None` only during drop.
     body: Option<Incoming>,
     in_flight: Arc<InFlight>,
 }
@@ -37,16 +36,16 @@ impl RequestBody {
     }
 }
 
-/// Bytes that a request takes in memory while it waits, with the part of its body that has come.
+/// The memory that a waiting request holds, including any buffered part of its body.
 pub fn request_bytes<B: Body>(request: &Request<B>) -> usize {
     let window = u64::from(HTTP2_WINDOW);
     let body = request.body().size_hint().upper().map_or(window, |length| length.min(window));
     head_bytes(request.headers()) + body as usize
 }
 
-/// Bytes that the head of a request takes in memory.
+/// The memory that a request head uses.
 pub(crate) fn head_bytes(headers: &HeaderMap) -> usize {
-    /// Bytes that a field takes beside its name and its value, at the least.
+    /// The minimum overhead of a header field, in addition to its name and value.
     const FIELD: usize = 64;
     headers.iter().map(|(name, value)| name.as_str().len() + value.len() + FIELD).sum()
 }

@@ -1,4 +1,4 @@
-//! Making answers.
+//! Helpers for building responses.
 
 use std::io;
 
@@ -12,10 +12,10 @@ use hyper::header::{
 };
 use hyper::{Response, StatusCode};
 
-/// The body of every answer.
+/// The body type of all responses.
 pub type Body = UnsyncBoxBody<Bytes, io::Error>;
 
-/// Marks an answer that is read piece by piece, so that not all of it is in memory at once.
+/// Marks a streamed response, which is never entirely in memory.
 #[derive(Clone)]
 pub struct ReadInPieces;
 
@@ -26,7 +26,7 @@ pub const JSON: &str = "application/json";
 /// The content type of server-sent events.
 pub const EVENTS: &str = "text/event-stream";
 
-/// A body that is in memory as a whole.
+/// A body that is entirely in memory.
 pub fn full(content: impl Into<Bytes>) -> Body {
     Full::new(content.into()).map_err(|never| match never {}).boxed_unsync()
 }
@@ -36,8 +36,8 @@ pub fn empty() -> Body {
     Empty::new().map_err(|never| match never {}).boxed_unsync()
 }
 
-/// The answer to HEAD: the one to GET without its content. hyper leaves the content out itself with
-/// HTTP/1, but not with HTTP/2, where clients take content for a breach of the protocol.
+/// Converts a GET response to a HEAD response. hyper omits the body itself for HTTP/1, but not for HTTP/2, where clients
+/// treat a body as a protocol error.
 pub fn without_body(response: Response<Body>) -> Response<Body> {
     let length = response.body().size_hint().exact().filter(|&length| length > 0);
     let (mut head, _) = response.into_parts();
@@ -47,8 +47,8 @@ pub fn without_body(response: Response<Body>) -> Response<Body> {
     Response::from_parts(head, empty())
 }
 
-/// An answer of this content type. No browser may run it or take it for another type, and no cache
-/// may keep it: nearly all answers needed a password, which a cache does not ask for.
+/// Builds a response. Its headers forbid scripts, content sniffing and caching, because nearly all responses require
+/// authentication, which a cache would bypass.
 pub fn answer(status: StatusCode, content_type: &str, body: Body) -> Response<Body> {
     let mut response = Response::new(body);
     *response.status_mut() = status;
@@ -56,9 +56,9 @@ pub fn answer(status: StatusCode, content_type: &str, body: Body) -> Response<Bo
     response
 }
 
-/// The headers that all answers of this content type have.
+/// The standard headers of a response with this content type.
 pub fn headers_of(content_type: &str) -> HeaderMap {
-    /// Room for the headers that are added later, too.
+    /// Leaves capacity for headers that are added later.
     const HEADERS: usize = 12;
     let mut headers = HeaderMap::with_capacity(HEADERS);
     let content_type = HeaderValue::from_str(content_type).expect("content types are ASCII");
@@ -70,15 +70,15 @@ pub fn headers_of(content_type: &str) -> HeaderMap {
     headers
 }
 
-/// An answer that is one line of text.
+/// A plain-text response, with a newline appended.
 pub fn text(status: StatusCode, line: &str) -> Response<Body> {
     answer(status, TEXT, full(format!("{line}\n")))
 }
 
-/// Redirects for good.
+/// A permanent redirect.
 pub fn redirect(to: &str) -> Response<Body> {
     let mut response = answer(StatusCode::PERMANENT_REDIRECT, TEXT, empty());
-    // What the client sent is a valid header value again.
+    // The target is derived from the request's URL, so it is a valid header value.
     if let Ok(location) = HeaderValue::from_str(to) {
         response.headers_mut().insert(LOCATION, location);
     }

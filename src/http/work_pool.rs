@@ -1,6 +1,5 @@
-//! Bounded blocking work: a limited number of places for each kind of it, a limited queue for them,
-//! and a time limit for waiting. Some places are reserved for administrators, whose changes must
-//! get through whatever nodes and readers ask for.
+//! Bounded blocking work. Each pool has a fixed number of permits, a bounded queue and a queue timeout. Some permits are
+//! reserved for administrators, whose changes must get through regardless of the load from nodes and readers.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -16,23 +15,23 @@ use crate::Error;
 use crate::limits::{MAX_QUEUED, MAX_QUEUED_PER_ADDRESS, QUEUE_TIMEOUT};
 use crate::quota::{Quota, Requester, network};
 
-/// The places for one kind of blocking work.
+/// The permits for one kind of blocking work.
 pub struct WorkPool {
     all: PlaceQueue,
-    /// The places that are not reserved for administrators. Others take one of these first.
+    /// The permits that are not reserved for administrators. Other callers must acquire one of these first.
     unreserved: PlaceQueue,
 }
 
 impl WorkPool {
-    /// A pool of so many places, of which `reserved` are for administrators.
+    /// A pool with `places` permits, of which `reserved` are for administrators.
     pub fn new(places: usize, reserved: usize) -> Self {
         Self { all: PlaceQueue::new(places), unreserved: PlaceQueue::new(places - reserved) }
     }
 
-    /// Does blocking work for a client on a thread of its own, as soon as any place is free.
+    /// Runs blocking work on a separate thread as soon as any permit is free, including a reserved one.
     ///
     /// # Errors
-    /// [`Error::Busy`] if there is no place in time; [`Error::Panicked`] if the work panics.
+    /// [`Error::Busy`] if no permit becomes free in time, and [`Error::Panicked`] if the work panics.
     pub async fn run<T: Send + 'static>(
         &self,
         client: IpAddr,
@@ -42,7 +41,7 @@ impl WorkPool {
         place.run(|sender| _ = sender.send(work())).await
     }
 
-    /// Does blocking work for a caller, whose role decides which places it may have.
+    /// Runs blocking work for a caller, whose role determines whether it may use a reserved permit.
     ///
     /// # Errors
     /// As [`WorkPool::run`].
@@ -54,9 +53,8 @@ impl WorkPool {
         self.run_with_sender(caller, |sender| _ = sender.send(work())).await
     }
 
-    /// The same for work that sends its result itself. It may go on afterwards, and may look
-    /// whether anybody still waits for the result ([`Sender::is_closed`]). It keeps its place until
-    /// it ends.
+    /// Like [`WorkPool::run_for`], for work that sends its own result. The work can detect cancellation with
+    /// [`Sender::is_closed`], may continue after sending, and holds its permit until it returns.
     ///
     /// # Errors
     /// As [`WorkPool::run`].
@@ -68,10 +66,10 @@ impl WorkPool {
         self.place_for(caller).await?.run(work).await
     }
 
-    /// Waits for a place that the caller may have.
+    /// Acquires a permit that the caller may use.
     ///
     /// # Errors
-    /// [`Error::Busy`] if there is none in time.
+    /// [`Error::Busy`] if none becomes free in time.
     pub async fn place_for(&self, caller: &impl Requester) -> Result<WorkPermit, Error> {
         let unreserved = match caller.is_privileged() {
             true => None,
@@ -80,17 +78,17 @@ impl WorkPool {
         Ok(WorkPermit { _any: self.all.take(caller.address()).await?, _unreserved: unreserved })
     }
 
-    /// Has work that goes on take a place of this pool and free its own, if one is free here.
+    /// Exchanges the permit of running work for one from this pool, if one is free.
     pub fn take_over(&self, place: &mut WorkPermit) {
         if let Ok(free) = self.all.free.clone().try_acquire_owned() {
             *place = WorkPermit { _any: free, _unreserved: None };
         }
     }
 
-    /// Waits for work that somebody else does, without a place. It counts as waiting for one.
+    /// Waits for another request's work without holding a permit. The caller counts as queued in the meantime.
     ///
     /// # Errors
-    /// [`Error::Busy`] if too many wait already.
+    /// [`Error::Busy`] if the queue is full.
     pub async fn wait_for(
         &self,
         caller: &impl Requester,
@@ -103,7 +101,7 @@ impl WorkPool {
     }
 }
 
-/// A place that somebody has.
+/// The right to run one piece of blocking work, released on drop.
 pub struct WorkPermit {
     _any: OwnedSemaphorePermit,
     _unreserved: Option<OwnedSemaphorePermit>,
@@ -117,7 +115,7 @@ impl WorkPermit {
         self.run_with_place(|sender, _| work(sender)).await
     }
 
-    /// Does work that may exchange its place ([`WorkPool::take_over`]). It logs within the span of the caller.
+    /// Runs work that may exchange its permit ([`WorkPool::take_over`]). The work logs within the caller's span.
     ///
     /// # Errors
     /// [`Error::Panicked`] if the work panics.
@@ -132,10 +130,10 @@ impl WorkPermit {
     }
 }
 
-/// Places, and those who wait for one.
+/// A semaphore that is fair between addresses.
 ///
-/// Of each address one request stands in the semaphore's queue; its others wait behind that one. So
-/// addresses take turns, however many requests one of them has.
+/// Only one request per address waits on the semaphore, and the address's other requests wait behind that one. Addresses
+/// are therefore served round-robin, however many requests each has.
 struct PlaceQueue {
     free: Arc<Semaphore>,
     waiting: Arc<Quota>,
@@ -164,7 +162,7 @@ impl PlaceQueue {
         }
     }
 
-    /// What the requests of one address take turns with.
+    /// The lock that serializes the waiting requests of one address.
     fn turn_of(&self, client: IpAddr) -> Arc<Semaphore> {
         let mut turns = self.turns.lock();
         turns.retain(|_, turn| turn.strong_count() > 0);
@@ -195,7 +193,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_place_is_taken_until_its_work_ends_though_nobody_waits_for_it() {
+    async fn permit_is_held_until_the_work_finishes_even_if_canceled() {
         let pool = Arc::new(WorkPool::new(1, 0));
         let (started, is_started) = oneshot::channel();
         let (end, ends) = mpsc::channel::<()>();
@@ -217,7 +215,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn whoever_gives_up_waiting_waits_no_more() {
+    async fn canceled_request_leaves_the_queue() {
         let pool = Arc::new(WorkPool::new(0, 0));
         let waiting = pool.clone();
         let asking = tokio::spawn(async move { waiting.run(HERE, || ()).await });
@@ -243,7 +241,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn addresses_take_turns_however_many_requests_one_of_them_has() {
+    async fn addresses_are_served_round_robin() {
         let pool = Arc::new(WorkPool::new(1, 0));
         let occupied = pool.all.take(HERE).await.unwrap();
         let (done, order) = mpsc::channel();
@@ -259,14 +257,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn others_leave_places_for_administrators() {
+    async fn reserved_permits_remain_available_to_administrators() {
         let pool = Arc::new(WorkPool::new(3, 1));
         let (end, ended) = mpsc::channel::<()>();
         let ended = Arc::new(Mutex::new(ended));
         let others: Vec<_> = (0..20)
             .map(|_| {
                 let (pool, ended) = (pool.clone(), ended.clone());
-                // Until the other end is dropped.
+                // Blocks until the sender is dropped.
                 let work = move || _ = ended.lock().recv();
                 tokio::spawn(async move { pool.run_for(&HERE, work).await })
             })
