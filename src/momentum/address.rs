@@ -1,4 +1,4 @@
-//! Addresses of servers.
+//! Server addresses.
 
 use std::fmt;
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -12,17 +12,17 @@ use super::config::excerpt;
 pub struct Address {
     /// A host name, an IPv4 address, or an IPv6 address without brackets.
     pub host: String,
-    /// The TCP port. `None` stands for the default port.
+    /// The TCP port, or `None` for the default port.
     pub port: Option<u16>,
 }
 
-/// The text is no [`Address`].
+/// A string that cannot be parsed as an [`Address`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0} is no address; write HOST, HOST:PORT or, for IPv6, [ADDRESS]:PORT")]
+#[error("invalid address {0} (expected HOST, HOST:PORT or [IPV6]:PORT)")]
 pub struct AddressError(String);
 
 impl Address {
-    /// Whether it names the machine itself, in whichever way.
+    /// Whether the host is `localhost`, `127.0.0.1` or `::1`.
     pub fn is_loopback(&self) -> bool {
         matches!(self.host.to_ascii_lowercase().as_str(), "localhost" | "127.0.0.1" | "::1")
     }
@@ -36,7 +36,7 @@ impl Address {
 impl FromStr for Address {
     type Err = AddressError;
 
-    /// Reads `HOST`, `HOST:PORT`, a bare IPv6 address, `[IPv6]` or `[IPv6]:PORT`.
+    /// Parses `HOST`, `HOST:PORT`, a bare IPv6 address, `[IPv6]` or `[IPv6]:PORT`.
     fn from_str(text: &str) -> Result<Self, AddressError> {
         let (host, port) = split(text).ok_or_else(|| AddressError(excerpt(text)))?;
         Ok(Address { host: host.to_owned(), port })
@@ -68,8 +68,8 @@ fn is_ipv6(text: &str) -> bool {
     text.parse::<Ipv6Addr>().is_ok()
 }
 
-/// Underscores are not allowed in host names, but some nodes have such names. Numbers with dots are an
-/// address, and never a name: `192.0.2.300` is a slip.
+/// Underscores are not valid in host names, but some nodes use them anyway. Dotted numbers are always treated as an
+/// IP address, so that a typo such as `192.0.2.300` is rejected.
 fn is_host(text: &str) -> bool {
     if text.contains('.') && text.bytes().all(|b| b.is_ascii_digit() || b == b'.') {
         return text.parse::<Ipv4Addr>().is_ok();
@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_form_is_read_and_written_back() {
+    fn every_form_round_trips() {
         for text in ["node1", "mta_1.example.com:2027", "192.0.2.7", "2001:db8::7", "[::1]:2027"] {
             assert_eq!(text.parse::<Address>().expect(text).to_string(), text);
         }
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_address_is_refused() {
+    fn invalid_addresses_are_rejected() {
         for text in [
             "",
             ":2027",

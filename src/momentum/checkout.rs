@@ -1,15 +1,14 @@
-//! What no node can have in its working copy. The server refuses a push that brings it, and a node
-//! refuses it before it changes anything, by the same function.
+//! Files that cannot be checked out on a node. The server uses this to reject a push, and a node uses it again before
+//! it changes its working copy.
 
-/// The subcluster whose files every node has, in a directory of this name.
+/// The subcluster that every node checks out, into a directory of the same name.
 pub const GLOBAL: &str = "global";
 
-/// Maximum length of the target of a symbolic link, in bytes: PATH_MAX of Linux, without the zero at
-/// its end.
+/// Maximum length of a symbolic link's target, in bytes: Linux's PATH_MAX without the terminating NUL.
 const MAX_TARGET: usize = 4095;
 
-/// Why nodes of this subcluster cannot have a file at `path`; `None` if they can. `link` is the target,
-/// if the file is a symbolic link.
+/// Why nodes of this subcluster cannot check out a file at `path`, as a predicate that follows the path in a message.
+/// `link` is the target if the file is a symbolic link.
 pub fn checkout_obstacle(
     subcluster: &str,
     path: &[u8],
@@ -17,14 +16,12 @@ pub fn checkout_obstacle(
 ) -> Option<&'static str> {
     let is_in_global = path.split(|&byte| byte == b'/').next() == Some(GLOBAL.as_bytes());
     if is_in_global && subcluster != GLOBAL {
-        return Some(
-            "stands where every node has the files of the subcluster global: commit it there",
-        );
+        return Some("uses a path that is reserved for subcluster \"global\"");
     }
     match link? {
-        [] => Some("is a symbolic link without a target"),
+        [] => Some("is a symbolic link with an empty target"),
         target if target.len() > MAX_TARGET || target.contains(&0) => {
-            Some("is a symbolic link to what can be no path")
+            Some("is a symbolic link whose target is not a valid path")
         }
         _ => None,
     }
@@ -35,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn global_is_a_place_of_its_own_in_all_other_subclusters() {
+    fn global_directory_is_reserved_in_other_subclusters() {
         for path in ["global", "global/a.conf"] {
             assert!(checkout_obstacle("west", path.as_bytes(), None).is_some(), "{path}");
             assert_eq!(checkout_obstacle("global", path.as_bytes(), None), None, "{path}");
@@ -46,7 +43,7 @@ mod tests {
     }
 
     #[test]
-    fn links_lead_to_what_the_system_can_store() {
+    fn link_targets_must_be_valid_paths() {
         let long = [b'a'; MAX_TARGET + 1];
         for target in [&b""[..], b"a\0b", &long] {
             assert!(checkout_obstacle("west", b"link", Some(target)).is_some());

@@ -1,26 +1,26 @@
-//! The file cluster.boot of a node.
+//! A node's `cluster.boot`.
 
 use super::address::{Address, AddressError};
 
-/// The port of a configuration server if its address has none.
+/// The default port of a configuration server.
 pub const DEFAULT_PORT: u16 = 2027;
 
-/// The file `cluster.boot`: which configuration a node uses, from where, and how.
+/// The contents of `cluster.boot`: which configuration a node uses, and where and how it pulls it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterBoot {
     /// What a pull may do to the working copy.
     pub autoupdate: AutoUpdate,
-    /// The name of the node, if the file has one; see [`ClusterBoot::node_name`].
+    /// The node name, if the file sets one; see [`ClusterBoot::node_name`].
     pub node_name: Option<String>,
-    /// The name of the subcluster.
+    /// The node's subcluster.
     pub cluster_name: String,
-    /// The sources of the configuration, in the order in which they are tried.
+    /// Where to pull from, in the order to try.
     pub repo: Vec<RepoSource>,
     /// Whether the mail server reloads after a pull that has changed files.
     pub reload_config_on_update: bool,
-    /// `ecconfigd.1`: the host of the configuration server, as the installer wrote it.
+    /// `ecconfigd.1`: the configuration server's host, as written by the installer.
     pub ecconfigd: Option<String>,
-    /// All other keys, in the order of the file.
+    /// All other keys, in file order.
     pub other: Vec<(String, String)>,
 }
 
@@ -31,7 +31,7 @@ pub enum AutoUpdate {
     Always,
     /// Update only if there are no local changes.
     IfUnchanged,
-    /// Leave the working copy alone.
+    /// Never update the working copy.
     Never,
 }
 
@@ -46,7 +46,7 @@ impl AutoUpdate {
     }
 }
 
-/// A source of the configuration.
+/// An entry of the `repo` key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RepoSource {
     /// The source of the existing working copy.
@@ -68,17 +68,17 @@ impl RepoSource {
     }
 }
 
-/// A fault in cluster.boot.
+/// An error in `cluster.boot`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ClusterBootError {
     /// The required key `cluster_name` is missing or empty.
-    #[error("cluster.boot has no cluster_name; add the line cluster_name=default")]
+    #[error("cluster.boot does not set cluster_name (for example, cluster_name=default)")]
     NoClusterName,
     /// A line (counted from 1) without `=`.
-    #[error("cluster.boot, line {0}: {1:?} is not of the form key=value")]
+    #[error("cluster.boot, line {0}: expected KEY=VALUE, found {1:?}")]
     NoAssignment(usize, String),
-    /// The key does not allow this value.
-    #[error("cluster.boot, line {line}: {key} is {value:?}; write {allowed}")]
+    /// A key has an invalid value.
+    #[error("cluster.boot, line {line}: invalid value {value:?} for {key} (expected {allowed})")]
     BadValue {
         /// The line, counted from 1.
         line: usize,
@@ -92,7 +92,7 @@ pub enum ClusterBootError {
 }
 
 impl ClusterBoot {
-    /// Reads the text of the file. If a key is set several times, the last line counts.
+    /// Parses the file. If a key is set more than once, the last line wins.
     ///
     /// # Errors
     /// At the first invalid line, or if `cluster_name` is missing.
@@ -107,7 +107,7 @@ impl ClusterBoot {
         Ok(boot)
     }
 
-    /// A file with only the required key.
+    /// The defaults, as if the file set only `cluster_name`.
     pub fn of_cluster(cluster_name: &str) -> Self {
         ClusterBoot {
             autoupdate: AutoUpdate::Always,
@@ -120,7 +120,7 @@ impl ClusterBoot {
         }
     }
 
-    /// The name of the node: the one in the file, or the short form of `host_name`.
+    /// The configured node name, or else `host_name` without its domain.
     pub fn node_name<'a>(&'a self, host_name: &'a str) -> &'a str {
         let short = host_name.split_once('.').map_or(host_name, |(short, _)| short);
         self.node_name.as_deref().unwrap_or(short)
@@ -151,9 +151,8 @@ impl ClusterBoot {
             "cluster_name" => self.cluster_name = value.to_owned(),
             "repo" => {
                 let sources = RepoSource::list(value);
-                self.repo = sources.map_err(|_| {
-                    bad("auto, local, HOST or HOST:PORT, or several with commas between")
-                })?;
+                self.repo = sources
+                    .map_err(|_| bad("a comma-separated list of auto, local, HOST or HOST:PORT"))?;
             }
             "reload_config_on_update" => {
                 self.reload_config_on_update = value.parse().map_err(|_| bad("true or false"))?;
@@ -170,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_required_key_alone_gives_the_defaults() {
+    fn omitted_keys_use_defaults() {
         let boot = ClusterBoot::parse("# written by hand\ncluster_name=default\n").expect("valid");
         assert_eq!(boot, ClusterBoot::of_cluster("default"));
         assert_eq!(boot.autoupdate, AutoUpdate::Always);
@@ -178,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn every_key_is_read_and_unknown_ones_are_kept() {
+    fn parses_every_key_and_preserves_unknown_ones() {
         let boot = ClusterBoot::parse(concat!(
             "autoupdate=ifunchanged\r\n",
             "node_name = west1\n",
@@ -201,14 +200,21 @@ mod tests {
     }
 
     #[test]
-    fn errors_name_the_line_and_the_remedy() {
+    fn errors_name_the_line_and_the_expected_value() {
         let message = |text| ClusterBoot::parse(text).expect_err(text).to_string();
-        assert!(message("cluster_name=\n").contains("add the line cluster_name=default"));
-        assert!(message("\nautoupdate yes").contains("line 2: \"autoupdate yes\" is not of"));
-        assert!(message("autoupdate=yes").contains("write true, ifunchanged or false"));
-        assert!(message("reload_config_on_update=1").contains("write true or false"));
         assert!(
-            message("repo=auto,").contains("line 1: repo is \"auto,\"; write auto, local, HOST")
+            message("cluster_name=\n")
+                .contains("does not set cluster_name (for example, cluster_name=default)")
+        );
+        assert!(
+            message("\nautoupdate yes")
+                .contains("line 2: expected KEY=VALUE, found \"autoupdate yes\"")
+        );
+        assert!(message("autoupdate=yes").contains("expected true, ifunchanged or false"));
+        assert!(message("reload_config_on_update=1").contains("expected true or false"));
+        assert!(
+            message("repo=auto,")
+                .contains("line 1: invalid value \"auto,\" for repo (expected a comma")
         );
     }
 }

@@ -1,4 +1,4 @@
-//! What is wrong with a file, where, and what would be right.
+//! Diagnostics: a problem in a file, its location, and a suggested fix.
 
 use std::fmt;
 
@@ -6,41 +6,41 @@ use strum::{IntoStaticStr, VariantArray};
 
 use super::span::{Position, Span};
 
-/// Something that a person should know about a file.
+/// An error, warning or note about a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Diagnostic {
-    /// The part of the file that it is about.
+    /// The primary location.
     pub span: Span,
-    /// How bad it is.
+    /// Whether it is an error, a warning or a note.
     pub severity: Severity,
-    /// Its kind. `docs/diagnostics.md` has a chapter about each.
+    /// The stable identifier. `docs/diagnostics.md` has a section for each code.
     pub code: Code,
-    /// What is wrong.
+    /// The problem, on one line.
     pub message: String,
-    /// What to write instead, if that can be told.
+    /// A suggested fix, if one is known.
     pub help: Option<String>,
-    /// Other places of the same file that explain it.
+    /// Secondary locations in the same file, with their labels.
     pub related: Vec<(Span, String)>,
 }
 
-/// How bad it is.
+/// The severity of a diagnostic, in ascending order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, IntoStaticStr)]
 #[strum(serialize_all = "lowercase")]
 pub enum Severity {
-    /// Good to know.
+    /// Information that needs no fix.
     Note,
-    /// Probably a mistake.
+    /// A likely error.
     Warning,
     /// The mail server cannot read the file.
     Error,
 }
 
-/// The kind of a diagnostic. People write its name into policies, so none is renamed.
+/// Identifies a kind of diagnostic. Users' scripts and policies refer to these names, so never rename one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, IntoStaticStr, VariantArray)]
 #[strum(serialize_all = "kebab-case")]
-#[expect(missing_docs, reason = "docs/diagnostics.md says what each means")]
+#[expect(missing_docs, reason = "documented in docs/diagnostics.md")]
 pub enum Code {
-    // The text
+    // Encoding and characters
     NotUtf8,
     ByteOrderMark,
     InvisibleCharacter,
@@ -71,19 +71,19 @@ pub enum Code {
     // Other files
     InvalidPeers,
     InvalidSetting,
-    // The meaning of a configuration file
+    // Options and stanzas
     UnknownOption,
     WrongScope,
     InvalidValue,
     InvalidAddress,
     RepeatedOption,
     ShadowedStanza,
-    // Between files
+    // Cross-file checks
     MissingInclude,
     IncludeCycle,
     UndefinedReference,
     NeedsRestart,
-    // Files of other programs
+    // Other file formats
     TooLarge,
     InvalidLua,
     InvalidJson,
@@ -96,7 +96,7 @@ pub enum Code {
 }
 
 impl Code {
-    /// Its name, such as `unclosed-quote`.
+    /// The name that users see, such as `unclosed-quote`.
     pub fn name(self) -> &'static str {
         self.into()
     }
@@ -112,31 +112,31 @@ impl fmt::Display for Code {
 }
 
 impl Diagnostic {
-    /// An error.
+    /// Creates an error without help or secondary locations.
     pub fn error(span: Span, code: Code, message: impl Into<String>) -> Self {
         let (severity, message) = (Severity::Error, message.into());
         Self { span, severity, code, message, help: None, related: Vec::new() }
     }
 
-    /// A warning.
+    /// Creates a warning without help or secondary locations.
     pub fn warning(span: Span, code: Code, message: impl Into<String>) -> Self {
         Self { severity: Severity::Warning, ..Self::error(span, code, message) }
     }
 
-    /// Adds what to write instead.
+    /// Sets the suggested fix.
     pub fn with_help(self, help: impl Into<String>) -> Self {
         Self { help: Some(help.into()), ..self }
     }
 
-    /// Adds another place that explains it.
+    /// Adds a labeled secondary location.
     pub fn with_related(mut self, span: Span, message: impl Into<String>) -> Self {
         self.related.push((span, message.into()));
         self
     }
 }
 
-/// The beginning of a text from a file, quoted and on one line. After a forgotten quotation mark, a
-/// "name" may be half of the file, which must not get into a log.
+/// Quotes, escapes and truncates text from a file. After a missing quotation mark, a "name" can be half of the file,
+/// which must not end up in a log.
 pub(crate) fn excerpt(text: &str) -> String {
     const LENGTH: usize = 40;
     match text.char_indices().nth(LENGTH) {
@@ -145,18 +145,18 @@ pub(crate) fn excerpt(text: &str) -> String {
     }
 }
 
-/// A fault in a configuration file, with its position.
+/// A diagnostic on one line, with its position.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{position}: {message}")]
 pub struct ParseError {
     /// The position of the word, bracket or quotation mark that the message refers to.
     pub position: Position,
-    /// What is wrong, and what would be right.
+    /// The problem, followed by the suggested fix.
     pub message: String,
 }
 
 impl ParseError {
-    /// This mistake of the file `text`.
+    /// Resolves the diagnostic's span in `text`, the contents of its file.
     pub fn new(diagnostic: &Diagnostic, text: &str) -> Self {
         let message = match &diagnostic.help {
             Some(help) => format!("{}; {help}", diagnostic.message),

@@ -1,19 +1,18 @@
-//! The text of files that may not be UTF-8.
+//! Decodes files that may not be valid UTF-8.
 
 use std::borrow::Cow;
 
 use super::diagnostic::{Code, Diagnostic};
 use super::span::Span;
 
-/// Maximum number of places that are reported.
 const MAX_PLACES: usize = 10;
 
-/// The content of a file as text. What is no UTF-8 is replaced and reported.
+/// Decodes a file as UTF-8. Invalid bytes are replaced and reported.
 pub fn decode(bytes: &[u8]) -> (Cow<'_, str>, Vec<Diagnostic>) {
     if bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]) {
-        let message = "the file is UTF-16, which the mail server cannot read";
+        let message = "file is encoded as UTF-16, which the mail server cannot read";
         let error = Diagnostic::error(Span::default(), Code::NotUtf8, message);
-        return (Cow::Borrowed(""), vec![error.with_help("save it as UTF-8")]);
+        return (Cow::Borrowed(""), vec![error.with_help("save the file as UTF-8")]);
     }
     if let Ok(text) = std::str::from_utf8(bytes) {
         return (Cow::Borrowed(text), Vec::new());
@@ -25,10 +24,10 @@ pub fn decode(bytes: &[u8]) -> (Cow<'_, str>, Vec<Diagnostic>) {
         if let [byte, ..] = chunk.invalid() {
             let start = text.len();
             text.push(char::REPLACEMENT_CHARACTER);
-            let message = format!("this byte is not UTF-8 (0x{byte:02X})");
+            let message = format!("invalid UTF-8 byte 0x{byte:02X}");
             let error = Diagnostic::error(Span { start, end: text.len() }, Code::NotUtf8, message);
             diagnostics.push(error.with_help(
-                "save the file as UTF-8; of Latin-1: iconv -f ISO-8859-1 -t UTF-8 FILE",
+                "save the file as UTF-8, or convert it from Latin-1 with `iconv -f ISO-8859-1 -t UTF-8 FILE`",
             ));
         }
     }

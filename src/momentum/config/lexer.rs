@@ -1,21 +1,21 @@
-//! Divides configuration files into tokens.
+//! Splits configuration files into tokens.
 
 use super::diagnostic::{Code, Diagnostic};
 use super::span::Span;
 use super::token::{Kind, TYPOGRAPHIC, Token};
 
-/// Maximum number of mistakes that are reported of the tokens of a file.
+/// Maximum number of lexer errors reported per file.
 const MAX_MISTAKES: usize = 50;
 
-/// Whether line breaks and indentation tell what is meant. They mean nothing in a valid file, and tell
-/// where a quotation mark or a bracket is missing in another one.
+/// Whether to use line breaks and indentation as evidence of the author's intent. They are insignificant in a valid
+/// file, but help to locate a missing quotation mark or bracket in an invalid one.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum LexerLayout {
     Ignored,
     Trusted,
 }
 
-/// Divides a file into tokens. The last one is [`Kind::End`].
+/// Tokenizes a file. The last token is [`Kind::End`].
 pub(crate) fn tokens(text: &str, layout: LexerLayout) -> (Vec<Token>, Vec<Diagnostic>) {
     let mut lexer = Lexer {
         text,
@@ -42,9 +42,9 @@ struct Lexer<'t> {
     line: u32,
     indent: u32,
     starts_line: bool,
-    /// Whether a conflict marker has been reported whose end has not come yet.
+    /// Whether the lexer is inside a merge conflict that it has already reported.
     is_in_conflict: bool,
-    /// The last line in which an invisible character has been reported.
+    /// The last line on which an invisible character was reported.
     invisible_in: Option<u32>,
     layout: LexerLayout,
     tokens: Vec<Token>,
@@ -58,7 +58,7 @@ impl<'t> Lexer<'t> {
 
     fn token(&mut self) {
         let rest = self.rest();
-        let first = rest.chars().next().expect("the file has not ended");
+        let first = rest.chars().next().expect("not at the end of the file");
         match first {
             '<' | '=' | '>' | '|' if self.is_conflict_marker(first) => self.conflict_marker(first),
             '"' | '\'' => self.quoted(first),
@@ -91,7 +91,7 @@ impl<'t> Lexer<'t> {
         }
     }
 
-    /// Reports the next bytes.
+    /// Reports an error that spans the next `length` bytes.
     fn report(&mut self, length: usize, code: Code, message: &str, help: impl Into<String>) {
         if self.diagnostics.len() == MAX_MISTAKES {
             return;
@@ -102,12 +102,12 @@ impl<'t> Lexer<'t> {
 
     fn comment(&mut self) {
         let rest = self.rest();
-        // The search begins after the opening: in "/*/", the star belongs to the opening only.
+        // Skip the opening delimiter, so that "/*/" does not count as a closed comment.
         let length = match rest[2..].find("*/") {
             Some(end) => 2 + end + 2,
             None => {
-                let message = "the comment that begins here never ends";
-                self.report(2, Code::UnclosedComment, message, r#"close it with "*/""#);
+                let message = "unterminated block comment";
+                self.report(2, Code::UnclosedComment, message, "close the comment with `*/`");
                 rest.len()
             }
         };
@@ -119,10 +119,15 @@ impl<'t> Lexer<'t> {
         let mut length = word_length(rest);
         while let Some(quote) = self.quote_in_word(&rest[length..]) {
             let end = length + 1 + word_length(&rest[length + 1..]);
-            let message = "a quotation mark in a word begins a text, and this one never ends";
+            let message = "unmatched quotation mark inside a word";
             let text =
                 if quote == '"' { rest[..end].replace('"', "") } else { rest[..end].to_owned() };
-            self.report(end, Code::QuoteInWord, message, format!("write \"{text}\""));
+            self.report(
+                end,
+                Code::QuoteInWord,
+                message,
+                format!("quote the entire value: \"{text}\""),
+            );
             length = end;
         }
         if !rest.as_bytes()[..length].is_ascii() && rest[..length].contains(TYPOGRAPHIC) {
@@ -141,8 +146,8 @@ impl<'t> Lexer<'t> {
         }
     }
 
-    /// Whether text that ends at `end` has several lines and looks as if its last quotation mark was the one
-    /// that begins the next text.
+    /// Whether a string that ends at `end` spans several lines, and its closing quotation mark looks more like the
+    /// opening one of the next string.
     fn is_doubtful(&self, inner: &str, end: usize) -> bool {
         if self.layout == LexerLayout::Ignored {
             return false;
@@ -157,7 +162,7 @@ impl<'t> Lexer<'t> {
     }
 
     fn unclosed_quote(&mut self, quote: char, line: &str) {
-        // What follows the text in the line are brackets and comments, as far as that can be told.
+        // Guess where the string should end by excluding trailing brackets and comments.
         let end = line.find(" #").unwrap_or(line.len());
         let text = line[..end].trim_ascii_end();
         let marks =
@@ -167,13 +172,16 @@ impl<'t> Lexer<'t> {
             _ => text,
         };
         let (length, text) = (1 + text.len(), text.trim_end_matches(TYPOGRAPHIC));
-        let message = "the quotation mark here is never closed";
-        let help = format!("write {quote}{}{quote}", text.chars().take(60).collect::<String>());
+        let message = "unterminated string";
+        let help = format!(
+            "add the closing quotation mark: {quote}{}{quote}",
+            text.chars().take(60).collect::<String>()
+        );
         self.report(length, Code::UnclosedQuote, message, help);
         self.push(Kind::Quoted, length);
     }
 
-    /// The quotation mark at the beginning of `rest`, which follows a word, if it is none that begins a text.
+    /// The quotation mark at the start of `rest`, directly after a word, if it is not closed on the same line.
     fn quote_in_word(&self, rest: &str) -> Option<char> {
         let quote = rest.chars().next().filter(|c| matches!(c, '"' | '\''))?;
         let is_closed =
@@ -192,31 +200,40 @@ impl<'t> Lexer<'t> {
 
     fn report_typographic(&mut self, length: usize) {
         let text: String = self.rest()[..length].replace(TYPOGRAPHIC, "");
-        let message = "this quotation mark is one of typesetting, which means nothing here";
-        self.report(length, Code::TypographicQuote, message, format!("write \"{text}\""));
+        let message = "typographic quotation marks are not string delimiters";
+        self.report(
+            length,
+            Code::TypographicQuote,
+            message,
+            format!("use straight quotation marks: \"{text}\""),
+        );
     }
 
     fn invisible(&mut self) {
         let rest = self.rest();
         let visible = rest.trim_start_matches(is_invisible);
         let length = rest.len() - visible.len();
-        // Some have no width: a caret below them would not be seen.
+        // Include the next character in the span, because a caret under a zero-width one would be invisible.
         let beside = visible.chars().next().filter(|c| !c.is_ascii_whitespace());
         let shown = length + beside.map_or(0, char::len_utf8);
         if self.at == 0 && rest.starts_with('\u{feff}') {
             let message =
-                "the file begins with a byte order mark, which becomes part of the first name";
-            self.report(shown, Code::ByteOrderMark, message, "save it as UTF-8 without one");
+                "file starts with a byte order mark, which becomes part of the first name";
+            self.report(shown, Code::ByteOrderMark, message, "save the file as UTF-8 without BOM");
         } else if self.invisible_in.replace(self.line) != Some(self.line) {
             let code = rest.chars().next().map_or(0, u32::from);
-            let message =
-                format!("an invisible character that is no blank stands here (U+{code:04X})");
-            self.report(shown, Code::InvisibleCharacter, &message, "put an ordinary blank there");
+            let message = format!("invisible character U+{code:04X} is not treated as whitespace");
+            self.report(
+                shown,
+                Code::InvisibleCharacter,
+                &message,
+                "replace it with an ordinary space",
+            );
         }
         self.push(Kind::Blank, length);
     }
 
-    /// Whether this line is `<<<<<<< mine` or one like it.
+    /// Whether this line is a merge conflict marker, such as `<<<<<<< mine`.
     fn is_conflict_marker(&self, first: char) -> bool {
         const LENGTH: usize = 7;
         let is_at_start = self.at == 0 || self.text.as_bytes()[self.at - 1] == b'\n';
@@ -232,8 +249,8 @@ impl<'t> Lexer<'t> {
     fn conflict_marker(&mut self, first: char) {
         let length = line_length(self.rest());
         if !self.is_in_conflict {
-            let message = "git's or Subversion's marker of a conflict is still in the file";
-            let help = "keep one of the two versions below it, and delete the lines of markers";
+            let message = "unresolved merge conflict";
+            let help = "keep one of the two versions and delete the marker lines";
             self.report(length, Code::ConflictMarker, message, help);
         }
         self.is_in_conflict = first != '>';
@@ -241,7 +258,7 @@ impl<'t> Lexer<'t> {
     }
 }
 
-/// The length of the first line of `text`, without its end.
+/// The length of the first line of `text`, excluding the newline.
 fn line_length(text: &str) -> usize {
     text.find('\n').unwrap_or(text.len())
 }
@@ -260,9 +277,8 @@ fn indent(text: &str) -> u32 {
     columns
 }
 
-/// The length of the word at the beginning of `text`. The manual asks for quotation marks around a
-/// slash, but its own examples have none (`Listen /tmp/2025 {}`): therefore a slash is part of a
-/// word unless it begins a comment.
+/// The length of the word at the start of `text`. The vendor's manual requires quotation marks around slashes, but its
+/// own examples omit them (`Listen /tmp/2025 {}`), so a slash is part of a word unless it starts a comment.
 fn word_length(text: &str) -> usize {
     let pattern = pattern_length(text);
     let tail = &text[pattern..];
@@ -276,9 +292,8 @@ fn word_length(text: &str) -> usize {
     pattern + tail.bytes().enumerate().position(ends_word).unwrap_or(tail.len())
 }
 
-/// The length of a pattern between slashes at the beginning of `text`, or 0. The manual has
-/// `Domain /example\.(com|org)$/ {` without quotation marks. Patterns with braces or spaces need
-/// them.
+/// The length of the `/pattern/` at the start of `text`, or 0. The vendor's manual shows unquoted patterns such as
+/// `Domain /example\.(com|org)$/ {`. Patterns that contain braces or spaces must be quoted.
 fn pattern_length(text: &str) -> usize {
     let mut chars = text.char_indices();
     if chars.next() != Some((0, '/')) {
@@ -296,7 +311,7 @@ fn pattern_length(text: &str) -> usize {
     0
 }
 
-/// Whether nobody sees this character in an editor, and the mail server takes it for a part of a word.
+/// Whether this character is invisible in an editor, but part of a word to the mail server.
 fn is_invisible(c: char) -> bool {
     match c {
         '\0'..='\u{1f}' | '\u{7f}' => !c.is_ascii_whitespace(),

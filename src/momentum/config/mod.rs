@@ -1,13 +1,13 @@
 //! The syntax of ecelerity.conf and similar files: options, lists, dictionaries, stanzas and
 //! includes.
 //!
-//! | file | what it has |
+//! | file | content |
 //! |---|---|
-//! | `encoding`, `lexer`, `parser` | a file becomes text, tokens, and a tree |
-//! | `tree`, `token` | what is read: every byte of the file is in one of the tokens |
-//! | `diagnostic` | what is wrong, where, and what would be right; `parser/mistakes` knows many |
+//! | `encoding`, `lexer`, `parser` | bytes to text, text to tokens, tokens to a syntax tree |
+//! | `tree`, `token` | the parser's output; every byte of the file belongs to a token |
+//! | `diagnostic` | errors with locations and fixes; most are reported by `parser/errors` |
 //!
-//! Which options exist and what an include contains, `validation` knows.
+//! Checking option names and following includes is the job of `validation`.
 
 mod diagnostic;
 mod encoding;

@@ -1,28 +1,30 @@
-//! Mistakes with the brackets around lists and dictionaries.
+//! Reports and recovers from bracket errors in lists and dictionaries.
 
 use super::{Parsed, Parser};
 use crate::config::diagnostic::{Code, Diagnostic};
 use crate::config::token::{Kind, Token};
 
-/// Reports a list or a dictionary without an end. The parser goes on where the next statement begins.
+/// Reports an unclosed list or dictionary, and resumes parsing at the next statement.
 pub(super) fn cut_off(parser: &mut Parser<'_>, opener: Token, closer: char) -> Parsed<()> {
     parser.is_cut_off = true;
     parser.next = next_statement(parser, opener);
     let next = parser.peek();
     let text = opener.text(parser.text);
-    let message = format!(r#"this "{text}" is never closed"#);
+    let message = format!("unclosed `{text}`");
     let error = Diagnostic::error(opener.span, Code::UnclosedBracket, message);
     parser.report(match next.kind {
-        Kind::End => error.with_help(format!(r#"write "{closer}" at its end"#)),
-        _ if next.line == opener.line => error.with_help(format!(r#"write "{closer}" at its end"#)),
+        Kind::End => error.with_help(format!("add `{closer}` after the last item")),
+        _ if next.line == opener.line => {
+            error.with_help(format!("add `{closer}` after the last item"))
+        }
         _ => error
-            .with_help(format!(r#"write "{closer}" before line {}"#, next.line + 1))
-            .with_related(next.span, "this is the next statement"),
+            .with_help(format!("add `{closer}` before line {}", next.line + 1))
+            .with_related(next.span, "the next statement starts here"),
     })
 }
 
-/// The token after `opener` with which the next statement begins, by the layout of the file: the first
-/// line that is indented no more than that of `opener`, or the line that cannot belong to a value.
+/// Guesses the index of the token that starts the next statement: on the first line that is not indented deeper than
+/// `opener`'s, or on the line that cannot be part of a value.
 fn next_statement(parser: &Parser<'_>, opener: Token) -> usize {
     let from = parser.tokens.partition_point(|token| token.span.start <= opener.span.start);
     let is_outside = |token: &Token| token.starts_line && token.indent <= opener.indent;
@@ -40,7 +42,7 @@ fn next_statement(parser: &Parser<'_>, opener: Token) -> usize {
     }
 }
 
-/// Whether what is being read stands in brackets of this kind, too.
+/// Whether any enclosing bracket other than the innermost one is `mark`.
 pub(super) fn is_within(parser: &Parser<'_>, mark: char) -> bool {
     parser.brackets.iter().rev().skip(1).any(|&around| around == mark)
 }
@@ -52,12 +54,12 @@ pub(super) fn missing_opening_bracket(
     mark: char,
 ) -> Parsed<()> {
     let name_text = name.text(parser.text);
-    let message = format!(r#"the "{mark}" that opens the value of {name_text} is missing"#);
+    let message = format!("missing `{mark}` before the value of {name_text}");
     let error = Diagnostic::error(name.span.to(equals.span), Code::UnopenedBracket, message);
-    parser.report(error.with_help(format!("write {name_text} = {mark}")))
+    parser.report(error.with_help(format!("add the opening bracket: `{name_text} = {mark}`")))
 }
 
-/// Whether a bracket closes a value of another kind, as nothing else is there for it to close.
+/// Whether a mismatched closing bracket must be meant for the current value, because nothing else matches it.
 pub(super) fn closes_wrongly(parser: &mut Parser<'_>, mark: char) -> bool {
     let is_wrong = match mark {
         '}' => parser.open_braces < 0,
@@ -77,29 +79,35 @@ pub(super) fn wrong_closer(
     closer: char,
 ) -> Parsed<()> {
     let [opened, closed] = [opener, found].map(|token| token.text(parser.text));
-    let message = format!(r#""{closed}" does not close "{opened}""#);
+    let message = format!("mismatched brackets: `{opened}` is closed by `{closed}`");
     let error = Diagnostic::error(found.span, Code::WrongBracket, message);
-    let error = error.with_related(opener.span, "this is what it closes");
-    parser.report(error.with_help(format!(r#"write "{closer}""#)))
+    let error = error.with_related(opener.span, "opened here");
+    parser.report(error.with_help(format!("replace it with `{closer}`")))
 }
 
 pub(super) fn dictionary_in_parentheses(parser: &mut Parser<'_>, opener: Token) -> Parsed<()> {
-    let message = "entries with names stand in brackets, and not in parentheses";
+    let message = "a dictionary needs square brackets, not parentheses";
     let error = Diagnostic::error(opener.span, Code::WrongBracket, message);
-    parser.report(error.with_help("write [ NAME = VALUE ... ]"))
+    parser.report(error.with_help("use `[ NAME = VALUE ... ]`"))
 }
 
 pub(super) fn list_in_brackets(parser: &mut Parser<'_>, opener: Token) -> Parsed<()> {
-    let message = "values without names stand in parentheses, and not in brackets";
+    let message = "a list needs parentheses, not square brackets";
     let error = Diagnostic::error(opener.span, Code::WrongBracket, message);
-    parser.report(error.with_help("write ( \"a\" \"b\" ), or [ NAME = VALUE ... ]"))
+    parser.report(
+        error.with_help(
+            "use `( \"a\" \"b\" )` for a list, or `[ NAME = VALUE ... ]` for a dictionary",
+        ),
+    )
 }
 
 /// Reports a value in braces, and skips it.
 pub(super) fn list_in_braces(parser: &mut Parser<'_>, opener: Token) -> Parsed<()> {
-    let message = "a value does not stand in braces";
+    let message = "a value cannot be enclosed in braces";
     let error = Diagnostic::error(opener.span, Code::WrongBracket, message);
-    parser.report(error.with_help("write ( \"a\" \"b\" ), or [ NAME = VALUE ... ]"))?;
+    parser.report(error.with_help(
+        "use `( \"a\" \"b\" )` for a list, or `[ NAME = VALUE ... ]` for a dictionary",
+    ))?;
     let mut depth = 1;
     while depth > 0 && parser.peek().kind != Kind::End {
         match parser.bump().kind {

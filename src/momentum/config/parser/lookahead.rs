@@ -1,9 +1,9 @@
-//! What a value is meant to be, by what follows in the file. Only files with mistakes need it.
+//! Looks ahead to guess what kind of value was intended. Only error recovery needs this.
 
 use super::Parser;
 use crate::config::token::{Kind, Token};
 
-/// The bracket that is missing before the next value, if only the one that closes it is there.
+/// The opening bracket that is missing before the next value, if the value has only a closing one.
 pub(super) fn missing_opener(parser: &Parser<'_>) -> Option<char> {
     let is_within_value = parser.brackets.last().is_some_and(|&around| around != '{');
     let rest = &parser.tokens[parser.next..];
@@ -11,7 +11,7 @@ pub(super) fn missing_opener(parser: &Parser<'_>) -> Option<char> {
     let has_names = rest.get(1).is_some_and(|token| token.kind == Kind::Mark('='));
     let is_part = |token: &&Token| is_text(token) || has_names && token.kind == Kind::Mark('=');
     let closer = rest.iter().find(|token| !is_part(token))?;
-    // In its own line, it may be meant for the stanza.
+    // A closing bracket on its own line may be meant to close the stanza.
     let is_of_stanza = parser.open_braces > 0 && closer.starts_line;
     match closer.kind {
         _ if is_within_value || is_of_stanza || !is_text(&&rest[0]) => None,
@@ -21,7 +21,7 @@ pub(super) fn missing_opener(parser: &Parser<'_>) -> Option<char> {
     }
 }
 
-/// Whether what follows the bracket before `key` has no names.
+/// Whether the square brackets that start with `key` hold list items rather than dictionary entries.
 pub(super) fn is_list(parser: &Parser<'_>, key: Token) -> bool {
     let ends = |token: &&Token| matches!(token.kind, Kind::Mark(_) | Kind::End);
     let end = parser.tokens[parser.next..].iter().find(ends);
@@ -35,7 +35,7 @@ pub(super) fn is_list(parser: &Parser<'_>, key: Token) -> bool {
         && matches!(parser.peek().kind, kind if kind == key.kind || kind == Kind::Mark(']'))
 }
 
-/// Whether the list that begins at `opener` is closed, and has only entries with an `=` before.
+/// Whether the parentheses that start at `opener` are closed and appear to hold dictionary entries.
 pub(super) fn has_entries(parser: &Parser<'_>, opener: Token) -> bool {
     let mut rest = parser.tokens[parser.next..].iter();
     let ends = |token: &&Token| matches!(token.kind, Kind::Mark(')' | '{' | '}') | Kind::End);

@@ -1,4 +1,4 @@
-//! Known mistakes: each has a message of its own that says what to write instead.
+//! Common syntax errors, each with a specific message and a suggested fix.
 
 use super::{Parsed, Parser};
 use crate::config::diagnostic::{Code, Diagnostic, excerpt};
@@ -6,7 +6,7 @@ use crate::config::span::Span;
 use crate::config::token::{Kind, Token};
 use crate::config::tree::{Value, Word};
 
-/// Whether a word begins a comment in other languages. Here, it would be the name of an option.
+/// Whether a word starts a comment in other languages. The mail server would read it as an option name.
 pub(super) fn is_foreign_comment(word: &str) -> bool {
     word.starts_with("//") || word.starts_with(';') || matches!(word, "--" | "<!--" | "%" | "REM")
 }
@@ -23,8 +23,8 @@ fn error(
 
 pub(super) fn unexpected(parser: &mut Parser<'_>, token: Token, help: &str) -> Parsed<()> {
     let message = match token.kind {
-        Kind::End => "the file ends here in the middle of a statement".to_owned(),
-        _ => format!("{} is not expected here", excerpt(token.text(parser.text))),
+        Kind::End => "unexpected end of file in a statement".to_owned(),
+        _ => format!("unexpected {}", excerpt(token.text(parser.text))),
     };
     error(parser, token.span, Code::UnexpectedText, message, help)
 }
@@ -32,31 +32,31 @@ pub(super) fn unexpected(parser: &mut Parser<'_>, token: Token, help: &str) -> P
 pub(super) fn foreign_comment(parser: &mut Parser<'_>, mark: Token) -> Parsed<()> {
     let text = mark.text(parser.text);
     if text.chars().all(|c| c == ';') {
-        let message = "a semicolon means nothing here";
+        let message = "unexpected semicolon";
         error(
             parser,
             mark.span,
             Code::Semicolon,
             message,
-            "delete it: a line needs no mark at its end",
+            "remove it, because statements need no terminator",
         )?;
         return Ok(());
     }
     let length = text.find(|c: char| c.is_alphanumeric()).unwrap_or(text.len());
     let span = Span { end: mark.span.start + length, ..mark.span };
-    let message = format!("{} does not begin a comment", &text[..length]);
+    let message = format!("`{}` does not start a comment", &text[..length]);
     error(
         parser,
         span,
         Code::ForeignComment,
         message,
-        "comments begin with # or stand in /* and */",
+        "start a comment with `#`, or enclose it in `/* */`",
     )?;
     skip_text(parser);
     Ok(())
 }
 
-/// Skips the words of a line whatever they are.
+/// Skips all remaining tokens on the line, including closing brackets.
 fn skip_text(parser: &mut Parser<'_>) {
     while !parser.peek().starts_line && parser.peek().kind != Kind::End {
         parser.bump();
@@ -67,13 +67,13 @@ pub(super) fn quoted_name(parser: &mut Parser<'_>, name: Token) -> Parsed<()> {
     let text = excerpt(name.text(parser.text));
     match parser.peek().kind {
         Kind::Mark('=' | '{') => {
-            let help = format!("write {}", text.trim_matches('"'));
-            let message = "names of options and stanzas have no quotation marks";
+            let help = format!("remove the quotation marks: `{}`", text.trim_matches('"'));
+            let message = "option and stanza names cannot be quoted";
             error(parser, name.span, Code::QuotedName, message, help)
         }
         _ => {
-            let message = format!("{text} stands where the name of an option is expected");
-            let help = "write NAME = VALUE; several values stand in parentheses: ( \"a\" \"b\" )";
+            let message = format!("expected an option name, found {text}");
+            let help = "use `NAME = VALUE`, or `NAME = ( \"a\" \"b\" )` for several values";
             error(parser, name.span, Code::UnexpectedText, message, help)
         }
     }
@@ -90,8 +90,8 @@ pub(super) fn colon_for_equals(parser: &mut Parser<'_>, name: Token) -> Parsed<(
         "" => "VALUE",
         _ => after,
     };
-    let message = format!("a colon stands between {before} and its value");
-    error(parser, name.span, Code::ColonForEquals, message, format!("write {before} = {value}"))
+    let message = format!("expected `=` after {before}, found `:`");
+    error(parser, name.span, Code::ColonForEquals, message, format!("use `{before} = {value}`"))
 }
 
 pub(super) fn missing_equals(parser: &mut Parser<'_>, name: Token, value: Token) -> Parsed<()> {
@@ -105,17 +105,17 @@ pub(super) fn missing_equals(parser: &mut Parser<'_>, name: Token, value: Token)
         Some(rest)
             if value.kind == Kind::Word && !rest.starts_with(|c: char| c.is_ascii_digit()) =>
         {
-            let message = format!("a colon stands between {name_text} and its value");
-            let help = format!("write {name_text} = VALUE");
+            let message = format!("expected `=` after {name_text}, found `:`");
+            let help = format!("use `{name_text} = VALUE`");
             error(parser, value.span, Code::ColonForEquals, message, help)
         }
-        // `Max_Retries:` has been reported.
+        // The colon in `Max_Retries:` has already been reported.
         _ if name_text.ends_with(':') => Ok(()),
         _ => {
-            let message = format!("\"=\" is missing between {name_text} and its value");
+            let message = format!("missing `=` between {name_text} and its value");
             let help = match strsim::damerau_levenshtein(&name_text.to_lowercase(), "include") {
-                ..=2 => format!("write include {written}"),
-                _ => format!("write {name_text} = {written}"),
+                ..=2 => format!("did you mean `include {written}`?"),
+                _ => format!("use `{name_text} = {written}`"),
             };
             error(parser, name.span.to(value.span), Code::MissingEquals, message, help)
         }
@@ -128,24 +128,24 @@ pub(super) fn equals_before_argument(
     equals: Token,
 ) -> Parsed<()> {
     let (text, argument) = (name.text(parser.text), parser.peek().span.text(parser.text));
-    let message = format!("there is no \"=\" between {text} and what it applies to");
+    let message = format!("unexpected `=` between {text} and its argument");
     let end = if parser.peek_at(1).kind == Kind::Mark('{') { " {" } else { "" };
-    let help = format!("write {text} {argument}{end}");
+    let help = format!("remove the `=`: `{text} {argument}{end}`");
     error(parser, equals.span, Code::EqualsBeforeArgument, message, help)
 }
 
 pub(super) fn missing_path(parser: &mut Parser<'_>, keyword: Token) -> Parsed<()> {
     let text = keyword.text(parser.text);
-    let message = format!("no file follows {text}");
-    let help = format!("write {text} \"PATH\" with a file, a directory or a URI");
+    let message = format!("missing path after {text}");
+    let help = format!("add a file, directory or URI: `{text} \"PATH\"`");
     error(parser, keyword.span, Code::MissingPath, message, help)
 }
 
 pub(super) fn missing_value(parser: &mut Parser<'_>, name: Token, equals: Token) -> Parsed<()> {
     let text = excerpt(name.text(parser.text));
     let text = text.trim_matches('"');
-    let message = format!("{text} has no value");
-    let help = "write one after the \"=\", or delete the line; \"\" is an empty text";
+    let message = format!("missing value for {text}");
+    let help = "add a value after the `=` (\"\" for an empty string), or delete the line";
     error(parser, name.span.to(equals.span), Code::MissingValue, message, help)
 }
 
@@ -153,10 +153,12 @@ pub(super) fn stands_alone(parser: &mut Parser<'_>, name: Token, code: Code) -> 
     let text = excerpt(name.text(parser.text));
     let text = text.trim_matches('"');
     let (message, help) = match code {
-        Code::MissingValue => (format!("{text} has no value"), format!("write {text} = VALUE")),
+        Code::MissingValue => {
+            (format!("missing value for {text}"), format!("use `{text} = VALUE`"))
+        }
         _ => (
-            format!("{text} has neither a value nor a body"),
-            format!("write {text} = VALUE, or {text} {{ ... }}"),
+            format!("expected a value or a stanza body after {text}"),
+            format!("use `{text} = VALUE` or `{text} {{ ... }}`"),
         ),
     };
     error(parser, name.span, code, message, help)
@@ -169,17 +171,23 @@ pub(super) fn missing_opening_brace(
 ) -> Parsed<()> {
     let span = name.span.to(last.span);
     let head = span.text(parser.text);
-    let message = format!("the opening brace of {head} is missing");
-    error(parser, span, Code::MissingOpeningBrace, message, format!("write {head} {{"))
+    let message = format!("missing `{{` after {head}");
+    error(
+        parser,
+        span,
+        Code::MissingOpeningBrace,
+        message,
+        format!("add the opening brace: `{head} {{`"),
+    )
 }
 
 pub(super) fn name_with_blank(parser: &mut Parser<'_>, first: Token, second: Token) -> Parsed<()> {
     let (span, [a, b]) = (first.span.to(second.span), [first, second].map(|t| t.text(parser.text)));
-    let help = format!("write {a}_{b}, if that is its name");
-    error(parser, span, Code::UnexpectedText, "the name of an option has no blanks", help)
+    let help = format!("did you mean {a}_{b}?");
+    error(parser, span, Code::UnexpectedText, "option names cannot contain spaces", help)
 }
 
-/// Reports what follows a value in the same line, and skips it.
+/// Reports and skips any text that follows a value on the same line.
 pub(super) fn expect_line_end<'t>(
     parser: &mut Parser<'t>,
     name: Token,
@@ -207,33 +215,33 @@ pub(super) fn expect_line_end<'t>(
             let span = word.span.to(last.span);
             let text = span.text(parser.text).replace(['"', '\''], "");
             let help = match text.split_ascii_whitespace().all(|word| word.contains(['.', ':'])) {
-                // Addresses, networks or names of hosts.
-                true => format!("several values stand in parentheses: ( {text} )"),
-                false => format!("write \"{text}\""),
+                // These look like addresses, networks or host names.
+                true => format!("enclose a list in parentheses: `( {text} )`"),
+                false => format!("quote the value: \"{text}\""),
             };
-            let message = format!("the value of {name} has blanks and no quotation marks");
+            let message = format!("unquoted value of {name} contains spaces");
             error(parser, span, Code::UnquotedValue, message, help)
         }
         _ => {
             let span = next.span.to(last.span);
             let text = excerpt(span.text(parser.text));
-            let message = format!("{text} stands behind the value of {name}");
-            let help = "delete it; several values stand in parentheses: ( \"a\" \"b\" )";
+            let message = format!("unexpected {text} after the value of {name}");
+            let help = "remove it, or enclose a list in parentheses: `( \"a\" \"b\" )`";
             error(parser, span, Code::UnexpectedText, message, help)
         }
     }
 }
 
-/// Reports a value such as `%{localpart}`, whose marks need quotation marks.
+/// Reports an unquoted value that contains punctuation, such as `%{localpart}`.
 fn unquoted_mark<'t>(parser: &mut Parser<'t>, name: Token, word: &Word<'t>) -> Parsed<()> {
     let mark = parser.peek();
     skip_text(parser);
     let last = parser.tokens[parser.next - 1];
     let span = word.span.to(last.span);
     let (name, mark) = (name.text(parser.text), mark.text(parser.text));
-    let message = format!("the value of {name} has a \"{mark}\" and no quotation marks");
-    let help = format!("write \"{}\"", span.text(parser.text).replace(['"', '\''], ""));
-    // A single quotation mark at the end of the value is the same mistake.
+    let message = format!("unquoted value of {name} contains `{mark}`");
+    let help = format!("quote the value: \"{}\"", span.text(parser.text).replace(['"', '\''], ""));
+    // A stray quotation mark at the end of the value is part of the same error.
     let is_same = |found: &Diagnostic| {
         found.code == Code::QuoteInWord && (span.start..span.end).contains(&found.span.start)
     };
@@ -245,29 +253,30 @@ fn is_quoted(word: &Word<'_>) -> bool {
     word.span.end - word.span.start != word.text.len()
 }
 
-/// Takes a comma or a semicolon off the end of a value, where other languages have one.
+/// Reports and strips a trailing comma or semicolon, a habit from other languages.
 pub(super) fn text_value<'t>(parser: &mut Parser<'t>, token: Token) -> Parsed<Value<'t>> {
     let mut word = parser.word(token);
     if word.text == "\\" {
-        let message = "a backslash does not continue a line";
+        let message = "backslash line continuation is not supported";
         error(
             parser,
             token.span,
             Code::UnexpectedText,
             message,
-            "delete it: a value may have several lines",
+            "remove the backslash, because a value can span lines without it",
         )?;
     }
     let Some(text) = word.text.strip_suffix([',', ';']).filter(|text| !text.is_empty()) else {
         return Ok(Value::Text(word));
     };
     let span = Span { start: token.span.end - 1, ..token.span };
-    let (code, mark, why) = match word.text.ends_with(',') {
-        true => (Code::Comma, "comma", "blanks separate values"),
-        false => (Code::Semicolon, "semicolon", "a line needs no mark at its end"),
+    let (code, mark) = match word.text.ends_with(',') {
+        true => (Code::Comma, "comma"),
+        false => (Code::Semicolon, "semicolon"),
     };
-    let message = format!("this {mark} would be a part of the value");
-    let help = format!("delete it: {why}. If it belongs to the value, write \"{}\"", word.text);
+    let message = format!("trailing {mark} would become part of the value");
+    let help =
+        format!("remove the {mark}, or quote the value if it is intended: \"{}\"", word.text);
     error(parser, span, code, message, help)?;
     word.text = text;
     Ok(Value::Text(word))
@@ -279,6 +288,12 @@ pub(super) fn is_comma(parser: &Parser<'_>, token: Token) -> bool {
 
 pub(super) fn comma_alone(parser: &mut Parser<'_>, comma: Token) -> Parsed<()> {
     parser.bump();
-    let message = "a comma is no separator here, and would be a value of its own";
-    error(parser, comma.span, Code::Comma, message, "delete it: blanks separate values")
+    let message = "comma is not a separator and would be read as a value";
+    error(
+        parser,
+        comma.span,
+        Code::Comma,
+        message,
+        "remove the comma, and separate values with spaces",
+    )
 }

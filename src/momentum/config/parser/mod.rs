@@ -1,8 +1,7 @@
 //! Parses configuration files.
 //!
-//! A file is read strictly first. If that fails, it is read again by rules that go on after each mistake,
-//! and use line breaks and indentation to tell where it was made. So the layout of a valid file is its
-//! author's business.
+//! The first pass is strict and ignores layout. If it fails, a second pass recovers from each error and uses line
+//! breaks and indentation to locate it. Layout therefore never affects a valid file.
 
 mod brackets;
 mod lookahead;
@@ -17,33 +16,33 @@ use super::span::Span;
 use super::token::{Kind, Token};
 use super::tree::{Scope, Word};
 
-/// Maximum depth of nested stanzas, lists and dictionaries. Real files stay below ten. The parser
-/// is recursive, so that the limit protects the stack from hostile files.
+/// Maximum nesting depth of stanzas, lists and dictionaries. Real files stay below ten. The parser is recursive, so
+/// the limit protects the stack from hostile files.
 pub const MAX_DEPTH: usize = 64;
 
-/// Maximum number of mistakes that are reported of one file. More say nothing new.
+/// Maximum number of errors reported per file.
 const MAX_MISTAKES: usize = 50;
 
-/// A file as the parser has read it.
+/// The result of parsing a file.
 #[derive(Clone, Debug, Default)]
 pub struct Syntax<'t> {
-    /// All tokens, white space and comments among them: one behind another, they are the file.
+    /// All tokens, including whitespace and comments. Concatenated, they reproduce the file.
     pub tokens: Vec<Token>,
-    /// The statements, as far as they could be read.
+    /// The statements that could be parsed.
     pub scope: Scope<'t>,
-    /// Where the file does not match the syntax, in the order of the file.
+    /// The syntax errors, in file order.
     pub diagnostics: Vec<Diagnostic>,
 }
 
 impl Syntax<'_> {
-    /// Whether this part of the file starts in a comment or in white space.
+    /// Whether the span starts in a comment or in whitespace.
     pub fn is_in_comment(&self, span: Span) -> bool {
         let after = self.tokens.partition_point(|token| token.span.start <= span.start);
         after.checked_sub(1).is_some_and(|token| self.tokens[token].kind == Kind::Blank)
     }
 }
 
-/// Reads a configuration file.
+/// Parses a configuration file, recovering from syntax errors.
 pub fn parse(text: &str) -> Syntax<'_> {
     let strict = parse_by(text, LexerLayout::Ignored);
     if strict.diagnostics.is_empty() {
@@ -64,23 +63,22 @@ fn parse_by(text: &str, layout: LexerLayout) -> Syntax<'_> {
     Syntax { scope, diagnostics: parser.diagnostics, tokens }
 }
 
-/// The parser does not go on: it has found the first mistake of a file that is read strictly, or too many.
+/// Aborts parsing, at the first error in the strict pass or after too many errors in the recovering pass.
 struct Stop;
 
 type Parsed<T> = Result<T, Stop>;
 
 struct Parser<'t> {
     text: &'t str,
-    /// All tokens but the blank ones. The last is the end.
+    /// All tokens except whitespace and comments. The last one is [`Kind::End`].
     tokens: Vec<Token>,
     next: usize,
-    /// The brackets around what is being read, the innermost last.
+    /// The enclosing brackets, innermost last.
     brackets: Vec<char>,
     layout: LexerLayout,
-    /// How many braces are opened and not closed in the whole file; below zero, how many are closed and
-    /// not opened.
+    /// The number of `{` minus the number of `}` in the entire file, adjusted as errors are recovered from.
     open_braces: isize,
-    /// Whether the value that was read last has no end, and what follows is the next statement.
+    /// Whether the last value was unclosed, so that the next token starts a new statement.
     is_cut_off: bool,
     diagnostics: Vec<Diagnostic>,
 }
@@ -107,12 +105,11 @@ impl<'t> Parser<'t> {
         }
     }
 
-    /// The next token.
     fn peek(&self) -> Token {
         self.peek_at(0)
     }
 
-    /// The token that comes `distance` tokens after the next one. Behind the end, it is the end.
+    /// The token `distance` tokens after the next one, or [`Kind::End`] past the end of the file.
     fn peek_at(&self, distance: usize) -> Token {
         let last = self.tokens.len() - 1;
         self.tokens[(self.next + distance).min(last)]
@@ -124,7 +121,7 @@ impl<'t> Parser<'t> {
         token
     }
 
-    /// Goes on if the next token is this mark.
+    /// Consumes the next token if it is `mark`.
     fn bump_if(&mut self, mark: char) -> bool {
         let is_next = self.peek().kind == Kind::Mark(mark);
         if is_next {
@@ -145,10 +142,10 @@ impl<'t> Parser<'t> {
         }
     }
 
-    /// Reads what is between brackets.
+    /// Runs `read` inside the bracket `opener`, enforcing the depth limit.
     fn nested<T>(&mut self, opener: Token, read: impl FnOnce(&mut Self) -> Parsed<T>) -> Parsed<T> {
         if self.brackets.len() == MAX_DEPTH {
-            let message = format!("brackets are nested more than {MAX_DEPTH} deep here");
+            let message = format!("brackets are nested more than {MAX_DEPTH} levels deep");
             self.diagnostics.push(Diagnostic::error(opener.span, Code::TooDeep, message));
             return Err(Stop);
         }
@@ -159,14 +156,14 @@ impl<'t> Parser<'t> {
         result
     }
 
-    /// Skips the rest of the line, up to a brace that closes the stanza around it.
+    /// Skips the rest of the line, stopping at a closing bracket.
     fn skip_line(&mut self) {
         while !self.is_at_line_end() {
             self.bump();
         }
     }
 
-    /// Whether nothing follows in this line but brackets that close what is around it.
+    /// Whether the next token is on a new line or is a closing bracket.
     fn is_at_line_end(&self) -> bool {
         let next = self.peek();
         next.starts_line || matches!(next.kind, Kind::End | Kind::Mark('}' | ')' | ']'))
@@ -185,7 +182,6 @@ impl<'t> Parser<'t> {
     }
 }
 
-/// Whether this is the word before the path of another file.
 fn is_include(word: &str) -> bool {
     ["include", "readonly_include"].iter().any(|keyword| word.eq_ignore_ascii_case(keyword))
 }

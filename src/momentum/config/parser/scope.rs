@@ -1,4 +1,4 @@
-//! The content of a file, and of the body of a stanza.
+//! Parses a sequence of statements: a file, or the body of a stanza.
 
 use super::brackets;
 use super::{LexerLayout, Parsed, Parser};
@@ -7,19 +7,19 @@ use crate::config::span::Span;
 use crate::config::token::{Kind, Token};
 use crate::config::tree::Scope;
 
-/// What has opened the body of a stanza.
+/// The start of a stanza body.
 #[derive(Clone, Copy)]
 pub(super) struct Opener {
-    /// The first word of the stanza. Its line tells how far the closing brace is indented.
+    /// The stanza's first word. The closing brace is expected at the same indentation.
     pub head: Token,
-    /// The opening brace; where it is missing, what stands before it.
+    /// The opening brace, or the preceding token if the brace is missing.
     pub brace: Token,
     /// Whether the first line of the body is indented more than the head.
     is_indented: bool,
 }
 
 impl<'t> Parser<'t> {
-    /// Reads the file, or the body of a stanza with its closing brace.
+    /// Parses the file, or a stanza body including its closing brace.
     pub(super) fn scope(&mut self, opener: Option<Opener>) -> Parsed<Scope<'t>> {
         let mut scope = Scope::default();
         loop {
@@ -60,14 +60,14 @@ impl<'t> Parser<'t> {
         }
     }
 
-    /// What the next token shows of a body that begins with it.
+    /// Describes a body that starts at the next token.
     pub(super) fn opener(&self, head: Token, brace: Token) -> Opener {
         let first = self.peek();
         Opener { head, brace, is_indented: first.starts_line && first.indent > head.indent }
     }
 
-    /// Whether the closing brace of a body is missing before `next`: braces are missing in this file, and the
-    /// line is not indented as one of the body.
+    /// Whether the body's closing brace is missing before `next`: the file has too few closing braces, and `next` is
+    /// not indented like the body.
     fn has_ended_before(&self, opener: Opener, next: Token) -> bool {
         let is_outside = match next.kind {
             Kind::Mark('}') => next.indent < opener.head.indent,
@@ -82,7 +82,7 @@ impl<'t> Parser<'t> {
             && is_outside
     }
 
-    /// Whether a closing brace is one too many: it is indented more than the stanza that it would close.
+    /// Whether a closing brace is an extra one, judging by its being indented deeper than the stanza it would close.
     fn is_surplus(&self, opener: Opener, brace: Token) -> bool {
         self.layout == LexerLayout::Trusted
             && self.open_braces < 0
@@ -99,39 +99,39 @@ impl<'t> Parser<'t> {
         let error = Diagnostic::error(
             brace.span,
             Code::UnclosedBracket,
-            format!("the brace of {name} is never closed"),
+            format!("unclosed `{{` in stanza {name}"),
         );
         self.report(match next.kind {
-            Kind::End => error.with_help(r#"write "}" at the end of the stanza"#),
+            Kind::End => error.with_help("add `}` at the end of the stanza"),
             _ => error
-                .with_help(format!(r#"write "}}" before line {}"#, next.line + 1))
-                .with_related(next.span, "this is outside of it, by its indentation"),
+                .with_help(format!("add `}}` before line {}", next.line + 1))
+                .with_related(next.span, "indented as if outside the stanza"),
         })
     }
 
-    /// Reports a closing bracket that closes nothing.
+    /// Reports an unmatched closing bracket.
     fn unopened(&mut self, bracket: Token) -> Parsed<()> {
         let text = bracket.text(self.text);
-        let message = format!(r#"this "{text}" closes nothing"#);
-        let help = "delete it, or write the bracket that opens what it closes";
+        let message = format!("unmatched `{text}`");
+        let help = "remove it, or add the matching opening bracket";
         self.report(Diagnostic::error(bracket.span, Code::UnopenedBracket, message).with_help(help))
     }
 
-    /// Reports a mark where a name is expected, and skips what belongs to it.
+    /// Reports punctuation where a name is expected, and skips the rest of that construct.
     fn unexpected_mark(&mut self) -> Parsed<()> {
         let mark = self.bump();
         let error = |message| Diagnostic::error(mark.span, Code::UnexpectedText, message);
         match mark.kind {
             Kind::Mark(')' | ']') => self.unopened(mark),
             Kind::Mark('{') => {
-                let help = "write the name of the stanza before it";
-                self.report(error("this brace belongs to no stanza").with_help(help))?;
+                let help = "add the stanza name before the brace";
+                self.report(error("expected a stanza name, found `{`").with_help(help))?;
                 let opener = self.opener(mark, mark);
                 self.nested(mark, |parser| parser.scope(Some(opener))).map(drop)
             }
             _ => {
-                let message = format!("a name is missing before \"{}\"", mark.text(self.text));
-                self.report(error(&message).with_help("write NAME = VALUE"))?;
+                let message = format!("expected an option name, found `{}`", mark.text(self.text));
+                self.report(error(&message).with_help("use `NAME = VALUE`"))?;
                 self.skip_line();
                 Ok(())
             }

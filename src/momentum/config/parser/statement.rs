@@ -7,8 +7,7 @@ use crate::config::token::{Kind, Token};
 use crate::config::tree::{Assignment, Include, Stanza, Statement, Value};
 
 impl<'t> Parser<'t> {
-    /// Reads the statement that begins with the next word. Returns `None` if it is none, which has been
-    /// reported.
+    /// Parses the statement that starts at the next word. Returns `None` after reporting an error.
     pub(super) fn statement(&mut self) -> Parsed<Option<Statement<'t>>> {
         let name = self.bump();
         let text = name.text(self.text);
@@ -53,17 +52,17 @@ impl<'t> Parser<'t> {
         Ok(Some(Statement::Include(Include { keyword: self.word(keyword), path: self.word(path) })))
     }
 
-    /// Reads what follows `name =`.
+    /// Parses the rest of a statement whose name is followed by `=`.
     fn assignment(&mut self, name: Token) -> Parsed<Option<Statement<'t>>> {
         let equals = self.bump();
         if self.peek().kind == Kind::Mark('=') {
             let second = self.bump();
-            mistakes::unexpected(self, second, "one = is enough")?;
+            mistakes::unexpected(self, second, "use a single `=`")?;
         }
         let next = self.peek();
         if next.kind == Kind::Word && next.text(self.text) == ">" {
             self.bump();
-            mistakes::unexpected(self, next, "write = alone")?;
+            mistakes::unexpected(self, next, "use `=` instead of `=>`")?;
         }
         if let Some(mark) = lookahead::missing_opener(self) {
             return self.unopened_option(name, equals, mark);
@@ -80,7 +79,7 @@ impl<'t> Parser<'t> {
         self.option(name)
     }
 
-    /// Reads the value of an option.
+    /// Parses an option's value.
     fn option(&mut self, name: Token) -> Parsed<Option<Statement<'t>>> {
         let Some(value) = self.value()? else { return Ok(None) };
         if !self.is_cut_off {
@@ -89,7 +88,7 @@ impl<'t> Parser<'t> {
         Ok(Some(Statement::Option(Assignment { name: self.word(name), value })))
     }
 
-    /// Reads an option whose value lacks the bracket that opens it.
+    /// Parses an option whose value is missing its opening bracket.
     fn unopened_option(
         &mut self,
         name: Token,
@@ -105,7 +104,7 @@ impl<'t> Parser<'t> {
         Ok(Some(Statement::Option(Assignment { name: self.word(name), value })))
     }
 
-    /// Reads a stanza with an argument, or what its author has made of an option.
+    /// Parses a stanza with an argument, or a malformed option that looks like one.
     fn with_argument(&mut self, name: Token) -> Parsed<Option<Statement<'t>>> {
         let argument = self.bump();
         let next = self.peek();
@@ -134,7 +133,7 @@ impl<'t> Parser<'t> {
         self.option(name)
     }
 
-    /// Whether a brace at this distance opens the body of a stanza, and is no part of a value.
+    /// Whether the token at this distance is a brace that opens a stanza body, rather than part of a value.
     fn opens_body_at(&self, distance: usize) -> bool {
         let [word, brace, next] = [0, 1, 2].map(|further| self.peek_at(distance - 1 + further));
         let is_glued = brace.span.start == word.span.end && !next.starts_line;
@@ -174,7 +173,7 @@ impl<'t> Parser<'t> {
         lacks
     }
 
-    /// Reports a name that stands alone.
+    /// Reports a name without a value or a body.
     fn incomplete(&mut self, name: Token) -> Parsed<Option<Statement<'t>>> {
         if self.lacks_brace(name) {
             mistakes::missing_opening_brace(self, name, name)?;

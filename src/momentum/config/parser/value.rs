@@ -10,7 +10,7 @@ impl<'t> Parser<'t> {
         matches!(token.kind, Kind::Word | Kind::Quoted | Kind::Mark('(' | '[' | '{'))
     }
 
-    /// Reads a value. Returns `None` if it is none, which has been reported.
+    /// Parses a value. Returns `None` after reporting an error.
     pub(super) fn value(&mut self) -> Parsed<Option<Value<'t>>> {
         let first = self.bump();
         match first.kind {
@@ -23,13 +23,13 @@ impl<'t> Parser<'t> {
                 Ok(None)
             }
             _ => {
-                mistakes::unexpected(self, first, "write a value there")?;
+                mistakes::unexpected(self, first, "add a value here")?;
                 Ok(None)
             }
         }
     }
 
-    /// Reads a list, whose opening parenthesis has been read.
+    /// Parses a list after its opening parenthesis.
     pub(super) fn list(&mut self, opener: Token) -> Parsed<Value<'t>> {
         let mut values = Vec::new();
         while !self.is_cut_off {
@@ -59,7 +59,7 @@ impl<'t> Parser<'t> {
         Ok(Value::List(values, opener.span))
     }
 
-    /// Reads a dictionary, whose opening bracket has been read, up to `closer`.
+    /// Parses a dictionary after its opening bracket, up to `closer`.
     pub(super) fn dictionary(&mut self, opener: Token, closer: char) -> Parsed<Value<'t>> {
         let mut entries: Vec<Assignment<'t>> = Vec::new();
         while !self.is_cut_off {
@@ -90,7 +90,6 @@ impl<'t> Parser<'t> {
         Ok(Value::Dictionary(entries, opener.span))
     }
 
-    /// Reads an entry of a dictionary.
     fn entry(&mut self, opener: Token, is_first: bool) -> Parsed<Entry<'t>> {
         let key = self.bump();
         let next = self.peek();
@@ -115,7 +114,7 @@ impl<'t> Parser<'t> {
         Ok(self.value()?.map_or(Entry::Skipped, |value| Entry::Read(Assignment { name, value })))
     }
 
-    /// Reads a list that stands in brackets by mistake.
+    /// Parses a list that is wrongly enclosed in square brackets.
     fn rest_of_list(&mut self, opener: Token) -> Parsed<Entry<'t>> {
         let mut values = Vec::new();
         while matches!(self.peek().kind, Kind::Word | Kind::Quoted) {
@@ -134,11 +133,11 @@ impl<'t> Parser<'t> {
     }
 }
 
-/// What an entry of a dictionary turned out to be.
+/// The result of parsing a dictionary entry.
 enum Entry<'t> {
     Read(Assignment<'t>),
-    /// It was no entry, which has been reported.
+    /// The entry was invalid, and the error has been reported.
     Skipped,
-    /// The dictionary is a list.
+    /// The supposed dictionary is really a list.
     List(Value<'t>),
 }
