@@ -1,20 +1,20 @@
-//! The options that a configuration sets, whatever its layout: without comments, order, case of names, quotes and
-//! includes. Two of these can be compared.
+//! Normalizes a configuration so that two can be compared regardless of comments, order, letter case, quoting and
+//! includes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::config::{Scope, Statement, Value, decode, parse};
 use super::include_path::{WORKING_COPY, joined};
 
-/// The file with which the mail server begins.
+/// The first file that the mail server reads.
 const MAIN_FILE: &str = "ecelerity.conf";
-/// Maximum number of includes that are followed, and within each other. They may form a circle.
+/// Limits on the total number and nesting depth of includes, which can form a cycle.
 const MAX_INCLUDES: usize = 20_000;
 const MAX_DEPTH: usize = 16;
-/// Maximum number of bytes of the names of the stanzas around an option: each option has a copy of them.
+/// Maximum length of an option's stanza path, in bytes. Each option stores a copy of it.
 const MAX_STANZAS: usize = 400;
 
-/// What is at a path of a working copy.
+/// The result of looking up a path in a working copy.
 #[derive(Clone)]
 pub enum IncludeTarget {
     /// A file with this content.
@@ -23,25 +23,25 @@ pub enum IncludeTarget {
     Directory(Vec<String>),
 }
 
-/// The options of a configuration.
+/// The normalized options of a configuration.
 #[derive(Debug, Default)]
 pub struct EffectiveOptions {
-    /// By the stanzas around an option, such as `domain "example.com" > `, and its name: each value that it is given.
+    /// All values of each option, keyed by its stanza path (such as `domain "example.com" > `) and its name.
     pub values: BTreeMap<(String, String), BTreeSet<String>>,
-    /// The stanzas with an include that could not be followed. They may have further options.
+    /// The stanzas that contain an unresolved include, and may therefore set more options.
     incomplete: BTreeSet<String>,
 }
 
 impl EffectiveOptions {
-    /// Those in what `config showrecurse` has printed. None if that is no configuration.
+    /// Parses the output of `config showrecurse`. Returns `None` if it has syntax errors.
     pub fn of_text(content: &[u8]) -> Option<Self> {
         let mut reader =
             Reader { find: &mut |_| None, node: "", includes: 0, options: Self::default() };
         reader.file(content, "", "", 0).then_some(reader.options)
     }
 
-    /// Those that the mail server of a node reads with the usual search path. `find` looks up a path of the working
-    /// copy. None if there is no main file that can be read.
+    /// Loads the options that a node's mail server reads with the default search path. `find` looks up a path in the
+    /// working copy. Returns `None` if the main file is missing or invalid.
     pub fn of_node(
         node: &str,
         find: &mut dyn FnMut(&str) -> Option<IncludeTarget>,
@@ -55,7 +55,7 @@ impl EffectiveOptions {
         !self.incomplete.iter().any(|around| stanzas.starts_with(around))
     }
 
-    /// A single value as [`Self::values`] has it.
+    /// Normalizes a scalar value to the form used in [`Self::values`].
     pub fn word(text: &str) -> String {
         match &*text.to_ascii_lowercase() {
             "true" | "yes" | "on" => "true".to_owned(),
@@ -74,7 +74,7 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// Returns whether all of it could be read, as does [`Self::include`].
+    /// Returns whether the file parsed without errors, as does [`Self::include`].
     fn file(&mut self, content: &[u8], directory: &str, stanzas: &str, depth: usize) -> bool {
         let (text, _) = decode(content);
         let syntax = parse(&text);

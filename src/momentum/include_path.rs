@@ -1,9 +1,9 @@
-//! The paths that includes name.
+//! Resolves the paths in include statements.
 
-/// Where the working copy lies on a node.
+/// The path of the working copy on a node.
 pub const WORKING_COPY: &str = "/opt/msys/ecelerity/etc/conf";
 
-/// The path from a directory. `None` if it leads out of the working copy.
+/// Resolves `path` relative to `directory`. Returns `None` if the result is outside the working copy.
 pub fn joined(directory: &str, path: &str) -> Option<String> {
     let mut parts: Vec<&str> = directory.split('/').filter(|part| !part.is_empty()).collect();
     for part in path.split('/') {

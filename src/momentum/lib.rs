@@ -1,8 +1,8 @@
-//! The vendor's files: the configuration syntax, cluster.boot, environment, and the files of the
-//! messaging bus, and what a working copy can hold.
+//! Parsers for the vendor's files: the configuration syntax, `cluster.boot`, `environment` and the messaging bus
+//! files. Also defines which files a working copy can contain.
 //!
-//! Invariant: it only turns text into values. It changes no file, and knows nothing of servers or
-//! repositories, so that the server and eccfg read a configuration in the same way.
+//! Invariant: the crate only turns text into values. It modifies no files and knows nothing about servers or
+//! repositories, so the server and eccfg interpret a configuration identically.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 

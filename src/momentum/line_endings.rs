@@ -1,6 +1,6 @@
 //! Line endings, as Subversion's property `svn:eol-style` converts them.
 
-/// A way to end a line.
+/// A line terminator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LineEnding {
     /// Line feed.

@@ -1,10 +1,9 @@
-//! Names of nodes.
+//! Validates and compares node names.
 
 /// Maximum length of a host name, in bytes (RFC 1035, section 2.3.4).
 const MAX_LEN: usize = 253;
 
-/// Whether this is a valid name of a node: letters, digits, `.`, `-` and `_`, with a letter or a
-/// digit at the beginning.
+/// Whether this is a valid node name: letters, digits, `.`, `-` and `_`, starting with a letter or digit.
 pub fn is_node_name(text: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
     text.len() <= MAX_LEN
@@ -28,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn host_names_are_names_and_nothing_that_a_terminal_or_a_path_would_obey() {
+    fn accepts_host_names_and_rejects_path_and_control_characters() {
         for name in ["mta1", "mta1.example.com", "MTA_1-b", "1", &"a".repeat(MAX_LEN)] {
             assert!(is_node_name(name), "{name}");
         }
@@ -40,7 +39,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_may_be_named_in_short_or_in_full() {
+    fn short_and_fully_qualified_names_match() {
         for (one, other) in
             [("cm", "cm"), ("cm", "cm.example.com"), ("cm.example.com", "cm.example.com")]
         {

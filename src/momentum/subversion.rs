@@ -1,4 +1,4 @@
-//! The repositories of the original server.
+//! Recognizes the Subversion repositories and working copies of the original server.
 
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
@@ -10,7 +10,7 @@ use std::{fmt, fs};
 pub struct LiveDirectory(String);
 
 impl LiveDirectory {
-    /// The path without slashes at its ends. That of the root is empty.
+    /// The path without leading or trailing slashes. Empty for the root.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -40,18 +40,18 @@ impl fmt::Display for LiveDirectory {
     }
 }
 
-/// Whether a path is, or lies in, the `.svn` of a working copy. No Subversion client can update past a
-/// revision that has one.
+/// Whether a path is or is inside a `.svn` directory. Subversion clients cannot update past a revision that contains
+/// one.
 pub fn is_subversion_metadata(path: &[u8]) -> bool {
     path.split(|&byte| byte == b'/').any(|name| name.eq_ignore_ascii_case(b".svn"))
 }
 
-/// Whether this directory is a repository of Subversion.
+/// Whether this directory is a Subversion repository.
 pub fn is_subversion_repository(path: &Path) -> bool {
     path.join("format").is_file() && path.join("db").is_dir()
 }
 
-/// Those in a directory, sorted; none if it cannot be read.
+/// The Subversion repositories in a directory, sorted. Empty if the directory cannot be read.
 pub fn subversion_repositories(directory: &Path) -> Vec<PathBuf> {
     let paths = fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path());
     let mut found: Vec<PathBuf> = paths.filter(|path| is_subversion_repository(path)).collect();

@@ -16,7 +16,7 @@ const MAX_SEARCHED_VERSIONS: usize = 100;
 /// The settings that apply.
 #[derive(Clone, Debug, Default)]
 pub struct ActiveSettings {
-    /// The newest valid version. If there is none, settings that allow as little as possible.
+    /// The newest valid version, or the most restrictive settings if no version is valid.
     pub settings: Settings,
     /// Why these are not the settings of the newest revision.
     pub problem: Option<SettingsProblem>,
@@ -27,7 +27,7 @@ pub struct ActiveSettings {
 pub enum SettingsProblem {
     /// It is invalid.
     Invalid {
-        /// What is wrong with it.
+        /// The errors in the file.
         error: InvalidSettings,
         /// The newest commit with a valid version, if the search has found one.
         fallback: Option<Id>,
@@ -39,8 +39,8 @@ pub enum SettingsProblem {
 impl ActiveSettings {
     /// Selects from the versions of the file, newest first, each with the newest commit that has it.
     ///
-    /// The search ends at a revision without the file. Its defaults would switch off every rule in the invalid file,
-    /// and older versions were removed on purpose.
+    /// The search stops at a revision without the file. The defaults would disable every rule in the invalid file, and
+    /// older versions were removed on purpose.
     ///
     /// # Errors
     /// The first error among the versions that are needed.
@@ -77,7 +77,7 @@ impl ActiveSettings {
         Self { settings, problem: Some(problem) }
     }
 
-    /// Whether the rules are unknown, so that no change but a repair of the file may be authorized.
+    /// Whether the rules are unknown, so that only a repair of the file may be authorized.
     pub fn is_locked(&self) -> bool {
         self.problem.is_some() && self.fallback().is_none()
     }
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_valid_version_applies_as_a_whole() {
+    fn newest_valid_version_applies_in_full() {
         let active = select(vec![bake("1"), bake("2")]);
         assert_eq!((active.settings.rollout.of("a").bake, active.problem), (1, None));
         let typo = Content(b"rollout { bake = 1 } metrics { alow = ( ) }".to_vec());
@@ -140,14 +140,14 @@ mod tests {
     }
 
     #[test]
-    fn no_file_means_the_defaults() {
+    fn missing_file_selects_the_defaults() {
         for active in [select(vec![]), select(vec![Missing, bake("x")])] {
             assert!(active.problem.is_none() && active.settings.cluster.allows_shared_password);
         }
     }
 
     #[test]
-    fn without_a_valid_version_nothing_is_allowed() {
+    fn settings_are_locked_without_a_valid_version() {
         let mut too_old = vec![bake("x"); MAX_SEARCHED_VERSIONS + 1];
         too_old.push(bake("1"));
         for versions in [vec![bake("x")], vec![bake("x"), Missing, bake("1")], too_old] {
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_version_that_cannot_be_read_is_not_skipped() {
+    fn unreadable_version_is_not_skipped() {
         let versions = [Ok((commit(0), bake("x"))), Err("damaged"), Ok((commit(2), bake("1")))];
         assert_eq!(ActiveSettings::select(versions.into_iter()).unwrap_err(), "damaged");
     }

@@ -101,7 +101,7 @@ impl<T: Copy + PartialEq> ValueForm for OneOf<T> {
         found.map(|(_, value)| *value).ok_or_else(|| {
             let words: Vec<&str> = self.0.iter().map(|(word, _)| *word).collect();
             expected(option, &format!("one of {}", words.join(", ")))
-                .with_help(format!("write {} = {}", option.name.text, words[0]))
+                .with_help(format!("for example, `{} = {}`", option.name.text, words[0]))
         })
     }
 
@@ -131,7 +131,7 @@ impl ValueForm for Integer {
         let number = text(&option.value).and_then(|text| text.parse().ok());
         number.filter(|number| (from..=to).contains(number)).ok_or_else(|| {
             expected(option, &format!("a number from {from} to {to}"))
-                .with_help(format!("write {} = {default}", option.name.text))
+                .with_help(format!("for example, `{} = {default}`", option.name.text))
         })
     }
 
@@ -140,7 +140,7 @@ impl ValueForm for Integer {
     }
 }
 
-/// An optional text: its parser, and what the parser accepts.
+/// An optional string: its parser, and a description of the accepted values.
 pub(crate) struct TextOf<T>(pub fn(&str) -> Option<T>, pub &'static str);
 
 impl<T> ValueForm for TextOf<T> {
@@ -159,8 +159,8 @@ impl<T> ValueForm for TextOf<T> {
     }
 }
 
-/// A list: the parser of its items, what the parser accepts, and the default, which is no item or every item.
-/// Lists are shared, because each stanza for a subcluster starts as a copy of the one for all.
+/// A list: the item parser, a description of the accepted items, and the default (empty, or all possible items).
+/// Lists are shared, because each per-subcluster stanza starts as a copy of the cluster-wide one.
 pub(crate) struct ListOf<T: 'static>(pub fn(&str) -> Option<T>, pub &'static str, pub &'static [T]);
 
 impl<T: Clone> ValueForm for ListOf<T> {
@@ -173,11 +173,11 @@ impl<T: Clone> ValueForm for ListOf<T> {
     fn read(&self, option: &Assignment<'_>) -> Result<Arc<[T]>, Diagnostic> {
         let name = option.name.text;
         let Value::List(values, _) = &option.value else {
-            let help = format!("write {name} = ( \"ONE\" \"ANOTHER\" )");
-            return Err(expected(option, "a list of texts").with_help(help));
+            let help = format!("for example, `{name} = ( \"a\" \"b\" )`");
+            return Err(expected(option, "a list of strings").with_help(help));
         };
         let item = |value: &Value<'_>| {
-            let wrong = || invalid(value.span(), format!("{name} is a list of {}", self.1));
+            let wrong = || invalid(value.span(), format!("{name} must be a list of {}", self.1));
             text(value).and_then(self.0).ok_or_else(wrong)
         };
         values.iter().map(item).collect()
@@ -199,7 +199,7 @@ pub(crate) fn text<'t>(value: &Value<'t>) -> Option<&'t str> {
 }
 
 fn expected(option: &Assignment<'_>, what: &str) -> Diagnostic {
-    invalid(option.value.span(), format!("{} is {what}", option.name.text))
+    invalid(option.value.span(), format!("{} must be {what}", option.name.text))
 }
 
 pub(crate) fn invalid(span: Span, message: impl Into<String>) -> Diagnostic {

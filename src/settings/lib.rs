@@ -1,15 +1,15 @@
-//! `global/ecconfigd.conf`, the settings of the whole cluster, as one type: [`Settings`].
+//! The cluster-wide settings in `global/ecconfigd.conf`, as one type: [`Settings`].
 //!
 //! | file | content |
 //! |---|---|
 //! | `stanzas` | every stanza and option, declared once with its values, default and documentation |
-//! | `declaration` | what such a declaration consists of |
+//! | `declaration` | the macro and value types for those declarations |
 //! | `parse` | the only parser of the file |
 //! | `active` | which version of the file applies if the newest one is invalid |
 //! | `reference` | `docs/settings.md`, generated from the declarations |
 //!
-//! Invariant: a version of the file is used as a whole or not at all, so an error never turns a rule into its default. The crate
-//! does no I/O and reads no clock.
+//! Invariant: a version of the file applies in full or not at all, so an error never resets a rule to its default.
+//! The crate does no I/O and reads no clock.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
@@ -30,5 +30,5 @@ pub use stanzas::{
 
 /// The path of the file in a working copy.
 pub const SETTINGS_FILE: &str = "global/ecconfigd.conf";
-/// The path of the file in the repository of `global`.
+/// The path of the file in the `global` repository.
 pub const SETTINGS_NAME: &str = "ecconfigd.conf";

@@ -1,8 +1,8 @@
-//! Where something stands in a file.
+//! Locations in a file.
 
 use std::fmt;
 
-/// A part of a file, in bytes from its beginning.
+/// A byte range in a file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Span {
     /// The first byte.
@@ -12,12 +12,12 @@ pub struct Span {
 }
 
 impl Span {
-    /// From the beginning of this part to the end of a later one.
+    /// The span from the start of this one to the end of a later one.
     pub fn to(self, later: Self) -> Self {
         Self { start: self.start, end: later.end.max(self.end) }
     }
 
-    /// The text of this part; empty if it is not one of `file`.
+    /// The text that the span covers, or an empty string if it is out of bounds.
     pub fn text(self, file: &str) -> &str {
         file.get(self.start..self.end).unwrap_or_default()
     }
@@ -26,14 +26,14 @@ impl Span {
 /// A position in a file. Lines and columns count from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Position {
-    /// The number of the line.
+    /// The line number.
     pub line: usize,
-    /// The number of the character within the line. A tab counts as one character.
+    /// The column, in characters. A tab counts as one.
     pub column: usize,
 }
 
 impl Position {
-    /// The position of a byte of `file`.
+    /// Converts a byte offset in `file` to a line and column.
     pub fn of(offset: usize, file: &str) -> Self {
         let before = &file.as_bytes()[..offset.min(file.len())];
         let line_start = before.iter().rposition(|&byte| byte == b'\n').map_or(0, |at| at + 1);

@@ -2,25 +2,25 @@
 
 use super::span::Span;
 
-/// A token. All tokens of a file, one behind another, are the file.
+/// A token. Concatenated, the tokens of a file reproduce it exactly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Token {
-    /// Its type.
+    /// What kind of token it is.
     pub kind: Kind,
-    /// Where it stands.
+    /// Its byte range, including any quotation marks.
     pub span: Span,
-    /// The number of the line in which it begins, from 0.
+    /// The zero-based line on which it starts.
     pub line: u32,
-    /// By how many columns this line is indented.
+    /// The indentation of that line, in columns.
     pub indent: u32,
-    /// Whether only white space and comments are before it in this line.
+    /// Whether only whitespace and comments precede it on that line.
     pub starts_line: bool,
 }
 
 /// The type of a token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// White space, comments, and what has already been reported.
+    /// Whitespace, a comment, or invalid text that has already been reported.
     Blank,
     /// A word without quotation marks.
     Word,
@@ -32,8 +32,7 @@ pub enum Kind {
     End,
 }
 
-/// Quotation marks of typesetting. Word processors and web pages put
-/// them where a file needs those of a keyboard.
+/// Typographic quotation marks, which word processors and web pages substitute for straight ones.
 pub(super) const TYPOGRAPHIC: [char; 11] = ['“', '”', '„', '‟', '‘', '’', '‚', '‹', '›', '«', '»'];
 
 impl Token {

@@ -2,7 +2,7 @@
 
 use super::span::Span;
 
-/// The content of a file or of the body of a stanza, in the order of the file.
+/// The contents of a file or a stanza body, in file order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Scope<'t> {
     /// The statements, including repeated ones.
@@ -10,7 +10,7 @@ pub struct Scope<'t> {
 }
 
 impl<'t> Scope<'t> {
-    /// The stanzas with this name, in upper or lower case.
+    /// The stanzas with this name, ignoring case.
     pub fn stanzas(&self, name: &str) -> impl Iterator<Item = &Stanza<'t>> {
         self.statements.iter().filter_map(move |statement| match statement {
             Statement::Stanza(stanza) if stanza.name.is(name) => Some(stanza),
@@ -18,7 +18,7 @@ impl<'t> Scope<'t> {
         })
     }
 
-    /// The options with this name, in upper or lower case.
+    /// The options with this name, ignoring case.
     pub fn options(&self, name: &str) -> impl Iterator<Item = &Assignment<'t>> {
         self.statements.iter().filter_map(move |statement| match statement {
             Statement::Option(option) if option.name.is(name) => Some(option),
@@ -27,7 +27,7 @@ impl<'t> Scope<'t> {
     }
 }
 
-/// A statement.
+/// An option, a stanza or an include.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Statement<'t> {
     /// `name = value`, or `name [ ... ]`
@@ -39,7 +39,7 @@ pub enum Statement<'t> {
 }
 
 impl<'t> Statement<'t> {
-    /// Its first word.
+    /// The statement's first word.
     pub fn name(&self) -> Word<'t> {
         match self {
             Self::Option(option) => option.name,
@@ -54,12 +54,12 @@ impl<'t> Statement<'t> {
 pub struct Word<'t> {
     /// The text without its quotation marks.
     pub text: &'t str,
-    /// Where it stands, with its quotation marks.
+    /// Its byte range, including any quotation marks.
     pub span: Span,
 }
 
 impl Word<'_> {
-    /// Whether this is `name`, in upper or lower case.
+    /// Whether the text equals `name`, ignoring case.
     pub fn is(&self, name: &str) -> bool {
         self.text.eq_ignore_ascii_case(name)
     }
@@ -68,25 +68,25 @@ impl Word<'_> {
 /// An option, or an entry of a dictionary: `name = value`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Assignment<'t> {
-    /// The name as it is written in the file.
+    /// The name as written in the file.
     pub name: Word<'t>,
-    /// The value.
+    /// The right-hand side.
     pub value: Value<'t>,
 }
 
-/// A value.
+/// The value of an option, a list item or a dictionary entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Value<'t> {
     /// A word, or quoted text.
     Text(Word<'t>),
     /// `( a "b" c )`
     List(Vec<Value<'t>>, Span),
-    /// `[ key = value ... ]`, in the order of the file.
+    /// `[ key = value ... ]`, in file order.
     Dictionary(Vec<Assignment<'t>>, Span),
 }
 
 impl Value<'_> {
-    /// Where it stands, with its brackets.
+    /// The value's byte range, including its brackets.
     pub fn span(&self) -> Span {
         match self {
             Self::Text(word) => word.span,
@@ -98,13 +98,13 @@ impl Value<'_> {
 /// `Name { ... }` or `Name "argument" { ... }`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stanza<'t> {
-    /// The name as it is written in the file.
+    /// The name as written in the file.
     pub name: Word<'t>,
-    /// The argument.
+    /// The word between the name and the opening brace.
     pub argument: Option<Word<'t>>,
-    /// The content of the braces.
+    /// The statements between the braces.
     pub body: Scope<'t>,
-    /// Where it stands, from its name to its closing brace.
+    /// Its byte range, from the name to the closing brace.
     pub span: Span,
 }
 
@@ -113,6 +113,6 @@ pub struct Stanza<'t> {
 pub struct Include<'t> {
     /// The word `include` or `readonly_include`.
     pub keyword: Word<'t>,
-    /// A file, a directory or a URI, as it is written in the file.
+    /// A file, directory or URI, as written in the file.
     pub path: Word<'t>,
 }

@@ -1,4 +1,4 @@
-//! The older file of the messaging bus, mbus.conf.
+//! Parses `mbus.conf`, the older configuration file of the messaging bus.
 
 use super::{Peer, Peers, PeersError, invalid, read_file};
 use crate::config::{Diagnostic, Kind, LexerLayout, Token, excerpt, tokens};
@@ -12,10 +12,10 @@ pub fn from_mbus(bytes: &[u8]) -> Result<Vec<Peer>, PeersError> {
     read_file("mbus.conf", bytes, read)
 }
 
-/// Reads the content of the file.
+/// Like [`from_mbus`], for text that is already decoded.
 ///
 /// # Errors
-/// The first thing that is wrong with it.
+/// The first error in the file.
 pub fn read(text: &str) -> Result<Vec<Peer>, Diagnostic> {
     let (tokens, unreadable) = tokens(text, LexerLayout::Ignored);
     if let Some(error) = unreadable.into_iter().next() {
@@ -39,30 +39,27 @@ fn segment(
 ) -> Result<(), Diagnostic> {
     let head = [tokens.next(), tokens.next()].map(|token| token.map(|token| token.kind));
     if head != [Some(Kind::Word), Some(Kind::Mark('{'))] {
-        return Err(invalid(start.span, "write Spread_Segment ADDRESS:PORT {"));
+        return Err(invalid(start.span, "expected `Spread_Segment ADDRESS:PORT {`"));
     }
     loop {
         let Some(name) = tokens.next().filter(|token| token.kind != Kind::End) else {
-            return Err(invalid(
-                start.span,
-                r#"the segment is never closed; write "}" at its end"#,
-            ));
+            return Err(invalid(start.span, "Spread_Segment is missing its closing `}`"));
         };
         match name.kind {
             Kind::Mark('}') => return Ok(()),
             Kind::Word => {}
             _ => {
                 let found = excerpt(name.text(text));
-                let message = format!(r#"expected the name of a node or "}}", found {found}"#);
+                let message = format!("expected a node name or `}}`, found {found}");
                 return Err(invalid(name.span, message));
             }
         }
-        // An address on another line is the name of the next machine.
+        // A word on a later line is the name of the next peer.
         let address =
             tokens.next().filter(|next| next.kind == Kind::Word && next.line == name.line);
         let Some(address) = address else {
             let name_text = excerpt(name.text(text));
-            let message = format!("write NAME ADDRESS; there is no address after {name_text}");
+            let message = format!("missing address after {name_text}");
             return Err(invalid(name.span, message));
         };
         peers.add(name.span, name.text(text), address.text(text))?;
@@ -79,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn members_of_all_segments_are_found_between_spreads_own_options() {
+    fn finds_peers_in_all_segments_and_ignores_other_options() {
         let text = concat!(
             "SocketPortReuse = on\nDebugFlags = { EXIT CONFIGURATION }\nEventTimeStamp\n",
             "# Subcluster: default => manager\n",
@@ -98,20 +95,22 @@ mod tests {
     }
 
     #[test]
-    fn faults_are_named_with_their_line() {
+    fn errors_include_the_line() {
         let message = |text: &str| from_mbus(text.as_bytes()).expect_err(text).to_string();
-        let head = "mbus.conf, line 1, column 1: write Spread_Segment ADDRESS:PORT {";
+        let head = "mbus.conf, line 1, column 1: expected `Spread_Segment ADDRESS:PORT {`";
         assert_eq!(message("Spread_Segment { a 10.0.0.1 }"), head);
         assert_eq!(message("Spread_Segment"), head);
         let unclosed = message("Spread_Segment 10.0.0.255:4803 {\n a 10.0.0.1\n");
-        assert!(unclosed.starts_with("mbus.conf, line 1, column 1: the segment is never closed"));
+        assert!(
+            unclosed
+                .starts_with("mbus.conf, line 1, column 1: Spread_Segment is missing its closing")
+        );
         let alone = message("Spread_Segment 10.0.0.255:4803 {\n a\n b 10.0.0.2\n}");
-        assert!(alone.starts_with(
-            "mbus.conf, line 2, column 2: write NAME ADDRESS; there is no address after \"a\""
-        ));
+        assert!(alone.starts_with("mbus.conf, line 2, column 2: missing address after \"a\""));
         let address = message("Spread_Segment 10.0.0.255:4803 {\n a 10/8\n}");
         assert!(
-            address.starts_with("mbus.conf, line 2, column 2: peer \"a\": \"10/8\" is no address")
+            address
+                .starts_with("mbus.conf, line 2, column 2: peer \"a\": invalid address \"10/8\"")
         );
     }
 }

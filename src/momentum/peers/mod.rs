@@ -1,4 +1,4 @@
-//! The machines of a cluster, from the files of the messaging bus in `conf/global`.
+//! Reads the cluster's peers from the messaging bus files in `conf/global`.
 
 mod mbus;
 mod msgc_server;
@@ -14,27 +14,26 @@ use super::config::{Code, Diagnostic, ParseError, Span, decode, excerpt};
 /// The names of the two files, in the order in which [`from_files`] expects them.
 pub const FILES: [&str; 2] = ["msgc_server.conf", "mbus.conf"];
 
-/// A machine of the cluster.
+/// A host in the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peer {
     /// The name, with or without a domain.
     pub name: String,
-    /// The address. A port is an extension of this program.
+    /// The address. Specifying a port is our extension to the format.
     pub address: Address,
 }
 
-/// Why the machines cannot be read.
+/// An error in the list of peers.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{file}, {fault}")]
 pub struct PeersError {
     /// The name of the file: `msgc_server.conf` or `mbus.conf`.
     pub file: &'static str,
-    /// What is wrong, and where.
+    /// The error and its position.
     pub fault: ParseError,
 }
 
-/// Reads the machines from these files. If there is a msgc_server.conf, the older mbus.conf is
-/// ignored.
+/// Parses the peers from `msgc_server.conf`, or from the older `mbus.conf` if the former does not exist.
 ///
 /// # Errors
 /// Like [`from_msgc_server`] and [`from_mbus`].
@@ -49,7 +48,7 @@ pub fn from_files(
     }
 }
 
-/// Reads a file by `read`, which returns the first thing that is wrong with it.
+/// Decodes a file and parses it with `read`, which returns the first error.
 fn read_file(
     file: &'static str,
     bytes: &[u8],
@@ -64,11 +63,10 @@ fn invalid(span: Span, message: impl Into<String>) -> Diagnostic {
     Diagnostic::error(span, Code::InvalidPeers, message)
 }
 
-/// The machines that have been read so far.
+/// The peers parsed so far.
 ///
-/// A repeated line counts once, because an mbus.conf with several subclusters repeats them. Two
-/// addresses for one name are refused: a line that was copied and only half edited would silently
-/// remove a member from the cluster.
+/// Duplicate lines count once, because an mbus.conf with several subclusters repeats them. Two addresses for one name
+/// are rejected: a line that was copied and only partly edited would silently remove a member from the cluster.
 #[derive(Default)]
 struct Peers {
     peers: Vec<Peer>,
@@ -82,7 +80,7 @@ impl Peers {
         match self.known.insert(name.to_ascii_lowercase(), address.clone()) {
             None => self.peers.push(Peer { name: name.to_owned(), address }),
             Some(known) if known == address => {}
-            Some(known) => return Err(error(format!("its address above is {known}; keep one"))),
+            Some(known) => return Err(error(format!("already listed with address {known}"))),
         }
         Ok(())
     }
@@ -101,21 +99,21 @@ mod tests {
     }
 
     #[test]
-    fn the_newer_file_wins_even_over_a_broken_older_one() {
+    fn msgc_server_conf_takes_precedence_over_an_invalid_mbus_conf() {
         assert_eq!(names(Some(MSGC_SERVER), Some(b"Spread_Segment")), ["a"]);
         assert_eq!(names(None, Some(MBUS)), ["b"]);
         assert!(names(None, None).is_empty());
     }
 
     #[test]
-    fn a_repeated_peer_counts_once_and_a_contradiction_is_an_error() {
+    fn duplicate_peer_counts_once_and_conflicting_addresses_are_rejected() {
         let twice = b"msgc_server { peers = [ a = 192.0.2.1 A = 192.0.2.1 ] }";
         assert_eq!(names(Some(twice), None), ["a"]);
         let error = from_msgc_server(b"msgc_server { peers = [ a = 192.0.2.1 A = 192.0.2.2 ] }");
         let message = error.expect_err("two addresses").to_string();
         assert_eq!(
             message,
-            "msgc_server.conf, line 1, column 39: peer \"A\": its address above is 192.0.2.1; keep one"
+            "msgc_server.conf, line 1, column 39: peer \"A\": already listed with address 192.0.2.1"
         );
     }
 }

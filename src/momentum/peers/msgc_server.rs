@@ -1,9 +1,9 @@
-//! The file of the messaging bus, msgc_server.conf.
+//! Parses `msgc_server.conf`, the configuration file of the messaging bus.
 
 use super::{Peer, Peers, PeersError, invalid, read_file};
 use crate::config::{Assignment, Diagnostic, Value, parse};
 
-/// Reads the dictionary `peers` of every stanza `msgc_server`. Includes are not followed.
+/// Parses the `peers` dictionary of every `msgc_server` stanza. Includes are not followed.
 ///
 /// # Errors
 /// If the file or an address is invalid, or a name has two addresses.
@@ -11,10 +11,10 @@ pub fn from_msgc_server(bytes: &[u8]) -> Result<Vec<Peer>, PeersError> {
     read_file("msgc_server.conf", bytes, read)
 }
 
-/// Reads the content of the file.
+/// Like [`from_msgc_server`], for text that is already decoded.
 ///
 /// # Errors
-/// The first thing that is wrong with it.
+/// The first error in the file.
 pub fn read(text: &str) -> Result<Vec<Peer>, Diagnostic> {
     let syntax = parse(text);
     if let Some(error) = syntax.diagnostics.into_iter().next() {
@@ -31,7 +31,7 @@ pub fn read(text: &str) -> Result<Vec<Peer>, Diagnostic> {
 
 fn add_all(option: &Assignment<'_>, peers: &mut Peers) -> Result<(), Diagnostic> {
     let wrong = |place: &Assignment<'_>| {
-        invalid(place.name.span, r#"write peers = [ NAME = "ADDRESS" ... ]"#)
+        invalid(place.name.span, "expected `peers = [ NAME = \"ADDRESS\" ... ]`")
     };
     let Value::Dictionary(entries, _) = &option.value else {
         return Err(wrong(option));
@@ -64,17 +64,18 @@ mod tests {
     }
 
     #[test]
-    fn errors_name_the_file_the_place_and_the_peer() {
+    fn errors_name_the_file_position_and_peer() {
         let message = |text: &str| from_msgc_server(text.as_bytes()).expect_err(text).to_string();
         assert_eq!(
             message("msgc_server {\n  peers = ( a b )\n}"),
-            "msgc_server.conf, line 2, column 3: write peers = [ NAME = \"ADDRESS\" ... ]"
+            "msgc_server.conf, line 2, column 3: expected `peers = [ NAME = \"ADDRESS\" ... ]`"
         );
         assert!(message("msgc_server { peers = [\n a = \"10.0.0.1:x\" ] }").starts_with(
-            "msgc_server.conf, line 2, column 2: peer \"a\": \"10.0.0.1:x\" is no address"
+            "msgc_server.conf, line 2, column 2: peer \"a\": invalid address \"10.0.0.1:x\""
         ));
         assert!(
-            message("msgc_server { peers = [ a = ( b ) ] }").contains("column 25: write peers =")
+            message("msgc_server { peers = [ a = ( b ) ] }")
+                .contains("column 25: expected `peers =")
         );
         assert!(message("msgc_server {").starts_with("msgc_server.conf, line 1, column 13: "));
     }

@@ -1,4 +1,4 @@
-//! The packaged templates must pass the checks of the repository to which they are committed.
+//! The packaged templates must pass the validation that runs when they are committed.
 
 use super::config::{Scope, Statement, Value, parse};
 use super::peers::from_msgc_server;
@@ -30,7 +30,7 @@ fn read(name: &str) -> Scope<'static> {
 fn every_sample_is_valid_and_includes_only_samples() {
     for (name, _) in SAMPLES {
         let scope = read(name);
-        assert!(!scope.statements.is_empty(), "{name} says nothing");
+        assert!(!scope.statements.is_empty(), "{name} is empty");
         for statement in &scope.statements {
             if let Statement::Include(include) = statement {
                 assert!(
@@ -43,7 +43,7 @@ fn every_sample_is_valid_and_includes_only_samples() {
 }
 
 #[test]
-fn the_sample_server_takes_mail_and_spools_it() {
+fn sample_server_accepts_and_spools_mail() {
     let ecelerity = read("ecelerity.conf");
     let listener = ecelerity.stanzas("ESMTP_Listener").next().expect("a listener");
     let listen = listener.body.stanzas("Listen").next().expect("a socket");
@@ -53,7 +53,7 @@ fn the_sample_server_takes_mail_and_spools_it() {
 }
 
 #[test]
-fn the_sample_cluster_is_this_machine_alone() {
+fn sample_cluster_contains_only_localhost() {
     let peers = from_msgc_server(MSGC_SERVER.as_bytes()).expect("valid");
     let names: Vec<_> = peers.iter().map(|peer| peer.name.as_str()).collect();
     assert_eq!(names, ["localhost"]);

@@ -1,4 +1,4 @@
-//! Each mistake is reported once, in the line in which it was made.
+//! Each syntax error is reported once, on the line that causes it.
 
 use super::*;
 
@@ -13,7 +13,7 @@ fn assert_found(code: Code, line: usize, text: &str) {
 }
 
 #[test]
-fn a_missing_closing_bracket_is_found_where_it_was_opened() {
+fn unclosed_bracket_is_reported_at_its_opening() {
     let at = |line, text| assert_found(Code::UnclosedBracket, line, text);
     at(2, "A {\n  B 1 {\n    c = 1\n  B 2 {\n    c = 2\n  }\n}\nD = 1\n");
     at(1, "A {\n  B {\n    c = 1\n  }\n\nD {\n  c = 1\n}\n");
@@ -26,7 +26,7 @@ fn a_missing_closing_bracket_is_found_where_it_was_opened() {
 }
 
 #[test]
-fn a_missing_opening_bracket_is_found_before_what_it_opens() {
+fn missing_opening_bracket_is_reported_before_the_contents() {
     let at = |line, text| assert_found(Code::MissingOpeningBrace, line, text);
     at(2, "a = 1\nB \"c\"\n  d = 1\n}\n");
     at(2, "A {\n  B \"c\"\n    d = 1\n  }\n}\ne = 1\n");
@@ -37,7 +37,7 @@ fn a_missing_opening_bracket_is_found_before_what_it_opens() {
 }
 
 #[test]
-fn a_bracket_too_many_is_found_by_its_indentation() {
+fn extra_closing_bracket_is_located_by_indentation() {
     let at = |line, text| assert_found(Code::UnopenedBracket, line, text);
     at(3, "A {\n}\n}\n");
     at(5, "A {\n  B {\n    c = 1\n  }\n  }\n  d = 1\n}\n");
@@ -45,7 +45,7 @@ fn a_bracket_too_many_is_found_by_its_indentation() {
 }
 
 #[test]
-fn a_bracket_of_another_kind_is_found() {
+fn mismatched_bracket_is_reported() {
     let at = |line, text| assert_found(Code::WrongBracket, line, text);
     at(1, "a = ( 1 ]\n");
     at(3, "A {\n  b = 1\n)\nc = 1\n");
@@ -57,7 +57,7 @@ fn a_bracket_of_another_kind_is_found() {
 }
 
 #[test]
-fn a_missing_quotation_mark_is_found_in_its_line() {
+fn missing_quotation_mark_is_reported_on_its_line() {
     let at = |line, text| assert_found(Code::UnclosedQuote, line, text);
     at(2, "A {\n  b = \"1\n  c = \"2\"\n  D \"e\" {\n    f = 1\n  }\n}\n");
     at(1, "A \"b {\n  c = 1\n}\n");
@@ -70,23 +70,23 @@ fn a_missing_quotation_mark_is_found_in_its_line() {
 }
 
 #[test]
-fn values_that_need_quotation_marks_are_shown_with_them() {
+fn help_shows_an_unquoted_value_in_quotes() {
     for value in ["4.3 is out", "%{user}@%{domain}", "ldap://x?a=b", "f(x)", "a=b\""] {
         let text = format!("A {{\n  b = {value}\n  c = 1\n}}\n");
         let diagnostics = parse(&text).diagnostics;
         let help = diagnostics[0].help.as_deref().unwrap_or_default();
-        assert_eq!(help, format!("write \"{}\"", value.trim_end_matches('"')));
+        assert_eq!(help, format!("quote the value: \"{}\"", value.trim_end_matches('"')));
         assert_found(Code::UnquotedValue, 2, &text);
     }
 }
 
 #[test]
-fn the_help_is_for_what_was_probably_meant() {
+fn help_suggests_the_likely_intent() {
     for (text, expected) in [
-        ("inlcude \"a.conf\"\nb = 1\n", "write include \"a.conf\""),
+        ("inlcude \"a.conf\"\nb = 1\n", "did you mean `include \"a.conf\"`?"),
         (
             "a = 10.0.0.1 10.0.0.2\nb = 1\n",
-            "several values stand in parentheses: ( 10.0.0.1 10.0.0.2 )",
+            "enclose a list in parentheses: `( 10.0.0.1 10.0.0.2 )`",
         ),
     ] {
         assert_eq!(parse(text).diagnostics[0].help.as_deref(), Some(expected));
@@ -94,7 +94,7 @@ fn the_help_is_for_what_was_probably_meant() {
 }
 
 #[test]
-fn habits_from_other_languages_are_known() {
+fn syntax_from_other_languages_is_recognized() {
     for (code, line, text) in [
         (Code::Comma, 1, "a = ( \"b\", \"c\" )\n"),
         (Code::Comma, 1, "a = ( b, c )\n"),
@@ -121,7 +121,7 @@ fn habits_from_other_languages_are_known() {
 }
 
 #[test]
-fn what_is_missing_in_a_statement_is_named() {
+fn missing_part_of_a_statement_is_identified() {
     for (code, line, text) in [
         (Code::MissingEquals, 1, "a 1\nb = 1\n"),
         (Code::MissingEquals, 1, "a ( 1 2 )\nb = 1\n"),
@@ -143,7 +143,7 @@ fn what_is_missing_in_a_statement_is_named() {
 }
 
 #[test]
-fn characters_that_look_like_others_are_found() {
+fn lookalike_characters_are_reported() {
     assert_found(Code::TypographicQuote, 1, "a = “b c”\nd = 1\n");
     assert_found(Code::TypographicQuote, 2, "a = 1\nd = b”\n");
     assert_found(Code::InvisibleCharacter, 2, "A {\n\u{a0}\u{a0}b\u{a0}= 1\n}\n");
@@ -152,14 +152,14 @@ fn characters_that_look_like_others_are_found() {
 }
 
 #[test]
-fn a_conflict_is_reported_once() {
+fn merge_conflict_is_reported_once() {
     let text = "a = 1\n<<<<<<< mine\nb = 1\n=======\nb = 2\n>>>>>>> theirs\nc = 1\n";
     assert_found(Code::ConflictMarker, 2, text);
     assert_found(Code::ConflictMarker, 2, "a = 1\n>>>>>>> theirs\nb = 1\n");
 }
 
 #[test]
-fn all_mistakes_of_a_file_are_found_at_once() {
+fn all_errors_in_a_file_are_reported_in_one_run() {
     let text = "a = 1;\nB {\n  c 2\n  d = e f\n}\nG =\nh = “i”\n";
     let codes = [Code::Semicolon, Code::MissingEquals, Code::UnquotedValue, Code::MissingValue];
     let expected = codes.into_iter().zip([1, 3, 4, 6]).chain([(Code::TypographicQuote, 7)]);

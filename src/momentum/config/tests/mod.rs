@@ -1,4 +1,4 @@
-//! The syntax of files that are valid, and of any text.
+//! Parsing of valid files, and properties that hold for any input.
 
 mod mistakes;
 
@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// The scope of a valid file.
+/// Parses a file that must be valid.
 fn read(text: &str) -> Scope<'_> {
     let syntax = parse(text);
     assert_eq!(messages(&syntax, text), [""; 0], "{text}");
@@ -59,7 +59,7 @@ fn options_stanzas_and_includes_nest() {
 }
 
 #[test]
-fn the_layout_of_a_valid_file_is_its_authors_business() {
+fn layout_does_not_affect_a_valid_file() {
     for text in [
         "a { b {\nc = 1 }\n}\nd\n=\n5",
         "Domain \"x\"\n{\n}\n  a = 1\nb = 2",
@@ -73,7 +73,7 @@ fn the_layout_of_a_valid_file_is_its_authors_business() {
 }
 
 #[test]
-fn brackets_nest_to_the_limit_and_no_deeper() {
+fn nesting_depth_is_limited() {
     let nested = |depth: usize| format!("{}{}", "a {\n".repeat(depth), "}".repeat(depth));
     read(&nested(MAX_DEPTH));
     let text = nested(MAX_DEPTH + 1);
@@ -87,15 +87,14 @@ fn brackets_nest_to_the_limit_and_no_deeper() {
 }
 
 #[test]
-fn messages_show_only_the_beginning_of_a_long_text() {
+fn messages_truncate_long_text() {
     let text = format!("a = 'b' '{}' }}", "x\n".repeat(5000));
     for message in messages(&parse(&text), &text) {
         assert!(message.len() < 250 && !message.contains('\n'), "{message}");
     }
 }
 
-/// Writes a tree in the syntax of the files, with quotation marks around all text that may have
-/// them.
+/// A generated syntax tree. It prints with quotation marks wherever they are allowed.
 #[derive(Clone, Debug)]
 enum Written {
     Text(String),
@@ -164,8 +163,7 @@ fn any_name() -> impl Strategy<Value = String> {
     })
 }
 
-/// Any text that does not contain both kinds of quotation marks: the syntax cannot express such
-/// text.
+/// The syntax cannot express a string that contains both kinds of quotation marks.
 fn any_text() -> impl Strategy<Value = String> {
     prop_oneof!["[^\"]{0,12}", "[^']{0,12}"]
 }
@@ -192,7 +190,7 @@ fn any_statement() -> impl Strategy<Value = Written> {
     })
 }
 
-/// Nearly valid files find more faults than random text.
+/// Nearly valid files find more bugs than random text.
 fn any_tokens() -> impl Strategy<Value = String> {
     let tokens = vec![
         "a",
@@ -229,7 +227,7 @@ fn any_tokens() -> impl Strategy<Value = String> {
 
 proptest! {
     #[test]
-    fn a_printed_tree_is_read_back_as_it_was(statements in prop::collection::vec(any_statement(), 0..5)) {
+    fn printed_tree_round_trips(statements in prop::collection::vec(any_statement(), 0..5)) {
         let printed: String = statements.iter().map(Written::print).collect();
         let syntax = parse(&printed);
         prop_assert_eq!(messages(&syntax, &printed), [""; 0], "{}", printed);
@@ -237,7 +235,7 @@ proptest! {
     }
 
     #[test]
-    fn every_byte_is_in_a_token_and_every_mistake_in_the_file(
+    fn tokens_cover_the_file_and_error_spans_are_in_bounds(
         text in prop_oneof![any::<String>(), any_tokens()],
     ) {
         let syntax = parse(&text);
@@ -249,7 +247,7 @@ proptest! {
     }
 
     #[test]
-    fn bytes_that_are_no_utf8_are_reported(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+    fn invalid_utf8_is_reported(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         let (text, found) = decode(&bytes);
         prop_assert_eq!(found.is_empty(), std::str::from_utf8(&bytes).is_ok());
         prop_assert!(found.iter().all(|found| text.get(found.span.start..found.span.end).is_some()));
