@@ -1,7 +1,7 @@
-//! One function for each fuzz target below `fuzz/`. Each takes any bytes and must return.
+//! One function for each fuzz target in `fuzz/`. Each must accept arbitrary bytes without panicking or hanging.
 //!
-//! This module exists only in tests and in builds for the fuzzer, which set `cfg(fuzzing)`. Parsers that are
-//! private to a folder are called from the module `fuzzing` of that folder.
+//! This module is compiled only for tests and with `cfg(fuzzing)`. A crate's private parsers are called through its
+//! own `fuzzing` module.
 
 use std::io;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use ecconfigd_settings::{Settings, ValidationSettings};
 pub use ecconfigd_subversion::import::svn_dump;
 use ecconfigd_validation::{self as validation, Examined, Files, Format, Site, human, judge_all};
 
-/// Packet lines that have been read are the same when they are written and read again.
+/// Parsed pkt-lines round-trip.
 pub fn pkt_line(data: &[u8]) {
     let mut reader = PktReader::new(data);
     while let Ok(Some(line)) = reader.read_raw() {
@@ -33,7 +33,7 @@ pub fn pkt_line(data: &[u8]) {
     }
 }
 
-/// The body of a request to `git-upload-pack`, in version 0 and in version 2, and the negotiation.
+/// Parses a `git-upload-pack` request in protocol versions 0 and 2, and runs the negotiation.
 pub fn fetch_request(data: &[u8]) {
     let cut = ShallowUpdate { shallow: vec![Id::ZERO], unshallow: vec![Id::ZERO] };
     if let Ok(Some((request, end))) = protocol::parse_fetch_v0(data) {
@@ -57,14 +57,14 @@ pub fn fetch_request(data: &[u8]) {
     }
 }
 
-/// The commands before a pushed pack. What follows them must be left unread.
+/// Parses the commands that precede a pushed pack. The pack itself must remain unread.
 pub fn push_request(data: &[u8]) {
     let Ok((request, rest)) = PushRequest::parse(data) else { return };
     assert!(data.ends_with(rest));
     assert!(request.commands.iter().all(|command| !command.name.contains(char::is_control)));
 }
 
-/// A file of the mail server's configuration. Every byte is in a token, and every mistake in the file.
+/// Parses a mail server configuration file. The tokens must cover the file, and all error spans must be in bounds.
 pub fn config(data: &[u8]) {
     let (text, _) = config::decode(data);
     let syntax = config::parse(&text);
@@ -77,8 +77,7 @@ pub fn config(data: &[u8]) {
     assert!(Settings::parse(data).is_err() || !has_mistakes);
 }
 
-/// A file of any format that is checked, and the files of a subcluster that consists of it. The first byte is
-/// the format.
+/// Validates a subcluster that consists of one file. The first byte selects the file's format.
 pub fn examine(data: &[u8]) {
     const PATHS: [&str; 9] = [
         "default/ecelerity.conf",
@@ -91,7 +90,7 @@ pub fn examine(data: &[u8]) {
         "default/cluster.boot",
         "default/environment",
     ];
-    // libFuzzer's hook aborts on every panic, even on one of the Lua parser that is caught.
+    // libFuzzer's hook aborts on every panic, including the Lua parser's panics that we catch.
     #[cfg(fuzzing)]
     {
         static HOOK: std::sync::Once = std::sync::Once::new();
@@ -99,7 +98,7 @@ pub fn examine(data: &[u8]) {
     }
     let Some((&number, content)) = data.split_first() else { return };
     let file = OneFile { path: PATHS[usize::from(number) % PATHS.len()], content };
-    let site = Site::read(&file).expect("nothing is read from a disk");
+    let site = Site::read(&file).expect("the files are in memory");
     let report = judge_all(&site, &ValidationSettings::default());
     let (text, _) = config::decode(content);
     for found in &report.diagnostics {
@@ -154,10 +153,10 @@ impl ObjectLookup for SomeObjects {
     }
 }
 
-/// What the server answers is made of whole packet lines.
+/// Asserts that a response consists of complete pkt-lines.
 fn read_all(lines: &[u8]) {
     let mut reader = PktReader::new(lines);
-    while reader.read().expect("an answer has whole packet lines").is_some() {}
+    while reader.read().expect("a response has only complete pkt-lines").is_some() {}
 }
 
 #[cfg(test)]

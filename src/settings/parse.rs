@@ -1,4 +1,4 @@
-//! Parses and validates the settings file. The syntax is that of the mail server's configuration.
+//! Parses and validates the settings file, which uses the mail server's configuration syntax.
 
 use std::collections::HashSet;
 
@@ -16,22 +16,22 @@ use crate::{
 
 /// Maximum size of the file, in bytes.
 pub const MAX_SETTINGS_SIZE: usize = 1 << 20;
-/// Maximum number of receivers: each has a copy of an event in the log.
+/// Maximum number of receivers. The replicated log holds a copy of each event per receiver.
 const MAX_RECEIVERS: usize = 16;
-/// Maximum number of characters that a message quotes of a name.
+/// Names in messages are truncated to this many characters.
 const MAX_QUOTED: usize = 40;
 
 /// Why a version of the file cannot be used. Displays the first error with its line.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{first}")]
 pub struct InvalidSettings {
-    /// All errors, in the order of the file. Never empty.
+    /// All errors, in file order. Never empty.
     pub errors: Vec<Diagnostic>,
     first: String,
 }
 
 impl InvalidSettings {
-    /// The error of a file with more than [`MAX_SETTINGS_SIZE`] bytes.
+    /// The error for a file larger than [`MAX_SETTINGS_SIZE`].
     pub fn too_large() -> Self {
         Self::whole_file(format!(
             "the settings file is larger than {} MiB",
@@ -45,18 +45,18 @@ impl InvalidSettings {
 }
 
 impl Settings {
-    /// Parses what a commit has at the path of the file. No file is the same as an empty one.
+    /// Parses the file as stored in a commit. A missing file counts as empty.
     ///
     /// # Errors
-    /// Those of [`Self::parse`], and if it is not a regular file.
+    /// If it is not a regular file, or if [`Self::parse`] fails.
     pub fn from_file(file: &CommittedFile) -> Result<Self, InvalidSettings> {
         match file {
             CommittedFile::Missing => Ok(Self::default()),
             CommittedFile::Content(content) => Self::parse(content),
             CommittedFile::TooLarge => Err(InvalidSettings::too_large()),
-            CommittedFile::NotRegular => {
-                Err(InvalidSettings::whole_file("the settings must be a regular file".to_owned()))
-            }
+            CommittedFile::NotRegular => Err(InvalidSettings::whole_file(
+                "the settings file must be a regular file".to_owned(),
+            )),
         }
     }
 
@@ -122,20 +122,17 @@ impl Reader<'_> {
                     let argument = stanza.argument.map(|word| word.text);
                     (!seen.insert((keyword, argument))).then(|| {
                         let argument = argument.map(|it| format!(" {it:?}")).unwrap_or_default();
-                        invalid(
-                            name.span,
-                            format!("there is another {}{argument} above", name.text),
-                        )
+                        invalid(name.span, format!("duplicate stanza {}{argument}", name.text))
                     })
                 }
                 (_, Some(keyword)) => Some(
-                    invalid(name.span, format!("{keyword} is a stanza"))
-                        .with_help(format!("write {keyword} {{ ... }}")),
+                    invalid(name.span, format!("{keyword} is a stanza, not an option"))
+                        .with_help(format!("use `{keyword} {{ ... }}`")),
                 ),
                 (Statement::Option(option), None)
                     if ClusterSettings::DECLARATION.option(name.text).is_some() =>
                 {
-                    // Such an option may be repeated, and a line with its default does not undo another line.
+                    // Top-level options may be repeated. Setting the default does not undo an earlier line.
                     let mut alone = ClusterSettings::default();
                     match alone.set(option) {
                         Ok(()) if alone != ClusterSettings::default() => cluster.set(option).err(),
@@ -158,11 +155,12 @@ impl Reader<'_> {
                 (statement, declaration.option(name.text))
             else {
                 let names = declaration.options.iter().map(|option| option.name);
-                self.errors.push(unknown(name, names.collect(), declaration.keyword));
+                let context = format!(" in stanza {}", declaration.keyword);
+                self.errors.push(unknown(name, names.collect(), &context));
                 continue;
             };
             if !seen.insert(known) {
-                self.errors.push(invalid(name.span, format!("{known} is set twice")));
+                self.errors.push(invalid(name.span, format!("{known} is set more than once")));
             }
             self.errors.extend(options.set(option).err());
         }
@@ -190,8 +188,10 @@ impl Reader<'_> {
         for stanza in self.file.stanzas("webhook").chain(self.file.stanzas("mail")) {
             let (name, span) = (name_of(stanza), stanza.name.span);
             if receivers.len() == MAX_RECEIVERS {
-                self.errors
-                    .push(invalid(span, format!("there can be {MAX_RECEIVERS} receivers at most")));
+                self.errors.push(invalid(
+                    span,
+                    format!("too many webhook and mail stanzas (the limit is {MAX_RECEIVERS})"),
+                ));
                 break;
             }
             let channel = match stanza.name.is("mail") {
@@ -201,13 +201,13 @@ impl Reader<'_> {
             let has = |option| stanza.body.options(option).next().is_some();
             let error = match channel {
                 _ if receivers.iter().any(|it| it.name == name) => {
-                    Some("another receiver has this name")
+                    Some("another webhook or mail stanza has the same name")
                 }
                 EventChannel::Mail(_) if items(stanza, "to").is_empty() => {
-                    Some("a mail needs to = ( \"ADDRESS\" )")
+                    Some("stanza mail requires `to = ( \"ADDRESS\" )`")
                 }
                 EventChannel::Webhook(_) if has("url") == has("url_file") => {
-                    Some("a webhook needs either url or url_file")
+                    Some("stanza webhook requires either url or url_file")
                 }
                 _ => None,
             };
@@ -217,17 +217,20 @@ impl Reader<'_> {
         receivers
     }
 
-    /// Without its name the stanza would have no effect, and with an empty list it would lock everybody out.
+    /// Without a name the stanza would have no effect, and with an empty list it would lock everyone out.
     fn require_name_and_list(&mut self, keyword: &str, name: &str, option: &str, item: &str) {
         let stanzas = self.file.stanzas(keyword);
         for stanza in stanzas.filter(|it| it.argument.is_none() || items(it, option).is_empty()) {
-            let message = format!("{keyword} needs a {} and {option}", name.to_lowercase());
-            let help = format!("write {keyword} {name:?} {{ {option} = ( {item:?} ) }}");
+            let message = format!(
+                "stanza {keyword} requires a {} and a list of {option}",
+                name.to_lowercase()
+            );
+            let help = format!("use `{keyword} {name:?} {{ {option} = ( {item:?} ) }}`");
             self.errors.push(invalid(stanza.name.span, message).with_help(help));
         }
     }
 
-    /// A wave that is neither a share nor a group would be empty, and the next wave would start at once.
+    /// A wave that is neither a percentage nor a group would be empty, so the next wave would start immediately.
     fn require_groups(&mut self, settings: &Settings) {
         let groups: HashSet<&str> = settings.groups.iter().map(|(name, _)| name.as_str()).collect();
         for wave in self.file.stanzas("rollout").flat_map(|rollout| items(rollout, "waves")) {
@@ -236,10 +239,10 @@ impl Reader<'_> {
             {
                 let word = format!("{word:.MAX_QUOTED$}");
                 let help = format!(
-                    "write a share of the nodes, such as \"10%\", or add group {word:?} {{ nodes = ( \"NAME\" ) }}"
+                    "use a percentage such as \"10%\", or add `group {word:?} {{ nodes = ( \"NAME\" ) }}`"
                 );
                 self.errors.push(
-                    invalid(wave.span(), format!("there is no group {word:?}")).with_help(help),
+                    invalid(wave.span(), format!("undefined group {word:?}")).with_help(help),
                 );
             }
         }
@@ -252,9 +255,9 @@ impl Reader<'_> {
             self.errors.push(
                 invalid(
                     option.name.span,
-                    "nobody could commit any more, because there is no signer",
+                    "signatures are required but no signer is defined, so every commit would be rejected",
                 )
-                .with_help("add signer \"NAME\" { keys = ( \"ssh-ed25519 AAAA...\" ) }"),
+                .with_help("add `signer \"NAME\" { keys = ( \"ssh-ed25519 AAAA...\" ) }`"),
             );
         }
     }
@@ -264,7 +267,7 @@ fn name_of(stanza: &Stanza<'_>) -> String {
     stanza.argument.unwrap_or(stanza.name).text.to_owned()
 }
 
-/// The items of a list option; none if it is missing or not a list.
+/// The items of a list option. Empty if the option is missing or is not a list.
 fn items<'a>(stanza: &'a Stanza<'a>, option: &str) -> &'a [Value<'a>] {
     match stanza.body.options(option).next().map(|option| &option.value) {
         Some(Value::List(values, _)) => values,
@@ -274,17 +277,17 @@ fn items<'a>(stanza: &'a Stanza<'a>, option: &str) -> &'a [Value<'a>] {
 
 fn unknown_at_top_level(name: Word<'_>) -> Diagnostic {
     let options = ClusterSettings::DECLARATION.options.iter().map(|option| option.name);
-    let error =
-        unknown(name, STANZAS.iter().map(|it| it.keyword).chain(options).collect(), "this file");
+    let error = unknown(name, STANZAS.iter().map(|it| it.keyword).chain(options).collect(), "");
     match STANZAS.iter().find(|stanza| stanza.option(name.text).is_some()) {
-        Some(stanza) => {
-            error.with_help(format!("write {} {{ {} = ... }}", stanza.keyword, name.text))
-        }
+        Some(stanza) => error.with_help(format!(
+            "move it into its stanza: `{} {{ {} = ... }}`",
+            stanza.keyword, name.text
+        )),
         None => error,
     }
 }
 
-fn unknown(name: Word<'_>, known: Vec<&str>, place: &str) -> Diagnostic {
+fn unknown(name: Word<'_>, known: Vec<&str>, context: &str) -> Diagnostic {
     let written = format!("{:.MAX_QUOTED$}", name.text);
     let lower = written.to_ascii_lowercase();
     let help = match known.iter().map(|it| (strsim::osa_distance(&lower, it), it)).min() {
@@ -293,7 +296,7 @@ fn unknown(name: Word<'_>, known: Vec<&str>, place: &str) -> Diagnostic {
         }
         _ => format!("there is {}", known.join(", ")),
     };
-    invalid(name.span, format!("{place} has no {written:?}")).with_help(help)
+    invalid(name.span, format!("unknown setting {written:?}{context}")).with_help(help)
 }
 
 #[cfg(test)]
@@ -310,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn a_subcluster_has_its_own_options_and_otherwise_those_for_all() {
+    fn subcluster_stanza_overrides_the_cluster_wide_one() {
         let settings = valid(
             r#"validation "west" { errors = off warnings = refuse }
             validation { errors = warn  ignore = ( "west/scripts/*" )  allow_unknown = ( my_module ) }
@@ -348,36 +351,39 @@ mod tests {
     }
 
     #[test]
-    fn an_error_has_its_position_and_a_fix() {
+    fn errors_include_a_position_and_a_fix() {
         for (text, expected) in [
             (
                 "validaton { }",
-                "line 1, column 1: this file has no \"validaton\"; did you mean validation?",
+                "line 1, column 1: unknown setting \"validaton\"; did you mean validation?",
             ),
             (
                 "validation = off",
-                "line 1, column 1: validation is a stanza; write validation { ... }",
+                "line 1, column 1: validation is a stanza, not an option; use `validation { ... }`",
             ),
             (
                 "validation {\n error = off }",
-                "line 2, column 2: validation has no \"error\"; did you mean errors?",
+                "line 2, column 2: unknown setting \"error\" in stanza validation; did you mean errors?",
             ),
             (
                 "validation { errors = no }",
-                "line 1, column 23: errors is one of refuse, warn, off; write errors = refuse",
+                "line 1, column 23: errors must be one of refuse, warn, off; for example, `errors = refuse`",
             ),
             (
                 "validation { ignore = a }",
-                "line 1, column 23: ignore is a list of texts; write ignore = ( \"ONE\" \"ANOTHER\" )",
+                "line 1, column 23: ignore must be a list of strings; for example, `ignore = ( \"a\" \"b\" )`",
             ),
-            ("validation { errors = off errors = warn }", "line 1, column 27: errors is set twice"),
+            (
+                "validation { errors = off errors = warn }",
+                "line 1, column 27: errors is set more than once",
+            ),
             (
                 "validation \"a\" { } validation \"a\" { }",
-                "line 1, column 20: there is another validation \"a\" above",
+                "line 1, column 20: duplicate stanza validation \"a\"",
             ),
             (
                 "freeze = yes",
-                "line 1, column 1: this file has no \"freeze\"; write rollout { freeze = ... }",
+                "line 1, column 1: unknown setting \"freeze\"; move it into its stanza: `rollout { freeze = ... }`",
             ),
         ] {
             assert_eq!(error(text), expected);
@@ -386,34 +392,34 @@ mod tests {
         for value in ["0", "601", "soon", "( 1 )", "99999999999999999999999"] {
             assert_eq!(
                 error(&format!("nodes {{ confirm = {value} }}")),
-                "line 1, column 19: confirm is a number from 1 to 600; write confirm = 60"
+                "line 1, column 19: confirm must be a number from 1 to 600; for example, `confirm = 60`"
             );
         }
     }
 
     #[test]
-    fn a_rule_that_has_no_effect_or_locks_everybody_out_is_an_error() {
+    fn ineffective_and_locking_rules_are_rejected() {
         for (text, expected) in [
-            ("shared_node_password = no", "is one of on, off"),
-            ("signatures = required", "there is no signer"),
+            ("shared_node_password = no", "must be one of on, off"),
+            ("signatures = required", "no signer is defined"),
             ("signer \"a\" { keys = ( \"ssh-ed25519 x\" ) }", "SSH public keys"),
-            ("writers \"*\" { }", "needs a pattern and accounts"),
-            ("writers { accounts = ( admin ) }", "needs a pattern and accounts"),
-            ("mail { }", "a mail needs to"),
+            ("writers \"*\" { }", "requires a pattern and a list of accounts"),
+            ("writers { accounts = ( admin ) }", "requires a pattern and a list of accounts"),
+            ("mail { }", "stanza mail requires `to"),
             ("webhook { }", "either url or url_file"),
             ("webhook { url = \"http://example.com\" }", "https://HOST/PATH"),
             ("webhook { url = \"https://a:b@example.com\" }", "without a password"),
             (
                 "webhook \"a\" { url_file = \"/a\" } mail \"a\" { to = ( \"a@b.c\" ) }",
-                "has this name",
+                "has the same name",
             ),
-            ("include \"more.conf\"", "has no \"include\""),
+            ("include \"more.conf\"", "unknown setting \"include\""),
         ] {
             assert!(error(text).contains(expected), "{text}: {}", error(text));
         }
         for wave in ["canary", "0%", "101%", "x%"] {
             let error = error(&format!("rollout {{ waves = ( \"{wave}\" ) }}"));
-            assert!(error.contains(&format!("there is no group \"{wave}\"")), "{error}");
+            assert!(error.contains(&format!("undefined group \"{wave}\"")), "{error}");
         }
     }
 
@@ -423,14 +429,14 @@ mod tests {
             for option in stanza.options {
                 let text = format!("{} \"a\" {{ {} = [ a = b ] }}", stanza.keyword, option.name);
                 let errors = Settings::parse(text.as_bytes()).unwrap_err().errors;
-                let start = format!("{} is ", option.name);
+                let start = format!("{} must be ", option.name);
                 assert!(errors.iter().any(|it| it.message.starts_with(&start)), "{text}");
             }
         }
     }
 
     #[test]
-    fn a_receiver_gets_all_events_unless_it_lists_some() {
+    fn receiver_subscribes_to_all_events_by_default() {
         let text = "mail { to = ( \"a@b.c\" ) events = ( commit ) } webhook \"chat\" { url = \"https://b.c/a@b\" }";
         let receivers = valid(text).receivers;
         let wanted = receivers.iter().map(|it| (it.name.as_str(), it.wants(EventKind::NoLeader)));
@@ -438,7 +444,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_comment_may_be_in_another_encoding() {
+    fn invalid_utf8_is_allowed_only_in_comments() {
         let settings = Settings::parse(b"# M\xfcller\nrollout { freeze = yes }").unwrap();
         assert!(settings.rollout.of("west").is_frozen);
         assert!(Settings::parse(b"# M\xfcller\nrollout { freez = yes }").is_err());

@@ -23,7 +23,7 @@ use crate::declaration::{
 /// Maximum bake time of a wave, in seconds.
 pub const MAX_BAKE: u32 = 86_400;
 
-/// A valid settings file. The default is an empty one. Named stanzas are in the order of the file.
+/// A valid settings file. The default value represents an empty file. Named stanzas are in file order.
 #[derive(Clone, Debug, Default)]
 #[expect(missing_docs, reason = "the type of each field documents it")]
 pub struct Settings {
@@ -39,7 +39,7 @@ pub struct Settings {
     pub metrics: MetricsSettings,
 }
 
-/// All stanzas, in the order of the reference.
+/// All stanzas, in the order in which the reference lists them.
 pub(crate) const STANZAS: &[StanzaDeclaration] = &[
     ValidationSettings::DECLARATION,
     NodeSettings::DECLARATION,
@@ -53,7 +53,7 @@ pub(crate) const STANZAS: &[StanzaDeclaration] = &[
     MetricsSettings::DECLARATION,
 ];
 
-/// A stanza for all subclusters, and those that override some of its options for one subcluster.
+/// A cluster-wide stanza, and its per-subcluster overrides.
 #[derive(Clone, Debug, Default)]
 pub struct PerSubcluster<T> {
     pub(crate) all: T,
@@ -62,12 +62,12 @@ pub struct PerSubcluster<T> {
 }
 
 impl<T> PerSubcluster<T> {
-    /// The options of a subcluster; the defaults if no stanza applies to it.
+    /// The options for a subcluster, or the defaults if no stanza applies to it.
     pub fn of(&self, subcluster: &str) -> &T {
         self.named.get(subcluster).unwrap_or(&self.all)
     }
 
-    /// The options of a subcluster; `None` if no stanza applies to it.
+    /// The options for a subcluster, or `None` if no stanza applies to it.
     pub fn written_for(&self, subcluster: &str) -> Option<&T> {
         self.named.get(subcluster).or(self.is_written_for_all.then_some(&self.all))
     }
@@ -83,7 +83,7 @@ const ACTIONS: &[(&str, Action)] =
 const DRIFT: OneOf<bool> = OneOf(&[("report", false), ("restore", true)], false);
 const FILE: TextOf<String> = TextOf(
     |path| path.starts_with('/').then(|| path.to_owned()),
-    "the full path of a file on each server",
+    "the absolute path of a file on each server",
 );
 const NETWORKS: ListOf<IpNet> = ListOf(
     |text| text.parse().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from)),
@@ -101,16 +101,16 @@ fn texts(what: &'static str) -> ListOf<String> {
 }
 
 stanza! {
-    /// These options apply to the whole cluster. See [Security](security.md) and [Approvals](approvals.md#signatures).
+    /// These options apply to the entire cluster. See [Security](security.md) and [Approvals](approvals.md#signatures).
     "" => ClusterSettings {
-        /// Whether nodes may use the password of `ecuser`, which they all share. If not, each node needs its own key.
+        /// Whether nodes may log in with the shared `ecuser` password. If `off`, each node needs its own key.
         "shared_node_password" => allows_shared_password: bool = OneOf(&[("on", true), ("off", false)], true),
-        /// Whether the key of a node gives access to `all` subclusters, or only to `global` and the one it was
-        /// registered with. A node that moves to another one then needs `eccfg register`.
+        /// Which subclusters a node's key can access: `all`, or only `global` and the node's `own` subcluster. With
+        /// `own`, run `eccfg register` again after moving a node to another subcluster.
         "node_access" => keys_open_all: bool = OneOf(&[("own", false), ("all", true)], false),
         /// Whether each commit must be signed with the key of a `signer`.
         "signatures" => requires_signatures: bool = OneOf(&[("required", true), ("optional", false)], false),
-        /// The default of `drift` in the stanza `nodes`.
+        /// The default for `drift` in the `nodes` stanza.
         "drift" => restores_drift: bool = DRIFT,
     }
 }
@@ -119,21 +119,21 @@ stanza! {
     /// `validation ["SUBCLUSTER"] { ... }` controls which [diagnostics](diagnostics.md) reject a change. It does not
     /// apply to the settings file itself.
     "validation" => ValidationSettings {
-        /// What to do about a file that the mail server cannot read: reject the change, print a warning, or nothing.
+        /// How to handle a file that the mail server cannot parse: reject the change, print a warning, or ignore it.
         "errors" => errors: Action = OneOf(ACTIONS, Action::Refuse),
-        /// What to do about a likely error.
+        /// How to handle a likely error, such as a misspelled option.
         "warnings" => warnings: Action = OneOf(ACTIONS, Action::Warn),
-        /// Files in the working copy for which nothing is reported. The first pattern that matches decides, and one
-        /// that starts with `!` makes an exception.
+        /// Files to exclude from validation, as paths in the working copy. The first matching pattern wins. A pattern
+        /// that starts with `!` is an exception.
         "ignore" => ignore: Arc<[String]> = texts("patterns"),
-        /// Options, stanzas and modules that exist although the vendor's manuals do not describe them.
+        /// Options, stanzas and modules to accept although the vendor's manuals do not document them.
         "allow_unknown" => allow_unknown: Arc<[String]> = texts("names"),
-        /// Included files that exist on the nodes but in no subcluster.
+        /// Included files that exist only on the nodes and are not part of any subcluster.
         "node_local" => node_local: Arc<[String]> = texts("paths"),
     }
 }
 
-/// What validation does about an error or a warning.
+/// How validation handles an error or a warning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Rejects the change that introduces it.
@@ -145,7 +145,7 @@ pub enum Action {
 }
 
 impl ValidationSettings {
-    /// Whether nothing at all is reported.
+    /// Whether both errors and warnings are disabled.
     pub fn is_off(&self) -> bool {
         (self.errors, self.warnings) == (Action::Off, Action::Off)
     }
@@ -155,12 +155,12 @@ impl ValidationSettings {
         self.allow_unknown.iter().any(|allowed| allowed.eq_ignore_ascii_case(name))
     }
 
-    /// Whether `node_local` lists this path of an include.
+    /// Whether `node_local` lists this include path.
     pub fn is_node_local(&self, path: &str) -> bool {
         self.node_local.iter().any(|local| local == path)
     }
 
-    /// Whether nothing is reported for the file at this path of the working copy.
+    /// Whether `ignore` excludes this working copy path.
     pub fn ignores(&self, path: &str) -> bool {
         let decide = |pattern: &String| match pattern.strip_prefix('!') {
             Some(exception) => glob::covers(exception, path).then_some(false),
@@ -171,14 +171,15 @@ impl ValidationSettings {
 }
 
 stanza! {
-    /// `nodes ["SUBCLUSTER"] { ... }` controls how [nodes](troubleshooting.md) apply a revision.
+    /// `nodes ["SUBCLUSTER"] { ... }` controls how [nodes](nodes.md) apply a revision.
     "nodes" => NodeSettings {
-        /// Seconds that the mail server has to become healthy with a new revision, before the node reverts it.
+        /// Seconds to wait for the mail server to become healthy with a new revision before the node reverts it.
         "confirm" => confirm: u32 = Integer { from: 1, to: 600, default: 60 },
-        /// Whether a node only lists uncommitted changes in `eccfg nodes`, or also restores the committed files at its
-        /// next automatic update. It then keeps each change as `FILE.mine` and reloads the mail server. New files stay.
+        /// How a node handles uncommitted changes. `report` shows them in `eccfg nodes`. `restore` also restores the
+        /// committed files at the next automatic update, saves each changed file as `FILE.mine` and reloads the mail
+        /// server. Untracked files are not removed.
         "drift" => restores_drift: bool = DRIFT,
-        /// Seconds for which all changed files must be untouched before they are restored.
+        /// Seconds to wait after the last local edit before restoring the committed files.
         "restore_after" => restore_after: u32 = Integer { from: 0, to: 86_400, default: 300 },
     }
 }
@@ -189,31 +190,32 @@ impl NodeSettings {
         Duration::from_secs(self.confirm.into())
     }
 
-    /// How long changed files must be untouched before they are restored; `None` if they are only reported.
+    /// How long to wait after the last local edit before restoring, or `None` if drift is only reported.
     pub fn restore_delay(&self) -> Option<Duration> {
         self.restores_drift.then(|| Duration::from_secs(self.restore_after.into()))
     }
 }
 
 stanza! {
-    /// `rollout ["SUBCLUSTER"] { ... }` sends new revisions to the nodes [in waves](rollouts.md).
+    /// `rollout ["SUBCLUSTER"] { ... }` rolls out new revisions [in waves](rollouts.md).
     "rollout" => RolloutSettings {
-        /// The waves, in order. All remaining nodes follow the last one. Without waves, all nodes update at once.
-        "waves" => waves: Arc<[String]> = texts("groups and shares of the nodes, such as \"10%\""),
-        /// Seconds for which the health of a wave is watched after all of its nodes run the revision.
+        /// The waves, in order. All remaining nodes update after the last one. Without waves, all nodes update together.
+        "waves" => waves: Arc<[String]> = texts("group names and percentages, such as \"10%\""),
+        /// The bake time: seconds to monitor a wave's health after all of its nodes have applied the revision.
         "bake" => bake: u32 = Integer { from: 0, to: MAX_BAKE, default: 300 },
-        /// The rollout stops when more nodes than this have failed.
+        /// How many nodes may fail before the rollout stops.
         "max_failed" => max_failed: u32 = Integer { from: 0, to: 20_000, default: 0 },
         /// How many nodes may update at the same time.
         "at_once" => at_once: u32 = Integer { from: 1, to: 20_000, default: 20 },
-        /// Whether the nodes that have the revision revert it (`back`) or keep it (`stop`) when the rollout stops.
+        /// Whether updated nodes revert to the previous revision (`back`) or keep the new one (`stop`) when the rollout
+        /// stops.
         "on_failure" => reverts_on_failure: bool = OneOf(&[("back", true), ("stop", false)], true),
         /// Whether new revisions are held back from all nodes. `--now` overrides it.
         "freeze" => is_frozen: bool = OneOf(&[("yes", true), ("no", false)], false),
     }
 }
 
-/// The percentage of a wave such as `10%`; `None` if the word can only name a group.
+/// Parses a percentage such as `10%`. Returns `None` for any other word, which must then be a group name.
 pub fn wave_share(word: &str) -> Option<u8> {
     let percent: u8 = word.strip_suffix('%')?.parse().ok()?;
     (1..=100).contains(&percent).then_some(percent)
@@ -222,13 +224,13 @@ pub fn wave_share(word: &str) -> Option<u8> {
 stanza! {
     /// `group "NAME" { ... }` names a set of nodes for use in `waves`.
     "group" => NodeGroup {
-        /// The names of its nodes, ignoring case.
+        /// The node names. Matching ignores case.
         "nodes" => nodes: Arc<[String]> = texts("patterns"),
     }
 }
 
 stanza! {
-    /// `approval ["SUBCLUSTER"] { ... }` turns changes of protected files into [proposals](approvals.md#approval).
+    /// `approval ["SUBCLUSTER"] { ... }` turns changes to protected files into [proposals](approvals.md#approval).
     /// Without this stanza, no file is protected.
     "approval" => ApprovalSettings {
         /// How many administrators other than the author must approve.
@@ -248,12 +250,12 @@ stanza! {
 }
 
 stanza! {
-    /// `signer "NAME" { ... }` lists the keys of one person who [signs commits](approvals.md#signatures).
+    /// `signer "NAME" { ... }` lists the keys of an administrator who [signs commits](approvals.md#signatures).
     "signer" => SignerSettings {
-        /// The lines of the person's `.pub` files. Required.
+        /// The contents of the signer's `.pub` files. Required.
         "keys" => keys: Arc<[KeyData]> = ListOf(
             public_key,
-            "SSH public keys: Ed25519, ECDSA of 256 or 384 bits, or RSA of 2048 to 4096 bits",
+            "SSH public keys (Ed25519, ECDSA P-256 or P-384, or RSA with 2048 to 4096 bits)",
             &[],
         ),
     }
@@ -261,20 +263,20 @@ stanza! {
 
 stanza! {
     /// `webhook ["NAME"] { ... }` sends [notifications](notifications.md) over HTTPS. It needs either `url` or
-    /// `url_file`. Its files are read each time, on the server that sends.
+    /// `url_file`. The sending server reads the files again for each delivery.
     "webhook" => Webhook {
-        /// The address. Every account can read the settings, so use `url_file` if it contains a token.
+        /// The URL. Every account can read the settings, so use `url_file` if the URL contains a token.
         "url" => url: Option<String> = TextOf(
             |url| Webhook::is_url(url).then(|| url.to_owned()),
             "\"https://HOST/PATH\", without a password",
         ),
-        /// A file that contains the address.
+        /// A file that contains the URL.
         "url_file" => url_file: Option<String> = FILE,
-        /// A file that contains the key for signing requests. White space around the key is ignored.
+        /// A file that contains the key for signing requests. Surrounding whitespace is ignored.
         "secret_file" => secret_file: Option<String> = FILE,
         /// A file with the certificate authorities to trust instead of the system's.
         "ca_file" => ca_file: Option<String> = FILE,
-        /// Whether the body is only `{"text": "…"}`, as Slack and Mattermost expect (`text`), or the whole event.
+        /// The request body: the complete event (`json`), or only `{"text": "…"}` for Slack and Mattermost (`text`).
         "format" => is_text: bool = OneOf(&[("json", false), ("text", true)], false),
         /// Loopback, link-local and metadata addresses that this webhook may connect to.
         "allow" => allow: Arc<[IpNet]> = NETWORKS,
@@ -284,7 +286,7 @@ stanza! {
 }
 
 impl Webhook {
-    /// Whether the text, without the white space around it, is an HTTPS address without a password.
+    /// Whether the text, ignoring surrounding whitespace, is an HTTPS URL without credentials.
     pub fn is_url(text: &str) -> bool {
         let Some((scheme, rest)) = text.trim().split_once("://") else { return false };
         let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
@@ -299,10 +301,10 @@ stanza! {
     /// `mail ["NAME"] { ... }` sends [notifications](notifications.md) by SMTP.
     "mail" => Mail {
         /// The recipients. Required.
-        "to" => to: Arc<[Mailbox]> = ListOf(|to| to.parse::<Mailbox>().ok(), "mail addresses", &[]),
-        /// The sender, instead of `ecconfigd@HOST`.
-        "from" => from: Option<Mailbox> = TextOf(|from| from.parse::<Mailbox>().ok(), "a mail address"),
-        /// A mail server that relays without TLS or a password, instead of `localhost:25`.
+        "to" => to: Arc<[Mailbox]> = ListOf(|to| to.parse::<Mailbox>().ok(), "email addresses", &[]),
+        /// The sender. If not set, `ecconfigd@HOST` is used.
+        "from" => from: Option<Mailbox> = TextOf(|from| from.parse::<Mailbox>().ok(), "an email address"),
+        /// An SMTP relay that requires neither TLS nor authentication. If not set, `localhost:25` is used.
         "server" => server: Option<Address> = TextOf(|server| server.parse::<Address>().ok(), "\"HOST\" or \"HOST:PORT\""),
         /// The events to send.
         "events" => events: Arc<[EventKind]> = EVENTS,
@@ -314,7 +316,7 @@ stanza! {
 pub struct EventReceiver {
     /// The name of the stanza, or its keyword if it has none. Unique among all receivers.
     pub name: String,
-    /// Its options.
+    /// The delivery method and its options.
     pub channel: EventChannel,
 }
 
@@ -328,7 +330,7 @@ pub enum EventChannel {
 }
 
 impl EventReceiver {
-    /// Whether events of this kind are sent to it.
+    /// Whether the receiver subscribes to events of this kind.
     pub fn wants(&self, kind: EventKind) -> bool {
         let (EventChannel::Webhook(Webhook { events, .. })
         | EventChannel::Mail(Mail { events, .. })) = &self.channel;
@@ -340,13 +342,13 @@ impl EventReceiver {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, EnumString, IntoStaticStr, VariantArray)]
 #[strum(serialize_all = "snake_case")]
 pub enum EventKind {
-    /// There is a new revision.
+    /// A revision was committed.
     Commit,
     /// A rollout has stopped.
     RolloutStopped,
     /// An update or a reload has failed on nodes.
     NodeFailed,
-    /// The certificate of a member expires soon.
+    /// A member's certificate expires soon.
     Certificate,
     /// A member has had no leader for a while.
     NoLeader,
