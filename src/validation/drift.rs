@@ -1,4 +1,4 @@
-//! Where the running configuration of a mail server differs from its files.
+//! Compares a mail server's running configuration with its committed files.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -7,22 +7,22 @@ use ecconfigd_momentum::{EffectiveOptions, IncludeTarget};
 
 use super::options::facts;
 
-/// The saved running configuration, in the directory of its node on the branch `running`.
+/// The saved running configuration, in the node's directory on the `running` branch.
 pub const RUNNING_FILE: &str = "running.conf";
-/// The patch with the last local changes of the node, beside it.
+/// A patch of the node's latest uncommitted changes, in the same directory.
 pub const EDITS_FILE: &str = "edits.diff";
 
-/// An option that differs. It is shown as lines of a patch.
+/// An option whose running value differs from the committed one. Displays as patch lines.
 #[derive(Debug)]
 pub struct DriftedOption {
-    /// Its name, behind the stanzas around it.
+    /// The option's name, prefixed with its enclosing stanzas.
     pub name: String,
     committed: BTreeSet<String>,
     running: BTreeSet<String>,
 }
 
-/// Compares a running configuration with the files of a node, which `find` looks up. Nothing differs if one of them
-/// cannot be read.
+/// Compares a running configuration with a node's files, which `find` looks up. Returns nothing if either side cannot
+/// be parsed.
 pub fn drifted_options(
     running: &[u8],
     node: &str,
@@ -40,7 +40,7 @@ pub fn drifted_options(
         let is_same = match (committed.is_empty(), running.is_empty()) {
             (true, _) => !files.is_complete(stanzas) || running.iter().all(is_default),
             (_, true) => committed.iter().any(is_default),
-            // Of several values in the files, only one may count.
+            // If the files set an option more than once, only one value may take effect.
             _ => running.is_subset(&committed),
         };
         (!is_same).then(|| DriftedOption { name: format!("{stanzas}{name}"), committed, running })
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn the_layout_is_no_difference() {
+    fn layout_differences_are_not_drift() {
         let files =
             "# Text\nA = yes\nS \"X\" { b = [ k = 1 l = 2 ] }\nS \"x\" { c = word }\nd = 1\nd = 2";
         assert_eq!(
@@ -77,13 +77,13 @@ mod tests {
     }
 
     #[test]
-    fn an_option_may_come_from_a_file_that_only_the_node_has() {
+    fn option_may_come_from_a_node_local_include() {
         let files = "s { include \"/etc/local.conf\" }\nc = 1";
         assert_eq!(drift("s { a = 1 }\nb = 2", files), "+b = 2\n-c = 1\n");
     }
 
     #[test]
-    fn a_circle_of_includes_ends() {
+    fn include_cycle_terminates() {
         let files = "a = 1\ninclude \"ecelerity.conf\"\ninclude \"ecelerity.conf\"";
         assert_eq!(drift("a = 2", files), "-a = 1\n+a = 2\n");
     }

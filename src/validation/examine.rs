@@ -1,4 +1,4 @@
-//! What can be said of one file by itself.
+//! Analyzes a single file in isolation.
 
 use ecconfigd_momentum::config::{Code, Diagnostic, Kind, Severity, Span, Token, decode, parse};
 use ecconfigd_momentum::peers;
@@ -8,12 +8,12 @@ use super::configuration::{Outline, outline};
 use super::options::facts;
 use super::{Format, foreign};
 
-/// What is known of the content of a file. It is small, and does not hold the text.
+/// The result of analyzing a file. It is small enough to cache, because it does not hold the text.
 #[derive(Clone, Debug, Default)]
 pub struct Examined {
-    /// What is wrong with the file by itself, whatever other files say.
+    /// The problems that do not depend on other files.
     pub diagnostics: Vec<Diagnostic>,
-    /// What it says, as far as that matters for other files.
+    /// The input to the cross-file checks.
     pub(super) outline: Outline,
     pub(super) certificates: Option<Box<foreign::Certificates>>,
 }
@@ -25,8 +25,7 @@ impl From<Vec<Diagnostic>> for Examined {
 }
 
 impl Examined {
-    /// Whether the checks of other files, and of how files refer to each other, find the same with this version
-    /// of a file as with another one. Both have no error then.
+    /// Whether both versions of a file are free of errors and equivalent for the cross-file checks.
     pub fn is_same_for_others(&self, other: &Self) -> bool {
         let is_whole = |examined: &Self| {
             let is_error = |found: &Diagnostic| found.severity == Severity::Error;
@@ -35,14 +34,14 @@ impl Examined {
         is_whole(self) && is_whole(other) && self.outline.is_same_for_others(&other.outline)
     }
 
-    /// Its diagnostics and the mistakes in its options, as if nothing included it and nothing was allowed.
+    /// All diagnostics for the file, as if nothing included it and `allow_unknown` were empty.
     pub fn into_own_diagnostics(self) -> Vec<Diagnostic> {
         let inner = self.outline.faults.into_iter().map(|fault| fault.diagnostic);
         let outer = self.outline.top_level.into_iter().filter_map(|it| Some(it.fault?.0));
         self.diagnostics.into_iter().chain(inner).chain(outer).collect()
     }
 
-    /// How many bytes of memory it takes, roughly.
+    /// The approximate memory usage, in bytes.
     pub fn size(&self) -> usize {
         let texts = |found: &Diagnostic| {
             let related = found.related.iter().map(|(_, text)| size_of_val(text) + text.len());
@@ -56,7 +55,7 @@ impl Examined {
     }
 }
 
-/// Examines the content of a file.
+/// Runs all checks that need only the file's own contents.
 pub fn examine(format: Format, content: &[u8]) -> Examined {
     if let Some(examined) = examine_size(format, content.len()) {
         return examined;
@@ -70,7 +69,7 @@ pub fn examine(format: Format, content: &[u8]) -> Examined {
         Format::Mbus => {
             unreadable.into_iter().chain(peers::read_mbus(&text).err()).collect::<Vec<_>>().into()
         }
-        // What is no UTF-8 there may be data, or an old comment.
+        // In these formats, invalid UTF-8 may be data or an old comment.
         Format::Lua => Vec::from_iter(foreign::lua(&text)).into(),
         Format::Json => Vec::from_iter(foreign::json(&text)).into(),
         Format::Xml if unreadable.is_empty() => Vec::from_iter(foreign::xml(&text)).into(),
@@ -85,7 +84,7 @@ pub fn examine(format: Format, content: &[u8]) -> Examined {
     }
 }
 
-/// What is said of a file that is too large to be examined. `None` if it is not.
+/// The result for a file that is too large to analyze, or `None` if `size` is within the limit.
 pub fn examine_size(format: Format, size: usize) -> Option<Examined> {
     (size > format.max_size()).then(|| match format {
         Format::Settings => InvalidSettings::too_large().errors.into(),
@@ -94,7 +93,8 @@ pub fn examine_size(format: Format, size: usize) -> Option<Examined> {
 }
 
 fn too_large(format: Format) -> Diagnostic {
-    let message = format!("files of more than {} MiB are not checked", format.max_size() >> 20);
+    let message =
+        format!("file was not checked because it is larger than {} MiB", format.max_size() >> 20);
     let warning = Diagnostic::warning(Span::default(), Code::TooLarge, message);
     Diagnostic { severity: Severity::Note, ..warning }
 }
@@ -121,8 +121,8 @@ fn configuration(format: Format, text: &str, mut diagnostics: Vec<Diagnostic>) -
     Examined { outline: outline(text, &syntax.scope), ..diagnostics.into() }
 }
 
-/// Whether a file has no `=` and no bracket, and no line that begins with an option: it is a note, or a list for
-/// another program.
+/// Whether a `.conf` file appears to be plain notes or another program's list: it has no `=`, no brackets, and no line
+/// that starts with a known option.
 fn is_foreign(tokens: &[Token], text: &str) -> bool {
     !tokens.iter().any(|token| match token.kind {
         Kind::Mark(_) => true,
@@ -139,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn others_are_concerned_by_what_they_refer_to_and_where_a_file_leads() {
+    fn only_includes_references_and_top_level_names_affect_other_files() {
         let examined = |text: &str| examine(Format::Configuration, text.as_bytes());
         let before = examined("include \"a.conf\"\nBinding \"b\" {\n  Max_Retries = 5\n}\n");
         let is_same = |text: &str| before.is_same_for_others(&examined(text));

@@ -1,4 +1,4 @@
-//! Which files are checked, and as what.
+//! Determines a file's format from its path.
 
 use ecconfigd_settings::{MAX_SETTINGS_SIZE, SETTINGS_FILE};
 
@@ -7,7 +7,7 @@ use ecconfigd_settings::{MAX_SETTINGS_SIZE, SETTINGS_FILE};
 pub enum Format {
     /// The mail server's configuration: `ecelerity.conf` and all that it includes.
     Configuration,
-    /// `msgc_server.conf`: the same, with the members of the cluster.
+    /// `msgc_server.conf`: the same syntax, plus the list of peers.
     MsgcServer,
     /// `mbus.conf`.
     Mbus,
@@ -23,19 +23,19 @@ pub enum Format {
     ClusterBoot,
     /// `environment`.
     Environment,
-    /// `global/ecconfigd.conf`, which is for this program.
+    /// `global/ecconfigd.conf`, the cluster's settings.
     Settings,
 }
 
-/// Maximum size of a configuration file that is checked. The largest known ones, with a stanza for each of
-/// many domains, have a few megabytes. A hostile one takes some sixty times as much memory while it is parsed.
+/// Maximum size of a configuration file that is checked. The largest known ones have a stanza per domain and are a few
+/// megabytes. Parsing a hostile file takes about sixty times its size in memory.
 const MAX_CONFIGURATION: usize = 4 << 20;
 
 /// Maximum size of any other file that is checked.
 const MAX_OTHER: usize = 1 << 20;
 
 impl Format {
-    /// The format of the file at this path of the working copy; `None` if it is not checked.
+    /// The format of the file at this working copy path, or `None` if it is not checked.
     pub fn of(path: &str) -> Option<Self> {
         if path == SETTINGS_FILE {
             return Some(Self::Settings);

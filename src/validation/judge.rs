@@ -1,4 +1,4 @@
-//! What a change brings, and what it breaks elsewhere.
+//! Validates a change: reports the problems that it introduces, including those in unchanged files.
 
 use std::sync::Arc;
 
@@ -8,8 +8,8 @@ use ecconfigd_settings::{Action, SETTINGS_FILE, ValidationSettings};
 use super::site::{RestartNeeded, restarts};
 use super::{FileDiagnostic, Report, Site};
 
-/// Judges a change from `before` to `after`, and reports what is new. Errors that a changed file had before
-/// are warnings, so that a site whose files have some can begin; other old mistakes are not repeated.
+/// Reports the problems that are new in `after`. Existing errors in a changed file become warnings, so that a site
+/// that already has errors can still commit. Other existing problems are not repeated.
 pub fn judge(before: &Site, after: &Site, policy: &ValidationSettings) -> Report {
     let (old, mut new) = (before.findings(policy), after.findings(policy));
     let mut diagnostics = Vec::new();
@@ -42,7 +42,7 @@ pub fn judge(before: &Site, after: &Site, policy: &ValidationSettings) -> Report
     }
     if before.files.contains_key(SETTINGS_FILE) && !after.files.contains_key(SETTINGS_FILE) {
         let message = format!(
-            "removing {SETTINGS_FILE} ends all rules in it, including any freeze, approval and writers"
+            "removing {SETTINGS_FILE} disables all of its rules, including freezes, approvals and writers"
         );
         let diagnostic = Diagnostic::warning(Span::default(), Code::InvalidSetting, message);
         diagnostics.push(FileDiagnostic { file: SETTINGS_FILE.to_owned(), diagnostic });
@@ -50,8 +50,8 @@ pub fn judge(before: &Site, after: &Site, policy: &ValidationSettings) -> Report
     Report { diagnostics }
 }
 
-/// A diagnostic with the severity that the settings give it; `None` if they hide it. One that the file already had
-/// before the change rejects nothing. Neither applies to the settings file itself.
+/// Adjusts a diagnostic's severity according to the settings, or returns `None` if they suppress it. A problem that
+/// existed before the change is never an error. Diagnostics for the settings file itself are left unchanged.
 fn apply(
     policy: &ValidationSettings,
     mut found: FileDiagnostic,
@@ -76,19 +76,19 @@ fn apply(
     Some(found)
 }
 
-/// Judges all files as if they were new.
+/// Validates all files as if they were new.
 pub fn judge_all(site: &Site, policy: &ValidationSettings) -> Report {
     judge(&Site::default(), site, policy)
 }
 
-/// Whether this is the same mistake, perhaps in another line.
+/// Whether two diagnostics describe the same problem, possibly on different lines.
 fn is_same(old: &Diagnostic, new: &Diagnostic) -> bool {
     (old.code, &old.message) == (new.code, &new.message)
 }
 
 fn note(needed: RestartNeeded) -> FileDiagnostic {
     let RestartNeeded { file, line, option, span } = needed;
-    let message = format!("needs a restart of the mail server: {option} ({file}:{line})");
+    let message = format!("{option} ({file}:{line}) requires a mail server restart");
     let note = Diagnostic::warning(span.unwrap_or_default(), Code::NeedsRestart, message);
     FileDiagnostic { file, diagnostic: Diagnostic { severity: Severity::Note, ..note } }
 }
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_new_is_refused_and_what_was_there_is_told() {
+    fn new_errors_reject_and_existing_errors_warn() {
         let found = |file: &str, severity| {
             let diagnostic = Diagnostic::error(Span::default(), Code::Comma, "");
             let diagnostic = Diagnostic { severity, ..diagnostic };

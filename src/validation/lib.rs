@@ -2,17 +2,17 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `format` | which files are checked, and as what |
-//! | `options` | the options and stanzas that the manuals describe |
-//! | `configuration`, `foreign` | what is wrong with the mail server's own files, and with those of other programs |
-//! | `examine` | what can be said of one file by itself; it may be kept for as long as the content stays |
-//! | `site` | the files of a subcluster together with those of `global`, as a node has them |
-//! | `judge` | what a change brings, and what it breaks elsewhere |
-//! | `drift` | where a mail server runs with other options than its files have |
-//! | `report`, `render` | the result, for people and for programs |
+//! | `format` | determines a file's format from its path |
+//! | `options` | the options and stanzas that the vendor's manuals document |
+//! | `configuration`, `foreign` | checks of the mail server's configuration files, and of other formats |
+//! | `analyze` | analyzes one file in isolation; the result can be cached by content |
+//! | `site` | cross-file checks of a subcluster together with `global`, as a node sees them |
+//! | `change` | reports the problems that a change introduces |
+//! | `drift` | compares a mail server's running configuration with its files |
+//! | `report`, `render` | the result, and its output formats |
 //!
-//! Invariant: a report depends only on the content that the caller supplies ([`Files`]), on the stanza `validation` of
-//! the settings, and, for certificates, on the date. Nothing here reads a file.
+//! Invariant: a report depends only on the content that the caller supplies ([`Files`]), on the `validation` stanza of
+//! the settings and, for certificates, on the date. The crate does not read files.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 

@@ -1,4 +1,4 @@
-//! The addresses of listeners, and of networks that are treated alike.
+//! Checks listener addresses and network lists.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
@@ -9,7 +9,7 @@ use crate::options::{Fact, OptionScope};
 /// Options whose values are addresses and networks.
 const NETWORKS: [&str; 3] = ["relay_hosts", "prohibited_hosts", "skip_hosts"];
 
-/// What is wrong with the addresses of an option.
+/// Checks the addresses in an option's value.
 pub(super) fn option(option: &Assignment<'_>, known: &[Fact]) -> Option<Diagnostic> {
     if !NETWORKS.contains(&known.first()?.name) {
         return None;
@@ -24,7 +24,7 @@ pub(super) fn option(option: &Assignment<'_>, known: &[Fact]) -> Option<Diagnost
     })
 }
 
-/// What is wrong with the argument of a stanza.
+/// Checks a stanza argument that is an address.
 pub(super) fn argument(scope: OptionScope, argument: Word<'_>) -> Option<Diagnostic> {
     match scope {
         OptionScope::Listen => listener(argument),
@@ -37,7 +37,7 @@ fn invalid(word: Word<'_>, message: &str, help: &str) -> Option<Diagnostic> {
     Some(Diagnostic::warning(word.span, Code::InvalidAddress, message).with_help(help))
 }
 
-/// Checks an address or network. Names of hosts and patterns are none of its business.
+/// Checks an IP address or network. Host names and patterns are not checked.
 fn network(word: Word<'_>) -> Option<Diagnostic> {
     let (address, length) = word.text.split_once('/').unwrap_or((word.text, "0"));
     let has_only =
@@ -53,10 +53,14 @@ fn network(word: Word<'_>) -> Option<Diagnostic> {
     if max_length.is_some_and(|max| length.is_some_and(|length| length <= max)) {
         return None;
     }
-    invalid(word, "this is no address and no network", "write it as 192.0.2.1, 192.0.2.0/24 or ::1")
+    invalid(
+        word,
+        "invalid IP address or network",
+        "use a form such as 192.0.2.1, 192.0.2.0/24 or ::1",
+    )
 }
 
-/// Whether this is an IPv4 address, or the beginning of one, which is enough for a network.
+/// Whether this is a full or partial IPv4 address. A network may omit trailing octets.
 fn is_ipv4_prefix(text: &str) -> bool {
     let parts: Vec<_> = text.trim_end_matches('.').split('.').collect();
     parts.len() <= 4 && parts.iter().all(|part| part.parse::<u8>().is_ok())
@@ -64,18 +68,18 @@ fn is_ipv4_prefix(text: &str) -> bool {
 
 /// Checks `ADDRESS:PORT` or the path of a socket.
 fn listener(word: Word<'_>) -> Option<Diagnostic> {
-    const FORM: &str = r#"write ADDRESS:PORT, such as "*:25", ":25" or "[::1]:25""#;
+    const FORM: &str = "use ADDRESS:PORT, such as \"*:25\", \":25\" or \"[::1]:25\"";
     let text = word.text;
     if text.starts_with('/') || text.contains(['%', '$']) {
         return None;
     }
     let Some((host, port)) = text.rsplit_once(':') else {
         let is_number = text.starts_with(|c: char| c.is_ascii_digit());
-        return is_number.then(|| invalid(word, "the port is missing", FORM)).flatten();
+        return is_number.then(|| invalid(word, "missing port", FORM)).flatten();
     };
     let is_service = port.starts_with(|c: char| c.is_ascii_alphabetic());
     if !is_service && !port.parse::<u16>().is_ok_and(|port| port != 0) {
-        return invalid(word, "this is no port", "write a number from 1 to 65535 behind the colon");
+        return invalid(word, "invalid port", "use a port number from 1 to 65535");
     }
     let is_number = |text: &str| text.chars().all(|c| c.is_ascii_digit() || c == '.');
     let is_right = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
@@ -84,5 +88,5 @@ fn listener(word: Word<'_>) -> Option<Diagnostic> {
         None if is_number(host) => host.parse::<Ipv4Addr>().is_ok(),
         None => !host.contains([':', '[', ']']),
     };
-    if is_right { None } else { invalid(word, "this is no address to listen on", FORM) }
+    if is_right { None } else { invalid(word, "invalid listen address", FORM) }
 }

@@ -1,11 +1,10 @@
-//! What the statements of a configuration file mean: the checks of a single file, and what the checks of
-//! all files together need of it ([`Outline`]).
+//! Semantic checks of a single configuration file. They also produce its [`Outline`] for the cross-file checks.
 //!
-//! | file | what it checks |
+//! | file | checks |
 //! |---|---|
-//! | `name` | whether there is such an option or stanza, and whether it may stand there |
-//! | `value`, `address` | the form of values, and of the addresses of listeners and networks |
-//! | `settings` | options that are set more than once |
+//! | `name` | that an option or stanza exists and is valid in its scope |
+//! | `value`, `address` | the format of values, listener addresses and networks |
+//! | `duplicates` | options that are set more than once |
 
 mod address;
 mod name;
@@ -24,13 +23,13 @@ pub(super) use outline::{Fault, Outline, OutlineInclude, Place, Reference, Resta
 use self::settings::SeenOptions;
 use super::options::{Fact, OptionScope, facts};
 
-/// Maximum number of mistakes that are looked for in one file, so that a hostile one costs little.
+/// Maximum number of problems reported per file, which bounds the cost of a hostile one.
 const MAX_FAULTS: usize = 100;
 
-/// Maximum number of unknown names in one file that are compared with all known ones.
+/// Maximum number of unknown names per file for which a suggestion is computed.
 const MAX_COMPARED_NAMES: usize = 300;
 
-/// Reads a file without syntax errors.
+/// Checks a file that has no syntax errors.
 pub(super) fn outline<'t>(text: &'t str, scope: &'t config::Scope<'t>) -> Outline {
     let mut reader = Reader {
         text,
@@ -45,20 +44,20 @@ pub(super) fn outline<'t>(text: &'t str, scope: &'t config::Scope<'t>) -> Outlin
 
 struct Reader<'t> {
     text: &'t str,
-    /// A byte, and the line in which it stands.
+    /// The last byte offset whose line was computed, and that line.
     counted: (usize, u32),
     unknown_names: usize,
     outline: Outline,
     settings: SeenOptions<'t>,
 }
 
-/// What surrounds a statement.
+/// The context of a statement.
 #[derive(Clone, Copy)]
 struct Parent {
     place: Place,
-    /// The same number for stanzas with the same name and argument in the same stanzas.
+    /// A hash of the names and arguments of all enclosing stanzas.
     path: u64,
-    /// Whether any change in it takes effect only when the mail server is started again.
+    /// Whether every change inside it requires a mail server restart.
     needs_restart: bool,
 }
 
@@ -109,8 +108,8 @@ impl<'t> Reader<'t> {
         self.scope(&stanza.body, Parent { place, path, needs_restart });
     }
 
-    /// Checks whether an option or stanza exists and may stand there. For the top level of the file,
-    /// that depends on where the file is included.
+    /// Checks that an option or stanza exists and is valid in its scope. At the top level of a file, the scope depends
+    /// on where the file is included, so that check is deferred.
     fn name(
         &mut self,
         name: Word<'_>,
@@ -156,7 +155,7 @@ impl<'t> Reader<'t> {
         });
     }
 
-    /// The line of a byte behind all those that have been asked for.
+    /// The line number of a byte offset. Offsets must be passed in ascending order.
     fn line(&mut self, offset: usize) -> u32 {
         let (from, line) = self.counted;
         let between = self.text.as_bytes().get(from..offset).unwrap_or_default();
@@ -172,7 +171,7 @@ pub(crate) fn hash(value: &(impl Hash + ?Sized)) -> u64 {
     hasher.finish()
 }
 
-/// The same number for the same value, wherever it stands and with or without quotation marks.
+/// Hashes a value independently of its position and quoting.
 fn hash_of(value: &Value<'_>) -> u64 {
     match value {
         Value::Text(word) => hash(&word.text),

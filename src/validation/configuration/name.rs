@@ -1,16 +1,16 @@
-//! Whether there is an option or stanza of this name, and whether it may stand there.
+//! Checks that an option or stanza exists and is valid in its scope.
 
 use ecconfigd_momentum::config::{Code, Diagnostic, Span, Value, Word};
 
 use super::value;
 use crate::options::{Fact, OptionScope, similar, similar_fact, spelled_like};
 
-/// What every module understands.
+/// Options that every module accepts.
 const COMMON_TO_MODULES: [&str; 2] = ["enabled", "debug_level"];
 
-/// What is wrong with a statement in a stanza.
+/// Checks a statement inside a stanza.
 ///
-/// Modules have options that no manual describes. In their stanzas, only what looks like a slip is told.
+/// Modules have undocumented options, so only likely typos are reported in their stanzas.
 pub(super) fn in_stanza(
     name: Word<'_>,
     value: Option<&Value<'_>>,
@@ -37,8 +37,8 @@ pub(super) fn in_stanza(
     Some(unknown(name, value, meant))
 }
 
-/// What is wrong with a statement in every scope of the server itself in which it may stand, and whether
-/// that is also wrong in those of the modules.
+/// Finds a problem that a statement has in every core scope that allows it. The flag is true if the problem also
+/// applies in module scopes.
 pub(super) fn anywhere(
     name: Word<'_>,
     value: Option<&Value<'_>>,
@@ -57,13 +57,13 @@ pub(super) fn anywhere(
 
 fn unknown(name: Word<'_>, value: Option<&Value<'_>>, meant: &str) -> Diagnostic {
     let kind = if value.is_some() { "option" } else { "stanza" };
-    let message = format!("the mail server knows no {kind} {:?}", name.text);
+    let message = format!("unknown {kind} {:?}", name.text);
     let help = format!("did you mean {}?", spelled_like(name.text, meant));
     Diagnostic::warning(name.span, Code::UnknownOption, message).with_help(help)
 }
 
-/// What is wrong with a known option or stanza that stands in these scopes. Modules may give a meaning to
-/// their options everywhere, so only those of the server itself are judged.
+/// Reports a known option or stanza that is valid in none of `scopes`. Only core options are checked, because a module
+/// can accept its options anywhere.
 pub(crate) fn wrong_scope(
     name: &str,
     span: Span,
@@ -82,7 +82,7 @@ pub(crate) fn wrong_scope(
     }
     let right = core.iter().flat_map(|fact| fact.scopes).copied().filter(|scope| scope.is_core());
     let message = format!("{name} has no effect {place}");
-    let help = format!("write it {}", places(right));
+    let help = format!("it is only valid {}", places(right));
     Some(Diagnostic::warning(span, Code::WrongScope, message).with_help(help))
 }
 
@@ -90,8 +90,8 @@ fn places(right: impl Iterator<Item = OptionScope>) -> String {
     let (global, stanzas): (Vec<_>, Vec<_>) =
         right.partition(|scope| *scope == OptionScope::Global);
     match (global.is_empty(), stanzas.is_empty()) {
-        (false, true) => "outside of all stanzas".to_owned(),
-        (false, false) => format!("outside of all stanzas, or in {}", listed(stanzas.into_iter())),
+        (false, true) => "at the top level".to_owned(),
+        (false, false) => format!("at the top level or in {}", listed(stanzas.into_iter())),
         (true, _) => format!("in {}", listed(stanzas.into_iter())),
     }
 }

@@ -1,38 +1,38 @@
-//! What the checks of all files together need to know of one.
+//! The summary of a file that the cross-file checks work on.
 
 use ecconfigd_momentum::config::{Assignment, Diagnostic, Span, Value};
 
 use crate::options::{Fact, OptionScope};
 
-/// What a file says, as far as other files matter for it.
+/// The parts of a file that affect other files or depend on them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Outline {
-    /// What is wrong wherever the file is included.
+    /// Problems that apply regardless of where the file is included.
     pub faults: Vec<Fault>,
-    /// The statements outside of all stanzas.
+    /// The statements outside any stanza.
     pub top_level: Vec<TopLevel>,
     pub(super) top_level_faults: usize,
     pub includes: Vec<OutlineInclude>,
-    /// The stanzas that others refer to by their argument.
+    /// The stanzas that options can refer to, with their arguments.
     pub defined: Vec<(OptionScope, Box<str>)>,
     pub references: Vec<Reference>,
     pub restarts: Vec<Restart>,
 }
 
-/// A mistake in a statement with this name, which administrators may allow.
+/// A problem in a statement. `allow_unknown` can suppress it by the statement's name.
 #[derive(Clone, Debug)]
 pub(crate) struct Fault {
     pub name: Box<str>,
     pub diagnostic: Diagnostic,
 }
 
-/// An option or a stanza whose scope is that of the includes through which the file is read.
+/// An option or stanza that inherits its scope from the statements that include its file.
 #[derive(Clone, Debug)]
 pub(crate) struct TopLevel {
     pub name: Box<str>,
     pub span: Span,
     pub known: &'static [Fact],
-    /// What is wrong with it in every scope of the server itself, and whether also in those of modules.
+    /// A problem that it has in every core scope, and whether that also applies in module scopes.
     pub fault: Option<Box<(Diagnostic, bool)>>,
 }
 
@@ -43,23 +43,23 @@ pub(crate) struct OutlineInclude {
     pub place: Place,
 }
 
-/// The name of a stanza that must exist somewhere.
+/// A reference to a stanza that some file must define.
 #[derive(Clone, Debug)]
 pub(crate) struct Reference {
-    /// It is the argument of one of these.
+    /// The kinds of stanza that the name can refer to.
     pub stanzas: &'static [OptionScope],
     pub name: Box<str>,
     pub span: Span,
 }
 
-/// An option of which a change takes effect only when the mail server is started again.
+/// An option whose changes take effect only after a mail server restart.
 #[derive(Clone, Debug)]
 pub(crate) struct Restart {
     pub name: Box<str>,
     pub place: Place,
-    /// The same number for the same option of the same stanza.
+    /// A hash of the option's name and enclosing stanzas.
     pub option: u64,
-    /// The same number for the same value.
+    /// A hash of the value.
     pub value: u64,
     pub span: Span,
     pub line: u32,
@@ -68,10 +68,10 @@ pub(crate) struct Restart {
 /// The scope of a statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Place {
-    /// That of the includes through which the file is read.
+    /// Inherited from the statements that include the file.
     TopLevel,
     Stanza(OptionScope),
-    /// A stanza that no manual describes.
+    /// An undocumented stanza.
     Unknown,
 }
 
@@ -86,7 +86,7 @@ const REFERENCES: [(&str, &[OptionScope]); 7] = [
     ("pool_name", &[OptionScope::Eventloop, OptionScope::Threadpool]),
 ];
 
-/// Thread pools that the server has without a stanza.
+/// Thread pools that exist without being defined by a stanza.
 const BUILT_IN: [&str; 2] = ["IO", "CPU"];
 
 /// Whether an option with this name refers to a stanza.
@@ -95,9 +95,9 @@ pub(super) fn is_reference(fact: &Fact) -> bool {
 }
 
 impl Outline {
-    /// How many bytes of memory it takes, roughly.
+    /// The approximate memory usage, in bytes.
     pub fn size(&self) -> usize {
-        /// A short text with what the allocator adds.
+        /// A short string, including allocator overhead.
         const TEXT: usize = 32;
         self.faults.len() * (size_of::<Fault>() + 4 * TEXT)
             + self.top_level.len() * (size_of::<TopLevel>() + TEXT)
@@ -107,7 +107,7 @@ impl Outline {
             + self.restarts.len() * (size_of::<Restart>() + TEXT)
     }
 
-    /// Whether other files have nothing to do with what differs between two versions of a file.
+    /// Whether two versions of a file are equivalent for the cross-file checks.
     pub fn is_same_for_others(&self, other: &Self) -> bool {
         let message = |it: &TopLevel| it.fault.as_ref().map(|fault| fault.0.message.clone());
         self.defined == other.defined
@@ -145,7 +145,7 @@ fn are_same<T>(these: &[T], others: &[T], is_same: impl Fn(&T, &T) -> bool) -> b
 }
 
 impl Place {
-    /// Whether it is certainly or probably a scope of the server itself, and of no module.
+    /// Whether this is, or is likely to be, a scope of the core server rather than a module.
     pub(crate) fn is_core(self) -> bool {
         match self {
             Self::TopLevel => true,
@@ -154,8 +154,7 @@ impl Place {
         }
     }
 
-    /// Whether a change of this option takes effect only when the mail server is started again, if it
-    /// stands here.
+    /// Whether changing the option in this scope requires a mail server restart.
     pub(crate) fn needs_restart(self, known: &[Fact]) -> bool {
         let may_stand_here = |fact: &Fact| match self {
             Self::TopLevel => true,
@@ -165,8 +164,7 @@ impl Place {
         known.iter().any(|fact| fact.needs_restart && may_stand_here(fact))
     }
 
-    /// The place inside of a stanza. Modules have stanzas of their own, which may have the name of a
-    /// well-known one.
+    /// The scope inside a stanza. Modules define their own stanzas, which can share a name with a core stanza.
     pub(super) fn of_stanza(self, scope: Option<OptionScope>, known: &[Fact]) -> Self {
         let Some(scope) = scope else { return Self::Unknown };
         let parent = match self {

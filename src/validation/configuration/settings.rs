@@ -8,22 +8,22 @@ use ecconfigd_momentum::config::{Assignment, Code, Diagnostic};
 use super::hash_of;
 use crate::options::{Fact, Form};
 
-/// The options that have been read so far.
+/// The options seen so far.
 #[derive(Default)]
 pub(super) struct SeenOptions<'t> {
-    /// By the stanza, which stands perhaps in several parts, and the name.
+    /// Keyed by the stanza path and the option. One stanza can be split into several blocks.
     first: HashMap<(u64, *const Fact), (usize, &'t Assignment<'t>)>,
     stanzas: usize,
 }
 
 impl<'t> SeenOptions<'t> {
-    /// Returns the number of a stanza that begins.
+    /// Returns a unique ID for a new block.
     pub(super) fn begin_stanza(&mut self) -> usize {
         self.stanzas += 1;
         self.stanzas
     }
 
-    /// Adds an option. Lists and what no manual describes may stand several times.
+    /// Records an option and reports a duplicate. Lists and undocumented options may be repeated.
     pub(super) fn add(
         &mut self,
         path: u64,
@@ -41,17 +41,18 @@ impl<'t> SeenOptions<'t> {
         };
         let (name, span) = (option.name.text, option.name.span);
         if first_stanza == stanza {
-            let message = format!("{name} is set a second time, and only one of the two counts");
-            let warning =
-                Diagnostic::warning(span, Code::RepeatedOption, message).with_help("delete one");
-            return Some(warning.with_related(first.name.span, "set here first"));
+            let message = format!("{name} is set more than once, and only one value takes effect");
+            let warning = Diagnostic::warning(span, Code::RepeatedOption, message)
+                .with_help("remove one of them");
+            return Some(warning.with_related(first.name.span, "first set here"));
         }
-        // Stanzas with the same name and argument are one stanza in several parts.
+        // Blocks with the same name and argument form a single stanza.
         (hash_of(&first.value) != hash_of(&option.value)).then(|| {
-            let message = format!("{name} has another value in a stanza with the same name above");
+            let message =
+                format!("{name} conflicts with its value in an earlier stanza of the same name");
             Diagnostic::warning(span, Code::ShadowedStanza, message)
-                .with_help("put what both stanzas say into one")
-                .with_related(first.name.span, "only one of the two counts")
+                .with_help("merge the two stanzas, because only one value takes effect")
+                .with_related(first.name.span, "first set here")
         })
     }
 }

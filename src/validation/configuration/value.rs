@@ -1,46 +1,44 @@
-//! The form of values.
+//! Checks the format of option values.
 
 use ecconfigd_momentum::config::{Code, Diagnostic, Value, Word};
 
 use super::outline::is_reference;
 use crate::options::{Fact, Form, similar};
 
-/// The manuals write the first eight, and some defaults the others.
+/// The manuals document the first eight, and some defaults use the last two.
 const BOOLEANS: [&str; 10] =
     ["true", "false", "on", "off", "enabled", "disabled", "1", "0", "yes", "no"];
 
-/// With so many words, a manual lists them all.
+/// A manual that lists at least this many values is assumed to list them all.
 const COMPLETE: usize = 3;
 
-/// What is wrong with the form of a value. `None` stands for a stanza, and for what is certainly right.
+/// Checks a value against the option's type. `value` is `None` for a stanza.
 pub(super) fn fault(name: Word<'_>, value: Option<&Value<'_>>, fact: &Fact) -> Option<Diagnostic> {
     let Some(Value::Text(word)) = value else { return None };
-    // The mail server may replace parts of the text.
+    // The mail server may interpolate parts of the value.
     if word.text.contains(['%', '$']) || word.is(fact.default) || word.is("auto") {
         return None;
     }
     let (is_right, message, help) = match fact.form {
-        Form::Boolean => (
-            is_one_of(word, &BOOLEANS),
-            "is either true or false",
-            "write true or false".to_owned(),
-        ),
-        Form::Integer => (is_integer(word.text), "needs a whole number", number(word.text, fact)),
+        Form::Boolean => {
+            (is_one_of(word, &BOOLEANS), "must be a boolean", "use true or false".to_owned())
+        }
+        Form::Integer => (is_integer(word.text), "must be an integer", number(word.text, fact)),
         Form::Octal => {
-            let help = "write four digits from 0 to 7, such as 0640".to_owned();
-            (is_octal(word.text), "needs the permissions of a file", help)
+            let help = "use four octal digits, such as 0640".to_owned();
+            (is_octal(word.text), "must be a file mode", help)
         }
         Form::Rate => {
-            let help = "write NUMBER or NUMBER/SECONDS, such as 10/60".to_owned();
-            (is_rate(word.text), "needs a rate", help)
+            let help = "use NUMBER or NUMBER/SECONDS, such as 10/60".to_owned();
+            (is_rate(word.text), "must be a rate", help)
         }
         Form::Word(words) => {
-            (is_word(word, words), "cannot have this value", one_of(word.text, words))
+            (is_word(word, words), "has an invalid value", one_of(word.text, words))
         }
         // An option may refer to a stanza by its name.
         Form::Stanza => {
-            let help = format!("write {} \"...\" {{ }}", name.text);
-            (is_reference(fact), "is a stanza, and has no value", help)
+            let help = format!("use `{} \"...\" {{ }}`", name.text);
+            (is_reference(fact), "is a stanza, not an option", help)
         }
         _ => return None,
     };
@@ -67,9 +65,11 @@ fn is_integer(text: &str) -> bool {
 fn number(text: &str, fact: &Fact) -> String {
     let without_unit = text.trim_end_matches(|c: char| c.is_ascii_alphabetic() || c == ' ');
     match fact.default {
-        _ if is_integer(without_unit) => "write it in digits only; no unit can be given".to_owned(),
-        "" => "write it in digits".to_owned(),
-        default => format!("write it in digits, such as {default}"),
+        _ if is_integer(without_unit) => {
+            "remove the unit, because only plain numbers are supported".to_owned()
+        }
+        "" => "use digits only".to_owned(),
+        default => format!("use digits only, such as {default}"),
     }
 }
 
@@ -82,8 +82,8 @@ fn is_rate(text: &str) -> bool {
     is_integer(count.trim()) && is_integer(seconds.trim())
 }
 
-/// Whether the word is one of these, or says the same. A manual that lists two words may have left out a
-/// third, so only a slip is wrong then.
+/// Whether the word is one of `words` or a synonym. A manual that lists only two values may have omitted a third, so
+/// in that case only likely typos are rejected.
 fn is_word(word: &Word<'_>, words: &[&'static str]) -> bool {
     let is_listed = |others: &[&str]| words.iter().any(|known| others.contains(known));
     let (yes, no) = (["true", "yes", "on"], ["false", "no", "off", "none"]);
@@ -98,6 +98,6 @@ fn is_word(word: &Word<'_>, words: &[&'static str]) -> bool {
 fn one_of(text: &str, words: &[&'static str]) -> String {
     match similar(text, words.iter().copied()) {
         Some(meant) => format!("did you mean {meant:?}?"),
-        None => format!("write one of: {}", words.join(", ")),
+        None => format!("expected one of {}", words.join(", ")),
     }
 }

@@ -14,21 +14,20 @@ const BEGIN: &str = "-----BEGIN ";
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Certificates {
     pub certificate: Option<ExaminedCertificate>,
-    /// The private key: where it stands, and its public half as in [`ExaminedCertificate::key`].
+    /// The private key's location, and the hash of its public key as in [`ExaminedCertificate::key`].
     pub private_key: Option<(Span, u64)>,
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct ExaminedCertificate {
     pub span: Span,
-    /// When it expires, in seconds since 1970.
+    /// The expiry time, in Unix seconds.
     pub end: i64,
-    /// The same number for the same public key.
+    /// A hash of the public key.
     pub key: u64,
 }
 
-/// Reads a file. Encrypted keys and other blocks are left out. A damaged certificate is returned as a
-/// mistake.
+/// Parses a PEM file, skipping encrypted keys and other blocks. Also returns a warning if the certificate is invalid.
 pub(crate) fn certificates(text: &str) -> (Certificates, Option<Diagnostic>) {
     let mut found = Certificates::default();
     let mut blocks = text.match_indices(BEGIN).map(|(start, _)| (start, &text[start..]));
@@ -38,9 +37,14 @@ pub(crate) fn certificates(text: &str) -> (Certificates, Option<Diagnostic>) {
         let span = line(start, block);
         found.certificate = read_certificate(span, block);
         if found.certificate.is_none() {
-            let message = "this certificate is damaged";
+            let message = "cannot parse certificate";
             let warning = Diagnostic::warning(span, Code::InvalidCertificate, message);
-            return (found, Some(warning.with_help("copy it again, with its first and last line")));
+            return (
+                found,
+                Some(warning.with_help(
+                    "copy the complete certificate again, including its BEGIN and END lines",
+                )),
+            );
         }
     }
     let is_key =

@@ -1,4 +1,4 @@
-//! Lua 5.1.
+//! Checks the syntax of Lua 5.1 scripts.
 
 use std::panic::catch_unwind;
 
@@ -8,19 +8,19 @@ use full_moon::{Error, LuaVersion, parse_fallible};
 
 use super::invalid;
 
-/// Maximum depth of expressions and blocks. Lua refuses deeper ones.
+/// Maximum nesting depth of expressions and blocks, which is Lua's own limit.
 const MAX_DEPTH: usize = 200;
 
-/// Up to this depth, any thread can run the parser, which takes 20 kB of the stack for each level.
+/// Up to this depth the parser fits on any thread's stack. It uses 20 kB per level.
 const SHALLOW: usize = 40;
 
-/// A stack that is enough for [`MAX_DEPTH`].
+/// A stack size that is sufficient for [`MAX_DEPTH`].
 const STACK: usize = 16 << 20;
 
-/// The first mistake in a Lua script.
+/// The first syntax error in a Lua script.
 pub(crate) fn lua(text: &str) -> Option<Diagnostic> {
-    // The parser panics at backticks outside of strings, which are no Lua, and perhaps at something else.
-    // That must not keep anybody from changing the script.
+    // The parser panics on backticks outside strings, which are invalid Lua, and possibly on other input. A panic must
+    // not block changes to the script.
     let without_backticks = text.replace('`', "@");
     let error = catch_unwind(|| first_error(&without_backticks)).ok()??;
     let message = match &error {
@@ -30,7 +30,7 @@ pub(crate) fn lua(text: &str) -> Option<Diagnostic> {
     let start = error.range().0.bytes();
     let is_backtick = text.as_bytes().get(start) == Some(&b'`');
     let message = if is_backtick { message.replace('@', "`") } else { message };
-    let message = format!("this is no valid Lua: {message}");
+    let message = format!("invalid Lua: {message}");
     Some(invalid(text, start, Code::InvalidLua, message))
 }
 
@@ -50,10 +50,10 @@ fn parse(text: &str) -> Option<Error> {
     parse_fallible(text, LuaVersion::lua51()).errors().first().cloned()
 }
 
-/// How deep the script nests at most. Each operator of an expression counts as a level.
+/// The script's maximum nesting depth. Each operator in an expression counts as a level.
 fn depth(text: &str) -> Result<usize, TokenizerError> {
     let mut lexer = Lexer::new_lazy(text, LuaVersion::lua51());
-    // The operators of each open expression or block, and of all together.
+    // The operator count of each open expression or block, and their total.
     let (mut open, mut operators, mut deepest) = (vec![0], 0, 0);
     while let Some(result) = lexer.process_next() {
         let token = match result {
@@ -88,7 +88,7 @@ fn depth(text: &str) -> Result<usize, TokenizerError> {
     Ok(deepest)
 }
 
-/// What a token does to the depth.
+/// A token's effect on the nesting depth.
 enum Step {
     Open,
     Close,

@@ -1,5 +1,5 @@
-//! Files beside the configuration that the mail server or its modules read: scripts, data and certificates.
-//! What is wrong with them is a warning, for this program does not know what they are for.
+//! Checks the scripts, data files and certificates that the mail server or its modules read. Problems are only
+//! warnings, because we cannot know how these files are used.
 
 mod certificate;
 mod lua;
@@ -15,36 +15,36 @@ use serde::de::IgnoredAny;
 
 pub(super) use lua::lua;
 
-/// Maximum number of mistakes that are reported of one file.
+/// Maximum number of problems reported per file.
 const MAX_MISTAKES: usize = 20;
 
-/// The warning that a file is not what its name says, at a byte of it.
+/// Creates a warning for the character at byte offset `start`.
 fn invalid(text: &str, start: usize, code: Code, message: String) -> Diagnostic {
     let start = text.floor_char_boundary(start);
     let length = text[start..].chars().next().map_or(0, char::len_utf8);
     Diagnostic::warning(Span { start, end: start + length }, code, message)
 }
 
-/// The byte at a line and column, both counted from 1.
+/// The byte offset of a one-based line and column.
 fn offset(text: &str, line: usize, column: usize) -> usize {
     let start: usize = text.split_inclusive('\n').take(line.saturating_sub(1)).map(str::len).sum();
     let characters = text[start..].char_indices().map(|(at, _)| start + at);
     characters.take(column).last().unwrap_or(text.len())
 }
 
-/// The first mistake in a JSON file.
+/// The first syntax error in a JSON file.
 pub(crate) fn json(text: &str) -> Option<Diagnostic> {
     let error = serde_json::from_str::<IgnoredAny>(text).err()?;
     let (line, column) = (error.line(), error.column());
     let message = error.to_string().replace(&format!(" at line {line} column {column}"), "");
-    let message = format!("this is no valid JSON: {message}");
+    let message = format!("invalid JSON: {message}");
     Some(invalid(text, offset(text, line, column), Code::InvalidJson, message))
 }
 
-/// Maximum number of elements and texts. A larger file is not read further.
+/// Maximum number of XML nodes to parse. The rest of a larger file is not checked.
 const MAX_NODES: u32 = 200_000;
 
-/// The first mistake in an XML file.
+/// The first syntax error in an XML file.
 pub(crate) fn xml(text: &str) -> Option<Diagnostic> {
     let options = ParsingOptions { allow_dtd: true, nodes_limit: MAX_NODES, entity_resolver: None };
     let error = match Document::parse_with_options(text, options) {
@@ -55,11 +55,11 @@ pub(crate) fn xml(text: &str) -> Option<Diagnostic> {
     let position = error.pos();
     let message = error.to_string().replace(&format!(" at {position}"), "");
     let start = offset(text, position.row as usize, position.col as usize);
-    let message = format!("this is no valid XML: {message}");
+    let message = format!("invalid XML: {message}");
     Some(invalid(text, start, Code::InvalidXml, message))
 }
 
-/// The first mistake in a `cluster.boot`.
+/// The first error in a `cluster.boot` file.
 pub(crate) fn cluster_boot(text: &str) -> Option<Diagnostic> {
     let error = ClusterBoot::parse(text).err()?;
     let line = match error {
@@ -72,10 +72,10 @@ pub(crate) fn cluster_boot(text: &str) -> Option<Diagnostic> {
     Some(Diagnostic::warning(line_span(text, line), Code::InvalidClusterBoot, message))
 }
 
-/// The lines of an `environment` that are left out.
+/// A warning for each invalid line in an `environment` file.
 pub(crate) fn environment(text: &str) -> Vec<Diagnostic> {
     let warning = |bad: ecconfigd_momentum::BadLine| {
-        let message = format!("this line is left out: {}", bad.problem);
+        let message = format!("line is ignored: {}", bad.problem);
         Diagnostic::warning(line_span(text, bad.line), Code::InvalidEnvironment, message)
     };
     Environment::parse(text).bad_lines.into_iter().take(MAX_MISTAKES).map(warning).collect()

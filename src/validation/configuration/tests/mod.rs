@@ -1,8 +1,8 @@
-//! Mistakes within one configuration file.
+//! Problems within a single configuration file.
 
 use crate::tests::Written;
 
-/// What is said of an ecelerity.conf: code, line, and help.
+/// The diagnostics for an ecelerity.conf, each as its code, line and help.
 fn said(text: &str) -> Vec<String> {
     let lines = Written::new(&[("default/ecelerity.conf", text)]).said();
     let short = |line: String| {
@@ -15,7 +15,7 @@ fn said(text: &str) -> Vec<String> {
 }
 
 #[test]
-fn misspelt_names_are_told_with_the_right_ones() {
+fn misspelled_names_get_a_suggestion() {
     assert_eq!(said("Max_Retrys = 5"), ["unknown-option 1: did you mean Max_Retries?"]);
     assert_eq!(said("Domian \"a.example\" {\n}"), ["unknown-option 1: did you mean Domain?"]);
     let text = "ESMTP_Listener {\n  Listen \":25\" {\n    IdleTime = 30\n  }\n}";
@@ -27,7 +27,7 @@ fn misspelt_names_are_told_with_the_right_ones() {
 }
 
 #[test]
-fn names_that_are_only_unknown_are_no_mistakes() {
+fn unknown_names_without_a_close_match_are_accepted() {
     for text in [
         "My_Own_Option = 5",
         "my_module \"x\" { retries = 5  domain \"x\" { spoolbase = 1 } }",
@@ -39,32 +39,31 @@ fn names_that_are_only_unknown_are_no_mistakes() {
 }
 
 #[test]
-fn options_of_the_server_must_stand_in_their_scope() {
+fn core_options_must_be_in_a_valid_scope() {
     let text = "Domain \"a.example\" {\n  SpoolBase = \"/var/spool\"\n}";
-    assert_eq!(said(text), ["wrong-scope 2: write it outside of all stanzas"]);
+    assert_eq!(said(text), ["wrong-scope 2: it is only valid at the top level"]);
     let text = "Binding \"a\" {\n  Open_Relay = true\n}";
-    let help = "write it in ESMTP_Listener, Listen, Pathway, Pathway_Group or Peer";
+    let help = "it is only valid in ESMTP_Listener, Listen, Pathway, Pathway_Group or Peer";
     assert_eq!(said(text), [format!("wrong-scope 2: {help}")]);
     assert_eq!(said("Listen \":25\" {\n}").len(), 1);
 }
 
 #[test]
-fn values_must_have_the_form_of_their_option() {
+fn values_must_match_the_option_type() {
     for (text, help) in [
-        ("Max_Retries = many", "write it in digits"),
-        ("Retry_Interval = often", "write it in digits, such as 1200"),
-        ("Domain = \"a.example\"", "write Domain \"...\" { }"),
-        ("Message_Expiration = 24h", "write it in digits only; no unit can be given"),
-        ("Generate_Bounces = maybe", "write true or false"),
-        ("Spool_Mode = 0888", "write four digits from 0 to 7, such as 0640"),
+        ("Max_Retries = many", "use digits only"),
+        ("Retry_Interval = often", "use digits only, such as 1200"),
+        ("Domain = \"a.example\"", "use `Domain \"...\" { }`"),
+        ("Message_Expiration = 24h", "remove the unit, because only plain numbers are supported"),
+        ("Generate_Bounces = maybe", "use true or false"),
+        ("Spool_Mode = 0888", "use four octal digits, such as 0640"),
         (
             "Outbound_Throttle_Messages = \"10 a minute\"",
-            "write NUMBER or NUMBER/SECONDS, such as 10/60",
+            "use NUMBER or NUMBER/SECONDS, such as 10/60",
         ),
         ("TLS = requird", "did you mean \"required\"?"),
-        ("TLS = perhaps", "write one of: ifavailable, no, required"),
+        ("TLS = perhaps", "expected one of ifavailable, no, required"),
     ] {
-        let help = help.rsplit("; ").next().unwrap();
         assert_eq!(said(text), [format!("invalid-value 1: {help}")], "{text}");
     }
     for text in [
@@ -81,12 +80,12 @@ fn values_must_have_the_form_of_their_option() {
 }
 
 #[test]
-fn addresses_are_read() {
+fn addresses_are_validated() {
     for address in
         ["25", "192.0.2.1", "192.0.2.300:25", ":0", ":70000", "::1:25", "[::g]:25", ":25x"]
     {
         let text = format!("ESMTP_Listener {{\n  Listen \"{address}\" {{ }}\n}}");
-        assert!(said(&text)[0].starts_with("invalid-address 2: write "), "{address}");
+        assert!(said(&text)[0].starts_with("invalid-address 2: use "), "{address}");
     }
     for address in [
         ":25",
@@ -107,18 +106,21 @@ fn addresses_are_read() {
     for network in ["192.0.2.0/33", "192.0.2.256", "1.2.3.4.5", "::1/129", "1::2::3", "192.0.2.0/x"]
     {
         let text = format!("Relay_Hosts = ( \"127.0.0.1\" \"{network}\" )");
-        assert!(said(&text)[0].starts_with("invalid-address 1: write "), "{network}");
+        assert!(said(&text)[0].starts_with("invalid-address 1: use "), "{network}");
     }
     let text = "Relay_Hosts = ( 10.0.0.0/8 10.1/16 ::1 2001:db8::/32 mta.example *.example )";
     assert_eq!(said(text), [""; 0]);
 }
 
 #[test]
-fn what_is_set_twice_is_told_once() {
-    assert_eq!(said("Max_Retries = 5\nmax_retries = 5"), ["repeated-option 2: delete one"]);
+fn duplicate_option_is_reported_once() {
+    assert_eq!(said("Max_Retries = 5\nmax_retries = 5"), ["repeated-option 2: remove one of them"]);
     let twice =
         "Domain \"a.example\" {\n  Max_Retries = 5\n}\nDomain A.example {\n  Max_Retries = 6\n}";
-    assert_eq!(said(twice), ["shadowed-stanza 5: put what both stanzas say into one"]);
+    assert_eq!(
+        said(twice),
+        ["shadowed-stanza 5: merge the two stanzas, because only one value takes effect"]
+    );
     for text in [
         "Domain a.example { Max_Retries = 5 } Domain a.example { Max_Retries = 5 }",
         "Domain a.example { Max_Retries = 5 } Domain b.example { Max_Retries = 6 }",
@@ -130,7 +132,7 @@ fn what_is_set_twice_is_told_once() {
 }
 
 #[test]
-fn of_a_file_full_of_mistakes_the_first_are_told() {
+fn diagnostics_per_file_are_limited() {
     let text: String = (0..15_000)
         .map(|n| format!("Domain a{n} {{ Max_Retris = a }}\nMax_Retris = 1\n"))
         .collect();

@@ -1,4 +1,4 @@
-//! Mistakes in files of other formats.
+//! Problems in scripts, data files and certificates.
 
 use std::time::{Duration, SystemTime};
 
@@ -9,7 +9,7 @@ fn said(path: &str, text: &str) -> Vec<String> {
 }
 
 #[test]
-fn mistakes_in_scripts_and_data_are_found_where_they_are() {
+fn syntax_errors_in_scripts_and_data_have_a_position() {
     for (path, text, place) in [
         ("a.lua", "local a = 1\nif a then\n  print(a)\n", "invalid-lua a.lua, line "),
         ("a.lua", "local a = 'x\nprint(a)", "invalid-lua a.lua, line 1"),
@@ -17,7 +17,7 @@ fn mistakes_in_scripts_and_data_are_found_where_they_are() {
         (
             "a.lua",
             "x = '`'\nx = a`b",
-            "invalid-lua a.lua, line 2, column 6: this is no valid Lua: unexpected character `",
+            "invalid-lua a.lua, line 2, column 6: invalid Lua: unexpected character `",
         ),
         ("a.json", "{\n  \"a\": 1,\n}", "invalid-json a.json, line 3, column 1"),
         ("a.xml", "<a>\n  <b>\n</a>", "invalid-xml a.xml, line 3, column 1"),
@@ -34,7 +34,7 @@ fn mistakes_in_scripts_and_data_are_found_where_they_are() {
 }
 
 #[test]
-fn valid_files_are_right() {
+fn valid_files_have_no_diagnostics() {
     for (path, text) in [
         (
             "a.lua",
@@ -51,7 +51,7 @@ fn valid_files_are_right() {
 }
 
 #[test]
-fn files_that_nest_without_end_do_no_harm() {
+fn deep_nesting_does_not_overflow_the_stack() {
     for text in [
         "(",
         "a=-",
@@ -75,7 +75,7 @@ fn files_that_nest_without_end_do_no_harm() {
 }
 
 #[test]
-fn certificates_are_compared_with_the_clock_and_with_their_keys() {
+fn certificates_are_checked_for_expiry_and_key_mismatch() {
     let pair = || rcgen::KeyPair::generate().unwrap();
     let certificate = |key: &rcgen::KeyPair, end: SystemTime| {
         let mut parameters = rcgen::CertificateParams::new(["mta1.example".to_owned()]).unwrap();
