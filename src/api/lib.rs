@@ -7,6 +7,7 @@
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
 mod event;
+mod failure;
 mod members;
 mod nodes;
 mod problem;
@@ -18,6 +19,7 @@ mod subclusters;
 mod tests;
 
 pub use event::Event;
+pub use failure::{FailureStage, NodeFailure, SubclusterRevision};
 pub use members::{
     AdmitRequest, Admitted, Impairment, MemberList, MemberRole, MemberStatus, OwnStatus,
     PasswordRequest,

@@ -150,7 +150,7 @@ impl NodeReport {
         Ok(self)
     }
 
-    /// The parameters that [`Self::parse`] reads, except `name=`. Texts are shortened to the length that servers accept.
+    /// The parameters that [`Self::parse`] reads, except `name=`. Texts are shortened to fit the server's limits.
     pub fn to_query(&self) -> String {
         let mut query = format!("node={}", encode(&self.node));
         let mut add = |key: &str, value: Option<String>| {

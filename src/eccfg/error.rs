@@ -9,8 +9,9 @@ use ecconfigd_base::system_error::with_advice;
 use ecconfigd_client as client;
 use ecconfigd_momentum::{Address, AddressError};
 use ecconfigd_settings::SETTINGS_FILE;
-use ecconfigd_worktree::{self as worktree, RejectedBy, TakeoverError, TreeRejection};
+use ecconfigd_worktree::{self as worktree, TakeoverError, TreeRejection};
 
+use crate::agent::rejection::{UpdateRejection, failure_of, quote_details};
 use crate::agent::reload::ReloadError;
 use crate::password::PASSWORD_VARIABLE;
 
@@ -64,10 +65,10 @@ pub enum Error {
     File { path: PathBuf, source: io::Error },
     #[error(transparent)]
     Reload(#[from] ReloadError),
-    /// The node runs the files that it had before. `is_repeat` is set if this command did not try the new ones again.
-    #[error("{}", rejected(.revisions, .why))]
-    Rejected { revisions: String, why: TreeRejection, is_repeat: bool },
-    #[error("the check refuses what a pull would bring: {0}")]
+    /// The node has its previous files. `is_repeat` is set if this command only repeats an earlier result.
+    #[error("{rejection}")]
+    Rejected { rejection: Box<UpdateRejection>, is_repeat: bool },
+    #[error("the new files would fail the configuration check{}", quote_details(&failure_of(.0)))]
     WouldBeRejected(TreeRejection),
     #[error(
         "commit aborted: cannot ask about new or missing files without a terminal\n{}", printable_truncated_list(.0, 10)
@@ -144,10 +145,8 @@ impl Error {
             Self::Older { .. } => at_most_two([
                 "if this is expected, for example after restoring a backup, run `eccfg pull --allow-older`",
             ]),
-            Self::Rejected { .. } => at_most_two([
-                "eccfg rollback undoes the revision for all nodes",
-                "eccfg pull --retry tries it again here",
-            ]),
+            Self::Rejected { rejection, .. } => rejection.hints(),
+            Self::Reload(_) => at_most_two(["to retry now, run `eccfg pull`"]),
             Self::Undecided(_) => at_most_two([
                 "to commit all changes, run `eccfg commit --add-all --delete-all`",
                 "to commit only some files, run `eccfg commit FILE...`",
@@ -157,7 +156,6 @@ impl Error {
                 "to commit anyway, add --force-invalid REASON",
             ]),
             Self::File { .. }
-            | Self::Reload(_)
             | Self::WouldBeRejected(_)
             | Self::InvalidFiles
             | Self::InvalidSettings

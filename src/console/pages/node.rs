@@ -69,7 +69,18 @@ fn add_machine(visit: &Visit, rows: &[FleetRow<'_>], page: &mut Page) {
     };
     page.add(HtmlTable::new(["Runs", "State", "Since"], rows.iter().map(row)));
     if own.state() == NodeState::Failed {
-        page.section("What the node says", Preformatted { text: own.reason().into() });
+        let error = report.failure.as_ref().map_or_else(
+            || own.reason().to_owned(),
+            |failure| {
+                format!(
+                    "{}\n\n$ {}\n{}",
+                    failure.summary(),
+                    failure.command,
+                    failure.details().join("\n")
+                )
+            },
+        );
+        page.section("Error", Preformatted { text: error.into() });
         page.add(Paragraph::of("Correct the revision or roll it back. If the cause was on the node, run eccfg pull --retry there."));
     }
     let elsewhere = || format!("eccfg drift {} shows them.", report.node);

@@ -47,7 +47,7 @@ impl ReceivedReport {
 
     /// Returns `None` if the report is invalid.
     pub(super) fn checked(self) -> Option<Self> {
-        Some(Self { report: self.report.check().ok()?, ..self })
+        Some(Self { report: self.report.validate().ok()?, ..self })
     }
 
     /// Carries over the first-seen times from the node's previous report.

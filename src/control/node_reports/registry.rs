@@ -143,6 +143,7 @@ impl Reports {
             if received.report.reload.is_none() {
                 received.report.reload = before.report.reload;
                 received.report.error = before.report.error.clone();
+                received.report.failure = before.report.failure.clone();
                 received.report.restart = before.report.restart.clone();
             }
             self.deliveries.note(&before, &received);

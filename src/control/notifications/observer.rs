@@ -81,7 +81,7 @@ impl Observer {
         let event = |(previous, number): (u64, u64)| {
             let facts = browse::facts(subcluster, number).ok()?;
             let others = if number - previous > 1 {
-                format!(", the last of {}", number - previous)
+                format!(" (the last of {} new revisions)", number - previous)
             } else {
                 String::new()
             };
@@ -153,7 +153,7 @@ impl Observer {
         let (first, others) = rows.split_first()?;
         let culprit = first.culprit(&self.app);
         let with = culprit.as_ref().map(|(name, it)| {
-            format!(" with revision {} of {name} by {}", it.number, self.app.author(name, it))
+            format!(" to revision {} of {name} by {}", it.number, self.app.author(name, it))
         });
         let more =
             if others.is_empty() { String::new() } else { format!(" (and {} more)", others.len()) };

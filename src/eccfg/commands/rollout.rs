@@ -33,7 +33,9 @@ pub fn run(session: &Session, options: &RolloutOptions) -> Result<(), Error> {
             let status: RolloutStatus = remote.get(&path)?;
             match format {
                 OutputFormat::Json => session.output.print_json(&status),
-                OutputFormat::Text => session.output.print(describe(&mut remote, &subcluster, &status)),
+                OutputFormat::Text => {
+                    session.output.print(describe(&mut remote, &subcluster, &status))
+                }
             }
             return Ok(());
         }
@@ -76,8 +78,20 @@ fn wait(
                 if status.completed >= Some(revision) {
                     break status;
                 } else if has_stopped {
-    let message = format!("rollout of {}", progress(&status));
-    return Err(Error::refused(message, [&failed_nodes_hint(subcluster)]));
+                    let nodes = format!(
+                        "to list the failed nodes, run `eccfg nodes --failed {subcluster}`"
+                    );
+                    let retry =
+                        format!("to retry it, run `eccfg rollout retry --subcluster {subcluster}`");
+                    let message = format!("rollout of {}", progress(&status));
+                    return Err(Error::refused(message, [&nodes, &retry]));
+                } else if is_time_over {
+                    let message = format!("timed out: rollout of {}", progress(&status));
+                    return Err(Error::refused(message, []));
+                }
+                let finished = status.wave.unwrap_or_default().saturating_sub(1);
+                let label = format!("Rollout of {}", progress(&status));
+                display.show_steps(label, finished as u64, status.waves.unwrap_or(1) as u64);
             }
         }
         sleep(PAUSE);
@@ -88,41 +102,42 @@ fn wait(
         false => format!("Rollout of revision {revision} is complete."),
     });
     Ok(())
-    }
+}
 
-    /// The status as a sentence. For a complete rollout it adds how many nodes run the revision, if the server responds.
-    fn describe(remote: &mut Remote, subcluster: &str, status: &RolloutStatus) -> String {
-        let revision = status.revision.unwrap_or_default();
-        match status.state {
-            RolloutPhase::None => {
-                format!("Revision {revision} is available to all nodes (no waves are configured).")
-            }
-            RolloutPhase::Complete => {
-                let counts = remote.nodes(Some(subcluster)).map(|list| {
-                    let states = list.rows.iter().map(|node| WaitState::of(node, revision));
-                    let running = states.filter(|state| *state == WaitState::Runs).count();
-                    format!(" ({running} of {} nodes)", list.rows.len())
-                });
-                format!("Rollout of {}{}.", progress(status), counts.unwrap_or_default())
-            }
-            RolloutPhase::Stopped => format!("Rollout of {}", progress(status)),
-            _ => format!("Rollout of {}.", progress(status)),
+/// The status as a sentence. For a complete rollout it adds how many nodes run the revision.
+fn describe(remote: &mut Remote, subcluster: &str, status: &RolloutStatus) -> String {
+    let revision = status.revision.unwrap_or_default();
+    match status.state {
+        RolloutPhase::None => {
+            format!("Revision {revision} is available to all nodes (no waves are configured).")
         }
+        RolloutPhase::Complete => {
+            let counts = remote.nodes(Some(subcluster)).map(|list| {
+                let states = list.rows.iter().map(|node| WaitState::of(node, revision));
+                let running = states.filter(|state| *state == WaitState::Runs).count();
+                format!(" ({running} of {} nodes)", list.rows.len())
+            });
+            format!("Rollout of {}{}.", progress(status), counts.unwrap_or_default())
+        }
+        RolloutPhase::Stopped => format!("Rollout of {}", progress(status)),
+        _ => format!("Rollout of {}.", progress(status)),
     }
+}
 
-    /// Completes the phrase "rollout of".
-    fn progress(status: &RolloutStatus) -> String {
-        let revision = status.revision.unwrap_or_default();
-        let wave = status.wave.zip(status.waves).map(|(wave, waves)| format!("in wave {wave} of {waves}"));
-        let position = wave.as_deref().unwrap_or("before its first wave");
-        match status.state {
-            RolloutPhase::None | RolloutPhase::Complete => format!("revision {revision} is complete"),
-            RolloutPhase::Paused => format!("revision {revision} is paused {position}"),
-            RolloutPhase::Stopped => {
-                let reason = sanitize(status.reason.as_deref().unwrap_or_default().as_bytes());
-                format!("revision {revision} stopped {position}: {reason}")
-            }
-            _ if wave.is_none() => format!("revision {revision} is pending"),
-            _ => format!("revision {revision} is {position}"),
+/// Completes the phrase "rollout of".
+fn progress(status: &RolloutStatus) -> String {
+    let revision = status.revision.unwrap_or_default();
+    let wave =
+        status.wave.zip(status.waves).map(|(wave, waves)| format!("in wave {wave} of {waves}"));
+    let position = wave.as_deref().unwrap_or("before its first wave");
+    match status.state {
+        RolloutPhase::None | RolloutPhase::Complete => format!("revision {revision} is complete"),
+        RolloutPhase::Paused => format!("revision {revision} is paused {position}"),
+        RolloutPhase::Stopped => {
+            let reason = sanitize(status.reason.as_deref().unwrap_or_default().as_bytes());
+            format!("revision {revision} stopped {position}: {reason}")
         }
+        _ if wave.is_none() => format!("revision {revision} is pending"),
+        _ => format!("revision {revision} is {position}"),
     }
+}

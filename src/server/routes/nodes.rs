@@ -140,6 +140,7 @@ fn write_list(app: &App, reports: &[ReceivedReport], subcluster: Option<&str>) -
             confirmed: report.confirmed,
             reload: report.reload.filter(|_| !report.no_reload),
             error: node.failure.map(str::to_owned),
+            failure: report.failure.clone(),
             restart: report.restart.clone(),
             uncommitted: report.edited.clone(),
             drift: report.differs.clone(),

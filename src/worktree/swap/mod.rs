@@ -14,6 +14,7 @@ mod tree;
 
 use std::path::Path;
 
+use ecconfigd_api::NodeFailure;
 use git2::Oid;
 use serde::{Deserialize, Serialize};
 
@@ -107,23 +108,26 @@ pub trait TreeValidator {
     fn validate(&self, tree: &Path) -> Result<(), TreeRejection>;
 }
 
-/// Why a new tree must not stay.
+/// Why a validator rejected a new tree. Nodes store it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{reason}")]
 pub struct TreeRejection {
-    /// Which judge it was.
+    /// The validator that rejected it.
     pub by: RejectedBy,
-    /// What its command printed, or why that did not end.
+    /// The cause on one line.
     pub reason: String,
+    /// The failed command. Versions up to 5.0.0 stored only `reason`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<Box<NodeFailure>>,
 }
 
-/// The judges of a new tree. Nodes store these names.
+/// The kinds of validator. Nodes store these names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RejectedBy {
     /// The check command. The mail server has not read the files.
     Check,
-    /// The mail server, which was told to read them.
+    /// The mail server's reload or health check. It may have read the files.
     MailServer,
 }
 

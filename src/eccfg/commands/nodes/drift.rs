@@ -9,8 +9,9 @@ use ecconfigd_client::Remote;
 use ecconfigd_momentum::{GLOBAL, IncludeTarget};
 use ecconfigd_validation::{EDITS_FILE, RUNNING_FILE, drifted_options};
 
+use super::listed_node::ListedNode;
 use super::table::WIDTH;
-use super::{count_nodes, keep_wanted, warn_of_silent_members};
+use super::{keep_wanted, warn_of_silent_members};
 use crate::Error;
 use crate::login::LoginAs;
 use crate::output::patch::foreign_patch;
@@ -28,7 +29,7 @@ pub fn drift(session: &Session, wanted: Option<&str>) -> Result<(), Error> {
         keep_wanted(&mut list, wanted, &subclusters)?;
     }
     let mut rows = list.rows;
-    let total = count_nodes(&rows);
+    let total = ListedNode::all(&rows).len();
     rows.retain(|row| {
         row.subcluster != GLOBAL && (row.uncommitted.is_some() || row.drift.is_some())
     });
