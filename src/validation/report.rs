@@ -1,4 +1,4 @@
-//! The result of a check.
+//! The result of validation.
 
 use std::collections::BTreeSet;
 
@@ -10,14 +10,14 @@ use ecconfigd_settings::{InvalidSettings, SETTINGS_FILE};
 pub struct FileDiagnostic {
     /// The path of the file in the working copy.
     pub file: String,
-    /// What is wrong with it.
+    /// The problem in that file.
     pub diagnostic: Diagnostic,
 }
 
-/// The result of a check, in the order of the files. An error means that the change is refused.
+/// The result of validation. A change with an error is rejected.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
-    /// What there is to say.
+    /// The diagnostics, grouped by file.
     pub diagnostics: Vec<FileDiagnostic>,
 }
 
@@ -29,7 +29,7 @@ impl From<InvalidSettings> for Report {
 }
 
 impl Report {
-    /// Whether the change is refused.
+    /// Whether the change must be rejected.
     pub fn has_errors(&self) -> bool {
         self.diagnostics.iter().any(|found| found.diagnostic.severity == Severity::Error)
     }
@@ -39,7 +39,7 @@ impl Report {
         self.diagnostics.iter().filter(|found| found.diagnostic.severity == severity).count()
     }
 
-    /// Such as `3 errors, 1 warning in 2 files`.
+    /// The totals, such as `3 errors, 1 warning in 2 files`.
     pub fn summary(&self) -> String {
         let severities = [Severity::Error, Severity::Warning, Severity::Note];
         let counts = severities.into_iter().map(|severity| (self.count(severity), severity.into()));
@@ -50,7 +50,7 @@ impl Report {
     }
 }
 
-/// Such as `1 file` or `2 files`.
+/// Formats a count with its noun, such as `1 file` or `2 files`.
 pub fn counted(count: usize, name: &str) -> String {
     format!("{count} {name}{}", if count == 1 { "" } else { "s" })
 }

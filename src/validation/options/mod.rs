@@ -1,7 +1,6 @@
-//! The stanzas and options that the manuals of the mail server describe.
+//! The stanzas and options that the mail server's manuals document.
 //!
-//! `generate` writes the table from the facts of the manuals. It is sorted by name, and nothing has to
-//! be prepared at the start of the program.
+//! The `generate` script creates the table from the manuals. It is sorted by name, so it needs no setup at run time.
 
 mod similar;
 mod table;
@@ -10,45 +9,45 @@ pub use similar::{similar, similar_fact, spelled_like};
 pub use table::OptionScope;
 use table::{FACTS, SCOPES};
 
-/// The length of the longest name, or more.
+/// An upper bound on the length of a known name.
 const MAX_NAME: usize = 64;
 
-/// What is known of an option or a stanza in some scopes.
+/// The documented properties of an option or stanza in a set of scopes.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Fact {
     /// The name, in lower case.
     pub name: &'static str,
-    /// Where it may stand.
+    /// The scopes in which it is valid.
     pub scopes: &'static [OptionScope],
-    /// What its value looks like.
+    /// The type of its value.
     pub form: Form,
-    /// The value without the option; empty if that is not known.
+    /// The default value, or an empty string if it is unknown.
     pub default: &'static str,
-    /// Whether a change takes effect only when the mail server is started again.
+    /// Whether a change takes effect only after a mail server restart.
     pub needs_restart: bool,
-    /// Whether only an example shows it, so that it may be valid in more scopes.
+    /// Whether it is known only from an example, and so may be valid in more scopes.
     pub is_example: bool,
 }
 
-/// The form of a value.
+/// The type of an option's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the names say it")]
+#[expect(missing_docs, reason = "the names are self-explanatory")]
 pub enum Form {
     Boolean,
     Integer,
-    /// The permissions of a file, such as `0640`.
+    /// A file mode, such as `0640`.
     Octal,
     /// `NUMBER` or `NUMBER/SECONDS`.
     Rate,
     /// One of these words.
     Word(&'static [&'static str]),
-    /// One of these words, or one that no manual lists.
+    /// One of these words, or an undocumented one.
     OpenWord(&'static [&'static str]),
     Path,
     Text,
     List,
     Dictionary,
-    /// It is a stanza.
+    /// A stanza rather than an option.
     Stanza,
     Unknown,
 }
@@ -61,7 +60,7 @@ struct ScopeFact {
 }
 
 impl OptionScope {
-    /// The scope of a stanza with this name, in upper or lower case.
+    /// The scope of the stanza with this name, ignoring case.
     pub fn named(name: &str) -> Option<Self> {
         in_lower_case(name, |name| {
             let found = SCOPES.binary_search_by(|fact| fact.name.as_bytes().cmp(name));
@@ -69,23 +68,23 @@ impl OptionScope {
         })
     }
 
-    /// Its name as the manuals write it.
+    /// The name as spelled in the manuals.
     pub fn label(self) -> &'static str {
         SCOPES[self as usize].label
     }
 
-    /// Whether it belongs to the server itself, whose options are all known, and to no module.
+    /// Whether it belongs to the core server, whose options are all documented, rather than to a module.
     pub fn is_core(self) -> bool {
         SCOPES[self as usize].is_core
     }
 
-    /// The options and stanzas that may stand in it.
+    /// The options and stanzas that are valid in this scope.
     pub fn facts(self) -> impl Iterator<Item = &'static Fact> {
         FACTS.iter().filter(move |fact| fact.scopes.contains(&self))
     }
 }
 
-/// What is known of an option or stanza with this name, in upper or lower case.
+/// Looks up an option or stanza by name, ignoring case.
 pub fn facts(name: &str) -> &'static [Fact] {
     let found = in_lower_case(name, |name| {
         let start = FACTS.partition_point(|fact| fact.name.as_bytes() < name);
@@ -96,12 +95,12 @@ pub fn facts(name: &str) -> &'static [Fact] {
     found.unwrap_or_default()
 }
 
-/// All that is known.
+/// All documented options and stanzas.
 pub fn all() -> &'static [Fact] {
     &FACTS
 }
 
-/// Looks for a name in lower case. There is none that is longer than [`MAX_NAME`].
+/// Calls `find` with the name in lower case, without allocating. Names longer than [`MAX_NAME`] are never found.
 fn in_lower_case<T>(name: &str, find: impl Fn(&[u8]) -> Option<T>) -> Option<T> {
     let mut buffer = [0; MAX_NAME];
     let lower = buffer.get_mut(..name.len())?;
@@ -128,7 +127,7 @@ impl Fact {
         Self { is_example: true, ..self }
     }
 
-    /// Whether it may stand in a scope of the server itself.
+    /// Whether it is valid in any core scope.
     pub fn is_core(&self) -> bool {
         self.scopes.iter().any(|scope| scope.is_core())
     }
@@ -139,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_name_is_found_in_any_case() {
+    fn lookup_ignores_case() {
         assert!(FACTS.is_sorted_by_key(|fact| fact.name));
         for (index, fact) in SCOPES.iter().enumerate() {
             assert_eq!(OptionScope::named(&fact.name.to_uppercase()), Some(fact.scope));
@@ -152,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn well_known_options_have_their_facts() {
+    fn well_known_options_are_in_the_table() {
         let [spool] = facts("SpoolBase") else { panic!("one fact") };
         assert_eq!((spool.scopes, spool.form), (&[OptionScope::Global][..], Form::Path));
         assert!(spool.needs_restart && spool.default == "/var/spool/ecelerity");

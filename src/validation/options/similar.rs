@@ -1,4 +1,4 @@
-//! What somebody meant who misspelt a name.
+//! Suggests corrections for misspelled names.
 
 use std::sync::LazyLock;
 
@@ -6,12 +6,12 @@ use strsim::osa_distance;
 
 use super::{Fact, all};
 
-/// The name among `known` that is one or two letters away from `name`.
+/// The closest name in `known` that is within one or two edits of `name`.
 pub fn similar<'k>(name: &str, known: impl IntoIterator<Item = &'k str>) -> Option<&'k str> {
     let written = letters(name);
     let max_distance = max_distance(&written)?;
     let distance = |known: &'k str| {
-        // There may be thousands: most are told by their length.
+        // There may be thousands of candidates, and their length rules out most of them.
         let length = known.bytes().filter(|byte| !matches!(byte, b'_' | b'-')).count();
         if length.abs_diff(written.len()) > max_distance {
             return None;
@@ -24,8 +24,8 @@ pub fn similar<'k>(name: &str, known: impl IntoIterator<Item = &'k str>) -> Opti
     (closest.0 <= max_distance).then_some(closest.1)
 }
 
-/// The same among the names of the options and stanzas that are possible. There may be thousands of unknown
-/// names in the files of a site, so that few known ones are compared letter by letter.
+/// Like [`similar`], among the documented names that satisfy `is_possible`. A site can have thousands of unknown
+/// names, so candidates are filtered cheaply before the edit distance is computed.
 pub fn similar_fact(name: &str, is_possible: impl Fn(&Fact) -> bool) -> Option<&'static str> {
     let written = letters(name);
     let max_distance = max_distance(&written)?;
@@ -35,7 +35,7 @@ pub fn similar_fact(name: &str, is_possible: impl Fn(&Fact) -> bool) -> Option<&
     let longest = written.len() + max_distance;
     let candidates = KNOWN[start..].iter().take_while(|known| known.letters.len() <= longest);
     let may_be_meant = |known: &&Known| {
-        // Another letter in one place removes one from the set and adds one.
+        // A substitution removes at most one letter from the set and adds at most one.
         (known.set ^ set).count_ones() as usize <= 2 * max_distance
             && is_possible(known.fact)
             && !is_numbered(&written, &known.letters)
@@ -45,14 +45,14 @@ pub fn similar_fact(name: &str, is_possible: impl Fn(&Fact) -> bool) -> Option<&
     (closest.0 <= max_distance).then_some(closest.1)
 }
 
-/// What is known, with its name as it is compared.
+/// A documented name, normalized for comparison.
 struct Known {
     letters: String,
     set: u32,
     fact: &'static Fact,
 }
 
-/// All that is known, the shortest names first.
+/// All documented names, shortest first.
 static KNOWN: LazyLock<Vec<Known>> = LazyLock::new(|| {
     let known = |fact: &'static Fact| {
         let letters = letters(fact.name);
@@ -63,12 +63,12 @@ static KNOWN: LazyLock<Vec<Known>> = LazyLock::new(|| {
     all
 });
 
-/// The letters that occur, a bit for each.
+/// A bit set of the letters that occur.
 fn letter_set(letters: &str) -> u32 {
     letters.bytes().fold(0, |set, byte| set | 1 << (byte % 32))
 }
 
-/// How many letters may differ; `None` if the name is too short to tell what is meant.
+/// The maximum edit distance, or `None` if the name is too short for a reliable suggestion.
 fn max_distance(letters: &str) -> Option<usize> {
     match letters.len() {
         0..4 => None,
@@ -77,18 +77,18 @@ fn max_distance(letters: &str) -> Option<usize> {
     }
 }
 
-/// The name without what divides its words, which is the part that people remember least.
+/// The name in lower case and without separators, which users often get wrong.
 fn letters(name: &str) -> String {
     name.chars().filter(|c| !matches!(c, '_' | '-')).map(|c| c.to_ascii_lowercase()).collect()
 }
 
-/// Whether they differ by the number at their end, as `server1` and `server2` do.
+/// Whether the names differ only in a trailing number, such as `server1` and `server2`.
 fn is_numbered(a: &str, b: &str) -> bool {
     let stem = |name: &str| name.trim_end_matches(|c: char| c.is_ascii_digit()).len();
     a != b && a[..stem(a)] == b[..stem(b)]
 }
 
-/// The known name in upper and lower case as somebody writes such names: `TLS_Verify` for `TLS_Verfy`.
+/// Capitalizes the known name like the written one: `TLS_Verify` for `TLS_Verfy`.
 pub fn spelled_like(written: &str, known: &str) -> String {
     let is_upper = |word: &str| word.len() > 1 && !word.contains(|c: char| c.is_ascii_lowercase());
     if !written.starts_with(|c: char| c.is_ascii_uppercase()) {
@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_found_by_one_that_is_nearly_the_same() {
+    fn suggests_the_closest_name() {
         let known = ["tls", "server", "max_retries", "retry_interval", "max_retry_interval"];
         for (written, meant) in [
             ("Max_Retrys", Some("max_retries")),
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proposal_is_written_as_its_reader_writes() {
+    fn suggestion_matches_the_written_capitalization() {
         assert_eq!(spelled_like("TLS_Verfy", "tls_verify"), "TLS_Verify");
         assert_eq!(spelled_like("MaxRetries", "max_retries"), "Max_Retries");
         assert_eq!(spelled_like("max_retrys", "max_retries"), "max_retries");

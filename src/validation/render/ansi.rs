@@ -1,4 +1,4 @@
-//! The colours of a report on a terminal.
+//! Terminal colors for reports.
 
 use std::io::{self, Write};
 
@@ -9,7 +9,7 @@ const BOLD: &[u8] = b"\x1b[1m";
 const BLUE: &[u8] = b"\x1b[34m";
 const RESET: &[u8] = b"\x1b[m";
 
-/// Writes colours as escape sequences.
+/// Writes colors as ANSI escape sequences.
 pub(super) struct Ansi<'t>(pub(super) &'t mut Vec<u8>);
 
 fn colour(severity: Severity) -> &'static [u8] {

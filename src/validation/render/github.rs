@@ -1,4 +1,4 @@
-//! For GitHub Actions: workflow commands, which are shown beside the changed lines.
+//! Renders a report as GitHub Actions workflow commands, which annotate the changed lines.
 
 use ecconfigd_momentum::config::Severity;
 
@@ -18,7 +18,7 @@ pub fn github(report: &Report, content: &Content<'_>) -> String {
             Severity::Note => "notice",
         };
         let mut place = format!("line={},endLine={},col={}", start.line, end.line, start.column);
-        // GitHub refuses columns of a part that spans several lines.
+        // GitHub rejects an end column if the annotation spans several lines.
         if start.line == end.line {
             place.push_str(&format!(",endColumn={}", end.column));
         }
@@ -32,12 +32,12 @@ pub fn github(report: &Report, content: &Content<'_>) -> String {
     commands
 }
 
-/// A text behind the command, as `@actions/core` escapes it.
+/// Escapes a message like `@actions/core`.
 fn data(text: &str) -> String {
     text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A")
 }
 
-/// A value before the text.
+/// Escapes a property value like `@actions/core`.
 fn property(text: &str) -> String {
     data(text).replace(':', "%3A").replace(',', "%2C")
 }

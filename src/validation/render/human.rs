@@ -1,4 +1,4 @@
-//! For people: each diagnostic with the line of the file and a caret.
+//! Renders a report as text, with a source line and carets for each diagnostic.
 
 use std::cmp::Reverse;
 
@@ -12,16 +12,16 @@ use super::snippet::Snippet;
 use super::{Content, Texts};
 use crate::{FileDiagnostic, Report};
 
-/// More than this nobody reads at once.
+/// Maximum number of diagnostics to print.
 const MAX_SHOWN: usize = 100;
-/// What stands beside a line of a file: its number, and a border.
+/// The width of the line number and border.
 const MARGIN: usize = 8;
 const MIN_WIDTH: usize = 40;
 
-/// How a report looks.
+/// Options for text output.
 #[derive(Clone, Copy, Debug)]
 pub struct Look {
-    /// Whether it has the colours of a terminal.
+    /// Whether to use terminal colors.
     pub is_coloured: bool,
     /// The width of the terminal, in characters.
     pub width: usize,
@@ -39,8 +39,8 @@ pub fn human(report: &Report, content: &Content<'_>) -> String {
     show_all(&report.diagnostics.iter().collect::<Vec<_>>(), content, Look::default())
 }
 
-/// The same in another look, with a summary in the last line; empty if there is nothing to say. Of very many
-/// diagnostics, the worst are shown.
+/// Like [`human`], but styled and followed by a summary line. Empty if there are no diagnostics. If there are too many,
+/// only the most severe are shown.
 pub fn human_in(report: &Report, content: &Content<'_>, look: Look) -> String {
     let mut found: Vec<_> = report.diagnostics.iter().collect();
     if found.len() > MAX_SHOWN {
@@ -51,7 +51,7 @@ pub fn human_in(report: &Report, content: &Content<'_>, look: Look) -> String {
     match report.diagnostics.len() {
         0 => text,
         all if all == found.len() => format!("{text}{}\n", report.summary()),
-        _ => format!("{text}{}; only {MAX_SHOWN} of them are shown\n", report.summary()),
+        _ => format!("{text}{} (only {MAX_SHOWN} shown)\n", report.summary()),
     }
 }
 
@@ -76,7 +76,7 @@ fn show(diagnostic: &Diagnostic, name: &str, file: &str, look: Look, text: &mut 
         diagnostic.labels.clear();
     }
     let config = Config { chars: Chars::ascii(), ..Config::default() };
-    // Writing to memory does not fail, and the snippet has all lines that are asked for.
+    // Writing to memory cannot fail, and the snippet contains every line that the renderer requests.
     let _ = match look.is_coloured {
         true => term::emit_to_write_style(&mut Ansi(text), &config, &snippet, &diagnostic),
         false => term::emit_to_io_write(text, &config, &snippet, &diagnostic),
@@ -105,7 +105,7 @@ fn shown(diagnostic: &Diagnostic, snippet: &Snippet) -> shown::Diagnostic<()> {
         .with_notes_iter(help)
 }
 
-/// A message as any terminal can show it: it may have words of the file.
+/// Makes a message safe to print, because it may quote the file.
 fn line(text: &str) -> String {
     text.chars().map(printable_char).collect()
 }

@@ -1,4 +1,4 @@
-//! For scripts: docs/json.md has the schema. Members are added to it, and none is renamed.
+//! Renders a report as JSON, with the schema in docs/json.md. Fields may be added but never renamed.
 
 use ecconfigd_momentum::config::Severity;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! Shows a report: to people, and to programs.
+//! Renders a report in each output format.
 
 mod ansi;
 mod github;
@@ -20,22 +20,22 @@ pub use sarif::sarif;
 /// Returns the content of a file that a report names.
 pub type Content<'c> = dyn Fn(&str) -> Option<Vec<u8>> + 'c;
 
-/// The form of a report on mistakes.
+/// The output format of a validation report.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum ReportFormat {
-    /// Text for people.
+    /// Human-readable text.
     #[default]
     Human,
-    /// JSON for scripts: docs/json.md has the schema.
+    /// JSON, with the schema in docs/json.md.
     Json,
     /// SARIF 2.1.0, for code scanning and editors.
     Sarif,
-    /// Workflow commands of GitHub Actions.
+    /// GitHub Actions workflow commands.
     Github,
 }
 
 impl ReportFormat {
-    /// The report in this form. `look` is for people.
+    /// Renders the report in this format. The last argument only affects human-readable text.
     pub fn show(self, report: &Report, content: &Content<'_>, look: Look) -> String {
         match self {
             Self::Human => human_in(report, content, look),
@@ -49,8 +49,7 @@ impl ReportFormat {
 #[cfg(test)]
 mod tests;
 
-/// Reads the files one after the other. A report has the diagnostics of each file together, so that only the
-/// last text is kept.
+/// Loads file contents on demand. A report groups its diagnostics by file, so only the last file is cached.
 struct Texts<'c> {
     content: &'c Content<'c>,
     last: Option<(String, String)>,
@@ -61,7 +60,7 @@ impl<'c> Texts<'c> {
         Self { content, last: None }
     }
 
-    /// The text of a file; empty if it is not there any more.
+    /// The text of a file, or an empty string if the file no longer exists.
     fn of(&mut self, file: &str) -> &str {
         let last = self.last.take().filter(|(name, _)| name == file);
         let read = || {
@@ -71,7 +70,7 @@ impl<'c> Texts<'c> {
         &self.last.insert(last.unwrap_or_else(read)).1
     }
 
-    /// Where a part of a file begins, and where the text behind it does.
+    /// The start and exclusive end positions of a span.
     fn places(&mut self, file: &str, span: Span) -> (Position, Position) {
         let text = self.of(file);
         (Position::of(span.start, text), Position::of(span.end, text))

@@ -1,4 +1,4 @@
-//! For tools that read SARIF 2.1.0, such as GitHub's code scanning and many editors.
+//! Renders a report as SARIF 2.1.0, for GitHub code scanning and editors.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::{Content, Texts};
 use crate::{FileDiagnostic, Report};
 
-/// What a path may have in a URI as it is.
+/// The characters to percent-encode in a URI path.
 const PATH: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-').remove(b'_').remove(b'~');
 

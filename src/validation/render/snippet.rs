@@ -1,4 +1,4 @@
-//! The lines that a diagnostic is about, as any terminal can show them.
+//! Extracts the source lines of a diagnostic in a form that is safe to print.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -7,24 +7,24 @@ use codespan_reporting::files::{Error, Files, line_starts};
 use ecconfigd_base::print::printable_char;
 use ecconfigd_momentum::config::{Position, Span};
 
-/// What stands for the rest of a long line.
+/// Marks the omitted part of a long line.
 const MORE: &str = "...";
-/// How many characters of a long line are shown before the place that it is about.
+/// How many characters of a long line are shown before the span.
 const BEFORE: usize = 20;
 const TAB: &str = "    ";
 
-/// A few lines of a file. Long lines are cut, and control characters replaced.
+/// A few lines of a file, with long lines truncated and control characters replaced.
 pub(super) struct Snippet {
     name: String,
     text: String,
     /// Where each line is in `text`, by its index in the file.
     lines: BTreeMap<usize, Range<usize>>,
-    /// The parts that are marked: where they are in `text`, and where they begin in the file.
+    /// The highlighted spans: their ranges in `text`, and their start positions in the file.
     marks: Vec<(Range<usize>, Position)>,
 }
 
 impl Snippet {
-    /// The lines on which these parts of the text begin. Lines have at most `width` characters.
+    /// Extracts the lines on which the spans start, truncated to `width` characters.
     pub(super) fn new(name: &str, file: &str, spans: &[Span], width: usize) -> Self {
         let starts: Vec<usize> = line_starts(file).collect();
         let line_of = |span: &Span| starts.partition_point(|start| *start <= span.start) - 1;
@@ -32,7 +32,7 @@ impl Snippet {
         for (mark, span) in spans.iter().enumerate() {
             wanted.entry(line_of(span)).or_default().push(mark);
         }
-        // A single line between two others is shown, too.
+        // Show a one-line gap instead of eliding it.
         let shown: Vec<usize> = wanted.keys().copied().collect();
         for pair in shown.windows(2).filter(|pair| pair[1] - pair[0] == 2) {
             wanted.entry(pair[0] + 1).or_default();
@@ -49,12 +49,12 @@ impl Snippet {
         snippet
     }
 
-    /// Where the parts are in the snippet.
+    /// The ranges of the spans within the snippet.
     pub(super) fn marks(&self) -> impl Iterator<Item = Range<usize>> {
         self.marks.iter().map(|(range, _)| range.clone())
     }
 
-    /// Adds a line of the file that begins at the byte `start`.
+    /// Adds a line that starts at byte offset `start` in the file.
     fn add(
         &mut self,
         line: usize,
@@ -66,7 +66,7 @@ impl Snippet {
         let from = first_shown(content, start, spans, width);
         let begin = self.text.len();
         self.text.push_str(if from == 0 { "" } else { MORE });
-        // Which byte of the line each byte of the snippet stands for.
+        // Maps byte offsets in the file to offsets in the snippet.
         let mut places = Vec::new();
         let mut is_cut = false;
         for (at, character) in content[from..].char_indices() {
@@ -94,7 +94,7 @@ impl Snippet {
     }
 }
 
-/// The first byte of a line that is shown, so that the part that it is about can be seen.
+/// The offset from which to show a line so that its first span is visible.
 fn first_shown(content: &str, start: usize, spans: &[(usize, Span)], width: usize) -> usize {
     let first = spans.iter().map(|(_, span)| span.start - start).min().unwrap_or_default();
     let before = content.get(..first).unwrap_or(content);

@@ -1,4 +1,4 @@
-//! What is wrong with files because of others.
+//! Checks that involve more than one file.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -13,17 +13,17 @@ use crate::configuration::{OutlineInclude, Place, Reference, TopLevel, wrong_sco
 use crate::foreign::ExaminedCertificate;
 use crate::options::{OptionScope, similar};
 
-/// Maximum number of proposals that are looked for, each among all files or names.
+/// Maximum number of suggestions to compute. Each one searches all files or names.
 const MAX_PROPOSALS: usize = 20;
 
-/// What has been found, by the numbers of the files.
+/// The diagnostics so far, by file index.
 struct SiteFindings<'s> {
     policy: &'s ValidationSettings,
     found: BTreeMap<usize, Vec<Diagnostic>>,
 }
 
 impl SiteFindings<'_> {
-    /// Adds a mistake, unless it is one in an option or stanza that administrators allow.
+    /// Adds a diagnostic, unless `allow_unknown` lists its option or stanza.
     fn add(&mut self, file: usize, name: Option<&str>, diagnostic: Diagnostic) {
         if !name.is_some_and(|name| self.policy.allows_unknown(name)) {
             self.found.entry(file).or_default().push(diagnostic);
@@ -32,7 +32,7 @@ impl SiteFindings<'_> {
 }
 
 impl Site {
-    /// What is wrong with the files, by their paths, apart from what each says by itself.
+    /// Runs the checks that depend on other files or on the settings, and groups the results by path.
     pub(crate) fn findings(&self, policy: &ValidationSettings) -> BTreeMap<&str, Vec<Diagnostic>> {
         let mut findings = SiteFindings { policy, found: BTreeMap::new() };
         let places = places(self);
@@ -50,9 +50,13 @@ impl Site {
         self.find_missing(&mut findings);
         for inclusion in cycles(self) {
             if let Some(include) = self.include(inclusion) {
-                let message = "this include leads back to this file, again and again";
+                let message = "include cycle: this file ends up including itself";
                 let warning = Diagnostic::warning(include.span, Code::IncludeCycle, message);
-                findings.add(inclusion.file, None, warning.with_help("delete one of the includes"));
+                findings.add(
+                    inclusion.file,
+                    None,
+                    warning.with_help("remove one of the includes in the cycle"),
+                );
             }
         }
         find_undefined(self, &places, &mut findings);
@@ -61,7 +65,7 @@ impl Site {
         findings.found.into_iter().map(path).collect()
     }
 
-    /// Finds includes that lead nowhere.
+    /// Reports includes that match no file.
     fn find_missing(&self, findings: &mut SiteFindings<'_>) {
         let mut proposals = MAX_PROPOSALS;
         let missing =
@@ -75,11 +79,11 @@ impl Site {
             proposals = proposals.saturating_sub(1);
             let help = match meant {
                 Some(name) => format!("did you mean {name:?}?"),
-                None => "correct the path; or, if only the nodes have this file, name it in node_local of \
-                         global/ecconfigd.conf"
+                None => "fix the path, or add it to `node_local` in global/ecconfigd.conf if the file exists \
+                     only on the nodes"
                     .to_owned(),
             };
-            let message = "this include leads to no file";
+            let message = "included file not found";
             let warning = Diagnostic::warning(include.span, Code::MissingInclude, message);
             findings.add(inclusion.file, None, warning.with_help(help));
         }
@@ -92,8 +96,8 @@ impl Site {
     }
 }
 
-/// What is wrong with a statement outside of all stanzas in a file that is included in these places. It
-/// must be wrong in all of them.
+/// Checks a top-level statement of a file that is included in the given scopes. It is only reported if it is invalid
+/// in all of them.
 fn top_level(statement: &TopLevel, places: &BTreeSet<Place>) -> Option<Diagnostic> {
     let scope = |place: &Place| match place {
         Place::Stanza(scope) => Some(*scope),
@@ -109,12 +113,12 @@ fn top_level(statement: &TopLevel, places: &BTreeSet<Place>) -> Option<Diagnosti
     }
 }
 
-/// The includes that lead back to a file through which they are read.
+/// Finds the includes that close a cycle, by depth-first search.
 fn cycles(site: &Site) -> Vec<&Inclusion> {
     #[derive(Clone, Copy, PartialEq)]
     enum State {
         New,
-        /// It includes, perhaps through others, the file that is looked at.
+        /// On the current search path.
         Open,
         Done,
     }
@@ -145,7 +149,7 @@ fn cycles(site: &Site) -> Vec<&Inclusion> {
     found
 }
 
-/// Where the includes of a file lead on every node.
+/// The include targets of a file that are the same on every node.
 fn edges(site: &Site, file: usize) -> Box<dyn Iterator<Item = (&Inclusion, usize)> + '_> {
     let certain = site.includes_of(file).iter().filter_map(|inclusion| match &inclusion.target {
         IncludedFiles::Files(files) => Some((inclusion, files)),
@@ -156,8 +160,8 @@ fn edges(site: &Site, file: usize) -> Box<dyn Iterator<Item = (&Inclusion, usize
     )
 }
 
-/// Reports names of stanzas that no file has. If the nodes read files that are not in the working copy, or
-/// one has mistakes, nothing is known.
+/// Reports references to undefined stanzas. The check is skipped if any file has errors or includes a file outside the
+/// working copy, because the definition could be there.
 fn find_undefined(site: &Site, places: &[BTreeSet<Place>], findings: &mut SiteFindings<'_>) {
     let leads_away = |target: &IncludedFiles| {
         matches!(target, IncludedFiles::Elsewhere | IncludedFiles::Missing)
@@ -190,7 +194,7 @@ fn find_undefined(site: &Site, places: &[BTreeSet<Place>], findings: &mut SiteFi
             proposals = proposals.saturating_sub(1);
             let help = match meant {
                 Some(meant) => format!("did you mean {meant:?}?"),
-                None => "correct the name, or add the stanza".to_owned(),
+                None => "fix the name, or define the stanza".to_owned(),
             };
             let stanzas: Vec<_> = reference.stanzas.iter().map(|stanza| stanza.label()).collect();
             let message = format!("there is no {} with this name", stanzas.join(" or "));
@@ -200,8 +204,8 @@ fn find_undefined(site: &Site, places: &[BTreeSet<Place>], findings: &mut SiteFi
     }
 }
 
-/// Reports certificates that have expired, and private keys that belong to another one. A key belongs to the
-/// certificate in the same file, or to that in the file with the same name and another ending.
+/// Reports expired certificates and mismatched private keys. A key is compared with the certificate in the same file,
+/// or else in the file with the same name and a different extension.
 fn find_bad_certificates(site: &Site, findings: &mut SiteFindings<'_>) {
     let now = unix_now();
     let mut certificates: HashMap<&str, (usize, &ExaminedCertificate)> = HashMap::new();
@@ -219,9 +223,9 @@ fn find_bad_certificates(site: &Site, findings: &mut SiteFindings<'_>) {
             let warning = Diagnostic::warning(
                 certificate.span,
                 Code::ExpiredCertificate,
-                format!("this certificate expired on {}", format_utc("%F", certificate.end)),
+                format!("certificate expired on {}", format_utc("%F", certificate.end)),
             );
-            findings.add(file, None, warning.with_help("replace it by a new one"));
+            findings.add(file, None, warning.with_help("renew the certificate"));
         }
     }
     for (file, stem, found) in files() {
@@ -232,9 +236,9 @@ fn find_bad_certificates(site: &Site, findings: &mut SiteFindings<'_>) {
         };
         if certificate.key != key {
             let message = match file == other {
-                true => "this key does not belong to the certificate in this file".to_owned(),
+                true => "private key does not match the certificate in this file".to_owned(),
                 false => format!(
-                    "this key does not belong to the certificate {}",
+                    "private key does not match the certificate {}",
                     site.tree.paths()[other]
                 ),
             };
@@ -242,7 +246,7 @@ fn find_bad_certificates(site: &Site, findings: &mut SiteFindings<'_>) {
             findings.add(
                 file,
                 None,
-                warning.with_help("put the key and its certificate there together"),
+                warning.with_help("commit the key together with its matching certificate"),
             );
         }
     }

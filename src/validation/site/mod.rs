@@ -1,11 +1,11 @@
-//! The files of a subcluster together with those of `global`, as a node has them.
+//! Cross-file checks of a subcluster together with `global`, as a node sees them.
 //!
-//! | file | what it knows |
+//! | file | content |
 //! |---|---|
-//! | `tree` | where an include leads |
-//! | `places` | in which scopes a file stands, by the files that include it |
-//! | `findings` | what is wrong with files because of others |
-//! | `restarts` | which changes take effect only when the mail server is started again |
+//! | `tree` | resolves include paths |
+//! | `scopes` | computes the scopes in which each file is included |
+//! | `findings` | the checks that involve more than one file |
+//! | `restarts` | finds changes that require a mail server restart |
 
 mod findings;
 mod places;
@@ -24,30 +24,28 @@ use self::tree::{IncludedFiles, Tree};
 use super::configuration::OutlineInclude;
 use super::{Examined, Format};
 
-/// Maximum number of files that are looked at to find out where the includes of a site lead. Those beyond
-/// it are not followed.
+/// Maximum number of files visited while resolving a site's includes. Further includes are not followed.
 const MAX_STEPS: usize = 1_000_000;
 
-/// The files of one revision, or of a working copy. Paths are those of the working copy: the files of
-/// `global` are below `global/`.
+/// The files of a revision or a working copy, by working copy path. The files of `global` are under `global/`.
 pub trait Files {
-    /// The paths of all files, those that are not checked among them.
+    /// The paths of all files, including those that are not checked.
     fn paths(&self) -> Vec<String>;
 
-    /// What [`super::examine`] says of the content of this file in this format.
+    /// The result of [`super::examine`] for this file. Implementations may cache it.
     ///
     /// # Errors
     /// If the file cannot be read.
     fn examined(&self, path: &str, format: Format) -> io::Result<Arc<Examined>>;
 
-    /// Whether the mail server looks for files in this top-level directory. Unless one node is meant, each may be
-    /// the directory of a node.
+    /// Whether this top-level directory is on the mail server's search path. Unless the caller validates for one
+    /// specific node, any directory could be a node's own.
     fn is_searched(&self, _directory: &str) -> bool {
         true
     }
 }
 
-/// All that is known of the files together.
+/// The analyzed files of a subcluster and `global`, with their includes resolved.
 #[derive(Debug, Default)]
 pub struct Site {
     /// The files that are checked.
@@ -56,20 +54,20 @@ pub struct Site {
     includes: Vec<Inclusion>,
 }
 
-/// An include, and where it leads.
+/// A resolved include.
 #[derive(Debug)]
 struct Inclusion {
-    /// The number of the file, and that of the include in it.
+    /// The index of the file in the tree.
     file: usize,
     include: usize,
     target: IncludedFiles,
 }
 
 impl Site {
-    /// Examines the files. What is included is configuration, whatever its name.
+    /// Analyzes the files. An included file is treated as configuration regardless of its name.
     ///
     /// # Errors
-    /// If one cannot be read.
+    /// If a file cannot be read.
     pub fn read(files: &dyn Files) -> io::Result<Self> {
         let tree = Tree::new(files.paths(), |directory| files.is_searched(directory));
         let mut site = Self { tree, ..Self::default() };
@@ -98,19 +96,18 @@ impl Site {
         Ok(site)
     }
 
-    /// What is known of a file of the tree, if it is checked.
+    /// The analysis of a file, or `None` if the file is not checked.
     fn examined(&self, file: usize) -> Option<&Examined> {
         self.files.get(&self.tree.paths()[file]).map(AsRef::as_ref)
     }
 
-    /// The includes of a file.
     fn includes_of(&self, file: usize) -> &[Inclusion] {
         let start = self.includes.partition_point(|inclusion| inclusion.file < file);
         let rest = &self.includes[start..];
         &rest[..rest.partition_point(|inclusion| inclusion.file == file)]
     }
 
-    /// The include as it is written.
+    /// The statement behind a resolved include.
     fn include(&self, inclusion: &Inclusion) -> Option<&OutlineInclude> {
         self.examined(inclusion.file)?.outline.includes.get(inclusion.include)
     }

@@ -1,4 +1,4 @@
-//! In which scopes the files stand.
+//! Computes the scopes in which each file is included.
 
 use std::collections::BTreeSet;
 
@@ -6,11 +6,11 @@ use super::Site;
 use crate::configuration::Place;
 use crate::options::OptionScope;
 
-/// The files with which the mail server and the cluster manager begin.
+/// The files that the mail server and the cluster manager read first.
 const ROOTS: [&str; 3] = ["ecelerity.conf", "eccluster.conf", "ecelerity-cluster.conf"];
 
-/// The scopes in which each file of the tree is included. [`Place::TopLevel`] stands for a file that nothing
-/// includes, which may be meant for any.
+/// The scopes in which each file of the tree is included. [`Place::TopLevel`] marks a file that nothing includes, which
+/// could be meant for any scope.
 pub(super) fn places(site: &Site) -> Vec<BTreeSet<Place>> {
     let paths = site.tree.paths();
     let mut places = vec![BTreeSet::new(); paths.len()];

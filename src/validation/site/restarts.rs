@@ -1,4 +1,4 @@
-//! Which changes take effect only when the mail server is started again.
+//! Finds changes that take effect only after a mail server restart.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -10,21 +10,21 @@ use crate::Examined;
 use crate::configuration::{Place, Restart};
 use crate::options::facts;
 
-/// An option that a running mail server does not read again.
+/// A changed option that the mail server does not apply on reload.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RestartNeeded {
-    /// The file in which it stands, or stood.
+    /// The file that sets the option, or that set it before it was removed.
     pub file: String,
     /// The line, counted from 1.
     pub line: u32,
-    /// The name as it is written there.
+    /// The name as written in the file.
     pub option: String,
-    /// Its place in the new file; `None` if it has been removed.
+    /// Its location in the new file, or `None` if it was removed.
     pub span: Option<Span>,
 }
 
-/// The options that differ between two revisions and of which the mail server takes no notice before it is
-/// started again. An option that has only moved to another file is none.
+/// The options that changed between two revisions and require a mail server restart. Moving an option to another file
+/// does not count as a change.
 pub fn restarts(before: &Site, after: &Site) -> Vec<RestartNeeded> {
     let (old, new) = (options(before), options(after));
     let mut needed = Vec::new();
@@ -32,7 +32,7 @@ pub fn restarts(before: &Site, after: &Site) -> Vec<RestartNeeded> {
         let known = old.get(option).map_or(&[][..], Vec::as_slice);
         let added = without(settings, known);
         needed.extend(added.iter().map(|(file, option)| needed_for(file, option, true)));
-        // Another value stands there twice: as one that has come and as one that has gone.
+        // A changed value appears as both an addition and a removal. Report it once.
         if added.is_empty() {
             let removed = without(known, settings);
             needed.extend(removed.iter().map(|(file, option)| needed_for(file, option, false)));
@@ -45,8 +45,8 @@ pub fn restarts(before: &Site, after: &Site) -> Vec<RestartNeeded> {
     needed
 }
 
-/// Whether [`restarts`] can find anything because the content of one file has changed in this way. Nothing is known
-/// of a file that the mail server cannot read.
+/// Whether this change to one file could make [`restarts`] report anything. Returns false if either version has syntax
+/// errors.
 pub fn may_need_restart(before: &Examined, after: &Examined) -> bool {
     let is_readable =
         |file: &Examined| !file.diagnostics.iter().any(|found| found.severity == Severity::Error);
@@ -54,7 +54,7 @@ pub fn may_need_restart(before: &Examined, after: &Examined) -> bool {
     is_readable(before) && is_readable(after) && !is_same
 }
 
-/// The options of a file with their values, wherever in it they stand.
+/// The file's restart-only options and their values, independent of their order.
 fn values(file: &Examined) -> Vec<(u64, u64, Place)> {
     let options = file.outline.restarts.iter();
     let mut values: Vec<_> = options.map(|it| (it.option, it.value, it.place)).collect();
@@ -71,7 +71,7 @@ fn includes(file: &Examined) -> Vec<(&str, Place)> {
 
 type Setting<'s> = (&'s str, &'s Restart);
 
-/// All settings of each such option, on all nodes.
+/// Every assignment of each restart-only option, across all nodes.
 fn options(site: &Site) -> HashMap<u64, Vec<Setting<'_>>> {
     let mut options: HashMap<u64, Vec<Setting<'_>>> = HashMap::new();
     for (file, places) in places(site).iter().enumerate() {
@@ -85,7 +85,7 @@ fn options(site: &Site) -> HashMap<u64, Vec<Setting<'_>>> {
     options
 }
 
-/// Whether the mail server reads the option in one of these places.
+/// Whether the mail server reads the option in one of these scopes.
 fn is_read(option: &Restart, places: &BTreeSet<Place>) -> bool {
     let is_used = places.iter().any(|place| *place != Place::TopLevel);
     let known = facts(&option.name);
@@ -94,7 +94,7 @@ fn is_read(option: &Restart, places: &BTreeSet<Place>) -> bool {
             || places.iter().any(|place| place.needs_restart(known)))
 }
 
-/// The settings without those with the values of `others`, one for one.
+/// The multiset difference of `settings` and `others`, by value.
 fn without<'s>(settings: &[Setting<'s>], others: &[Setting<'_>]) -> Vec<Setting<'s>> {
     let mut values: HashMap<u64, usize> = HashMap::new();
     for (_, option) in others {

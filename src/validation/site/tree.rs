@@ -1,30 +1,30 @@
-//! Where an include leads.
+//! Resolves include paths.
 
 use ecconfigd_base::glob::matches_stars;
 use ecconfigd_momentum::include_path::{WORKING_COPY, joined};
 
-/// The paths of all files of a working copy, for looking them up as the mail server does.
+/// An index of a working copy's paths, for resolving includes like the mail server.
 #[derive(Debug, Default)]
 pub(super) struct Tree {
     /// In alphabetical order.
     paths: Vec<String>,
-    /// Whether the mail server looks into the top-level directory of each.
+    /// For each path, whether its top-level directory is on the search path.
     searched: Vec<bool>,
-    /// All files, and those that lie in such a directory, ordered by their paths below it.
+    /// The indexes of all files, and of those in a searched directory, sorted by their path within it.
     all: Vec<usize>,
     below: Vec<usize>,
 }
 
-/// Where an include leads.
+/// The files that an include resolves to.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum IncludedFiles {
-    /// To these files, on every node.
+    /// These files, on every node.
     Files(Vec<usize>),
-    /// To one of these files, depending on the node.
+    /// One of these files, depending on the node.
     OneOf(Vec<usize>),
-    /// Out of the working copy, or somewhere that cannot be known.
+    /// A file outside the working copy, or one that cannot be determined.
     Elsewhere,
-    /// To no file.
+    /// No file.
     Missing,
 }
 
@@ -51,21 +51,20 @@ impl Tree {
         Self { paths, searched, all, below }
     }
 
-    /// The paths in alphabetical order. Their places are the numbers of the files.
+    /// The paths in alphabetical order. A file is identified by its index here.
     pub(super) fn paths(&self) -> &[String] {
         &self.paths
     }
 
-    /// Whether the mail server looks into the top-level directory of this file.
+    /// Whether the file's top-level directory is on the mail server's search path.
     pub(super) fn is_searched(&self, file: usize) -> bool {
         self.searched[file]
     }
 
-    /// Finds what `include "written"` means in a file: first beside that file, then along the search
-    /// path, which is `etc`, `etc/conf/global`, `etc/conf/NODENAME` and `etc/conf/default` unless an
-    /// administrator has changed it. Every top-level directory may be that of a node.
+    /// Resolves an include in `file`: first relative to that file, then along the default search path (`etc`,
+    /// `etc/conf/global`, `etc/conf/NODENAME`, `etc/conf/default`). Any top-level directory could be a node's.
     ///
-    /// `steps` is the number of files that may still be looked at.
+    /// `steps` is the remaining budget of files to visit.
     pub(super) fn find(&self, written: &str, file: usize, steps: &mut usize) -> IncludedFiles {
         if *steps == 0 || written.contains("://") || written.contains(['%', '$', '?', '[']) {
             return IncludedFiles::Elsewhere;
@@ -91,7 +90,7 @@ impl Tree {
         }
     }
 
-    /// The first of these paths, each from a directory, that leads to a file.
+    /// Resolves the first `(directory, path)` candidate that matches a file.
     fn first_of<const N: usize>(
         &self,
         places: [Option<(&str, &str)>; N],
@@ -103,7 +102,7 @@ impl Tree {
         found.find(|files| !files.is_empty()).map(IncludedFiles::Files)
     }
 
-    /// Where a path leads from the top-level directories, of which each node has one.
+    /// Resolves a path relative to every top-level directory, because each could be a node's.
     fn on_some_node(&self, written: &str, steps: &mut usize) -> IncludedFiles {
         let path = joined("", written).filter(|path| !path.is_empty());
         let files = path.map(|path| self.select(&self.below, without_top, &path, steps));
@@ -113,7 +112,7 @@ impl Tree {
         }
     }
 
-    /// The file at a path; or the files of a directory, without hidden ones and its sub-directories.
+    /// The file at a path, or a directory's files except hidden ones and those in subdirectories.
     fn select(
         &self,
         order: &[usize],

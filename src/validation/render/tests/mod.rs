@@ -1,4 +1,4 @@
-//! What each renderer makes of the same mistakes.
+//! The output of each renderer for the same errors.
 
 use ecconfigd_momentum::config::{Severity, Span};
 use serde_json::json;
@@ -20,22 +20,22 @@ fn shown(text: &str, look: Look) -> String {
 }
 
 #[test]
-fn people_see_the_lines_with_carets_and_a_summary() {
-    let expected = r#"error[unclosed-bracket]: the brace of ESMTP_Listener is never closed
+fn text_shows_source_lines_carets_and_a_summary() {
+    let expected = r#"error[unclosed-bracket]: unclosed `{` in stanza ESMTP_Listener
   --> west/a b.conf:4:16
   |
 4 | ESMTP_Listener {
   |                ^
   |
-  = help: write "}" at the end of the stanza
+  = help: add `}` at the end of the stanza
 
-error[missing-equals]: "=" is missing between Port and its value
+error[missing-equals]: missing `=` between Port and its value
   --> west/a b.conf:5:2
   |
 5 |     Port 25
   |     ^^^^^^^
   |
-  = help: write Port = 25
+  = help: use `Port = 25`
 
 "#;
     assert_eq!(human(&report(TEXT), &|_| Some(TEXT.into())), expected);
@@ -43,7 +43,7 @@ error[missing-equals]: "=" is missing between Port and its value
 }
 
 #[test]
-fn places_that_explain_a_mistake_are_shown_with_it() {
+fn related_locations_are_shown() {
     let mut report = report("A 1\nB = 2\nC = 3\nD = 4\nE = 5\nF = 6\n");
     let related = [(10, 11), (28, 33)].map(|(start, end)| (Span { start, end }, "here".to_owned()));
     report.diagnostics[0].diagnostic.related = related.into();
@@ -55,12 +55,12 @@ fn places_that_explain_a_mistake_are_shown_with_it() {
 }
 
 #[test]
-fn nothing_to_say_is_nothing() {
+fn empty_report_prints_nothing() {
     assert_eq!(shown("Port = 25\n", Look::default()), "");
 }
 
 #[test]
-fn a_message_that_names_its_place_needs_no_line_of_the_file() {
+fn snippet_is_omitted_if_the_message_has_the_location() {
     let mut report = report("Port 25\n");
     report.diagnostics[0].diagnostic.message = "restart: Port (west/a b.conf:1)".to_owned();
     report.diagnostics[0].diagnostic.help = None;
@@ -69,7 +69,7 @@ fn a_message_that_names_its_place_needs_no_line_of_the_file() {
 }
 
 #[test]
-fn long_lines_are_cut_to_the_width_of_the_terminal() {
+fn long_lines_are_truncated_to_the_terminal_width() {
     let text = format!("Long = \"{}\" ;; {}\n", "a".repeat(500), "b".repeat(500));
     for width in [0, 40, 80, 200] {
         let shown = shown(&text, Look { width, ..Look::default() });
@@ -82,13 +82,13 @@ fn long_lines_are_cut_to_the_width_of_the_terminal() {
 }
 
 #[test]
-fn colours_are_those_of_other_tools() {
+fn errors_are_bold_red() {
     let shown = shown("Port 25\n", Look { is_coloured: true, width: 80 });
     assert!(shown.starts_with("\x1b[1;31merror["), "{shown:?}");
 }
 
 #[test]
-fn no_file_can_command_the_terminal() {
+fn file_contents_cannot_inject_escape_sequences() {
     let text = "Port 25 \x1b[2J\u{202e}\x07\n# \x1b]0;x\x07\nA\x1b[1m B C\n";
     let mut report = report(text);
     report.diagnostics[0].file = "a\x1b[2J.conf".to_owned();
@@ -98,7 +98,7 @@ fn no_file_can_command_the_terminal() {
 }
 
 #[test]
-fn a_file_that_has_changed_meanwhile_is_no_problem() {
+fn file_that_changed_after_validation_still_renders() {
     let report = report(TEXT);
     for text in ["", "\u{e9}\u{e9}\u{e9}", "a\nb"] {
         let shown = human(&report, &|_| Some(text.into()));
@@ -109,7 +109,7 @@ fn a_file_that_has_changed_meanwhile_is_no_problem() {
 }
 
 #[test]
-fn of_very_many_the_errors_are_shown() {
+fn truncated_report_prefers_errors() {
     let mut report = report("Port 25\n");
     let error = report.diagnostics.remove(0);
     let mut warning = error.clone();
@@ -118,11 +118,11 @@ fn of_very_many_the_errors_are_shown() {
     report.diagnostics.push(error);
     let shown = human_in(&report, &|_| Some(b"Port 25\n".to_vec()), Look::default());
     assert_eq!((shown.matches("error[").count(), shown.matches("warning[").count()), (1, 99));
-    assert!(shown.ends_with("1 error, 150 warnings in 1 file; only 100 of them are shown\n"));
+    assert!(shown.ends_with("1 error, 150 warnings in 1 file (only 100 shown)\n"));
 }
 
 #[test]
-fn scripts_get_json() {
+fn json_matches_the_schema() {
     let mistake = |line: usize, column: usize, end: usize| {
         json!({
             "file": "west/a b.conf", "severity": "error", "related": [],
@@ -141,17 +141,17 @@ fn scripts_get_json() {
 }
 
 #[test]
-fn github_gets_workflow_commands() {
+fn github_format_escapes_workflow_commands() {
     let mut report = report(TEXT);
     report.diagnostics[0].file = "a,b:c%\n.conf".to_owned();
-    let expected = r#"::error file=a%2Cb%3Ac%25%0A.conf,line=4,endLine=4,col=16,endColumn=17,title=unclosed-bracket::the brace of ESMTP_Listener is never closed%0Awrite "}" at the end of the stanza
-::error file=west/a b.conf,line=5,endLine=5,col=2,endColumn=9,title=missing-equals::"=" is missing between Port and its value%0Awrite Port = 25
+    let expected = r#"::error file=a%2Cb%3Ac%25%0A.conf,line=4,endLine=4,col=16,endColumn=17,title=unclosed-bracket::unclosed `{` in stanza ESMTP_Listener%0Aadd `}` at the end of the stanza
+::error file=west/a b.conf,line=5,endLine=5,col=2,endColumn=9,title=missing-equals::missing `=` between Port and its value%0Ause `Port = 25`
 "#;
     assert_eq!(github(&report, &|_| Some(TEXT.into())), expected);
 }
 
 #[test]
-fn tools_get_sarif_with_all_that_its_schema_requires() {
+fn sarif_has_all_required_fields() {
     let mut report = report(TEXT);
     report.diagnostics.truncate(1);
     report.diagnostics[0].diagnostic.related =
@@ -177,7 +177,7 @@ fn tools_get_sarif_with_all_that_its_schema_requires() {
             "results": [{
                 "ruleId": "unclosed-bracket",
                 "level": "error",
-                "message": { "text": "the brace of ESMTP_Listener is never closed; write \"}\" at the end of the stanza" },
+                "message": { "text": "unclosed `{` in stanza ESMTP_Listener; add `}` at the end of the stanza" },
                 "locations": [{ "physicalLocation": place(4, 16, 17) }],
                 "relatedLocations": [{ "physicalLocation": place(1, 1, 12), "message": { "text": "this" } }],
             }],

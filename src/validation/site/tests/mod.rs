@@ -1,4 +1,4 @@
-//! Mistakes that only several files together show.
+//! Problems that involve more than one file.
 
 use ecconfigd_settings::ValidationSettings;
 
@@ -8,7 +8,7 @@ use crate::{Format, examine, judge, judge_all, may_need_restart, restarts};
 const ROOT: &str = "default/ecelerity.conf";
 
 #[test]
-fn an_included_file_stands_in_the_scope_of_the_include() {
+fn included_file_inherits_the_scope_of_the_include() {
     let site = Written::new(&[
         (
             ROOT,
@@ -23,20 +23,23 @@ fn an_included_file_stands_in_the_scope_of_the_include() {
         site.said(),
         [
             format!(
-                "warning wrong-scope default/common.conf, line 2, column 1: Idle_Time {line} outside of all stanzas; write it in ESMTP_Listener, HTTP_Listener, Listen, Pathway, Pathway_Group, Peer or XMPP_Listener"
+                "warning wrong-scope default/common.conf, line 2, column 1: Idle_Time {line} at the top \
+                 level; it is only valid in ESMTP_Listener, HTTP_Listener, Listen, Pathway, Pathway_Group, \
+                 Peer or XMPP_Listener"
             ),
             format!(
-                "warning wrong-scope default/domain.conf, line 2, column 1: SpoolBase {line} in Domain, where this file is included; write it outside of all stanzas"
+                "warning wrong-scope default/domain.conf, line 2, column 1: SpoolBase {line} in Domain, \
+                 where this file is included; it is only valid at the top level"
             ),
         ]
     );
-    // Where one include is right, the file is.
+    // A statement is accepted if it is valid for at least one include of its file.
     let both = site.with(&[(ROOT, "include \"domain.conf\" Domain a { include \"domain.conf\" }")]);
     assert_eq!(both.said(), [""; 0]);
 }
 
 #[test]
-fn includes_are_looked_up_as_the_mail_server_does() {
+fn includes_follow_the_mail_server_search_path() {
     let others = [
         ("global/shared.conf", "Max_Retries = 5"),
         ("mta1/own.conf", "Max_Retries = 5"),
@@ -69,9 +72,8 @@ fn includes_are_looked_up_as_the_mail_server_does() {
     let wrong = site.with(&[(ROOT, "include \"sharde.conf\"\ninclude \"none.d\"")]);
     let said = wrong.said();
     assert!(
-        said[0].ends_with(
-            "line 1, column 9: this include leads to no file; did you mean \"shared.conf\"?"
-        ),
+        said[0]
+            .ends_with("line 1, column 9: included file not found; did you mean \"shared.conf\"?"),
         "{said:?}"
     );
     assert!(said[1].starts_with("warning missing-include default/ecelerity.conf, line 2"));
@@ -84,7 +86,7 @@ fn includes_are_looked_up_as_the_mail_server_does() {
 }
 
 #[test]
-fn cycles_of_includes_are_found_once() {
+fn include_cycle_is_reported_once() {
     let site = Written::new(&[
         (ROOT, "include \"a.conf\""),
         ("default/a.conf", "include \"b.conf\""),
@@ -98,13 +100,13 @@ fn cycles_of_includes_are_found_once() {
 }
 
 #[test]
-fn names_of_stanzas_must_exist_if_all_files_are_known() {
+fn undefined_references_are_reported_if_all_files_are_known() {
     let text =
         "Binding a { Binding_Group = \"gruop-one\" }\nEvent_Loop = x\ninclude \"groups.conf\"";
     let site =
         Written::new(&[(ROOT, text), ("default/groups.conf", "Binding_Group \"group-one\" { }")]);
     let said = site.said();
-    let expected = "there is no Binding_Group with this name; did you mean \"group-one\"?";
+    let expected = "no Binding_Group with this name is defined; did you mean \"group-one\"?";
     assert!(said.iter().any(|line| line.ends_with(expected)), "{said:?}");
     for other in ["include \"/opt/groups.conf\"", "Binding_Group \"gruop-one\" {"] {
         let said = site.clone().with(&[("global/x.conf", other)]).said();
@@ -113,7 +115,7 @@ fn names_of_stanzas_must_exist_if_all_files_are_known() {
 }
 
 #[test]
-fn a_change_is_told_what_it_breaks_elsewhere() {
+fn change_reports_what_it_breaks_in_other_files() {
     let before = Written::new(&[
         (ROOT, "Max_Retrys = 5\ninclude \"a.conf\""),
         ("default/a.conf", "Max_Retries = 5"),
@@ -126,7 +128,7 @@ fn a_change_is_told_what_it_breaks_elsewhere() {
 }
 
 #[test]
-fn old_errors_are_warnings_and_old_warnings_are_not_repeated() {
+fn existing_errors_become_warnings_and_existing_warnings_are_omitted() {
     let before = Written::new(&[(ROOT, "Max_Retrys = 5\nDomain {\n")]);
     let after = before.clone().with(&[(ROOT, "\nMax_Retrys = 5\nDomain {\n")]);
     assert!(before.said()[0].starts_with("error unclosed-bracket"));
@@ -160,18 +162,18 @@ fn options_that_need_a_restart_are_listed() {
         needed(&[(ROOT, "SpoolBase = /a\nSecurity { User = ecuser }")]),
         ["State default/ecelerity.conf:3"]
     );
-    // What no other file includes is not read.
+    // The mail server never reads a file that nothing includes.
     assert_eq!(needed(&[("default/more.conf", "SpoolBase = /y")]), [""; 0]);
 
     let after = before.clone().with(&[(ROOT, &text.replace("/a", "/b"))]);
     let report = judge(&before.site(), &after.site(), &ValidationSettings::default());
-    let expected = "note needs-restart default/ecelerity.conf, line 1, column 1: \
-                    needs a restart of the mail server: SpoolBase (default/ecelerity.conf:1)";
+    let expected = "note needs-restart default/ecelerity.conf, line 1, column 1: SpoolBase (default/ecelerity.conf:1) \
+         requires a mail server restart";
     assert_eq!(after.lines(report), [expected]);
 }
 
 #[test]
-fn most_changes_of_a_file_can_need_no_restart() {
+fn restart_precheck_ignores_unrelated_changes() {
     let file = |text: &str| examine(Format::Configuration, text.as_bytes());
     let before = file("SpoolBase = /a\nMax_Retries = 5\ninclude \"a.conf\"");
     for (text, expected) in [
@@ -186,7 +188,7 @@ fn most_changes_of_a_file_can_need_no_restart() {
 }
 
 #[test]
-fn the_packaged_samples_are_right() {
+fn packaged_samples_have_no_diagnostics() {
     macro_rules! sample {
         ($name:literal) => {
             ($name, include_str!(concat!("../../../../compat/sample-configs/", $name)))
