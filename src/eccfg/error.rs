@@ -211,17 +211,6 @@ fn at_most_two<const N: usize>(hints: [&str; N]) -> Vec<String> {
     hints.map(str::to_owned).into()
 }
 
-fn rejected(revisions: &str, why: &TreeRejection) -> String {
-    match why.by {
-        RejectedBy::MailServer => format!(
-            "the mail server did not confirm {revisions}: {why}; this node has gone back to the earlier files"
-        ),
-        RejectedBy::Check => format!(
-            "the check has refused {revisions}: {why}; this node keeps the files that it has"
-        ),
-    }
-}
-
 fn proposed(proposals: &[(String, String)], options: &str) -> String {
     let line = |(subcluster, name): &(String, String)| {
         format!(

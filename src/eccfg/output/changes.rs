@@ -13,16 +13,6 @@ use ecconfigd_worktree::{
 
 use super::Output;
 
-/// What a person can do before a pull whose changes overlap with local ones.
-pub const BEFORE_CONFLICT: &str = "\
-eccfg diff --server FILE shows the new changes. eccfg revert FILE gives up the local ones; or pull with
---mine, --theirs or --manual.";
-
-/// What a person can do about files with conflict markers.
-pub const IN_CONFLICT: &str = "\
-Edit the files and run eccfg resolve FILE, or take one side of what overlaps: eccfg resolve --mine FILE or
---theirs FILE. eccfg revert FILE gives up the local changes.";
-
 /// Reports edits that were made during the update and could not be merged.
 pub fn print_set_aside(output: Output, paths: &[Vec<u8>]) {
     for path in paths {
