@@ -294,7 +294,7 @@ fn unknown(name: Word<'_>, known: Vec<&str>, context: &str) -> Diagnostic {
         Some((distance, meant)) if distance <= (lower.len() / 4).min(2) => {
             format!("did you mean {meant}?")
         }
-        _ => format!("there is {}", known.join(", ")),
+        _ => format!("expected one of {}", known.join(", ")),
     };
     invalid(name.span, format!("unknown setting {written:?}{context}")).with_help(help)
 }

@@ -199,7 +199,7 @@ impl NodeSettings {
 stanza! {
     /// `rollout ["SUBCLUSTER"] { ... }` rolls out new revisions [in waves](rollouts.md).
     "rollout" => RolloutSettings {
-        /// The waves, in order. All remaining nodes update after the last one. Without waves, all nodes update together.
+        /// The waves, in order. The remaining nodes update last. Without waves, all nodes update together.
         "waves" => waves: Arc<[String]> = texts("group names and percentages, such as \"10%\""),
         /// The bake time: seconds to monitor a wave's health after all of its nodes have applied the revision.
         "bake" => bake: u32 = Integer { from: 0, to: MAX_BAKE, default: 300 },

@@ -197,7 +197,7 @@ fn find_undefined(site: &Site, places: &[BTreeSet<Place>], findings: &mut SiteFi
                 None => "fix the name, or define the stanza".to_owned(),
             };
             let stanzas: Vec<_> = reference.stanzas.iter().map(|stanza| stanza.label()).collect();
-            let message = format!("there is no {} with this name", stanzas.join(" or "));
+            let message = format!("no {} with this name is defined", stanzas.join(" or "));
             let warning = Diagnostic::warning(reference.span, Code::UndefinedReference, message);
             findings.add(file, None, warning.with_help(help));
         }
