@@ -43,8 +43,8 @@ pub async fn send(
         EventChannel::Webhook(to) => webhook::send(to, &event).await,
         EventChannel::Mail(to) => blocking(move || mail::send(&to, &event, &details(&event))).await,
     };
-    sent.map_err(|reason| shorten(&reason.chars().map(harmless).collect::<String>(), MAX_REASON))
-        why.chars().map(ecconfigd_base::print::printable_char).take(MAX_REASON).collect()
+    sent.map_err(|reason| {
+        shorten(&reason.chars().map(printable_char).collect::<String>(), MAX_REASON)
     })
 }
 

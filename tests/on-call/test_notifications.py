@@ -51,7 +51,7 @@ class Notifications(TestCase):
         server, receiver = self.alone()
         server.configure("".join(map(receiver.stanza, ANSWERS)))
         server.report("mta1", "", error="broken")
-        reasons = ["answered 500", "answered 307", "no answer of HTTP", "not answered within 10 seconds"]
+        reasons = ["returned 500", "returned 307", "invalid HTTP response", "timed out after 10 seconds"]
         until("the console says why", lambda: all(it in server.ask("/console/notifications").text for it in reasons))
         self.assertEqual([len(receiver.events(path)) for path in ("ok", "lies", "ok/redirected")], [1, 1, 0])
         self.assertIn(len(receiver.events("fails")), range(2, 6))
@@ -71,8 +71,8 @@ class Notifications(TestCase):
     def test_nothing_goes_to_this_host_or_to_an_unverified_one_unless_that_is_meant(self):
         server, receiver = self.alone()
         stanza = receiver.stanza("ok", "events = ( no_leader )")
-        for old, new, why in [('allow = ( "127.0.0.1" )', "", "is a loopback"), ("ca_file", "secret_file", "TLS with"),
-                              ("//localhost", "//127.0.0.1", "TLS with")]:
+        for old, new, why in [('allow = ( "127.0.0.1" )', "", "is a loopback"), ("ca_file", "secret_file", "TLS handshake with"),
+                              ("//localhost", "//127.0.0.1", "TLS handshake with")]:
             server.configure(stanza.replace(old, new))
             self.assertIn(why, server.ecconfigd("notify", "test", "ok", code=69))
         for old, new in [("https:", "http:"), ("//localhost", "//a:secret@localhost"), ("no_leader", "comit")]:
