@@ -3,7 +3,7 @@
 use std::fmt;
 
 use ecconfigd_base::message::shorten;
-use ecconfigd_base::print::harmless;
+use ecconfigd_base::print::printable_char;
 use ecconfigd_momentum::GLOBAL;
 use serde::{Deserialize, Serialize};
 
@@ -134,7 +134,8 @@ impl NodeFailure {
     /// A copy that is small enough to store and report, without control characters. `...` marks each omission.
     pub fn truncated(&self) -> Self {
         let clean = |text: &str, max_chars| {
-            let text: String = text.replace(['\t', '\n'], " ").chars().map(harmless).collect();
+            let text: String =
+                text.replace(['\t', '\n'], " ").chars().map(printable_char).collect();
             shorten(&text, max_chars)
         };
         let (mut output, mut remaining) = (Vec::new(), MAX_OUTPUT);

@@ -42,7 +42,7 @@ pub struct NodeReport {
     pub confirmed: Option<bool>,
     /// Whether the mail server was unhealthy before the update, so that a failed reload does not implicate the files.
     #[serde(rename = "unjudged")]
-    pub unjudged: bool,
+    pub was_unhealthy: bool,
     /// The changes that require a restart of the mail server.
     pub restart: Option<String>,
     /// The files that have uncommitted changes.
@@ -111,7 +111,7 @@ impl NodeReport {
                 .transpose()?,
             no_reload: parameter(query, "no_reload")?.is_some(),
             confirmed: parameter(query, "confirmed")?.map(|text| text == "yes"),
-            unjudged: parameter(query, "unjudged")?.is_some(),
+            was_unhealthy: parameter(query, "unjudged")?.is_some(),
             error: parameter(query, "error")?.filter(|error| !error.is_empty()),
             // A failure in a format of a later version must not cost the node its poll.
             failure: parameter(query, "failure")?.and_then(|json| serde_json::from_str(&json).ok()),
@@ -131,10 +131,10 @@ impl NodeReport {
         self.differs = self.differs.map(|text| shorten_to_bytes(&text, MAX_OPTIONS));
         self.failure = self.failure.map(|failure| Box::new(failure.truncated()));
         if !is_node_name(&self.node) {
-            return Err(bad("node= must be a host name"));
+            return Err(invalid_request("node= must be a host name"));
         }
         if self.parts.len() > MAX_SUBCLUSTERS {
-            return Err(bad("too many subclusters in the node's report"));
+            return Err(invalid_request("too many subclusters in the node's report"));
         }
         let texts = [
             ("error", &self.error, MAX_TEXT),
@@ -144,7 +144,7 @@ impl NodeReport {
         ];
         for (name, text, max) in texts {
             if text.as_ref().is_some_and(|text| text.chars().count() > max) {
-                return Err(bad(format!("{name}= is too long")));
+                return Err(invalid_request(format!("{name}= is too long")));
             }
         }
         Ok(self)
@@ -170,7 +170,7 @@ impl NodeReport {
         add("reload", self.reload.map(|it| word(it == ReloadResult::Ok, "ok", "failed")));
         add("no_reload", self.no_reload.then(|| "1".into()));
         add("confirmed", self.confirmed.map(|it| word(it, "yes", "no")));
-        add("unjudged", self.unjudged.then(|| "1".into()));
+        add("unjudged", self.was_unhealthy.then(|| "1".into()));
         add("version", self.version.clone());
         add("error", text(&self.error));
         let failure = self.failure.as_ref().map(|failure| failure.truncated());
@@ -197,7 +197,7 @@ impl ReloadResult {
         match text {
             "ok" => Ok(Self::Ok),
             "failed" => Ok(Self::Failed),
-            _ => Err(bad("reload= must be ok or failed")),
+            _ => Err(invalid_request("reload= must be ok or failed")),
         }
     }
 }
@@ -208,21 +208,21 @@ fn commits(query: Option<&str>, key: &str, names: &[String]) -> Result<Vec<Optio
         "" => Ok(None),
         hex => Id::from_hex(hex.as_bytes())
             .map(Some)
-            .ok_or_else(|| bad(format!("{key}= must be a full commit ID"))),
+            .ok_or_else(|| invalid_request(format!("{key}= must be a full commit ID"))),
     });
     let mut commits: Vec<_> = commits.collect::<Result<_, _>>()?;
     if commits.len() > names.len() {
-        return Err(bad(format!("more {key}= than name= parameters")));
+        return Err(invalid_request(format!("more {key}= than name= parameters")));
     }
     commits.resize(names.len(), None);
     Ok(commits)
 }
 
 fn number(key: &str, text: &str) -> Result<u64, Problem> {
-    text.parse().map_err(|_| bad(format!("{key}= must be a number")))
+    text.parse().map_err(|_| invalid_request(format!("{key}= must be a number")))
 }
 
-fn bad(detail: impl Into<String>) -> Problem {
+fn invalid_request(detail: impl Into<String>) -> Problem {
     Problem::new(ErrorCode::InvalidRequest, detail)
 }
 
@@ -311,7 +311,7 @@ mod tests {
             reload: Some(ReloadResult::Failed),
             no_reload: false,
             confirmed: None,
-            unjudged: false,
+            was_unhealthy: false,
             error: Some("no way".into()),
             failure: None,
             restart: Some("SpoolBase (a:1)".into()),

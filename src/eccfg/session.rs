@@ -150,10 +150,10 @@ impl Session {
         Ok(self.lock_unless_busy(false)?.expect("a blocking lock is always acquired"))
     }
 
-    /// Like [`Session::lock_working_copy`], but with `gives_way` returns `None` instead of waiting for the lock.
+    /// Like [`Session::lock_working_copy`], but with `skips_if_locked` returns `None` instead of waiting for the lock.
     pub fn lock_unless_busy(
         &self,
-        gives_way: bool,
+        skips_if_locked: bool,
     ) -> Result<Option<(WorkingCopyLock, WorkingCopy)>, Error> {
         let paths = self.paths()?;
         // Taking the lock creates directories, which must not happen if there is no working copy.
@@ -162,7 +162,7 @@ impl Session {
         }
         let lock = match WorkingCopyLock::try_take(&paths)? {
             Some(lock) => lock,
-            None if gives_way => {
+            None if skips_if_locked => {
                 self.output.info("Skipped: another eccfg process is running.");
                 return Ok(None);
             }

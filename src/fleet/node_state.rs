@@ -72,7 +72,7 @@ impl MailServerState {
     pub fn of(report: &NodeReport) -> Self {
         match report.reload {
             _ if report.no_reload => Self::Running,
-            Some(ReloadResult::Failed) if report.unjudged => Self::Down,
+            Some(ReloadResult::Failed) if report.was_unhealthy => Self::Down,
             Some(ReloadResult::Failed) => Self::ReloadFailed,
             _ if report.confirmed == Some(false) => Self::Unconfirmed,
             _ => Self::Running,
@@ -177,7 +177,7 @@ mod tests {
 
     use super::*;
     use crate::rollout::tests::{NEW, OLD, begun, plan};
-    use crate::rollout::{Order, Wave};
+    use crate::rollout::{RolloutChange, Wave};
 
     /// The report of a healthy node that has `NEW`, with the parameters in `query` overriding its defaults.
     fn report(query: &str) -> NodeReport {
@@ -194,20 +194,20 @@ mod tests {
         node_state((report, seen), &report.parts[0], &assignment, now.into()).state
     }
 
-    fn rollouts(orders: &[Order]) -> Rollouts {
+    fn rollouts(changes: &[RolloutChange]) -> Rollouts {
         let begun = begun(plan(vec![Wave::Share(100)], 10, 0));
-        orders.iter().fold(begun, |rollouts, order| rollouts.after(order.clone()).unwrap())
+        changes.iter().fold(begun, |rollouts, change| rollouts.after(change.clone()).unwrap())
     }
 
     #[test]
     fn each_report_has_one_state_under_each_assignment() {
-        let (release, stop) = (Order::Release(u32::MAX), Order::Stop("why".into()));
+        let (release, stop) = (RolloutChange::Release(u32::MAX), RolloutChange::Stop("why".into()));
         let assignments = [
             None,
             Some(rollouts(&[])),
-            Some(rollouts(&[Order::Hold("mta1".into(), OLD)])),
+            Some(rollouts(&[RolloutChange::Hold("mta1".into(), OLD)])),
             Some(rollouts(&[release.clone(), stop.clone()])),
-            Some(rollouts(&[stop, Order::Retry, release])),
+            Some(rollouts(&[stop, RolloutChange::Retry, release])),
         ];
         // Without waves, before its wave, held, rollout stopped, in its wave after a retry.
         for (query, expected) in [
@@ -255,15 +255,15 @@ mod tests {
     proptest! {
         #[test]
         fn node_is_ok_only_if_it_runs_the_newest_revision_and_reports_no_problem(
-            troubles in proptest::sample::subsequence(vec![
+            problems in proptest::sample::subsequence(vec![
                 "commit=OLD", "confirmed=no", "reload=failed", "error=x", "edited=x", "differs=x", "restart=x",
             ], 0..=3),
-            is_unjudged: bool,
+            was_down: bool,
             age in 0_u64..1800,
         ) {
-            let report = NodeReport { unjudged: is_unjudged, ..report(&troubles.join("&")) };
+            let report = NodeReport { was_unhealthy: was_down, ..report(&problems.join("&")) };
             let state = state(&report, None, age);
-            prop_assert_eq!(state == Ok, troubles.is_empty() && age <= 900);
+            prop_assert_eq!(state == Ok, problems.is_empty() && age <= 900);
             prop_assert!(state < Drift || runs(&report, "default", NEW.commit));
         }
     }

@@ -14,11 +14,11 @@ pub(super) async fn connect(host: &str, port: u16, listed: &[IpNet]) -> Result<T
     let addresses = lookup_host((host, port))
         .await
         .map_err(|error| format!("cannot resolve {host}: {error}"))?;
-    let (mut refusal, mut failure) = (format!("{host} has no address"), None);
+    let (mut rejection, mut failure) = (format!("{host} has no address"), None);
     for address in addresses {
         let ip = address.ip().to_canonical();
         if is_internal(ip) && !listed.iter().any(|network| network.contains(&ip)) {
-            refusal = format!(
+            rejection = format!(
                 "{ip} is a loopback, link-local or metadata address; to permit it, add allow = ( \"{ip}\" )"
             );
             continue;
@@ -29,7 +29,7 @@ pub(super) async fn connect(host: &str, port: u16, listed: &[IpNet]) -> Result<T
             Err(_) => failure = Some(format!("connection to {address} timed out")),
         }
     }
-    Err(failure.unwrap_or(refusal))
+    Err(failure.unwrap_or(rejection))
 }
 
 fn is_internal(address: IpAddr) -> bool {

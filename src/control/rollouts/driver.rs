@@ -6,7 +6,9 @@ use std::time::{Duration, Instant};
 
 use ecconfigd_api::{NodeReport, Timestamp};
 use ecconfigd_base::events;
-use ecconfigd_fleet::rollout::{Order, Plan, RolloutState, RolloutWatch, Rollouts, count_nodes};
+use ecconfigd_fleet::rollout::{
+    Plan, RolloutChange, RolloutState, RolloutWatch, Rollouts, count_nodes,
+};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_replication::NodeKey;
 use ecconfigd_repository::{Error, Subcluster, active_settings};
@@ -67,7 +69,7 @@ async fn drive_one(
             let nodes = trusted_reports(app, &reports, &rollouts);
             let (name, now) = (subcluster.name().as_str(), (Instant::now(), node_reports::now()));
             let watch = seen.entry(name.to_owned()).or_default();
-            watch.next_order(name, rollout, &nodes, now).and_then(|order| rollouts.after(order))
+            watch.next_change(name, rollout, &nodes, now).and_then(|order| rollouts.after(order))
         }
         _ => with_new_revision(app, subcluster, &rollouts).await.unwrap_or_else(|error| {
             tracing::warn!(subcluster = %subcluster.name(), "cannot start the rollout of a new revision: {error}");
@@ -111,7 +113,7 @@ async fn with_new_revision(
                 count_nodes(&trusted_reports(app, &reports, rollouts), subcluster.name().as_str());
             // A power loss may have erased all reports even though the nodes still exist.
             let fleet = fleet.max(has_registered_node(app, subcluster, rollouts).into());
-            rollouts.after(Order::Begin(newest, plan, fleet as u32))
+            rollouts.after(RolloutChange::Begin(newest, plan, fleet as u32))
         }
         _ => None,
     })

@@ -4,7 +4,7 @@ mod driver;
 
 use ecconfigd_api::{RolloutAction, RolloutRequest, RolloutStatus};
 use ecconfigd_fleet::rollout::{
-    Order, Plan, PlanRequest, RequestedPlan, Rollouts, Target, rollout_status,
+    Plan, PlanRequest, RequestedPlan, RolloutChange, Rollouts, Target, rollout_status,
 };
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_repository::{
@@ -74,7 +74,7 @@ pub(crate) fn unhold(app: &App, node: &str, author: &Author) -> Result<(), Error
     for name in app.store.names() {
         let Some(Ok(subcluster)) = app.store.get_if_open(name.as_str()) else { continue };
         change(app, &subcluster, author, |rollouts, _| {
-            rollouts.after(Order::Unhold(node.to_owned()))
+            rollouts.after(RolloutChange::Unhold(node.to_owned()))
         })?;
     }
     Ok(())
@@ -143,19 +143,19 @@ pub fn give_order(
         node.ok_or_else(|| crate::Error::BadRequest("hold and unhold require a node name".into()))
     };
     let (what, order) = match command {
-        RolloutAction::Pause => ("paused", Order::Pause),
-        RolloutAction::Resume => ("resumed", Order::Resume),
+        RolloutAction::Pause => ("paused", RolloutChange::Pause),
+        RolloutAction::Resume => ("resumed", RolloutChange::Resume),
         RolloutAction::Abort => {
-            ("stopped", Order::Stop(format!("aborted by {}", caller.account.name)))
+            ("stopped", RolloutChange::Stop(format!("aborted by {}", caller.account.name)))
         }
-        RolloutAction::Promote => ("promoted", Order::Promote),
-        RolloutAction::Retry => ("retried", Order::Retry),
+        RolloutAction::Promote => ("promoted", RolloutChange::Promote),
+        RolloutAction::Retry => ("retried", RolloutChange::Retry),
         RolloutAction::Hold => {
             let node = node()?;
             let present = present_revision(app, subcluster, &node)?;
-            ("held a node in", Order::Hold(node, present))
+            ("held a node in", RolloutChange::Hold(node, present))
         }
-        RolloutAction::Unhold => ("released a node in", Order::Unhold(node()?)),
+        RolloutAction::Unhold => ("released a node in", RolloutChange::Unhold(node()?)),
     };
     let name = subcluster.name();
     for _ in 0..MAX_ATTEMPTS {

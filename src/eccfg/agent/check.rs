@@ -10,7 +10,7 @@ use ecconfigd_worktree::{TreeRejection, TreeValidator, Validators, WorkingCopy};
 
 use super::confirm::Confirmation;
 use super::rejection::reject;
-use super::report::is_of_node;
+use super::report::is_node_working_copy;
 use super::shell::{ShellCommand, has_printed, has_program};
 use crate::Error;
 use crate::session::Session;
@@ -59,7 +59,7 @@ impl<'a> TreeCheck<'a> {
             }
         };
         // A live check reads the node's own working copy, never one elsewhere.
-        if is_live && !is_of_node(session, working_copy)? {
+        if is_live && !is_node_working_copy(session, working_copy)? {
             return Ok(None);
         }
         Ok(Some(Self { session, command, is_live }))
@@ -67,8 +67,8 @@ impl<'a> TreeCheck<'a> {
 
     fn has_accepted(&self, output: &Output) -> bool {
         // The output of the mail server's command is documented, but its exit status is not.
-        let is_called_valid = self.command.trim() == VALIDATE_CONFIG && has_printed(output, VALID);
-        !has_printed(output, INVALID) && (output.status.success() || is_called_valid)
+        let reports_valid = self.command.trim() == VALIDATE_CONFIG && has_printed(output, VALID);
+        !has_printed(output, INVALID) && (output.status.success() || reports_valid)
     }
 }
 
@@ -110,7 +110,7 @@ impl<'a> Acceptance<'a> {
     }
 
     /// Runs an update with these tests.
-    pub fn judging<T>(&self, update: impl FnOnce(Validators<'_>) -> T) -> T {
+    pub fn with_validators<T>(&self, update: impl FnOnce(Validators<'_>) -> T) -> T {
         let mut live: Vec<&dyn TreeValidator> = Vec::new();
         let mut hidden: Option<&dyn TreeValidator> = None;
         match &self.check {
@@ -125,7 +125,7 @@ impl<'a> Acceptance<'a> {
     }
 
     /// Whether the mail server has to confirm the new files.
-    pub fn asks_mail_server(&self) -> bool {
+    pub fn uses_mail_server(&self) -> bool {
         self.confirmation.is_some()
     }
 

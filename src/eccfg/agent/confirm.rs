@@ -11,7 +11,7 @@ use ecconfigd_worktree::{TreeRejection, TreeValidator, WorkingCopy};
 
 use super::rejection::{quote_details, reject};
 use super::reload::{ReloadError, reload_command, run_reload};
-use super::report::is_of_node;
+use super::report::is_node_working_copy;
 use super::revert::{MailServerSignal, Probation, ProbationVerdict};
 use super::shell::{ShellCommand, has_succeeded, mail_server_command};
 use super::state::{AgentState, checked_out};
@@ -24,7 +24,7 @@ const VARIABLE: &str = "ECCFG_HEALTH";
 /// The default health check: a console command that succeeds whenever the mail server is running.
 const REQUEST: &str = "version";
 /// The timeout of a health check that does not follow a reload.
-const ANSWER_TIME: Duration = Duration::from_secs(5);
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The reload and the health check that a new configuration has to pass.
 pub struct Confirmation<'a> {
@@ -54,11 +54,11 @@ impl<'a> Confirmation<'a> {
         session: &'a Session,
         working_copy: &WorkingCopy,
     ) -> Result<Option<Self>, Error> {
-        if !is_of_node(session, working_copy)? {
+        if !is_node_working_copy(session, working_copy)? {
             return Ok(None);
         }
         let Some(confirmation) = Self::of(session, working_copy)? else { return Ok(None) };
-        match confirmation.ask_health(ANSWER_TIME) {
+        match confirmation.run_health_check(HEALTH_TIMEOUT) {
             Ok(()) => Ok(Some(confirmation)),
             Err(failure) => {
                 session.output.warn(format_args!(
@@ -84,10 +84,12 @@ impl<'a> Confirmation<'a> {
         loop {
             let signal = match &reloaded {
                 Err(failure) => MailServerSignal::ReloadFailed(failure.clone()),
-                Ok(()) => match self.ask_health(self.time_limit.saturating_sub(start.elapsed())) {
-                    Ok(()) => MailServerSignal::Healthy,
-                    Err(failure) => MailServerSignal::Unhealthy(failure),
-                },
+                Ok(()) => {
+                    match self.run_health_check(self.time_limit.saturating_sub(start.elapsed())) {
+                        Ok(()) => MailServerSignal::Healthy,
+                        Err(failure) => MailServerSignal::Unhealthy(failure),
+                    }
+                }
             };
             match probation.observe(signal, start.elapsed()) {
                 ProbationVerdict::Keep => return Ok(()),
@@ -105,7 +107,7 @@ impl<'a> Confirmation<'a> {
         }
     }
 
-    fn ask_health(&self, time_limit: Duration) -> Result<(), Box<NodeFailure>> {
+    fn run_health_check(&self, time_limit: Duration) -> Result<(), Box<NodeFailure>> {
         let Some(line) = &self.health else { return Ok(()) };
         let command =
             ShellCommand { time_limit, ..ShellCommand::new(self.session, "health", line) };
@@ -127,18 +129,18 @@ impl TreeValidator for Confirmation<'_> {
 ///
 /// # Errors
 /// [`Error::Reload`] if the reload or the health check fails. The next pull then reloads again.
-pub fn confirm_present(session: &Session, working_copy: &WorkingCopy) -> Result<bool, Error> {
+pub fn confirm_checked_out(session: &Session, working_copy: &WorkingCopy) -> Result<bool, Error> {
     let Some(confirmation) = Confirmation::of(session, working_copy)? else { return Ok(false) };
     let (state, commits) = (&working_copy.paths.state, checked_out(working_copy)?);
-    let is_noted = AgentState::load(state).confirmed == commits;
-    let confirmed = match is_noted {
-        true => confirmation.ask_health(ANSWER_TIME),
+    let was_confirmed = AgentState::load(state).confirmed == commits;
+    let confirmed = match was_confirmed {
+        true => confirmation.run_health_check(HEALTH_TIMEOUT),
         false => confirmation.reload_and_watch(),
     };
     match confirmed {
         Ok(()) => {
             AgentState::update(state, |record| record.confirmed = commits)?;
-            Ok(!is_noted)
+            Ok(!was_confirmed)
         }
         Err(failure) => {
             AgentState::update(state, |record| {
@@ -159,12 +161,12 @@ pub fn confirm_present(session: &Session, working_copy: &WorkingCopy) -> Result<
 pub fn check_health(session: &Session, working_copy: &WorkingCopy) -> Result<bool, Error> {
     let state = &working_copy.paths.state;
     let (before, commits) = (AgentState::load(state), checked_out(working_copy)?);
-    if before.reload_pending || !is_of_node(session, working_copy)? {
+    if before.reload_pending || !is_node_working_copy(session, working_copy)? {
         return Ok(false);
     }
     let Some(confirmation) = Confirmation::of(session, working_copy)? else { return Ok(false) };
     let (confirmed, unchecked) =
-        match (confirmation.ask_health(ANSWER_TIME), before.confirmed == commits) {
+        match (confirmation.run_health_check(HEALTH_TIMEOUT), before.confirmed == commits) {
             (Ok(()), false) => (commits, Vec::new()),
             (Err(failure), true) => {
                 let details = quote_details(&failure);

@@ -12,7 +12,7 @@ use ecconfigd_worktree::{LocalChange, WorkingCopy, WorkingCopyLock};
 use git2::{ObjectType, Oid};
 
 use super::reload::set_pending;
-use super::report::{is_of_node, known_name};
+use super::report::{is_node_working_copy, known_name};
 use super::state::{AgentState, checked_out};
 use crate::Error;
 use crate::output::colours::Colours;
@@ -21,10 +21,10 @@ use crate::session::Session;
 use crate::settings::node_settings;
 
 /// The minimum time between scans of a clean tree. `eccfg watch` reports less often, but the timer runs every minute.
-const LOOK_INTERVAL_SECONDS: i64 = 300;
+const SCAN_INTERVAL_SECONDS: i64 = 300;
 
 /// How many paths or options a report names.
-const LISTED: usize = 3;
+const MAX_LISTED: usize = 3;
 
 /// Summarizes the changed paths, ignoring untracked files. A change is detected within five minutes, and the next
 /// report after it is undone is clean again.
@@ -34,7 +34,7 @@ const LISTED: usize = 3;
 pub fn local_edits(working_copy: &WorkingCopy) -> Result<Option<String>, Error> {
     let (state, commits, now) = (&working_copy.paths.state, checked_out(working_copy)?, unix_now());
     // A time in the future is not trusted.
-    let is_recent = |time: i64| (0..LOOK_INTERVAL_SECONDS).contains(&now.saturating_sub(time));
+    let is_recent = |time: i64| (0..SCAN_INTERVAL_SECONDS).contains(&now.saturating_sub(time));
     if AgentState::load(state).clean_scan.is_some_and(|(of, time)| of == commits && is_recent(time))
     {
         return Ok(None);
@@ -49,7 +49,7 @@ pub fn local_edits(working_copy: &WorkingCopy) -> Result<Option<String>, Error> 
 fn find(working_copy: &WorkingCopy) -> Result<Option<String>, Error> {
     let changes = working_copy.tracked_changes()?;
     let paths: Vec<Vec<u8>> = changes.iter().map(|change| working_copy.path_of(change)).collect();
-    Ok((!paths.is_empty()).then(|| printable_truncated_list(&paths, LISTED)))
+    Ok((!paths.is_empty()).then(|| printable_truncated_list(&paths, MAX_LISTED)))
 }
 
 /// In bytes. The patch stays in the history of the `running` branch forever.
@@ -64,7 +64,7 @@ pub fn save_edits(
     remote: &mut Remote,
     working_copy: &WorkingCopy,
 ) -> Result<(), Error> {
-    if !is_of_node(session, working_copy)?
+    if !is_node_working_copy(session, working_copy)?
         || working_copy.paths.is_updating()
         || local_edits(working_copy)?.is_none()
     {
@@ -75,12 +75,12 @@ pub fn save_edits(
     };
     let (subcluster, patch) =
         (&working_copy.checkouts[0].subcluster, patch(session.working_copy()?)?);
-    let note = format!("{subcluster} {node} {}", Oid::hash_object(ObjectType::Blob, &patch)?);
-    if AgentState::load(&working_copy.paths.state).saved_edits.as_ref() == Some(&note) {
+    let upload_key = format!("{subcluster} {node} {}", Oid::hash_object(ObjectType::Blob, &patch)?);
+    if AgentState::load(&working_copy.paths.state).saved_edits.as_ref() == Some(&upload_key) {
         return Ok(());
     }
     remote.save_file(subcluster, &format!("{node}/{EDITS_FILE}"), &patch)?;
-    AgentState::update(&working_copy.paths.state, |record| record.saved_edits = Some(note))
+    AgentState::update(&working_copy.paths.state, |record| record.saved_edits = Some(upload_key))
 }
 
 /// Consumes the working copy, because it can no longer write objects to disk afterwards.
@@ -119,7 +119,7 @@ pub fn compare_running(
         None => drifted_options(running, node, &mut |path| committed(working_copy, path)),
     };
     let names: Vec<Vec<u8>> = drifted.into_iter().map(|option| option.name.into()).collect();
-    let found = (checked_out(working_copy)?, printable_truncated_list(&names, LISTED));
+    let found = (checked_out(working_copy)?, printable_truncated_list(&names, MAX_LISTED));
     AgentState::update(&working_copy.paths.state, |record| {
         record.running_differences = (!names.is_empty()).then_some(found)
     })
@@ -149,22 +149,23 @@ pub fn restore_files(
     reloads: bool,
 ) -> Result<(), Error> {
     let Some(quiet_time) = node_settings(working_copy).restore_delay() else { return Ok(()) };
-    if !is_of_node(session, working_copy)? || undoable_changes(working_copy)?.is_empty() {
+    if !is_node_working_copy(session, working_copy)? || undoable_changes(working_copy)?.is_empty() {
         return Ok(());
     }
     let Some((lock, working_copy)) = session.lock_unless_busy(true)? else { return Ok(()) };
     let changes = undoable_changes(&working_copy)?;
-    let is_quiet = |change| is_left_alone(&working_copy, change, quiet_time);
+    let is_quiet = |change| is_untouched(&working_copy, change, quiet_time);
     if changes.is_empty() || !changes.iter().all(is_quiet) {
         return Ok(());
     }
-    let must_note = reloads && !AgentState::load(&working_copy.paths.state).reload_pending;
-    if must_note {
+    let must_schedule_reload =
+        reloads && !AgentState::load(&working_copy.paths.state).reload_pending;
+    if must_schedule_reload {
         set_pending(&working_copy.paths, true)?;
     }
     let undone = changes.iter().map(|change| undo(session, &lock, &working_copy, change));
     let undone: Vec<Result<(), Error>> = undone.collect();
-    if must_note && undone.iter().all(Result::is_err) {
+    if must_schedule_reload && undone.iter().all(Result::is_err) {
         set_pending(&working_copy.paths, false)?;
     }
     undone.into_iter().collect()
@@ -194,7 +195,7 @@ fn undoable_changes(working_copy: &WorkingCopy) -> Result<Vec<LocalChange>, Erro
 }
 
 /// Whether the file has been untouched for `time`. A modification time in the future is ignored.
-fn is_left_alone(working_copy: &WorkingCopy, change: &LocalChange, time: Duration) -> bool {
+fn is_untouched(working_copy: &WorkingCopy, change: &LocalChange, time: Duration) -> bool {
     let age = working_copy.last_touched(change).and_then(|touched| touched.elapsed().ok());
     age.is_none_or(|age| age >= time)
 }

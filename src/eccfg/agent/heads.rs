@@ -11,8 +11,8 @@ use ecconfigd_momentum::Address;
 use ecconfigd_worktree::{Checkout, WorkingCopy};
 use git2::Oid;
 
-use super::report::{is_of_node, known_name, status_parameters};
-use super::revert::{RolloutCourse, RolloutPosition};
+use super::report::{is_node_working_copy, known_name, status_parameters};
+use super::revert::{RolloutDecision, RolloutPosition};
 use super::state::{AgentState, checked_out};
 use crate::Error;
 use crate::session::Session;
@@ -41,7 +41,7 @@ pub fn name_in_waves(
     session: &Session,
     working_copy: &WorkingCopy,
 ) -> Result<Option<String>, Error> {
-    match !session.skips_waves.get() && is_of_node(session, working_copy)? {
+    match !session.skips_waves.get() && is_node_working_copy(session, working_copy)? {
         true => known_name(session),
         false => Ok(None),
     }
@@ -122,10 +122,10 @@ impl ServerRevisions {
                 was_fetched_early,
                 is_ahead_of_wave: head.in_waves && is_ahead(checkout, head, present),
             };
-            match position.course() {
-                RolloutCourse::Follow => {}
-                RolloutCourse::Stay => *commit = present,
-                RolloutCourse::Revert => is_withdrawn = true,
+            match position.decide() {
+                RolloutDecision::Follow => {}
+                RolloutDecision::Stay => *commit = present,
+                RolloutDecision::Revert => is_withdrawn = true,
             }
         }
         Ok(Self { heads, commits, is_withdrawn, attempts })
@@ -170,20 +170,20 @@ pub fn fetch_commit(
 /// Fetches one commit for each checkout. Returns a warning for each that is older than the node's revision.
 ///
 /// # Errors
-/// [`Error::Older`] for an older revision, unless `may_go_back` is set.
+/// [`Error::Older`] for an older revision, unless `accepts_older` is set.
 pub fn fetch_upstream(
     session: &Session,
     remote: &mut Remote,
     working_copy: &WorkingCopy,
     commits: &[Oid],
-    may_go_back: bool,
+    accepts_older: bool,
 ) -> Result<Vec<String>, Error> {
     let mut warnings = Vec::new();
     for (checkout, &commit) in working_copy.checkouts.iter().zip(commits) {
         fetch_commit(session, remote, checkout, commit)?;
         if !working_copy.is_fast_forward(checkout, commit)? {
             let (server, name) = (remote.address(), &checkout.subcluster);
-            if !may_go_back {
+            if !accepts_older {
                 return Err(Error::Older { server: server.clone(), subcluster: name.clone() });
             }
             warnings.push(format!(

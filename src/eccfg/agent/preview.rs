@@ -34,9 +34,9 @@ pub fn preview_pull(session: &Session, strategy: MergeStrategy) -> Result<(), Er
     let files = plan.file_statuses(&working_copy);
     let is_new = !files.is_empty();
     let node = node_name(session)?.unwrap_or_default();
-    let is_of_node = |path: &[u8]| is_within(path, node.as_bytes());
-    let brings_directory =
-        !working_copy.exists(node.as_bytes()) && files.iter().any(|(_, path)| is_of_node(path));
+    let is_in_node_directory = |path: &[u8]| is_within(path, node.as_bytes());
+    let adds_directory = !working_copy.exists(node.as_bytes())
+        && files.iter().any(|(_, path)| is_in_node_directory(path));
     changes::print_files(session.output, &UpdatedFiles { files, ..Default::default() });
     changes::print_conflicts(session.output, &plan.conflicts);
     if !plan.conflicts.is_empty() {
@@ -54,7 +54,7 @@ pub fn preview_pull(session: &Session, strategy: MergeStrategy) -> Result<(), Er
     }
     check(session, &lock, &mut working_copy, &plan)?;
     let before: Vec<Oid> = working_copy.heads()?.into_iter().flatten().collect();
-    let new_directory = brings_directory.then_some(&*node);
+    let new_directory = adds_directory.then_some(&*node);
     let (before, after, moment) = (&before[..], &targets.commits[..], Moment::now());
     let change = restart::Change { before, after, new_directory, moment };
     restart::preview(session, &working_copy, &change);

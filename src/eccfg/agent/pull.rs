@@ -22,18 +22,21 @@ pub fn pull(session: &Session, mode: UpdateMode) -> Result<(), Error> {
     let login = if mode.is_automatic { LoginAs::Service } else { LoginAs::Reader };
     let mut working_copy = working_copy_to_update(session)?;
     let servers = session.servers(Some(&working_copy))?;
-    let mut pull_in_turn = |older| {
+    let mut pull_with_failover = |older| {
         let pull_from = |remote: &mut Remote| pull_from(&update, remote, &mut working_copy, older);
         session.with_failover(&servers, login, pull_from).map(drop)
     };
     let older = match mode {
-        UpdateMode { allows_older: true, .. } => OlderRevision::Taken,
-        UpdateMode { is_automatic: true, .. } => OlderRevision::TakenIfConfirmed,
+        UpdateMode { allows_older: true, .. } => OlderRevision::Accepted,
+        UpdateMode { is_automatic: true, .. } => OlderRevision::AcceptedIfConfirmed,
         _ => OlderRevision::Refused,
     };
-    let result = match pull_in_turn(OlderRevision::Refused) {
-        Err(error @ Error::Older { .. }) if older != OlderRevision::Refused => pull_in_turn(older)
-            .map_err(|again| if again.is_of_one_server() { error } else { again }),
+    let result = match pull_with_failover(OlderRevision::Refused) {
+        Err(error @ Error::Older { .. }) if older != OlderRevision::Refused => {
+            pull_with_failover(older).map_err(|retry_error| {
+                if retry_error.is_of_one_server() { error } else { retry_error }
+            })
+        }
         result => result,
     };
     match result {
@@ -48,8 +51,8 @@ pub fn pull(session: &Session, mode: UpdateMode) -> Result<(), Error> {
 enum OlderRevision {
     Refused,
     /// Accepted if a majority of the cluster has nothing newer.
-    TakenIfConfirmed,
-    Taken,
+    AcceptedIfConfirmed,
+    Accepted,
 }
 
 /// Updates the working copy from one server, and reports the result if anything happened.
@@ -61,14 +64,14 @@ fn pull_from(
 ) -> Result<(), Error> {
     let state_before = AgentState::load(&working_copy.paths.state);
     let heads = match older {
-        OlderRevision::TakenIfConfirmed => {
+        OlderRevision::AcceptedIfConfirmed => {
             let node = name_in_waves(update.session, working_copy)?;
             remote.confirmed_subclusters(&working_copy.subclusters(), node.as_deref())?
         }
         _ => newest_heads(update.session, remote, working_copy)?,
     };
-    let may_go_back = older != OlderRevision::Refused;
-    let result = update.run(remote, working_copy, heads, may_go_back);
+    let accepts_older = older != OlderRevision::Refused;
+    let result = update.run(remote, working_copy, heads, accepts_older);
     let has_state_changed = AgentState::load(&working_copy.paths.state) != state_before;
     let has_done_nothing = matches!(
         result,

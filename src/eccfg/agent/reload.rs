@@ -65,7 +65,7 @@ pub fn reload_command(session: &Session) -> Result<Option<String>, Error> {
 ///
 /// # Errors
 /// If the node's settings cannot be read.
-pub fn is_done_here(session: &Session) -> Result<bool, Error> {
+pub fn is_enabled(session: &Session) -> Result<bool, Error> {
     let is_disabled = |boot: ClusterBoot| !boot.reload_config_on_update;
     Ok(!session.cluster_boot()?.is_some_and(is_disabled) && reload_command(session)?.is_some())
 }
@@ -100,8 +100,8 @@ pub fn after_interrupted_trial(session: &Session, paths: &WorkingCopyPaths) -> R
     let message = "reverted an update that was interrupted before it passed its checks";
     session.output.warn(message);
     tell_journal(message);
-    match AgentState::load(&paths.state).reload_pending && is_done_here(session)? {
-        true => reload_earlier_files(session, paths),
+    match AgentState::load(&paths.state).reload_pending && is_enabled(session)? {
+        true => reload_previous_files(session, paths),
         false => Ok(()),
     }
 }
@@ -110,7 +110,7 @@ pub fn after_interrupted_trial(session: &Session, paths: &WorkingCopyPaths) -> R
 ///
 /// # Errors
 /// If the node's settings cannot be read.
-pub fn reload_earlier_files(session: &Session, paths: &WorkingCopyPaths) -> Result<(), Error> {
+pub fn reload_previous_files(session: &Session, paths: &WorkingCopyPaths) -> Result<(), Error> {
     match reload(session, paths) {
         Err(Error::Reload(ReloadError::Reload(failure))) => {
             session.output.warn(format_args!(

@@ -19,7 +19,7 @@ use crate::session::Session;
 pub fn status_parameters(session: &Session, working_copy: &WorkingCopy) -> Result<String, Error> {
     let Some(node) = known_name(session)? else { return Ok(String::new()) };
     // During an update it is not yet known which revision the node will end up with.
-    if !is_of_node(session, working_copy)? || working_copy.paths.is_updating() {
+    if !is_node_working_copy(session, working_copy)? || working_copy.paths.is_updating() {
         return Ok(String::new());
     }
     let paths = &working_copy.paths;
@@ -31,7 +31,7 @@ pub fn status_parameters(session: &Session, working_copy: &WorkingCopy) -> Resul
         attempt: rejected.and_then(|it| it.attempts.get(index).copied()).unwrap_or(0),
         ..ReportedSubcluster::default()
     };
-    let reloads = reload::is_done_here(session)?;
+    let reloads = reload::is_enabled(session)?;
     let has_failed = reloads && record.reload_pending;
     let edits = local_edits(working_copy).unwrap_or_else(|error| {
         tracing::debug!("cannot scan for local changes: {error}");
@@ -47,7 +47,7 @@ pub fn status_parameters(session: &Session, working_copy: &WorkingCopy) -> Resul
         error: record.failure.map(line),
         failure: record.failure_details,
         confirmed: Some(record.confirmed == commits),
-        unjudged: record.unchecked == commits,
+        was_unhealthy: record.unchecked == commits,
         restart: pending_restart(paths).map(line),
         edited: edits.map(line),
         differs: record
@@ -60,9 +60,9 @@ pub fn status_parameters(session: &Session, working_copy: &WorkingCopy) -> Resul
 }
 
 /// Whether this is the node's own working copy, as opposed to one created elsewhere with `--wc`.
-pub fn is_of_node(session: &Session, working_copy: &WorkingCopy) -> Result<bool, Error> {
-    let of_node = WorkingCopyPaths::of(&session.layout.working_copy())?;
-    Ok(working_copy.paths.tree == of_node.tree)
+pub fn is_node_working_copy(session: &Session, working_copy: &WorkingCopy) -> Result<bool, Error> {
+    let node_paths = WorkingCopyPaths::of(&session.layout.working_copy())?;
+    Ok(working_copy.paths.tree == node_paths.tree)
 }
 
 /// The name that servers know the node by: the one in its key, or else the configured one if it is valid.
@@ -111,14 +111,14 @@ pub fn record_failure(paths: &WorkingCopyPaths, error: Option<&Error>) {
 pub fn report_end_of_conflict(session: &Session) -> Result<(), Error> {
     let working_copy = session.working_copy()?;
     let record = AgentState::load(&working_copy.paths.state);
-    if record.failure.is_some() && !is_hindered(&working_copy, &record)? {
+    if record.failure.is_some() && !is_blocked(&working_copy, &record)? {
         record_failure(&working_copy.paths, None);
         report_status(session, &working_copy)?;
     }
     Ok(())
 }
 
-fn is_hindered(working_copy: &WorkingCopy, record: &AgentState) -> Result<bool, Error> {
+fn is_blocked(working_copy: &WorkingCopy, record: &AgentState) -> Result<bool, Error> {
     if working_copy.ensure_no_conflicts().is_err() {
         return Ok(true);
     }

@@ -23,7 +23,7 @@ use crate::session::Session;
 use crate::validate::{Comparison, may_need_restart};
 
 /// How many options are listed.
-const LISTED: usize = 5;
+const MAX_LISTED: usize = 5;
 
 /// Holds the mail server's search path for configuration files.
 const SEARCH_PATH: &str = "EC_CONF_SEARCH_PATH";
@@ -54,7 +54,7 @@ pub struct PendingRestart {
 }
 
 /// Warns about and records the changes that need a restart. A failure here does not fail the update.
-pub fn tell_after_update(session: &Session, working_copy: &WorkingCopy, change: &Change<'_>) {
+pub fn warn_after_update(session: &Session, working_copy: &WorkingCopy, change: &Change<'_>) {
     let pending = timed("find changes that need a restart", || {
         PendingRestart::after(session, working_copy, change)
     });
@@ -161,8 +161,8 @@ impl PendingRestart {
     fn reasons(&self) -> Vec<String> {
         let directory = self.directory.iter();
         let directory = directory.map(|name| format!("the new node directory {name}"));
-        let options = self.options.iter().take(LISTED).cloned();
-        let more = self.options.len().saturating_sub(LISTED);
+        let options = self.options.iter().take(MAX_LISTED).cloned();
+        let more = self.options.len().saturating_sub(MAX_LISTED);
         let more = (more > 0).then(|| counted(more, "more option"));
         directory.chain(options).chain(more).collect()
     }

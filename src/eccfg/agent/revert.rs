@@ -3,7 +3,7 @@
 //! | decision | carried out by |
 //! |---|---|
 //! | [`Probation`]: the mail server fails to reload a new revision, or is not healthy in time | `confirm` |
-//! | [`RolloutPosition::course`]: the server has withdrawn the revision that the node runs | `heads` |
+//! | [`RolloutPosition::decide`]: the server has withdrawn the revision that the node runs | `heads` |
 //! | [`RejectedRelease::blocks`]: a rejected revision is not installed again | `update` |
 //!
 //! A failed check (`check`) reverts immediately. A mail server that was unhealthy before the update gets no probation,
@@ -81,7 +81,7 @@ pub struct RolloutPosition {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub enum RolloutCourse {
+pub enum RolloutDecision {
     /// Install the assigned revision, provided that it is not older.
     Follow,
     Stay,
@@ -90,11 +90,11 @@ pub enum RolloutCourse {
 }
 
 impl RolloutPosition {
-    pub fn course(&self) -> RolloutCourse {
+    pub fn decide(&self) -> RolloutDecision {
         match self {
-            Self { is_withdrawn: true, was_fetched_early: false, .. } => RolloutCourse::Revert,
-            Self { is_ahead_of_wave: true, .. } => RolloutCourse::Stay,
-            _ => RolloutCourse::Follow,
+            Self { is_withdrawn: true, was_fetched_early: false, .. } => RolloutDecision::Revert,
+            Self { is_ahead_of_wave: true, .. } => RolloutDecision::Stay,
+            _ => RolloutDecision::Follow,
         }
     }
 }
@@ -166,15 +166,15 @@ mod tests {
     #[test]
     fn withdrawn_revision_is_reverted_unless_it_was_pulled_early() {
         for (is_withdrawn, was_fetched_early, is_ahead_of_wave, expected) in [
-            (true, false, true, RolloutCourse::Revert),
-            (true, false, false, RolloutCourse::Revert),
-            (true, true, true, RolloutCourse::Stay),
-            (true, true, false, RolloutCourse::Follow),
-            (false, false, true, RolloutCourse::Stay),
-            (false, false, false, RolloutCourse::Follow),
+            (true, false, true, RolloutDecision::Revert),
+            (true, false, false, RolloutDecision::Revert),
+            (true, true, true, RolloutDecision::Stay),
+            (true, true, false, RolloutDecision::Follow),
+            (false, false, true, RolloutDecision::Stay),
+            (false, false, false, RolloutDecision::Follow),
         ] {
             let position = RolloutPosition { is_withdrawn, was_fetched_early, is_ahead_of_wave };
-            assert_eq!(position.course(), expected);
+            assert_eq!(position.decide(), expected);
         }
     }
 

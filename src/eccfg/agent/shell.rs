@@ -30,7 +30,7 @@ const CONSOLE: &str = "/tmp/2025";
 /// The client for the mail server's console.
 const CONSOLE_PROGRAM: &str = "ec_console";
 /// The console prints this when it rejects a configuration. Its exit status does not show that.
-const REFUSAL: &str = "Reconfigure failed";
+const RECONFIGURE_FAILED: &str = "Reconfigure failed";
 
 /// Absolute, because searching the child's `PATH` would require forking this whole process.
 const SHELL: &str = "/bin/sh";
@@ -192,7 +192,7 @@ fn detached_shell() -> Command {
 
 /// Checks both the exit status and the output.
 pub fn has_succeeded(output: &Output) -> bool {
-    output.status.success() && !has_printed(output, REFUSAL)
+    output.status.success() && !has_printed(output, RECONFIGURE_FAILED)
 }
 
 /// Searches both standard output and standard error.

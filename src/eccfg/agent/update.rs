@@ -14,7 +14,7 @@ use ecconfigd_worktree::{
 use git2::Oid;
 
 use super::check::Acceptance;
-use super::confirm::{check_health, confirm_present};
+use super::confirm::{check_health, confirm_checked_out};
 use super::drift::{restore_files, save_edits};
 use super::heads::{ServerRevisions, fetch_upstream, newest_heads};
 use super::rejection::{IncomingRevisions, UpdateRejection};
@@ -34,13 +34,13 @@ pub struct UpdateMode {
     /// the service account, and prints nothing if there is nothing new.
     pub is_automatic: bool,
     /// Whether to skip the update, instead of waiting, if another eccfg has locked the working copy.
-    pub gives_way: bool,
+    pub skips_if_locked: bool,
     /// How to resolve conflicts between local and incoming changes.
     pub strategy: MergeStrategy,
     /// Whether to accept an older revision if no server has the node's current one.
     pub allows_older: bool,
     /// Whether to retry a revision that this node has rejected.
-    pub retries_refused: bool,
+    pub retries_rejected: bool,
 }
 
 /// The result of a successful update.
@@ -105,7 +105,7 @@ impl<'a> Update<'a> {
         remote: &mut Remote,
         working_copy: &mut WorkingCopy,
         heads: Vec<SubclusterHead>,
-        may_go_back: bool,
+        accepts_older: bool,
     ) -> Result<UpdateResult, Error> {
         let targets = ServerRevisions::new(working_copy, remote.address(), heads)?;
         if self.mode.is_automatic
@@ -114,16 +114,17 @@ impl<'a> Update<'a> {
             self.session.output.warn(format_args!("cannot revert an uncommitted change: {error}"));
         }
         let checks_health = self.reloads() && !self.must_confirm(working_copy, &targets)?;
-        let result = self.run_for(remote, working_copy, targets, may_go_back).and_then(|result| {
-            let is_due = checks_health
-                && match result {
-                    UpdateResult::UpToDate => true,
-                    UpdateResult::Updated => !is_confirmed(working_copy)?,
-                    UpdateResult::Postponed => false,
-                };
-            let has_changed = is_due && check_health(self.session, working_copy)?;
-            Ok(if has_changed { UpdateResult::Updated } else { result })
-        });
+        let result =
+            self.run_for(remote, working_copy, targets, accepts_older).and_then(|result| {
+                let is_due = checks_health
+                    && match result {
+                        UpdateResult::UpToDate => true,
+                        UpdateResult::Updated => !is_confirmed(working_copy)?,
+                        UpdateResult::Postponed => false,
+                    };
+                let has_changed = is_due && check_health(self.session, working_copy)?;
+                Ok(if has_changed { UpdateResult::Updated } else { result })
+            });
         // The node stays on its previous revision, which its report must still vouch for.
         if self.reloads() && matches!(result, Err(Error::Rejected { is_repeat: true, .. })) {
             check_health(self.session, working_copy)?;
@@ -143,7 +144,7 @@ impl<'a> Update<'a> {
         remote: &mut Remote,
         working_copy: &mut WorkingCopy,
         targets: ServerRevisions,
-        may_go_back: bool,
+        accepts_older: bool,
     ) -> Result<UpdateResult, Error> {
         if working_copy.is_at(&targets.commits)?
             && !self.is_anything_pending(working_copy)
@@ -156,7 +157,7 @@ impl<'a> Update<'a> {
         let heads_before = working_copy.heads()?;
         // Swapping the trees changes the path of the current directory.
         let directory = env::current_dir().ok();
-        let Some((lock, locked)) = self.session.lock_unless_busy(self.mode.gives_way)? else {
+        let Some((lock, locked)) = self.session.lock_unless_busy(self.mode.skips_if_locked)? else {
             return Ok(UpdateResult::Postponed);
         };
         *working_copy = locked;
@@ -164,7 +165,7 @@ impl<'a> Update<'a> {
         let newest = self.newest_targets(remote, working_copy, &heads_before, targets);
         let result = newest.and_then(|targets| {
             let directory = directory.as_deref();
-            self.run_locked(&lock, remote, working_copy, &targets, directory, may_go_back)
+            self.run_locked(&lock, remote, working_copy, &targets, directory, accepts_older)
         });
         report::record_failure(&working_copy.paths, result.as_ref().err());
         result
@@ -193,13 +194,13 @@ impl<'a> Update<'a> {
         working_copy: &mut WorkingCopy,
         targets: &ServerRevisions,
         directory: Option<&Path>,
-        may_go_back: bool,
+        accepts_older: bool,
     ) -> Result<UpdateResult, Error> {
         let is_at_targets = working_copy.is_at(&targets.commits)?;
         if is_at_targets && !self.is_anything_pending(working_copy) {
             self.print_up_to_date(targets);
             let is_newly_confirmed = self.must_confirm(working_copy, targets)?
-                && confirm_present(self.session, working_copy)?;
+                && confirm_checked_out(self.session, working_copy)?;
             return Ok(if is_newly_confirmed {
                 UpdateResult::Updated
             } else {
@@ -209,14 +210,14 @@ impl<'a> Update<'a> {
         working_copy.ensure_no_conflicts()?;
         if is_at_targets {
             self.print_up_to_date(targets);
-            self.tell_mail_server(working_copy, self.is_reload_pending(working_copy))?;
+            self.reload_and_run_hook(working_copy, self.is_reload_pending(working_copy))?;
             return Ok(UpdateResult::Updated);
         }
         if let Some(rejected) = AgentState::load(&working_copy.paths.state).rejected
             && rejected.blocks(&ids(&targets.commits), &targets.attempts)
-            && !self.mode.retries_refused
+            && !self.mode.retries_rejected
         {
-            self.tell_mail_server(working_copy, self.is_reload_pending(working_copy))?;
+            self.reload_and_run_hook(working_copy, self.is_reload_pending(working_copy))?;
             let incoming =
                 IncomingRevisions::between(working_copy, &working_copy.heads()?, &targets.commits);
             let rejection = Box::new(UpdateRejection::new(&rejected.why, incoming));
@@ -231,9 +232,9 @@ impl<'a> Update<'a> {
                 .info("Skipped the update: there are uncommitted changes, and cluster.boot has autoupdate=ifunchanged.");
             return Ok(UpdateResult::Postponed);
         }
-        let may_go_back = may_go_back || targets.is_withdrawn;
+        let accepts_older = accepts_older || targets.is_withdrawn;
         let warnings =
-            fetch_upstream(self.session, remote, working_copy, &targets.commits, may_go_back)?;
+            fetch_upstream(self.session, remote, working_copy, &targets.commits, accepts_older)?;
         if targets.is_withdrawn {
             let commits = checked_out(working_copy)?;
             AgentState::update(&working_copy.paths.state, |record| record.withdrawn = commits)?;
@@ -280,8 +281,8 @@ impl<'a> Update<'a> {
         if self.reloads() {
             reload::set_pending(&working_copy.paths, true)?;
         }
-        let updated = acceptance.judging(|judges| {
-            working_copy.updater(lock).update(&targets.commits, self.mode.strategy, judges)
+        let updated = acceptance.with_validators(|validators| {
+            working_copy.updater(lock).update(&targets.commits, self.mode.strategy, validators)
         })?;
         let moment = Moment::now();
         let was_read = match &updated {
@@ -302,7 +303,7 @@ impl<'a> Update<'a> {
                 let recorded =
                     AgentState::update(&working_copy.paths.state, |it| it.rejected = rejected);
                 if was_read {
-                    reload::reload_earlier_files(self.session, &working_copy.paths)?;
+                    reload::reload_previous_files(self.session, &working_copy.paths)?;
                 }
                 changes::print_set_aside(output, &set_aside);
                 let incoming = IncomingRevisions::between(working_copy, &heads, &targets.commits);
@@ -347,7 +348,7 @@ impl<'a> Update<'a> {
                     );
                     for (applies, recorded) in [
                         (is_confirmed, &mut record.confirmed),
-                        (self.reloads() && !acceptance.asks_mail_server(), &mut record.unchecked),
+                        (self.reloads() && !acceptance.uses_mail_server(), &mut record.unchecked),
                         (self.session.skips_waves.get(), &mut record.fetched_early),
                     ] {
                         if applies {
@@ -368,7 +369,7 @@ impl<'a> Update<'a> {
                     let new_directory = is_new.then_some(&*node);
                     let (before, after) = (&before[..], &targets.commits[..]);
                     let change = restart::Change { before, after, new_directory, moment };
-                    restart::tell_after_update(self.session, working_copy, &change);
+                    restart::warn_after_update(self.session, working_copy, &change);
                 }
                 finished.map(|()| UpdateResult::Updated)
             }
@@ -395,11 +396,11 @@ impl<'a> Update<'a> {
                 ],
             ));
         }
-        self.tell_mail_server(working_copy, needs_reload)
+        self.reload_and_run_hook(working_copy, needs_reload)
     }
 
     /// Reloads the mail server if needed, and then runs the hook.
-    fn tell_mail_server(
+    fn reload_and_run_hook(
         &self,
         working_copy: &WorkingCopy,
         needs_reload: bool,
@@ -476,7 +477,7 @@ pub fn follow_cluster_boot(
     let current = &working_copy.checkouts[0].subcluster;
     let Some(boot) = boot.filter(|boot| boot.cluster_name != *current) else { return Ok(()) };
     // cluster.boot applies only to the node's own working copy.
-    if !report::is_of_node(session, working_copy)? {
+    if !report::is_node_working_copy(session, working_copy)? {
         return Ok(());
     }
     if [current, &boot.cluster_name].into_iter().any(|name| name == GLOBAL) {

@@ -12,7 +12,7 @@ use crate::login::registration::warn_if_renamed;
 use crate::session::Session;
 
 /// How many missing files are named.
-const LISTED: usize = 3;
+const MAX_LISTED: usize = 3;
 
 pub fn run(session: &Session, options: &PullOptions) -> Result<(), Error> {
     if let Some(revision) = &options.revision {
@@ -36,10 +36,10 @@ pub fn run(session: &Session, options: &PullOptions) -> Result<(), Error> {
     session.skips_waves.set(options.now);
     let mode = UpdateMode {
         is_automatic: options.auto,
-        gives_way: options.auto,
+        skips_if_locked: options.auto,
         strategy,
         allows_older: options.allow_older,
-        retries_refused: options.retry,
+        retries_rejected: options.retry,
     };
     pull(session, mode)?;
     // Only on a terminal: scripts depend on the original's output.
@@ -60,7 +60,7 @@ fn warn_of_missing_files(session: &Session) -> Result<(), Error> {
     if !paths.is_empty() {
         session.output.warn(format_args!(
             "missing from the working copy: {}\nhint: to restore a file, run `eccfg revert FILE`",
-            printable_truncated_list(&paths, LISTED)
+            printable_truncated_list(&paths, MAX_LISTED)
         ));
     }
     Ok(())

@@ -62,13 +62,13 @@ fn wait(
     revision: u64,
     timeout: u64,
 ) -> Result<(), Error> {
-    let begun = Instant::now();
+    let start = Instant::now();
     let mut display = session.output.progress();
     let status = loop {
-        let is_time_over = begun.elapsed().as_secs() >= timeout;
+        let has_timed_out = start.elapsed().as_secs() >= timeout;
         match remote.get(path) {
             // A rollout takes a long time and survives the loss of this server.
-            Err(client::Error::Connection(_)) if !is_time_over => {
+            Err(client::Error::Connection(_)) if !has_timed_out => {
                 remote = session.connect_to_any(LoginAs::Reader).map_or(remote, |(other, _)| other);
             }
             response => {
@@ -85,7 +85,7 @@ fn wait(
                         format!("to retry it, run `eccfg rollout retry --subcluster {subcluster}`");
                     let message = format!("rollout of {}", progress(&status));
                     return Err(Error::refused(message, [&nodes, &retry]));
-                } else if is_time_over {
+                } else if has_timed_out {
                     let message = format!("timed out: rollout of {}", progress(&status));
                     return Err(Error::refused(message, []));
                 }

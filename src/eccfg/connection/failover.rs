@@ -11,7 +11,7 @@ use ecconfigd_worktree::WorkingCopy;
 use serde_json::Value;
 
 use crate::Error;
-use crate::agent::report::is_of_node;
+use crate::agent::report::is_node_working_copy;
 use crate::session::Session;
 
 impl Session {
@@ -58,7 +58,8 @@ impl Session {
         let store = || -> Result<(), Error> {
             let known = self.known_members()?;
             // A working copy in another location may belong to another cluster.
-            let Some(known) = known.filter(|_| is_of_node(self, working_copy).unwrap_or(false))
+            let Some(known) =
+                known.filter(|_| is_node_working_copy(self, working_copy).unwrap_or(false))
             else {
                 return Ok(());
             };

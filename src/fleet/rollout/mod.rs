@@ -16,5 +16,7 @@ pub(crate) mod tests;
 mod wave_end;
 
 pub use plan::{Plan, PlanError, PlanRequest, Wave, groups_of};
-pub use rollouts::{Order, RequestedPlan, Rollout, RolloutState, Rollouts, Target, rollout_status};
+pub use rollouts::{
+    RequestedPlan, Rollout, RolloutChange, RolloutState, Rollouts, Target, rollout_status,
+};
 pub use wave_end::{RolloutWatch, count_nodes};

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 /// Seconds that a node gets on top of its mail server's timeouts. Its check may use half of them.
-const NODE_PATIENCE: u32 = 60;
+const NODE_TIMEOUT: u32 = 60;
 
 /// The waves of a rollout and the conditions that stop it. Fixed when the rollout starts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,10 +21,10 @@ pub struct Plan {
     pub at_once: u32,
     /// Seconds that a node has to report the revision, from when it learns of its assignment.
     #[serde(rename = "patience")]
-    pub patience: u32,
+    pub node_timeout: u32,
     /// Whether updated nodes revert when the rollout stops.
     #[serde(rename = "goes_back")]
-    pub goes_back: bool,
+    pub reverts_on_failure: bool,
     /// Whether rollouts are frozen.
     #[serde(default)]
     pub is_frozen: bool,
@@ -71,8 +71,8 @@ impl Plan {
             max_failed: rollout.max_failed,
             at_once: rollout.at_once,
             // The reload may take as long as the mail server then has to become healthy.
-            patience: 2 * settings.nodes.of(subcluster).confirm + NODE_PATIENCE,
-            goes_back: rollout.reverts_on_failure,
+            node_timeout: 2 * settings.nodes.of(subcluster).confirm + NODE_TIMEOUT,
+            reverts_on_failure: rollout.reverts_on_failure,
             is_frozen: rollout.is_frozen,
         })
     }
@@ -127,7 +127,7 @@ impl Wave {
 }
 
 /// A node's hash bucket: stable across servers and rollouts, and evenly distributed. Nodes update in this order.
-pub fn place_of(node: &str) -> u32 {
+pub fn bucket_of(node: &str) -> u32 {
     let hash = Sha256::digest(node.to_ascii_lowercase());
     let (first, _) = hash.split_first_chunk().expect("the hash has 32 bytes");
     u32::from_be_bytes(*first)
@@ -154,10 +154,10 @@ mod tests {
         let canary = Wave::Nodes(vec!["mta1".into(), "test-*".into()]);
         assert_eq!(plan.waves, [canary, Wave::Share(10), Wave::Share(100)]);
         assert_eq!((plan.bake, plan.max_failed, plan.at_once), (60, 0, 20));
-        assert!(plan.goes_back);
-        assert_eq!(plan.patience, 180);
+        assert!(plan.reverts_on_failure);
+        assert_eq!(plan.node_timeout, 180);
         let west = read_plan(file, "west").unwrap();
-        assert_eq!((west.waves, west.goes_back), (vec![Wave::Share(100)], false));
+        assert_eq!((west.waves, west.reverts_on_failure), (vec![Wave::Share(100)], false));
         assert_eq!((west.bake, west.max_failed, west.at_once), (60, 2, 5));
         assert_eq!(read_plan(b"", "west"), None);
         let frozen = read_plan(b"rollout { freeze = yes }", "west").unwrap();

@@ -37,12 +37,12 @@ pub(super) enum Progress {
 
 /// Since when each node has been due to run the revision, by the leader's clock.
 #[derive(Default)]
-pub(super) struct Deadlines(HashMap<String, Turn>);
+pub(super) struct Deadlines(HashMap<String, NodeTimer>);
 
-struct Turn {
+struct NodeTimer {
     begun: (Instant, Timestamp),
     /// Since when the node must know of its assignment.
-    told: Option<Instant>,
+    notified: Option<Instant>,
 }
 
 impl Deadlines {
@@ -64,7 +64,7 @@ impl Deadlines {
                 report.failure.as_ref().map(|failure| shorten(&failure.reason(), MAX_REASON));
             Progress::Failed(details.unwrap_or_else(|| node.failure.unwrap_or_default().to_owned()))
         };
-        let patience = Duration::from_secs(rollout.plan.patience.into());
+        let node_timeout = Duration::from_secs(rollout.plan.node_timeout.into());
         let progress = match (part.commit == Some(rollout.target.commit), node.mail_server) {
             (true, MailServerState::Running) => Progress::Confirmed,
             (true, MailServerState::ReloadFailed) => failed(),
@@ -76,7 +76,7 @@ impl Deadlines {
                 Progress::Offline
             }
             _ if rollout.reaches(&report.node)
-                && self.overdue(&report.node, seen, now) > patience =>
+                && self.overdue(&report.node, seen, now) > node_timeout =>
             {
                 Progress::Failed("timed out before reporting the revision".to_owned())
             }
@@ -87,10 +87,11 @@ impl Deadlines {
 
     /// For how long the node has known that it should run the revision.
     fn overdue(&mut self, node: &str, seen: Timestamp, now: (Instant, Timestamp)) -> Duration {
-        let turn = self.0.entry(node.to_owned()).or_insert(Turn { begun: now, told: None });
-        if seen > turn.begun.1 || now.0 - turn.begun.0 > NEXT_POLL {
-            turn.told.get_or_insert(now.0);
+        let timer =
+            self.0.entry(node.to_owned()).or_insert(NodeTimer { begun: now, notified: None });
+        if seen > timer.begun.1 || now.0 - timer.begun.0 > NEXT_POLL {
+            timer.notified.get_or_insert(now.0);
         }
-        turn.told.map_or(Duration::ZERO, |told| now.0 - told)
+        timer.notified.map_or(Duration::ZERO, |notified| now.0 - notified)
     }
 }

@@ -6,7 +6,7 @@ use ecconfigd_api::{RolloutPhase, RolloutStatus};
 use ecconfigd_git::protocol::Id;
 use serde::{Deserialize, Serialize};
 
-use super::plan::{Plan, place_of};
+use super::plan::{Plan, bucket_of};
 
 /// Maximum number of unfinished rollouts. Beyond it, the oldest is dropped and its nodes wait for a later one.
 const MAX_ROLLOUTS: usize = 6;
@@ -63,7 +63,7 @@ pub struct Rollout {
     pub target: Target,
     /// Its waves and limits.
     pub plan: Plan,
-    /// For each wave that has started, the highest hash bucket that has been released. See `place_of`.
+    /// For each wave that has started, the highest hash bucket that has been released. See `bucket_of`.
     pub released: Vec<Option<u32>>,
     /// Running, paused or stopped.
     pub state: RolloutState,
@@ -88,7 +88,7 @@ pub enum RolloutState {
 
 /// A change of the state.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Order {
+pub enum RolloutChange {
     /// Starts the rollout of a new revision, with the number of known nodes.
     Begin(Target, Plan, u32),
     /// Releases the revision to the nodes of the current wave up to this hash bucket.
@@ -148,8 +148,8 @@ impl Rollouts {
         if let Some(held) = self.held.get(&node.to_ascii_lowercase()) {
             return Some(*held);
         }
-        let place = place_of(node);
-        let reached = self.underway.iter().rev().find(|it| it.has_reached(node, place));
+        let bucket = bucket_of(node);
+        let reached = self.underway.iter().rev().find(|it| it.has_reached(node, bucket));
         reached.map(|rollout| rollout.target).or(self.stable)
     }
 
@@ -164,45 +164,47 @@ impl Rollouts {
     }
 
     /// The state after a change. `None` if the change does not apply in this state.
-    pub fn after(&self, order: Order) -> Option<Self> {
+    pub fn after(&self, change: RolloutChange) -> Option<Self> {
         let mut next = Self { serial: self.serial + 1, ..self.clone() };
-        match order {
-            Order::Begin(target, plan, fleet) => {
+        match change {
+            RolloutChange::Begin(target, plan, fleet) => {
                 next.begin(Rollout::new(target, plan, fleet));
                 return Some(next);
             }
-            Order::Hold(node, target) if next.held.len() < MAX_HELD => {
+            RolloutChange::Hold(node, target) if next.held.len() < MAX_HELD => {
                 next.held.insert(node.to_ascii_lowercase(), target);
                 return Some(next);
             }
-            Order::Unhold(node) => {
+            RolloutChange::Unhold(node) => {
                 return next.held.remove(&node.to_ascii_lowercase()).map(|_| next);
             }
             _ => {}
         }
         let newest = next.underway.last_mut()?;
-        match order {
-            Order::Release(place) if newest.state == RolloutState::Running => {
-                *newest.released.last_mut()? = Some(place);
+        match change {
+            RolloutChange::Release(bucket) if newest.state == RolloutState::Running => {
+                *newest.released.last_mut()? = Some(bucket);
             }
-            Order::NextWave if newest.state == RolloutState::Running => newest.released.push(None),
-            Order::Promote => next = self.all_at(Some(newest.target)),
-            Order::Stop(why) if !newest.is_stopped() => {
-                newest.state = RolloutState::Stopped(why);
-                if newest.plan.goes_back {
+            RolloutChange::NextWave if newest.state == RolloutState::Running => {
+                newest.released.push(None)
+            }
+            RolloutChange::Promote => next = self.all_at(Some(newest.target)),
+            RolloutChange::Stop(reason) if !newest.is_stopped() => {
+                newest.state = RolloutState::Stopped(reason);
+                if newest.plan.reverts_on_failure {
                     let commit = newest.target.commit;
                     next.withdrawn.push(commit);
                     let surplus = next.withdrawn.len().saturating_sub(MAX_WITHDRAWN);
                     next.withdrawn.drain(..surplus);
                 }
             }
-            Order::Pause if newest.state == RolloutState::Running => {
+            RolloutChange::Pause if newest.state == RolloutState::Running => {
                 newest.state = RolloutState::Paused;
             }
-            Order::Resume if newest.state == RolloutState::Paused => {
+            RolloutChange::Resume if newest.state == RolloutState::Paused => {
                 newest.state = RolloutState::Running;
             }
-            Order::Retry if newest.is_stopped() => {
+            RolloutChange::Retry if newest.is_stopped() => {
                 let commit = newest.target.commit;
                 newest.attempt += 1;
                 newest.state = RolloutState::Running;
@@ -234,18 +236,19 @@ impl Rollout {
     }
 
     /// Whether the revision has been released to a node in this hash bucket.
-    pub(super) fn has_reached(&self, node: &str, place: u32) -> bool {
-        if self.is_stopped() && self.plan.goes_back {
+    pub(super) fn has_reached(&self, node: &str, bucket: u32) -> bool {
+        if self.is_stopped() && self.plan.reverts_on_failure {
             return false;
         }
         let mut waves = self.plan.waves.iter().zip(&self.released);
-        waves
-            .any(|(wave, released)| released.is_some_and(|last| place <= last) && wave.admits(node))
+        waves.any(|(wave, released)| {
+            released.is_some_and(|last| bucket <= last) && wave.admits(node)
+        })
     }
 
     /// Whether a node is to run the revision.
     pub fn reaches(&self, node: &str) -> bool {
-        self.has_reached(node, place_of(node))
+        self.has_reached(node, bucket_of(node))
     }
 
     /// Whether it has stopped.
@@ -268,7 +271,7 @@ pub fn rollout_status(newest: Option<Target>, rollouts: Option<&Rollouts>) -> Ro
     let (state, reason) = match (current.map(|it| &it.state), rollouts.and_then(Rollouts::newest)) {
         (Some(RolloutState::Running), _) => (RolloutPhase::Running, None),
         (Some(RolloutState::Paused), _) => (RolloutPhase::Paused, None),
-        (Some(RolloutState::Stopped(why)), _) => (RolloutPhase::Stopped, Some(why.clone())),
+        (Some(RolloutState::Stopped(reason)), _) => (RolloutPhase::Stopped, Some(reason.clone())),
         (None, None) => (RolloutPhase::None, None),
         (None, Some(known)) if Some(known.commit) == commit => (RolloutPhase::Complete, None),
         (None, Some(_)) => (RolloutPhase::Running, None),

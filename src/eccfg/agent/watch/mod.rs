@@ -40,10 +40,10 @@ const RECONNECT_SPREAD: Duration = Duration::from_secs(5);
 
 const MODE: UpdateMode = UpdateMode {
     is_automatic: true,
-    gives_way: false,
+    skips_if_locked: false,
     strategy: MergeStrategy::Abort,
     allows_older: false,
-    retries_refused: false,
+    retries_rejected: false,
 };
 
 /// Runs until a signal arrives or a permanent error occurs.
@@ -145,13 +145,14 @@ impl Watch<'_> {
         });
         let start = Instant::now();
         let working_copy = working_copy_to_update(self.session)?;
-        let answer = poll_heads(self.session, remote, &working_copy, state.etag.as_deref(), wait)?;
+        let response =
+            poll_heads(self.session, remote, &working_copy, state.etag.as_deref(), wait)?;
         drop(working_copy);
         self.print_recovery(remote);
         // A new member list ends the long poll, too.
         let has_new_members = self.session.learn_members(remote);
         let is_early = start.elapsed() < wait / 2 && !has_new_members;
-        let delay = match answer {
+        let delay = match response {
             HeadsResponse::Unchanged { is_closing: true } => {
                 return Ok(up_to(RECONNECT_SPREAD));
             }

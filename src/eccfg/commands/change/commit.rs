@@ -15,7 +15,7 @@ use git2::Oid;
 use crate::Error;
 use crate::agent::heads::{fetch_commit, fetch_newest, request_heads};
 use crate::agent::reload::reload_command;
-use crate::agent::report::is_of_node;
+use crate::agent::report::is_node_working_copy;
 use crate::cli::args::{CommitOptions, GoingLiveOptions};
 use crate::cli::paths::{is_within, resolve};
 use crate::cli::selection::selected_changes;
@@ -111,7 +111,7 @@ fn refuse_update(heads: &[Option<Oid>], working_copy: &WorkingCopy) -> Result<()
 fn tell_how_to_reload(session: &Session, working_copy: &WorkingCopy) -> Result<(), Error> {
     // Only for interactive use.
     if session.output.can_prompt()
-        && is_of_node(session, working_copy)?
+        && is_node_working_copy(session, working_copy)?
         && let Some(command) = reload_command(session)?
     {
         session.output.info(format_args!(

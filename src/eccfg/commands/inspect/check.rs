@@ -22,10 +22,12 @@ pub fn clone_of_caller(session: &Session) -> Option<GitClone> {
     let named = session.options.working_copy.clone();
     let is_named = named.is_some();
     let clone = GitClone::around(&named.or_else(|| env::current_dir().ok())?)?;
-    let is_of_node = |paths: WorkingCopyPaths| paths.is_eccfg_checkout();
-    let is_meant =
-        is_named || clone.subcluster().is_some() || !session.paths().is_ok_and(is_of_node);
-    (is_meant && !WorkingCopyPaths::of(&clone.root).is_ok_and(is_of_node)).then_some(clone)
+    let is_node_working_copy = |paths: WorkingCopyPaths| paths.is_eccfg_checkout();
+    let is_meant = is_named
+        || clone.subcluster().is_some()
+        || !session.paths().is_ok_and(is_node_working_copy);
+    (is_meant && !WorkingCopyPaths::of(&clone.root).is_ok_and(is_node_working_copy))
+        .then_some(clone)
 }
 
 pub fn run_in_clone(

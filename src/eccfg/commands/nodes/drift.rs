@@ -11,7 +11,7 @@ use ecconfigd_validation::{EDITS_FILE, RUNNING_FILE, drifted_options};
 
 use super::listed_node::ListedNode;
 use super::table::WIDTH;
-use super::{keep_wanted, warn_of_silent_members};
+use super::{retain_named, warn_of_silent_members};
 use crate::Error;
 use crate::login::LoginAs;
 use crate::output::patch::foreign_patch;
@@ -26,7 +26,7 @@ pub fn drift(session: &Session, wanted: Option<&str>) -> Result<(), Error> {
     let mut list = remote.nodes(None)?;
     let all = list.rows.clone();
     if let Some(wanted) = wanted.filter(|wanted| *wanted != GLOBAL) {
-        keep_wanted(&mut list, wanted, &subclusters)?;
+        retain_named(&mut list, wanted, &subclusters)?;
     }
     let mut rows = list.rows;
     let total = ListedNode::all(&rows).len();
@@ -39,12 +39,12 @@ pub fn drift(session: &Session, wanted: Option<&str>) -> Result<(), Error> {
         let mut text = String::new();
         if let Some(paths) = &row.uncommitted {
             let heading = shorten(&format!("{}: uncommitted changes: {paths}", row.node), WIDTH);
-            text += &format!("{heading}\n{}", or_why_not(files.edits(row))?);
+            text += &format!("{heading}\n{}", or_explanation(files.edits(row))?);
         }
         if let Some(options) = &row.drift {
             let heading =
                 shorten(&format!("{}: changed running options: {options}", row.node), WIDTH);
-            text += &format!("{heading}\n{}", or_why_not(files.options(row, global))?);
+            text += &format!("{heading}\n{}", or_explanation(files.options(row, global))?);
         }
         session.output.print_bytes(&foreign_patch(&text, session.output.colours))?;
     }
@@ -57,7 +57,7 @@ pub fn drift(session: &Session, wanted: Option<&str>) -> Result<(), Error> {
 }
 
 /// Replaces an unavailable diff with an explanation, so that it does not hide the other nodes.
-fn or_why_not(lines: Result<Option<String>, client::Error>) -> Result<String, Error> {
+fn or_explanation(lines: Result<Option<String>, client::Error>) -> Result<String, Error> {
     match lines {
         Ok(Some(lines)) => Ok(lines),
         Ok(None) => Ok("The node has not uploaded the diff yet.\n".to_owned()),

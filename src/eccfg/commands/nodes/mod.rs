@@ -35,7 +35,7 @@ pub fn run(session: &Session, options: &NodesOptions) -> Result<(), Error> {
     let (mut remote, subclusters) = session.connect_to_any(LoginAs::Reader)?;
     let mut list = remote.nodes(None)?;
     let is_one_node = match &options.wanted {
-        Some(wanted) => keep_wanted(&mut list, wanted, &subclusters)?,
+        Some(wanted) => retain_named(&mut list, wanted, &subclusters)?,
         None => false,
     };
     let is_filtered = options.failed || options.behind;
@@ -90,7 +90,7 @@ fn details_hint(node: &ListedNode<'_>) -> String {
 const LIST_HINT: &str = "to list all nodes, run `eccfg nodes`";
 
 /// Keeps the rows of the subcluster with this name, or else those of the node. Returns whether it is a node's name.
-fn keep_wanted(
+fn retain_named(
     list: &mut NodeList,
     wanted: &str,
     subclusters: &[SubclusterHead],

@@ -25,13 +25,13 @@ const PAUSE_FACTOR: u32 = 10;
 /// # Errors
 /// [`Error::Refused`] as soon as a node rejects or reverts the revision, and on timeout.
 pub fn wait(session: &Session, options: &WaitOptions) -> Result<(), Error> {
-    let begun = Instant::now();
+    let start = Instant::now();
     let (mut remote, _) = session.connect_to_any(LoginAs::Reader)?;
     let subcluster = session.subcluster_or_own(options.cluster.as_deref())?;
     let revision = awaited_revision(&mut remote, &subcluster, options.revision.as_deref())?;
     let target = Target { subcluster, revision };
     loop {
-        let asked = Instant::now();
+        let request_start = Instant::now();
         let list = match remote.nodes(Some(&target.subcluster)) {
             Err(client::Error::Connection(_)) => {
                 (remote, _) = session.connect_to_any(LoginAs::Reader)?;
@@ -39,9 +39,9 @@ pub fn wait(session: &Session, options: &WaitOptions) -> Result<(), Error> {
             }
             list => list?,
         };
-        let pause = MIN_PAUSE.max(asked.elapsed() * PAUSE_FACTOR);
-        let left = Duration::from_secs(options.timeout).saturating_sub(begun.elapsed());
-        if let Some(result) = target.judge(session, &list, left.is_zero()) {
+        let pause = MIN_PAUSE.max(request_start.elapsed() * PAUSE_FACTOR);
+        let left = Duration::from_secs(options.timeout).saturating_sub(start.elapsed());
+        if let Some(result) = target.evaluate(session, &list, left.is_zero()) {
             return result;
         }
         sleep(pause.min(left));
@@ -84,11 +84,11 @@ struct Target {
 
 impl Target {
     /// The result of the command, or `None` to keep waiting.
-    fn judge(
+    fn evaluate(
         &self,
         session: &Session,
         list: &NodeList,
-        is_time_over: bool,
+        has_timed_out: bool,
     ) -> Option<Result<(), Error>> {
         let Self { subcluster, revision } = self;
         let state = |node: &ListedNode<'_>| WaitState::of(node.own, *revision);
@@ -114,7 +114,7 @@ impl Target {
                     "{rejections} of {total} nodes rejected revision {revision} of {subcluster}"
                 )
             }
-            _ if !is_time_over => return None,
+            _ if !has_timed_out => return None,
             (0, _) => format!("timed out: all nodes of {subcluster} are offline or held"),
             _ => format!(
                 "timed out waiting for {} of {total} nodes to run revision {revision} of {subcluster}",

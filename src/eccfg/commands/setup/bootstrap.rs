@@ -12,7 +12,7 @@ use super::{cluster_boot_file, join};
 use crate::Error;
 use crate::agent::check::TreeCheck;
 use crate::agent::heads::{ServerRevisions, fetch_upstream};
-use crate::agent::report::{is_of_node, known_name};
+use crate::agent::report::{is_node_working_copy, known_name};
 use crate::cli::args::BootstrapOptions;
 use crate::cli::caller_files::CallerFiles;
 use crate::output::changes;
@@ -102,11 +102,12 @@ pub fn plan_first_checkout(
     working_copy: &WorkingCopy,
 ) -> Result<UpdatePlan, Error> {
     let names = working_copy.subclusters();
-    let heads =
-        match known_name(session)?.filter(|_| is_of_node(session, working_copy).unwrap_or(false)) {
-            Some(node) => remote.subclusters_for(&names, &node)?,
-            None => remote.subclusters(&names)?,
-        };
+    let heads = match known_name(session)?
+        .filter(|_| is_node_working_copy(session, working_copy).unwrap_or(false))
+    {
+        Some(node) => remote.subclusters_for(&names, &node)?,
+        None => remote.subclusters(&names)?,
+    };
     let commits = ServerRevisions::new(working_copy, remote.address(), heads)?.commits;
     fetch_upstream(session, remote, working_copy, &commits, false)?;
     let plan = working_copy.plan(&commits, MergeStrategy::Abort)?;

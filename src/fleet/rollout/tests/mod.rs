@@ -7,7 +7,7 @@ use ecconfigd_git::protocol::Id;
 use proptest::prelude::*;
 
 use super::progress::{NodeProgress, Progress};
-use super::wave_end::{Step, decide, over};
+use super::wave_end::{Step, decide, end_wave};
 use super::*;
 
 pub(crate) const OLD: Target = target(1);
@@ -22,20 +22,28 @@ fn all_at(target: Target) -> Rollouts {
 }
 
 pub(crate) fn plan(waves: Vec<Wave>, at_once: u32, max_failed: u32) -> Plan {
-    Plan { waves, bake: 0, max_failed, at_once, patience: 90, goes_back: true, is_frozen: false }
+    Plan {
+        waves,
+        bake: 0,
+        max_failed,
+        at_once,
+        node_timeout: 90,
+        reverts_on_failure: true,
+        is_frozen: false,
+    }
 }
 
 pub(crate) fn begun(plan: Plan) -> Rollouts {
-    all_at(OLD).after(Order::Begin(NEW, plan, 0)).unwrap()
+    all_at(OLD).after(RolloutChange::Begin(NEW, plan, 0)).unwrap()
 }
 
 /// Runs the rollout until it stalls or ends. A node whose name contains `bad` fails. Returns the final state, and how
 /// many nodes were assigned the revision at each step.
 fn run(mut rollouts: Rollouts, names: &[String]) -> (Rollouts, Vec<usize>) {
-    let mut told = Vec::new();
+    let mut assigned = Vec::new();
     for _ in 0..10_000 {
         let reached = |name: &&String| rollouts.target_for(name) == Some(NEW);
-        told.push(names.iter().filter(reached).count());
+        assigned.push(names.iter().filter(reached).count());
         let Some(rollout) = rollouts.current() else { break };
         let nodes: Vec<NodeProgress> = names
             .iter()
@@ -48,14 +56,14 @@ fn run(mut rollouts: Rollouts, names: &[String]) -> (Rollouts, Vec<usize>) {
                 },
             })
             .collect();
-        let order = match decide(rollout, &nodes) {
-            Step::Do(order) => order,
-            Step::Watch => over(rollout),
+        let change = match decide(rollout, &nodes) {
+            Step::Do(change) => change,
+            Step::Watch => end_wave(rollout),
             Step::Wait => break,
         };
-        rollouts = rollouts.after(order).unwrap();
+        rollouts = rollouts.after(change).unwrap();
     }
-    (rollouts, told)
+    (rollouts, assigned)
 }
 
 fn names(count: usize) -> Vec<String> {
@@ -65,12 +73,12 @@ fn names(count: usize) -> Vec<String> {
 #[test]
 fn a_good_revision_reaches_all_nodes_wave_by_wave() {
     let waves = vec![Wave::Nodes(vec!["mta7".into()]), Wave::Share(10), Wave::Share(100)];
-    let (rollouts, told) = run(begun(plan(waves, 1000, 0)), &names(50));
+    let (rollouts, assigned) = run(begun(plan(waves, 1000, 0)), &names(50));
     assert_eq!(rollouts, Rollouts { serial: rollouts.serial, ..all_at(NEW) });
-    let mut steps = told.clone();
+    let mut steps = assigned.clone();
     steps.dedup();
     assert!(steps.starts_with(&[0, 1]), "{steps:?}");
-    let tenth = |name: &&String| name.as_str() == "mta7" || plan::place_of(name) <= u32::MAX / 10;
+    let tenth = |name: &&String| name.as_str() == "mta7" || plan::bucket_of(name) <= u32::MAX / 10;
     assert!(steps.contains(&names(50).iter().filter(tenth).count()), "{steps:?}");
     assert_eq!(steps.last(), Some(&50));
 }
@@ -80,19 +88,19 @@ fn bad_revision_stops_after_its_first_wave_and_is_reverted() {
     let mut nodes = names(49);
     nodes.push("bad".into());
     let waves = vec![Wave::Nodes(vec!["bad".into(), "mta1".into()]), Wave::Share(100)];
-    let (rollouts, told) = run(begun(plan(waves, 1000, 0)), &nodes);
-    assert_eq!(told.iter().max(), Some(&2));
+    let (rollouts, assigned) = run(begun(plan(waves, 1000, 0)), &nodes);
+    assert_eq!(assigned.iter().max(), Some(&2));
     assert!(rollouts.current().unwrap().is_stopped());
     assert!(nodes.iter().all(|name| rollouts.target_for(name) == Some(OLD)));
     assert_eq!(rollouts.withdrawn, [NEW.commit]);
-    let again = rollouts.after(Order::Retry).unwrap();
+    let again = rollouts.after(RolloutChange::Retry).unwrap();
     assert_eq!((again.withdrawn.len(), again.current().unwrap().attempt), (0, 1));
 }
 
 #[test]
 fn unconfirmed_revision_does_not_advance() {
     let waves = vec![Wave::Nodes(vec!["mta1".into()]), Wave::Share(100)];
-    let rollouts = begun(plan(waves, 10, 0)).after(Order::Release(u32::MAX)).unwrap();
+    let rollouts = begun(plan(waves, 10, 0)).after(RolloutChange::Release(u32::MAX)).unwrap();
     let decided = |progress| {
         let of = |name: &str, progress| NodeProgress { name: name.into(), progress };
         let nodes = [of("mta1", progress), of("mta2", Progress::Waiting)];
@@ -102,41 +110,41 @@ fn unconfirmed_revision_does_not_advance() {
     assert_eq!(decided(Progress::Unproven), Step::Wait);
     assert_eq!(decided(Progress::Offline), Step::Wait);
     assert_eq!(decided(Progress::Confirmed), Step::Watch);
-    assert_eq!(decide(rollouts.current().unwrap(), &[]), Step::Do(Order::Promote));
+    assert_eq!(decide(rollouts.current().unwrap(), &[]), Step::Do(RolloutChange::Promote));
 }
 
 #[test]
 fn newer_rollout_starts_from_each_nodes_current_revision() {
     let waves = vec![Wave::Nodes(vec!["mta1".into()]), Wave::Share(100)];
-    let first = begun(plan(waves.clone(), 10, 0)).after(Order::Release(u32::MAX)).unwrap();
+    let first = begun(plan(waves.clone(), 10, 0)).after(RolloutChange::Release(u32::MAX)).unwrap();
     let newer = target(3);
     let targets =
         |rollouts: &Rollouts| ["mta1", "mta2"].map(|name| rollouts.target_for(name).unwrap());
-    let both = first.after(Order::Begin(newer, plan(waves, 10, 0), 0)).unwrap();
+    let both = first.after(RolloutChange::Begin(newer, plan(waves, 10, 0), 0)).unwrap();
     assert_eq!(targets(&both), [NEW, OLD]);
-    let released = both.after(Order::Release(u32::MAX)).unwrap();
+    let released = both.after(RolloutChange::Release(u32::MAX)).unwrap();
     assert_eq!(targets(&released), [newer, OLD]);
-    let stopped = released.after(Order::Stop("why".into())).unwrap();
+    let stopped = released.after(RolloutChange::Stop("why".into())).unwrap();
     assert_eq!(targets(&stopped), [NEW, OLD]);
-    assert_eq!(targets(&released.after(Order::Promote).unwrap()), [newer, newer]);
+    assert_eq!(targets(&released.after(RolloutChange::Promote).unwrap()), [newer, newer]);
 }
 
 #[test]
 fn held_node_keeps_its_revision_until_released() {
     let held = begun(plan(vec![Wave::Share(100)], 10, 0));
-    let held = held.after(Order::Hold("MTA1".into(), OLD)).unwrap();
-    let promoted = held.after(Order::Promote).unwrap();
+    let held = held.after(RolloutChange::Hold("MTA1".into(), OLD)).unwrap();
+    let promoted = held.after(RolloutChange::Promote).unwrap();
     let targets = ["mta1", "mta2"].map(|name| promoted.target_for(name).unwrap());
     assert_eq!(targets, [OLD, NEW]);
-    let free = promoted.after(Order::Unhold("mta1".into())).unwrap();
+    let free = promoted.after(RolloutChange::Unhold("mta1".into())).unwrap();
     assert_eq!(free.target_for("mta1"), Some(NEW));
-    assert_eq!(free.after(Order::Unhold("mta1".into())), None);
+    assert_eq!(free.after(RolloutChange::Unhold("mta1".into())), None);
 }
 
 #[test]
 fn a_wave_ends_when_a_mail_server_has_run_the_revision_for_the_bake_time() {
     let plan = Plan { bake: 60, ..plan(vec![Wave::Share(100)], 10, 0) };
-    let rollouts = begun(plan).after(Order::Release(u32::MAX)).unwrap();
+    let rollouts = begun(plan).after(RolloutChange::Release(u32::MAX)).unwrap();
     #[expect(clippy::disallowed_methods, reason = "an Instant cannot be constructed otherwise")]
     let (mut watch, start) = (RolloutWatch::default(), Instant::now());
     let mut at = |seconds, query: &str| {
@@ -144,15 +152,15 @@ fn a_wave_ends_when_a_mail_server_has_run_the_revision_for_the_bake_time() {
         let report = NodeReport::parse(Some(&query), &["west".into()]).unwrap().unwrap();
         let passed = Duration::from_secs(seconds);
         let now = (start + passed, (UNIX_EPOCH + passed).into());
-        watch.next_order("west", rollouts.current().unwrap(), &[(&report, now.1)], now)
+        watch.next_change("west", rollouts.current().unwrap(), &[(&report, now.1)], now)
     };
     assert_eq!(at(0, "confirmed=yes"), None);
     assert_eq!(at(60, "confirmed=no"), None);
     assert_eq!(at(130, "reload=failed&unjudged=1"), None);
     assert_eq!(at(200, "confirmed=yes"), None, "the bake time starts again");
     assert_eq!(at(259, "confirmed=yes"), None);
-    assert_eq!(at(260, "confirmed=yes"), Some(Order::Promote));
-    assert!(matches!(at(261, "reload=failed"), Some(Order::Stop(_))));
+    assert_eq!(at(260, "confirmed=yes"), Some(RolloutChange::Promote));
+    assert!(matches!(at(261, "reload=failed"), Some(RolloutChange::Stop(_))));
 }
 
 proptest! {
@@ -161,9 +169,9 @@ proptest! {
         count in 1_usize..200, share in 1_u8..100, at_once in 1_u32..30,
     ) {
         let waves = vec![Wave::Share(share), Wave::Share(100)];
-        let (rollouts, told) = run(begun(plan(waves, at_once, 0)), &names(count));
+        let (rollouts, assigned) = run(begun(plan(waves, at_once, 0)), &names(count));
         prop_assert!(rollouts.current().is_none());
-        let largest = told.windows(2).map(|pair| pair[1].saturating_sub(pair[0])).max();
-        prop_assert!(largest.unwrap_or_default() <= at_once as usize, "{told:?}");
+        let largest = assigned.windows(2).map(|pair| pair[1].saturating_sub(pair[0])).max();
+        prop_assert!(largest.unwrap_or_default() <= at_once as usize, "{assigned:?}");
     }
 }
