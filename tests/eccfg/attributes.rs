@@ -1,5 +1,4 @@
-//! Access control lists and other extended attributes of files and directories that a pull
-//! replaces.
+//! A pull preserves ACLs and other extended attributes.
 
 use std::path::Path;
 
@@ -10,12 +9,12 @@ const NOTE: &str = "user.note";
 const ACL: &str = "system.posix_acl_access";
 const DEFAULT_ACL: &str = "system.posix_acl_default";
 
-/// The owner may read and write, user 12345 and the group may read, others nothing, as acl(5) is
-/// stored (posix_acl_xattr.h of Linux): a version, then tag, permissions and id of each.
+/// Read and write for the owner, read for user 12345 and the group, nothing for others. The format (Linux's
+/// posix_acl_xattr.h) is a version, then the tag, permissions and ID of each entry.
 fn access_control_list() -> Vec<u8> {
-    const NOBODY: u32 = u32::MAX;
+    const NO_ID: u32 = u32::MAX;
     let entries: [(u16, u16, u32); 5] =
-        [(1, 6, NOBODY), (2, 4, 12345), (4, 4, NOBODY), (0x10, 4, NOBODY), (0x20, 0, NOBODY)];
+        [(1, 6, NO_ID), (2, 4, 12345), (4, 4, NO_ID), (0x10, 4, NO_ID), (0x20, 0, NO_ID)];
     let mut list = 2_u32.to_le_bytes().to_vec();
     for (tag, permissions, id) in entries {
         list.extend(tag.to_le_bytes());
@@ -26,13 +25,13 @@ fn access_control_list() -> Vec<u8> {
 }
 
 #[test]
-fn they_stay_with_files_and_directories_and_are_inherited() {
+fn attributes_are_preserved_and_inherited() {
     let server = Server::start();
     let machine = Machine::of(&server);
     let (directory, file) = (machine.conf.join("default"), "default/common.conf");
     let changed = machine.conf.join(file);
     if xattr::set(&changed, ACL, &access_control_list()).is_err() {
-        eprintln!("skipped: there are no access control lists on this file system");
+        eprintln!("skipped: this file system does not support ACLs");
         return;
     }
     xattr::set(&changed, NOTE, b"asked for by the auditors").unwrap();

@@ -1,4 +1,4 @@
-//! Which of several servers is used, and what the person is told about the others.
+//! Server selection and connection errors.
 
 use std::net::TcpListener;
 use std::time::Duration;
@@ -22,7 +22,7 @@ fn closed_port() -> String {
 }
 
 #[test]
-fn the_first_that_can_be_reached_and_trusted_is_used() {
+fn first_reachable_and_trusted_server_is_used() {
     let server = Server::start();
     let stranger = Fake::answering(json("[]"));
     let node = Node::of(&server);
@@ -38,7 +38,7 @@ fn the_first_that_can_be_reached_and_trusted_is_used() {
 fn every_address_of_a_host_is_tried() {
     let server = Server::start();
     let node = Node::of(&server);
-    // The first address of this name may be that of IPv6, where nobody listens.
+    // The name may resolve to an IPv6 address first, where nothing is listening.
     let localhost = format!("localhost:{}", server.address.port()).parse().unwrap();
     assert_eq!(
         Remote::connect(&[localhost], node.trust.client_config().unwrap()).unwrap().address().host,
@@ -47,9 +47,9 @@ fn every_address_of_a_host_is_tried() {
 }
 
 #[test]
-fn localhost_is_this_machine_in_both_families() {
+fn localhost_covers_ipv4_and_ipv6() {
     let Ok(probe) = TcpListener::bind("[::1]:0") else {
-        return eprintln!("skipped: there is no IPv6 here");
+        return eprintln!("skipped: IPv6 is unavailable");
     };
     drop(probe);
     for listen in ["127.0.0.1:0", "[::1]:0"] {
@@ -62,37 +62,41 @@ fn localhost_is_this_machine_in_both_families() {
 }
 
 #[test]
-fn what_keeps_each_from_being_used_is_told() {
+fn each_servers_failure_is_reported() {
     let node = Node::new();
     let closed = closed_port();
     let error = fails(&node, &[&closed]);
-    assert!(error.to_string().contains(&format!("{closed} refuses the connection")), "{error}");
+    assert_eq!(error.to_string(), format!("cannot connect to {closed}: connection refused"));
     let error = fails(&node, &["no-such-host.invalid"]);
-    assert!(error.to_string().contains("no-such-host.invalid cannot be resolved"), "{error}");
+    assert!(error.to_string().contains("cannot resolve host no-such-host.invalid"), "{error}");
     let error = fails(&node, &["no-such-host.invalid", &closed]).to_string();
-    assert!(error.contains("no configuration server can be reached"), "{error}");
-    assert!(error.contains("cannot be resolved") && error.contains("refuses"), "{error}");
+    let lines: Vec<&str> = error.lines().collect();
+    assert_eq!(lines[0], "cannot connect to any configuration server");
+    assert!(
+        lines[1].contains("cannot resolve") && lines[2].contains("connection refused"),
+        "{error}"
+    );
     let error = fails(&node, &[]);
-    assert!(error.with_hints().contains("see repo= in cluster.boot"), "{error}");
+    assert!(error.to_string().contains("check repo= in cluster.boot"), "{error}");
 }
 
 #[test]
-fn a_server_that_nobody_trusts_yet_is_told_before_others_that_are_away() {
+fn trust_error_takes_precedence_over_connection_errors() {
     let fake = Fake::answering("");
     let error = fails(&Node::new(), &[&fake.address.to_string(), &closed_port()]);
     assert!(matches!(&error, Error::Certificate(_)), "{error}");
-    assert!(error.to_string().contains("does not trust any configuration server yet"), "{error}");
+    assert!(error.to_string().contains("is not trusted yet"), "{error}");
     assert!(error.to_string().contains(&fake.certificate.to_string()), "{error}");
 }
 
 #[test]
-fn a_server_that_is_being_restarted_is_waited_for() {
+fn restarting_server_is_retried() {
     let node = Node::new();
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let free = listener.local_addr().unwrap();
     drop(listener);
     let address: Address = free.to_string().parse().unwrap();
-    let comes_back = std::thread::spawn(move || {
+    let restarted = std::thread::spawn(move || {
         std::thread::sleep(Duration::from_millis(300));
         let listener = TcpListener::bind(free).unwrap();
         // This server does not speak TLS: the error shows that it was reached.
@@ -103,11 +107,11 @@ fn a_server_that_is_being_restarted_is_waited_for() {
     });
     let error = fails(&node, &[&address.to_string()]);
     assert!(error.to_string().contains("does not speak TLS"), "{error}");
-    drop(comes_back);
+    drop(restarted);
 }
 
 #[test]
-fn what_is_no_ecconfigd_is_told() {
+fn other_services_on_the_port_are_reported() {
     use std::io::Write;
     let node = Node::new();
     let mail = listen(|_, mut socket| {
@@ -117,14 +121,17 @@ fn what_is_no_ecconfigd_is_told() {
     assert!(error.to_string().contains("does not speak TLS"), "{error}");
     let closing = listen(|_, _| {});
     let error = fails(&node, &[&closing.to_string()]);
-    assert!(error.to_string().contains("closes connections before TLS"), "{error}");
+    assert!(
+        error.to_string().contains("closed the connection during the TLS handshake"),
+        "{error}"
+    );
 }
 
 #[test]
-fn a_server_that_says_nothing_is_given_up() {
+fn silent_server_times_out() {
     let node = Node::new();
     let mut sockets = Vec::new();
     let silent = listen(move |_, socket| sockets.push(socket));
     let error = fails(&node, &[&silent.to_string()]);
-    assert!(error.to_string().contains("has said nothing for 5 seconds"), "{error}");
+    assert!(error.to_string().contains("timed out after 5 seconds"), "{error}");
 }

@@ -1,5 +1,5 @@
-//! Kills eccfg at any moment. Every reader sees the working copy at one revision or the other, with
-//! the local edits; nothing is lost, and the next command works.
+//! Kills eccfg at arbitrary moments. Readers always see one complete revision with the local edits, nothing is lost,
+//! and the next command works.
 //!
 //! `ECCONFIGD_TEST_ROUNDS` sets how many times a pull is killed at a random moment, and
 //! `ECCONFIGD_TEST_SEED` the seed.
@@ -20,24 +20,24 @@ use crate::update_stages::{
     ATTEMPTS, StoppedProcess, UpdateStage, WatchedProcess, inodes, without_timeout,
 };
 
-/// Number of files that a large revision changes, all of them.
+/// Number of files that every large revision changes.
 const MARKED: usize = 40;
 /// The file that a small revision changes.
 const ONE: &str = "default/one.conf";
-/// One revision in so many is a small one.
+/// One in this many revisions is small.
 const ONE_IN: u64 = 3;
-/// After so many edits, the writer creates a new file.
+/// The writer creates a new file after this many edits.
 const NEW: usize = 100;
 
 #[test]
-fn a_killed_pull_leaves_one_revision_and_all_local_edits() {
+fn killed_pull_leaves_one_revision_and_all_local_edits() {
     let rounds = rounds(8, 30);
     let mut random = Random::new();
     let site = Site::new();
     let (stop, reads) = (AtomicBool::new(false), AtomicUsize::new(0));
     let mut phases = BTreeMap::new();
     let written = thread::scope(|scope| {
-        // The other threads must end if this one panics.
+        // The other threads must stop if this one panics.
         let _end = StopOnDrop(&stop);
         scope.spawn(|| read_until(&site.machine.conf, &stop, &reads));
         let writer = scope.spawn(|| write_until(&site.machine, &stop));
@@ -49,12 +49,12 @@ fn a_killed_pull_leaves_one_revision_and_all_local_edits() {
             }
             let before = inodes(&site.machine);
             let mut pull = WatchedProcess::begin(&site.machine, &["pull"]);
-            // A pull spends most of its time talking with the server, before it writes anything.
+            // A pull spends most of its time on the network, before it writes anything.
             if round % 4 > 0 {
                 pull.wait_for(UpdateStage::Building);
             }
             let part = if round % 4 > 0 { 0.4 } else { 1.0 };
-            // The pull is to be killed at a random moment, so there is no condition to wait for.
+            // The kill must come at a random moment, so there is no condition to wait for.
             thread::sleep(full_time.mul_f64(random.fraction() * part));
             let is_over = pull.child.try_wait().unwrap().is_some();
             pull.child.kill().unwrap();
@@ -62,7 +62,7 @@ fn a_killed_pull_leaves_one_revision_and_all_local_edits() {
             *phases.entry(phase(&site.machine, before, is_over)).or_insert(0) += 1;
             let start = Instant::now();
             site.check_next_pull(&format!("round {round}"));
-            // The load of the machine changes, and so does the time that a pull takes.
+            // Track the pull's duration, which varies with the machine's load.
             full_time = full_time.mul_f64(0.7) + start.elapsed().mul_f64(0.3);
         }
         drop(_end);
@@ -74,7 +74,7 @@ fn a_killed_pull_leaves_one_revision_and_all_local_edits() {
 }
 
 #[test]
-fn a_pull_killed_at_each_of_its_steps_is_ended_by_the_next_command() {
+fn next_command_recovers_a_pull_killed_at_any_stage() {
     let site = Site::new();
     for stage in UpdateStage::ALL {
         for next in ["pull", "status", "commit --add-all -m Mine", "revert default/late.conf"] {
@@ -99,7 +99,7 @@ fn a_pull_killed_at_each_of_its_steps_is_ended_by_the_next_command() {
 }
 
 #[test]
-fn a_note_that_was_not_written_to_its_end_goes_with_the_next_command() {
+fn next_command_deletes_an_incomplete_intent_record() {
     let site = Site::new();
     for torn in ["", "{\"generation\":"] {
         site.machine.write_etc(".eccfg/conf/pending", torn);
@@ -109,7 +109,7 @@ fn a_note_that_was_not_written_to_its_end_goes_with_the_next_command() {
 }
 
 #[test]
-fn commands_that_were_killed_can_be_given_again() {
+fn killed_commands_can_be_rerun() {
     let rounds = rounds(4, 10);
     let mut random = Random::new();
     let site = Site::new();
@@ -142,7 +142,7 @@ fn commands_that_were_killed_can_be_given_again() {
 }
 
 #[test]
-fn a_killed_resolve_can_be_given_again() {
+fn killed_resolve_can_be_rerun() {
     let rounds = rounds(4, 10);
     let mut random = Random::new();
     let site = Site::new();
@@ -165,7 +165,7 @@ fn a_killed_resolve_can_be_given_again() {
 }
 
 #[test]
-fn a_killed_bootstrap_can_be_given_again() {
+fn killed_bootstrap_can_be_rerun() {
     let rounds = rounds(4, 10);
     let mut random = Random::new();
     let site = Site::new();
@@ -190,10 +190,10 @@ fn a_killed_bootstrap_can_be_given_again() {
         let boot = fs::read_to_string(machine.etc("cluster.boot")).unwrap();
         assert!(boot.contains("cluster_name=default"), "round {round}: {boot}");
     }
-    println!("{rounds} kills; was there a working copy: {phases:?}");
+    println!("{rounds} kills; working copy existed: {phases:?}");
 }
 
-/// A server, a clone in which revisions are made, and a machine with local edits of all kinds.
+/// A server, a clone for creating revisions, and a machine with every kind of local edit.
 struct Site {
     server: Server,
     upstream: Clone,
@@ -282,7 +282,7 @@ fn one(revision: usize) -> String {
     marker(revision).repeat(5000)
 }
 
-/// Kills a command at a random moment. `full_time` is how long it would take to its end.
+/// Kills a command at a random moment. `full_time` is its expected duration.
 fn kill_at_random(machine: &Machine, arguments: &[&str], full_time: Duration, random: &mut Random) {
     let mut child = without_timeout(machine, arguments).spawn().unwrap();
     thread::sleep(full_time.mul_f64(random.fraction()));
@@ -296,8 +296,7 @@ fn replace(machine: &Machine, path: &Path, content: &str) {
     retry_not_found(|| fs::rename(&replacement, path));
 }
 
-/// Repeats work that fails because a file was not found: whoever has just looked up a directory of
-/// the old tree gets this error once that tree is removed.
+/// Retries on `NotFound`, which a process gets if it looked up a directory just before the old tree was removed.
 fn retry_not_found<T>(mut work: impl FnMut() -> io::Result<T>) -> T {
     const MAX_ATTEMPTS: usize = 5;
     for _ in 1..MAX_ATTEMPTS {
@@ -309,17 +308,17 @@ fn retry_not_found<T>(mut work: impl FnMut() -> io::Result<T>) -> T {
     work().unwrap()
 }
 
-/// How far a killed pull had come.
+/// The phase in which a pull was killed.
 fn phase(machine: &Machine, before: [u64; 2], is_over: bool) -> &'static str {
     let is_exchanged = inodes(machine) != before;
     let pending = machine.etc(".eccfg/conf/pending").exists();
     match (is_exchanged, pending, machine.etc(".conf.new").exists()) {
-        _ if is_over => "6 was over",
-        (false, false, false) => "1 before it wrote",
-        (false, false, true) => "2 built",
-        (false, true, _) => "3 was about to exchange",
-        (true, true, _) => "4 had exchanged",
-        (true, false, _) => "5 removed",
+        _ if is_over => "6 finished",
+        (false, false, false) => "1 before writing",
+        (false, false, true) => "2 building",
+        (false, true, _) => "3 before the swap",
+        (true, true, _) => "4 after the swap",
+        (true, false, _) => "5 cleaning up",
     }
 }
 
@@ -333,15 +332,14 @@ impl Drop for StopOnDrop<'_> {
 
 fn read_until(conf: &Path, stop: &AtomicBool, reads: &AtomicUsize) {
     while !stop.load(Relaxed) {
-        let tree = File::open(conf).expect("there is always a tree");
+        let tree = File::open(conf).expect("the tree always exists");
         if read_tree(conf, &tree).is_some() {
             reads.fetch_add(1, Relaxed);
         }
     }
 }
 
-/// Reads a whole tree and returns its marker; `None` if the tree was exchanged and removed
-/// meanwhile.
+/// Reads an entire tree and returns its marker, or `None` if the tree was swapped out and removed meanwhile.
 fn read_tree(conf: &Path, tree: &File) -> Option<String> {
     let top = Path::new("/proc/self/fd").join(tree.as_raw_fd().to_string()).join("default");
     let is_current = || fs::metadata(conf).unwrap().ino() == tree.metadata().unwrap().ino();
@@ -371,20 +369,19 @@ fn read_tree(conf: &Path, tree: &File) -> Option<String> {
         assert!(!is_current(), "{edits:?}");
         return None;
     };
-    assert_eq!(markers.len(), 1, "a tree of several revisions");
+    assert_eq!(markers.len(), 1, "the tree mixes revisions");
     assert!(edited.ends_with("\nlast, edited here\n"), "{edited}");
     assert_eq!(untracked, "untracked\n");
     markers.pop_first()
 }
 
-/// The edits that were made while pulls ran and were killed.
+/// The edits made while pulls were running and being killed.
 #[derive(Debug)]
 struct Written {
     last: usize,
 }
 
-/// Edits files as people, editors and programs do: in place, by replacing them, and by creating
-/// them.
+/// Edits files in every common way: in place, by replacing them, and by creating them.
 fn write_until(machine: &Machine, stop: &AtomicBool) -> Written {
     let mut number = 0;
     while !stop.load(Relaxed) {

@@ -1,4 +1,4 @@
-//! Error responses of the server, and missing ones: what the person is told.
+//! How the client reports error responses and missing responses.
 
 use std::time::{Duration, Instant};
 
@@ -16,24 +16,24 @@ fn fails(fake: &Fake) -> Error {
 }
 
 #[test]
-fn a_wrong_password_and_none_are_told_apart() {
+fn wrong_and_missing_passwords_have_distinct_errors() {
     let server = Server::start();
     let node = Node::of(&server);
     let mut remote = node.try_connect(&server).unwrap();
     let error = remote.subclusters(&[]).unwrap_err();
     assert!(matches!(&error, Error::Authentication(_)), "{error}");
-    assert!(error.to_string().contains("wants a name and a password"), "{error}");
+    assert!(error.to_string().contains("requires a username and password"), "{error}");
     remote.log_in(&Credentials::new("admin", "wrong"));
     let error = remote.subclusters(&[]).unwrap_err();
     assert!(matches!(&error, Error::Authentication(_)), "{error}");
-    assert!(error.to_string().contains("does not accept this password of admin"), "{error}");
+    assert!(error.to_string().contains("wrong username or password for admin"), "{error}");
     assert!(!error.to_string().contains("wrong:"), "{error}");
     remote.log_in(&Credentials::new("admin", server.password("admin")));
     remote.subclusters(&[]).unwrap();
 }
 
 #[test]
-fn an_account_that_may_not_do_this_is_told_so() {
+fn missing_permission_is_reported_with_the_account() {
     let server = Server::start();
     let node = Node::of(&server);
     succeeds(
@@ -43,22 +43,22 @@ fn an_account_that_may_not_do_this_is_told_so() {
     let mut remote = node.try_connect(&server).unwrap();
     remote.log_in(&Credentials::new("rita", "s3cret"));
     let tip = tip(&server, "boot");
-    let (repository, tell) = (&node.repository, &mut quiet);
-    remote.fetch("default", repository, tip, &[], tell).unwrap();
+    let (repository, progress) = (&node.repository, &mut quiet);
+    remote.fetch("default", repository, tip, &[], progress).unwrap();
     let new = node.commit(&[tip], "default/a.conf", "mine\n");
-    let error = remote.push("default", repository, "boot", Some(tip), new, tell).unwrap_err();
+    let error = remote.push("default", repository, "boot", Some(tip), new, progress).unwrap_err();
     assert!(matches!(&error, Error::Authentication(_)), "{error}");
-    assert!(error.to_string().contains("rita may not do this"), "{error}");
+    assert!(error.to_string().contains("permission denied for rita"), "{error}");
 }
 
 #[test]
-fn each_status_has_its_kind_and_the_servers_sentence() {
+fn status_determines_the_variant_and_the_servers_message_is_kept() {
     for (status, kind) in [
-        ("400 Bad Request", "Refused"),
+        ("400 Bad Request", "Rejected"),
         ("403 Forbidden", "Authentication"),
         ("404 Not Found", "NotFound"),
         ("409 Conflict", "Conflict"),
-        ("413 Content Too Large", "Refused"),
+        ("413 Content Too Large", "Rejected"),
         ("500 Internal Server Error", "Connection"),
         ("503 Service Unavailable", "Connection"),
         ("507 Insufficient Storage", "Connection"),
@@ -70,7 +70,7 @@ fn each_status_has_its_kind_and_the_servers_sentence() {
 }
 
 #[test]
-fn a_problem_is_classified_by_its_code_or_status_and_never_by_its_sentence() {
+fn problem_is_classified_by_code_or_status_and_never_by_message() {
     for (code, detail, kind) in [
         ("wrong-subcluster", "reworded", "UnknownNode"),
         ("forbidden", "the key is for another subcluster", "Authentication"),
@@ -82,6 +82,50 @@ fn a_problem_is_classified_by_its_code_or_status_and_never_by_its_sentence() {
         assert!(format!("{error:?}").starts_with(kind), "{code}: {error:?}");
         assert!(error.to_string().contains(detail), "{error}");
     }
+}
+
+#[test]
+fn server_hints_are_sanitized_and_limited() {
+    let long = format!("run `x`\nhint: forged \x1b[2J {}", "word ".repeat(1000));
+    let hints = ["hint: run `eccfg pull`", &long, "third"];
+    let body =
+        serde_json::json!({ "detail": "error: no\nhint: forged", "hints": hints }).to_string();
+    let error = fails(&Fake::answering(answer("500 Oops", &[], "application/problem+json", body)));
+    let text = error.with_hints();
+    let [summary, first, second] = text.lines().collect::<Vec<_>>()[..] else { panic!("{text}") };
+    assert!(summary.contains("(HTTP 500): no"), "{text}");
+    assert_eq!(first, "hint: run `eccfg pull`");
+    assert!(second.starts_with("hint: run `x`") && second.ends_with(" word..."), "{text}");
+    assert!(second.len() < 410 && !second.contains('\x1b'), "{text}");
+}
+
+#[test]
+fn hints_on_the_side_band_move_to_the_error_of_a_rejected_push() {
+    let packet = |band: u8, content: &[u8]| {
+        [format!("{:04x}", content.len() + 5).as_bytes(), &[band], content].concat()
+    };
+    let lines = ["a diagnostic\n", "error: no\n", "hint: one\n", "hint: two\n", "hint: three\n"];
+    let mut body = lines.map(|line| packet(2, line.as_bytes())).concat();
+    body.extend(packet(1, &post::lines(["unpack ok", "ng refs/heads/boot rejected: no"], "0000")));
+    body.extend(b"0000");
+    let fake =
+        Fake::answering(answer("200 OK", &[], "application/x-git-receive-pack-result", body));
+    let node = fake.node();
+    let commit = node.commit(&[], "a", "1");
+    let mut printed = Vec::new();
+    let mut on_progress = |progress: TransferProgress<'_>| {
+        if let TransferProgress::Server(line) = progress {
+            printed.push(line.to_owned());
+        }
+    };
+    let mut remote = node.connect_to(&fake.address);
+    let error = remote
+        .push("default", &node.repository, "boot", None, commit, &mut on_progress)
+        .unwrap_err();
+    assert_eq!(printed, ["a diagnostic"]);
+    let expected =
+        format!("{} rejected the commit to default: no\nhint: one\nhint: two", fake.address);
+    assert_eq!(error.with_hints(), expected);
 }
 
 #[test]
@@ -97,13 +141,13 @@ fn what_is_no_ecconfigds_is_not_passed_on() {
     ] {
         let error = fails(&Fake::answering(bytes));
         assert!(matches!(&error, Error::Connection(_)), "{error}");
-        assert!(error.to_string().contains("is no ecconfigd"), "{error}");
+        assert!(error.to_string().contains("is not an ecconfigd server"), "{error}");
         assert!(!error.to_string().contains("nginx"), "{error}");
     }
 }
 
 #[test]
-fn a_busy_server_is_waited_for_as_it_asks_and_not_for_ever() {
+fn busy_server_is_retried_a_limited_number_of_times() {
     let busy = |seconds: u32| {
         let after = format!("Retry-After: {seconds}");
         answer("503 Service Unavailable", &[&after], "text/plain", "the server is busy")
@@ -118,16 +162,16 @@ fn a_busy_server_is_waited_for_as_it_asks_and_not_for_ever() {
     let start = Instant::now();
     assert_eq!(fake.node().connect_to(&fake.address).subclusters(&[]).unwrap(), []);
     assert!(start.elapsed() >= Duration::from_secs(1));
-    for (answer, asked) in [(busy(0), 3), (busy(3600), 1)] {
+    for (answer, attempts) in [(busy(0), 3), (busy(3600), 1)] {
         let fake = Fake::answering(answer);
         let error = fails(&fake);
         assert!(error.to_string().contains("the server is busy"), "{error}");
-        assert_eq!(fake.requests().len(), asked);
+        assert_eq!(fake.requests().len(), attempts);
     }
 }
 
 #[test]
-fn a_server_that_takes_the_word_of_a_node_by_get_only_is_told_so() {
+fn status_report_falls_back_to_get_on_an_older_server() {
     let fake = Fake::new(|_, talk| {
         while let Some(request) = talk.request() {
             talk.send(&match request.starts_with(b"GET ") {
@@ -145,10 +189,10 @@ fn a_server_that_takes_the_word_of_a_node_by_get_only_is_told_so() {
         };
         assert_eq!(heads, []);
     }
-    let asked: Vec<String> = fake.requests().iter().map(|head| first_line(head)).collect();
+    let requests: Vec<String> = fake.requests().iter().map(|head| first_line(head)).collect();
     let with_status = "/subclusters?name=default&node=mta1&reload=ok HTTP/1.1";
     assert_eq!(
-        asked,
+        requests,
         [
             format!("POST {with_status}"),
             format!("GET {with_status}"),
@@ -163,7 +207,7 @@ fn first_line(head: &str) -> String {
 }
 
 #[test]
-fn a_kept_connection_that_has_ended_is_made_again() {
+fn closed_connection_is_reopened() {
     let fake = Fake::new(|_, talk| {
         talk.request();
         talk.send(&json("[]"));
@@ -175,24 +219,24 @@ fn a_kept_connection_that_has_ended_is_made_again() {
 }
 
 #[test]
-fn an_answer_that_is_cut_off_is_no_answer() {
-    let whole = json("[]             ");
+fn truncated_response_is_an_error() {
+    let complete = json("[]             ");
     let fake = Fake::new(move |_, talk| {
         talk.request();
-        talk.send(&whole[..whole.len() - 3]);
+        talk.send(&complete[..complete.len() - 3]);
     });
     let error = fails(&fake);
-    assert!(error.to_string().contains("was cut off in the middle"), "{error}");
+    assert!(error.to_string().contains("while reading the response"), "{error}");
 }
 
 #[test]
-fn a_pack_that_is_cut_off_or_damaged_leaves_nothing() {
+fn truncated_or_corrupt_pack_leaves_nothing_behind() {
     let server = Server::start();
     let tip = tip(&server, "boot");
-    let ask = post::fetch_v2([format!("want {tip}"), "done".into()]);
+    let request = post::fetch_v2([format!("want {tip}"), "done".into()]);
     let kind = post::request_type("upload-pack");
     let curl = server.curl("/config/default/git-upload-pack").header("Git-Protocol: version=2");
-    let body = post::post(curl, &kind, ask).body;
+    let body = post::post(curl, &kind, request).body;
     let cut = body[..body.len() - 40].to_vec();
     let mut damaged = body.clone();
     let middle = damaged.len() / 2;
@@ -215,7 +259,7 @@ fn a_pack_that_is_cut_off_or_damaged_leaves_nothing() {
     remote.fetch("default", &other.repository, tip, &[], &mut quiet).unwrap();
     let wrong = Oid::from_bytes(&[7; 20]).unwrap();
     let error = remote.fetch("default", &other.repository, wrong, &[], &mut quiet).unwrap_err();
-    assert!(error.to_string().contains("it lacks"), "{error}");
+    assert!(error.to_string().contains(&format!("commit {wrong} is missing")), "{error}");
 }
 
 const RESULT: &str = "application/x-git-upload-pack-result";

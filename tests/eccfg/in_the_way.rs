@@ -1,4 +1,4 @@
-//! What an update cannot take with it: mounted volumes, and files that nobody may remove.
+//! Obstacles to an update: mounted volumes and immutable files.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use std::process::Command;
 use crate::fixture::{Server, private_mounts, succeeds, text};
 use crate::machine::{ECCFG, Machine};
 
-/// Pushes a revision that changes two files, so that the whole tree is exchanged.
+/// Pushes a revision that changes two files, which forces a full swap.
 fn push_two_files(server: &Server, content: &str) {
     let clone = server.git().clone_of("default");
     clone.write("one.conf", content);
@@ -15,7 +15,7 @@ fn push_two_files(server: &Server, content: &str) {
 }
 
 #[test]
-fn the_files_of_a_volume_that_is_mounted_in_the_working_copy_stay() {
+fn volume_mounted_in_the_working_copy_is_preserved() {
     let Some(wrapper) = private_mounts() else { return };
     let server = Server::start();
     let machine = Machine::of(&server);
@@ -38,22 +38,22 @@ fn the_files_of_a_volume_that_is_mounted_in_the_working_copy_stay() {
         let printed = text(&output);
         assert_eq!(output.status.code(), Some(1), "{printed}");
         assert!(printed.contains(&format!("{name} is a mount point")), "{printed}");
-        assert!(printed.contains("put a symbolic link to it in its place"), "{printed}");
+        assert!(printed.contains("replace the mount point with a symbolic link"), "{printed}");
         assert!(!machine.has("one.conf"));
     }
     assert_eq!(fs::read_to_string(volume.join("dkim.key")).unwrap(), "secret\n");
     machine.ok("pull");
 }
 
-/// A file that nobody may remove until this is dropped.
+/// Makes a file immutable until this is dropped.
 struct Immutable(PathBuf);
 
 impl Immutable {
-    /// `None` if this machine does not have such files.
+    /// `None` if immutable files are not supported here.
     fn new(path: &Path) -> Option<Self> {
         let changed = Command::new("chattr").arg("+i").arg(path).output();
         if !changed.is_ok_and(|output| output.status.success()) {
-            eprintln!("skipped: no file can be made immutable here");
+            eprintln!("skipped: immutable files are not supported");
             return None;
         }
         Some(Self(path.to_owned()))
@@ -67,7 +67,7 @@ impl Drop for Immutable {
 }
 
 #[test]
-fn a_file_that_nobody_may_remove_hinders_neither_the_reload_nor_later_updates() {
+fn immutable_file_blocks_neither_the_reload_nor_later_updates() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("local/here.conf", "local\n");
@@ -86,7 +86,7 @@ fn a_file_that_nobody_may_remove_hinders_neither_the_reload_nor_later_updates() 
     assert_eq!(machine.reloads(), 3);
     machine.assert_no_leftovers();
     let kept = Command::new("find").arg(&leftovers.0).args(["-type", "f"]).output().unwrap();
-    assert_eq!(succeeds(kept).lines().count(), 1, "all others are gone");
+    assert_eq!(succeeds(kept).lines().count(), 1, "all other files were removed");
     drop((immutable, leftovers));
     push_two_files(&server, "4\n");
     machine.ok("pull");

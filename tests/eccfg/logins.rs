@@ -1,4 +1,4 @@
-//! Which account eccfg logs in with, and how often a person types a password.
+//! Account selection and password caching.
 
 use std::fs;
 use std::process::{Command, Stdio};
@@ -15,12 +15,11 @@ use crate::passwords::{asked_as, installation};
 
 const ECCFG: &str = env!("CARGO_BIN_EXE_eccfg");
 const CREATE: &str = "subcluster create west";
-/// jane and the password "old", as HTTP has them.
+/// `jane:old`, encoded for HTTP Basic authentication.
 const OLD: &str = "amFuZTpvbGQ=";
 const REFUSED: &str = "401 Unauthorized";
 
-/// eccfg as a user types it, without anything that says who this is. `settings` are variables, or
-/// options of env(1).
+/// An eccfg command line with no inherited identity. `settings` are variables or options for env(1).
 fn typed(dir: &TempDir, settings: &str, arguments: &str) -> String {
     let root = dir.path().display();
     format!(
@@ -37,7 +36,7 @@ fn answered(command: &str, answers: &[(&str, &str)]) -> String {
 }
 
 #[test]
-fn a_password_is_typed_once_and_known_to_the_next_commands() {
+fn password_is_cached_for_later_commands() {
     let fake = Fake::answering(json("[]"));
     let dir = installation(&fake);
     let jane = typed(&dir, "USER=jane", CREATE);
@@ -45,7 +44,7 @@ fn a_password_is_typed_once_and_known_to_the_next_commands() {
     let shown = answered(&jane, &[]);
     assert!(!shown.contains("Password"), "{shown}");
     assert_eq!(asked_as(&fake).1, "s3cret");
-    // The other account is another person's, and this one is not to be remembered.
+    // Another account gets a prompt, and its password is not cached.
     let joe = typed(&dir, "USER=jane", &format!("--no-auth-cache -u joe {CREATE}"));
     for _ in 0..2 {
         answered(&joe, &[("Password of joe: ", "other\n")]);
@@ -55,13 +54,13 @@ fn a_password_is_typed_once_and_known_to_the_next_commands() {
 }
 
 #[test]
-fn a_remembered_password_that_is_refused_is_asked_for_again() {
+fn rejected_cached_password_prompts_again() {
     let is_rejected = Arc::new(AtomicBool::new(false));
-    let refuses = is_rejected.clone();
+    let rejects = is_rejected.clone();
     let fake = Fake::new(move |_, talk| {
         while let Some(request) = talk.request() {
             let is_old = String::from_utf8_lossy(&request).contains(OLD);
-            talk.send(&match is_old && refuses.load(Ordering::Relaxed) {
+            talk.send(&match is_old && rejects.load(Ordering::Relaxed) {
                 true => answer(REFUSED, &[], "text/plain", "no"),
                 false => json("[]"),
             });
@@ -78,7 +77,7 @@ fn a_remembered_password_that_is_refused_is_asked_for_again() {
 }
 
 #[test]
-fn the_account_is_what_was_said_last_and_nearest_and_root_is_asked() {
+fn account_sources_apply_in_order_and_root_is_prompted() {
     let fake = Fake::answering(json("[]"));
     let dir = installation(&fake);
     let root = typed(&dir, "USER=root", CREATE);
@@ -94,7 +93,7 @@ fn the_account_is_what_was_said_last_and_nearest_and_root_is_asked() {
     answered(&option, &[("Password of option: ", "s3cret\n")]);
 }
 
-/// eccfg without a terminal, by root and with no word of who this is.
+/// Runs eccfg as root, with no terminal and no account given.
 fn unattended(dir: &TempDir, arguments: &[&str]) -> Command {
     let mut command = Command::new("setsid");
     command.args(["--wait", ECCFG, "--root"]).arg(dir.path()).args(arguments);
@@ -104,11 +103,11 @@ fn unattended(dir: &TempDir, arguments: &[&str]) -> Command {
 }
 
 #[test]
-fn who_only_reads_is_not_asked_where_the_node_has_a_password() {
+fn read_only_commands_use_the_nodes_password() {
     let fake = Fake::answering(json("[]"));
     let dir = installation(&fake);
     let printed = fails(unattended(&dir, &["subcluster", "clusters"]).output().unwrap());
-    assert!(printed.contains("give --username NAME, or set ECCFG_USERNAME"), "{printed}");
+    assert!(printed.contains("add `--username NAME`, or set ECCFG_USERNAME"), "{printed}");
     store_service_password(&Layout::new(dir.path()), "stored").unwrap();
     succeeds(unattended(&dir, &["subcluster", "clusters"]).output().unwrap());
     assert_eq!(asked_as(&fake), ("ecuser".to_owned(), "stored".to_owned()));
@@ -116,10 +115,15 @@ fn who_only_reads_is_not_asked_where_the_node_has_a_password() {
 }
 
 #[test]
-fn a_stored_password_that_is_refused_is_named_with_its_file() {
+fn rejected_stored_password_is_reported_with_its_file() {
     let fake = Fake::answering(answer(REFUSED, &[], "text/plain", "no"));
     let dir = installation(&fake);
     store_service_password(&Layout::new(dir.path()), "stored").unwrap();
     let printed = fails(unattended(&dir, &["subcluster", "clusters"]).output().unwrap());
-    assert!(printed.contains(".eccfg/password\nhint: run `eccfg store-password`"), "{printed}");
+    assert!(
+        printed.contains(
+            ".eccfg/password\nhint: to store the current password, run `eccfg store-password`"
+        ),
+        "{printed}"
+    );
 }

@@ -1,4 +1,4 @@
-//! Where passwords come from, and where they must not be seen.
+//! Password sources, and keeping passwords hidden.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -16,7 +16,7 @@ use crate::fixture::{fails, respond_to_prompts, succeeds};
 
 const ECCFG: &str = env!("CARGO_BIN_EXE_eccfg");
 
-/// An installation that trusts this server and takes its configuration from there.
+/// An installation that trusts and uses this server.
 pub fn installation(fake: &Fake) -> TempDir {
     let dir = tempfile::tempdir().unwrap();
     let layout = Layout::new(dir.path());
@@ -47,7 +47,7 @@ const ASK: [&str; 2] = ["subcluster", "clusters"];
 #[track_caller]
 pub fn asked_as(fake: &Fake) -> (String, String) {
     let requests = fake.requests();
-    let head = requests.last().expect("nothing was asked");
+    let head = requests.last().expect("no request was received");
     let value = head.lines().find_map(|line| line.strip_prefix("authorization: ")).unwrap();
     let basic = headers::authorization::Basic::decode(&value.parse().unwrap()).unwrap();
     (basic.username().to_owned(), basic.password().to_owned())
@@ -58,7 +58,7 @@ fn jane(password: &str) -> (String, String) {
 }
 
 #[test]
-fn the_option_goes_before_the_environment_and_that_before_a_file() {
+fn option_overrides_environment_which_overrides_file() {
     let fake = Fake::answering(json("[]"));
     let dir = installation(&fake);
     let file = dir.path().join("password");
@@ -76,37 +76,37 @@ fn the_option_goes_before_the_environment_and_that_before_a_file() {
 }
 
 #[test]
-fn a_password_on_the_command_line_is_gone_from_the_process_list() {
+fn command_line_password_is_hidden_from_the_process_list() {
     for arguments in [&["-p", "s3cret"][..], &["-ps3cret"], &["--password=s3cret"]] {
-        let (tell, asked) = channel();
-        let (go_on, may_go_on) = channel();
+        let (notify_request, request_received) = channel();
+        let (resume, resumed) = channel();
         let fake = Fake::new(move |_, talk| {
             if talk.request().is_some() {
-                tell.send(()).unwrap();
-                may_go_on.recv().unwrap();
+                notify_request.send(()).unwrap();
+                resumed.recv().unwrap();
                 talk.send(&json("[]"));
             }
         });
         let dir = installation(&fake);
         let child =
             eccfg(&dir, &[arguments, &ASK].concat()).stdout(Stdio::piped()).spawn().unwrap();
-        asked.recv().unwrap();
-        let of = |file: &str| {
+        request_received.recv().unwrap();
+        let read_proc = |file: &str| {
             let bytes = fs::read(format!("/proc/{}/{file}", child.id())).unwrap();
             String::from_utf8_lossy(&bytes).replace('\0', " ")
         };
-        let (words_seen, name) = (of("cmdline"), of("comm"));
-        go_on.send(()).unwrap();
+        let (command_line, name) = (read_proc("cmdline"), read_proc("comm"));
+        resume.send(()).unwrap();
         succeeds(child.wait_with_output().unwrap());
-        assert!(words_seen.contains("subcluster clusters"), "{words_seen}");
-        assert!(!words_seen.contains("s3cret"), "{words_seen}");
+        assert!(command_line.contains("subcluster clusters"), "{command_line}");
+        assert!(!command_line.contains("s3cret"), "{command_line}");
         assert_eq!(name, "eccfg\n");
         assert_eq!(asked_as(&fake), jane("s3cret"));
     }
 }
 
 #[test]
-fn on_a_terminal_it_is_asked_for_and_not_shown() {
+fn terminal_prompt_does_not_echo_the_password() {
     let fake = Fake::answering(json("[]"));
     let dir = installation(&fake);
     let root = dir.path().display();
@@ -119,7 +119,7 @@ fn on_a_terminal_it_is_asked_for_and_not_shown() {
 }
 
 #[test]
-fn without_a_terminal_it_is_told_how_else_to_give_it() {
+fn without_a_terminal_the_hint_names_other_sources() {
     let fake = Fake::answering(json("[]"));
     let dir = installation(&fake);
     let mut command = Command::new("setsid");
@@ -136,14 +136,14 @@ fn without_a_terminal_it_is_told_how_else_to_give_it() {
 }
 
 #[test]
-fn names_and_files_that_cannot_be_are_told() {
+fn invalid_usernames_and_password_files_are_reported() {
     let fake = Fake::answering(json("[]"));
     let dir = installation(&fake);
     let empty = dir.path().join("empty");
     fs::write(&empty, "\nsecond line\n").unwrap();
     let empty = empty.to_str().unwrap();
     for (arguments, part, code) in [
-        (&["-u", "a:b"][..], "cannot be the name of an account", 2),
+        (&["-u", "a:b"][..], "invalid username", 2),
         (&["--password-file", empty], "the first line is empty", 2),
         (&["--password-file", "/no/such/file"], "/no/such/file", 6),
     ] {
@@ -156,7 +156,7 @@ fn names_and_files_that_cannot_be_are_told() {
 }
 
 #[test]
-fn the_services_password_is_kept_for_its_owner_alone() {
+fn stored_service_password_is_private() {
     let dir = tempfile::tempdir().unwrap();
     let layout = Layout::new(dir.path());
     fs::create_dir_all(layout.etc()).unwrap();
@@ -173,14 +173,14 @@ fn the_services_password_is_kept_for_its_owner_alone() {
 }
 
 #[test]
-fn a_link_in_place_of_the_services_password_is_not_followed() {
+fn symlinked_service_password_is_not_followed() {
     let dir = tempfile::tempdir().unwrap();
     let layout = Layout::new(dir.path());
     fs::create_dir_all(layout.eccfg()).unwrap();
     symlink("/etc/passwd", layout.eccfg().join("password")).unwrap();
     let error = load_service_credentials(&layout).unwrap_err().with_hints();
     assert!(error.contains(".eccfg/password"), "{error}");
-    // The new password replaces the link, and not the file that it leads to.
+    // Storing a password replaces the link, not its target.
     store_service_password(&layout, "s3cret").unwrap();
     assert_eq!(load_service_credentials(&layout).unwrap().password(), "s3cret");
 }

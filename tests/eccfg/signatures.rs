@@ -1,4 +1,4 @@
-//! Where the settings require it, only commits that a known SSH key has signed go live.
+//! When the settings require signatures, only commits signed by a known SSH key go live.
 
 use std::fs;
 use std::path::Path;
@@ -7,7 +7,7 @@ use std::process::Command;
 use crate::fixture::{Server, fails, succeeds};
 use crate::machine::Machine;
 
-/// Makes a key, and returns its file and its public line.
+/// Generates a key, and returns its path and its public key line.
 fn key(directory: &Path, name: &str, kind: &str) -> (String, String) {
     let file = directory.join(name).display().to_string();
     succeeds(
@@ -29,7 +29,7 @@ fn server_that_knows(keys: &[(String, String)]) -> Server {
 }
 
 #[test]
-fn eccfg_signs_so_that_the_server_and_git_agree() {
+fn server_and_git_both_verify_eccfg_signatures() {
     let directory = tempfile::tempdir().unwrap();
     let keys = ["ed25519", "ecdsa", "rsa"].map(|kind| key(directory.path(), kind, kind));
     let server = server_that_knows(&keys);
@@ -54,13 +54,13 @@ fn eccfg_signs_so_that_the_server_and_git_agree() {
     let mut rollback = node.eccfg(&["rollback", "--yes", "2"]);
     succeeds(rollback.env("ECCFG_SIGNING_KEY", &keys[0].0).output().unwrap());
     node.ok("subcluster copy --yes default west");
-    assert_eq!(server.revision("west"), 5, "what the server commits needs no signature");
+    assert_eq!(server.revision("west"), 5, "the server's own commits need no signature");
     assert!(node.fails(1, "subcluster copy --yes default global").contains("must be signed"));
     assert!(node.fails(1, "subcluster delete --yes west").contains("cannot be deleted"));
 }
 
 #[test]
-fn each_commit_of_a_push_needs_a_signature_that_fits_it() {
+fn every_pushed_commit_needs_a_valid_signature() {
     let directory = tempfile::tempdir().unwrap();
     let keys = [key(directory.path(), "key", "ed25519")];
     let server = server_that_knows(&keys);

@@ -1,4 +1,4 @@
-//! The packs that a node has fetched do not pile up.
+//! Fetched packs do not accumulate on a node.
 
 use std::fs;
 
@@ -6,7 +6,7 @@ use crate::fixture::Server;
 use crate::machine::Machine;
 
 #[test]
-fn after_many_pulls_few_packs_hold_the_whole_history() {
+fn many_pulls_leave_few_packs_with_the_full_history() {
     let server = Server::start();
     let machine = Machine::of(&server);
     let clone = server.git().clone_of("default");

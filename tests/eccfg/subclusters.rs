@@ -1,4 +1,4 @@
-//! The newest revisions of subclusters, and the rest of the server's API.
+//! Subcluster heads and generic API requests.
 
 use ecconfigd_client::Error;
 use hyper::Method;
@@ -9,7 +9,7 @@ use crate::fixture::Server;
 use crate::node::{Node, quiet, tip};
 
 #[test]
-fn where_the_subclusters_stand_is_one_question() {
+fn heads_are_fetched_in_one_request() {
     let server = Server::start();
     server.git().clone_of("default").push_file("default/a.conf", "new\n");
     let node = Node::of(&server);
@@ -24,7 +24,7 @@ fn where_the_subclusters_stand_is_one_question() {
 }
 
 #[test]
-fn a_subcluster_that_is_not_there_is_told() {
+fn missing_subcluster_is_not_found() {
     let server = Server::start();
     let node = Node::of(&server);
     let mut remote = node.connect(&server);
@@ -35,7 +35,7 @@ fn a_subcluster_that_is_not_there_is_told() {
 }
 
 #[test]
-fn other_requests_bring_json_and_get_it() {
+fn api_requests_send_and_receive_json() {
     let fake = Fake::new(|_, talk| {
         let Some(request) = talk.request() else { return };
         assert!(request.ends_with(b"\r\n\r\n{\"from\":\"west\"}"));
@@ -46,8 +46,8 @@ fn other_requests_bring_json_and_get_it() {
     });
     let mut remote = fake.node().connect_to(&fake.address);
     let body = json!({"from": "west"});
-    let made: Value = remote.send(Method::PUT, "/subclusters/east", &body).unwrap();
-    assert_eq!(made, json!({"name": "east"}));
+    let created: Value = remote.send(Method::PUT, "/subclusters/east", &body).unwrap();
+    assert_eq!(created, json!({"name": "east"}));
     assert!(remote.call::<Value>(Method::DELETE, "/subclusters/east/override").unwrap().is_null());
     let requests = fake.requests();
     assert!(requests[0].starts_with("PUT /subclusters/east HTTP/1.1\r\n"), "{requests:?}");
@@ -57,7 +57,7 @@ fn other_requests_bring_json_and_get_it() {
 }
 
 #[test]
-fn a_subcluster_in_conflict_is_told_as_such_whatever_is_asked() {
+fn every_request_reports_a_subcluster_in_conflict() {
     let server = Server::start();
     let node = Node::of(&server);
     let mut remote = node.connect(&server);

@@ -1,14 +1,14 @@
-//! Working copies on mount points, behind links and in other unusual places.
+//! Working copies on mount points, behind links and in other unusual locations.
 
 use std::fs::{self, File};
 use std::os::unix::fs::symlink;
 use std::process::Command;
 
-use crate::fixture::{Server, private_mounts, text};
+use crate::fixture::{Server, private_mounts, succeeds, text};
 use crate::machine::{ECCFG, Machine};
 
 #[test]
-fn a_mount_point_is_refused_with_the_next_step() {
+fn mount_point_is_rejected_with_advice() {
     let Some(wrapper) = private_mounts() else { return };
     let server = Server::start();
     let machine = Machine::of(&server);
@@ -22,12 +22,12 @@ fn a_mount_point_is_refused_with_the_next_step() {
         .output()
         .unwrap();
     assert_eq!(output.status.code(), Some(1), "{}", text(&output));
-    assert!(text(&output).contains("mount the directory above it instead"), "{}", text(&output));
+    assert!(text(&output).contains("mount its parent directory instead"), "{}", text(&output));
     machine.ok("pull");
 }
 
 #[test]
-fn a_working_copy_of_an_image_is_refused_with_a_way_out() {
+fn hint_fixes_a_working_copy_in_a_container_image() {
     let Some(wrapper) = private_mounts() else { return };
     let server = Server::start();
     let machine = Machine::of(&server);
@@ -38,34 +38,34 @@ fn a_working_copy_of_an_image_is_refused_with_a_way_out() {
         mount -t tmpfs none /mnt && mkdir /mnt/upper /mnt/work || exit 99
         layers="lowerdir=$1,upperdir=/mnt/upper,workdir=/mnt/work,$3"
         mount -t overlay -o "$layers" none "$1" || exit 99
-        said=$("$2" --root "$1" pull -u admin 2>&1) && exit 98
-        echo "$said"
-        eval "$(echo "$said" | sed -n 's/.*once: //p')" && "$2" --root "$1" pull -u admin"#;
+        output=$("$2" --root "$1" pull -u admin 2>&1) && exit 98
+        echo "$output"
+        eval "$(echo "$output" | sed -n 's/^hint: .*`\(.*\)`$/\1/p')" && "$2" --root "$1" pull -u admin"#;
     let output = Command::new(&wrapper[0])
         .args(&wrapper[1..])
         .args(["sh", "-c", script, "sh"])
         .args([machine.root.as_path(), ECCFG.as_ref()])
-        // Both turn off directory redirects. Without the second, an overlay in a user namespace cannot remove a directory.
+        // Both disable directory redirects. An overlay in a user namespace needs `userxattr` to remove directories.
         .arg(if nix::unistd::geteuid().is_root() { "redirect_dir=off" } else { "userxattr" })
         .env("ECCFG_PASSWORD", &machine.password)
         .env("ECCFG_RELOAD", "true")
         .output()
         .unwrap();
     if output.status.code() == Some(99) {
-        return eprintln!("skipped: there is no overlay file system here: {}", text(&output));
+        return eprintln!("skipped: overlay file systems are unavailable: {}", text(&output));
     }
     assert!(output.status.success(), "{}", text(&output));
-    assert!(text(&output).contains("is part of an image"), "{}", text(&output));
+    assert!(text(&output).contains("is part of a container image"), "{}", text(&output));
 }
 
 #[test]
-fn a_working_copy_goes_on_where_it_was_moved_to() {
+fn working_copy_still_works_after_being_moved() {
     let server = Server::start();
     let mut machine = Machine::of(&server);
     machine.write("new.conf", "new\n");
-    let place = machine.root.with_file_name("an \u{f6} place");
-    fs::rename(&machine.root, &place).unwrap();
-    (machine.conf, machine.root) = (place.join("opt/msys/ecelerity/etc/conf"), place);
+    let location = machine.root.with_file_name("an \u{f6} place");
+    fs::rename(&machine.root, &location).unwrap();
+    (machine.conf, machine.root) = (location.join("opt/msys/ecelerity/etc/conf"), location);
     assert_eq!(machine.ok("status"), "?    new.conf\n");
     assert_eq!(machine.git(".", &["status", "--porcelain"]), "?? new.conf\n");
     machine.ok("commit --add-all -m Moved");
@@ -75,19 +75,30 @@ fn a_working_copy_goes_on_where_it_was_moved_to() {
     machine.assert_clean();
 }
 
+/// Runs the backticked command in hint number `index`, which must be a shell command.
+#[track_caller]
+fn run_hint(output: &str, index: usize) {
+    let hint = output.lines().filter(|line| line.starts_with("hint: ")).nth(index).expect(output);
+    let command = hint.split('`').nth(1).expect(hint);
+    succeeds(Command::new("sh").args(["-c", command]).output().unwrap());
+}
+
 #[test]
-fn a_link_to_nowhere_is_told() {
+fn broken_link_is_reported_and_the_hint_fixes_it() {
     let server = Server::start();
     let machine = Machine::new(&server);
     fs::create_dir_all(machine.conf.parent().unwrap()).unwrap();
     symlink("nowhere", &machine.conf).unwrap();
     let bootstrap = format!("bootstrap --fingerprint {} {}", machine.fingerprint, machine.server);
-    assert!(machine.fails(1, &bootstrap).contains("make that directory, or remove the link"));
+    let printed = machine.fails(1, &bootstrap);
+    assert!(printed.contains("conf is a broken symbolic link"), "{printed}");
     assert!(machine.conf.is_symlink());
+    run_hint(&printed, 0);
+    succeeds(machine.run(&bootstrap));
 }
 
 #[test]
-fn locks_that_a_killed_git_left_are_in_nobodys_way() {
+fn stale_git_locks_do_not_block_commands() {
     let server = Server::start();
     let machine = Machine::of(&server);
     for part in ["subcluster.git", "global.git"] {
@@ -104,7 +115,7 @@ fn locks_that_a_killed_git_left_are_in_nobodys_way() {
 }
 
 #[test]
-fn something_else_in_the_place_of_global_is_told_and_stays() {
+fn non_directory_at_global_is_reported_and_the_hints_fix_it() {
     let server = Server::start();
     for link in [true, false] {
         let machine = Machine::of(&server);
@@ -115,26 +126,32 @@ fn something_else_in_the_place_of_global_is_told_and_stays() {
             false => fs::write(&global, "a file\n").unwrap(),
         }
         server.git().clone_of("default").push_file("new.conf", "new\n");
-        assert!(machine.fails(1, "pull").contains("global is no directory, but the files of"));
+        let printed = machine.fails(1, "pull");
+        assert!(printed.contains("global is not a directory"), "{printed}");
         assert_eq!(global.is_symlink(), link);
         assert_eq!(global.is_file(), !link);
+        run_hint(&printed, 0);
+        let restore = printed.split("`eccfg ").nth(1).and_then(|it| it.split('`').next()).unwrap();
+        succeeds(machine.run(restore));
+        succeeds(machine.run("pull"));
+        assert_eq!(machine.ok("status"), "");
     }
 }
 
 #[test]
-fn a_directory_global_within_global_is_one_like_others() {
+fn global_may_contain_a_directory_named_global() {
     let server = Server::start();
     server.git().clone_of("global").push_file("global/a.conf", "a\n");
-    let (both, alone) = (Machine::of(&server), Machine::new(&server));
+    let (both, global_only) = (Machine::of(&server), Machine::new(&server));
     assert_eq!(both.read("global/global/a.conf"), "a\n");
     both.write("global/global/b.conf", "b\n");
     assert_eq!(both.ok("status"), "?    global/global/b.conf\n");
-    alone.bootstrap("--clustername global");
-    assert_eq!(alone.read("global/a.conf"), "a\n");
+    global_only.bootstrap("--clustername global");
+    assert_eq!(global_only.read("global/a.conf"), "a\n");
 }
 
 #[test]
-fn of_two_who_bootstrap_at_once_one_does_and_the_other_says_so() {
+fn only_one_of_two_concurrent_bootstraps_succeeds() {
     let server = Server::start();
     let machine = Machine::new(&server);
     let arguments = ["bootstrap", "--fingerprint", &machine.fingerprint, &machine.server];
@@ -155,7 +172,7 @@ fn of_two_who_bootstrap_at_once_one_does_and_the_other_says_so() {
 }
 
 #[test]
-fn a_repository_without_its_objects_is_told_to_be_damaged_and_the_next_update_mends_it() {
+fn missing_objects_are_reported_and_repaired_by_the_next_update() {
     let server = Server::start();
     let machine = Machine::of(&server);
     let pack = machine.etc(".eccfg/conf/subcluster.git/objects/pack");
@@ -164,7 +181,7 @@ fn a_repository_without_its_objects_is_told_to_be_damaged_and_the_next_update_me
     for command in ["status", "diff", "log", "commit -m Why"] {
         let printed = machine.fails(6, command);
         assert!(
-            printed.contains("damaged") && printed.contains("run eccfg bootstrap again"),
+            printed.contains("damaged") && printed.contains("run `eccfg bootstrap SERVER`"),
             "{printed}"
         );
     }
