@@ -1,5 +1,5 @@
-//! The working copy's disk is full or read-only: the person is told what to do, the files stay as
-//! they were, and the next pull succeeds.
+//! When the working copy's disk is full or read-only, the error has a hint, the files are unchanged, and a later pull
+//! succeeds.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
@@ -35,7 +35,7 @@ const BIG: usize = 3 << 20;
 const BEFORE: [&[&str]; 2] = [&[], &["small\n"]];
 
 #[test]
-fn a_disk_without_room_for_what_is_sent_is_told() {
+fn disk_too_full_for_the_pack_is_reported() {
     for before in BEFORE {
         let Some(printed) = pull_on_a_bad_disk(
             before,
@@ -52,7 +52,7 @@ fn a_disk_without_room_for_what_is_sent_is_told() {
 }
 
 #[test]
-fn a_disk_without_room_for_the_new_tree_is_told() {
+fn disk_too_full_for_the_new_tree_is_reported() {
     for before in BEFORE {
         let Some(printed) = pull_on_a_bad_disk(
             before,
@@ -69,7 +69,7 @@ fn a_disk_without_room_for_the_new_tree_is_told() {
 }
 
 #[test]
-fn a_disk_that_became_read_only_is_told() {
+fn read_only_disk_is_reported() {
     for before in BEFORE {
         // A plain remount repeats the option uid=, which a user namespace rejects.
         let (spoil, fix) =

@@ -1,5 +1,4 @@
-//! Edits that are made in the old tree after an update has scanned it: they get into the new tree,
-//! or are set aside beside the file with a message.
+//! Edits made after an update has scanned the old tree reach the new tree, or are saved as `FILE.mine` with a warning.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -12,7 +11,7 @@ use crate::update_stages::{ATTEMPTS, StoppedProcess, UpdateStage};
 const LINES: &str = "1\n2\n3\n4\n5\n6\n7\n8\n9\n";
 
 #[test]
-fn edits_of_files_that_upstream_did_not_change_are_in_the_new_tree() {
+fn edits_to_files_unchanged_upstream_reach_the_new_tree() {
     let (site, printed) = Site::edited_during_update(|site, tree| {
         fs::write(tree.join("in-place"), "edited in place\n").unwrap();
         site.replace(&tree.join("replaced"), "edited by an editor\n");
@@ -47,7 +46,7 @@ fn edits_of_files_that_upstream_did_not_change_are_in_the_new_tree() {
 }
 
 #[test]
-fn edits_of_files_that_upstream_changed_elsewhere_are_merged() {
+fn non_conflicting_edits_are_merged() {
     let (site, printed) = Site::edited_during_update(|site, tree| {
         fs::write(tree.join("merged"), LINES.replace('1', "one")).unwrap();
         site.replace(&tree.join("merged-replaced"), LINES.replace('1', "one"));
@@ -62,7 +61,7 @@ fn edits_of_files_that_upstream_changed_elsewhere_are_merged() {
 }
 
 #[test]
-fn edits_that_overlap_are_put_aside_with_a_word() {
+fn conflicting_edits_are_set_aside_with_a_warning() {
     let (site, printed) = Site::edited_during_update(|_, tree| {
         fs::write(tree.join("both"), "mine\n").unwrap();
         fs::write(tree.join("theirs-too"), "mine\n").unwrap();
@@ -89,14 +88,14 @@ fn edits_that_overlap_are_put_aside_with_a_word() {
 }
 
 #[test]
-fn a_deletion_of_what_upstream_changed_gives_way() {
+fn upstream_change_wins_over_a_concurrent_deletion() {
     let (site, _) =
         Site::edited_during_update(|_, tree| fs::remove_file(tree.join("both")).unwrap());
     assert_eq!(site.read("both"), "theirs\n");
 }
 
 #[test]
-fn what_was_put_aside_before_is_kept() {
+fn earlier_backups_are_not_overwritten() {
     let (site, printed) = Site::edited_during_update(|_, tree| {
         fs::write(tree.join("both.mine"), "earlier\n").unwrap();
         fs::write(tree.join("both.mine2"), "earlier still\n").unwrap();
@@ -109,7 +108,7 @@ fn what_was_put_aside_before_is_kept() {
 }
 
 #[test]
-fn a_file_where_upstream_has_a_directory_is_put_aside() {
+fn file_is_set_aside_where_upstream_has_a_directory() {
     let (site, printed) =
         Site::edited_during_update(|_, tree| fs::write(tree.join("their-dir"), "mine\n").unwrap());
     assert_eq!(site.read("their-dir/file"), "theirs\n");
@@ -118,7 +117,7 @@ fn a_file_where_upstream_has_a_directory_is_put_aside() {
 }
 
 #[test]
-fn a_file_in_a_directory_where_upstream_has_a_file_is_put_aside() {
+fn directory_is_set_aside_where_upstream_has_a_file() {
     let (site, printed) = Site::edited_during_update(|_, tree| {
         fs::write(tree.join("dir-to-file/one"), "mine\n").unwrap();
         fs::write(tree.join("dir-to-file/new"), "new\n").unwrap();
@@ -130,9 +129,9 @@ fn a_file_in_a_directory_where_upstream_has_a_file_is_put_aside() {
 }
 
 #[test]
-fn nothing_is_written_through_a_link_that_upstream_made_of_a_directory() {
+fn nothing_is_written_through_a_link_that_replaced_a_directory() {
     let (site, printed) = Site::edited_during_update(|site, tree| {
-        // The link of the new revision leads here.
+        // The new revision's link points here.
         let outside = site.machine.root.join("outside");
         fs::create_dir(&outside).unwrap();
         fs::write(outside.join("two"), "two\n").unwrap();
@@ -147,7 +146,7 @@ fn nothing_is_written_through_a_link_that_upstream_made_of_a_directory() {
 }
 
 #[test]
-fn a_directory_that_became_a_link_is_put_aside() {
+fn link_that_replaced_a_directory_is_set_aside() {
     let (site, printed) = Site::edited_during_update(|_, tree| {
         fs::remove_dir_all(tree.join("changed-dir")).unwrap();
         symlink("/etc", tree.join("changed-dir")).unwrap();
@@ -158,13 +157,13 @@ fn a_directory_that_became_a_link_is_put_aside() {
 }
 
 #[test]
-fn edits_of_global_are_carried_over_as_well() {
+fn edits_in_global_are_carried_over() {
     let server = Server::start();
     let upstream = server.git().clone_of("global");
     upstream.push_file("both", "base\n");
     let machine = Machine::of(&server);
     let stopped = stopped(&machine, || {
-        // Two files change, so that the whole tree is exchanged.
+        // Changing two files forces a full swap.
         upstream.write("other", format!("{:?}\n", std::time::Instant::now()));
         upstream.push_file("both", format!("theirs {:?}\n", std::time::Instant::now()));
     });
@@ -180,7 +179,7 @@ fn edits_of_global_are_carried_over_as_well() {
 #[test]
 fn edits_made_in_both_trees_are_both_kept() {
     let (site, stopped) = Site::stopped();
-    // The test exchanges the trees itself, as if the pull had been killed right after the exchange.
+    // Swap the trees here, as if the pull had been killed right after its swap.
     drop(stopped);
     exchange(&site.machine);
     site.replace(&site.machine.etc(".conf.new/default/replaced"), "late\n");
@@ -193,7 +192,7 @@ fn edits_made_in_both_trees_are_both_kept() {
 }
 
 #[test]
-fn edits_of_unknown_files_made_in_the_new_tree_alone_stay() {
+fn edits_to_untracked_files_in_the_new_tree_are_kept() {
     let (site, stopped) = Site::stopped();
     drop(stopped);
     exchange(&site.machine);
@@ -206,7 +205,7 @@ fn edits_of_unknown_files_made_in_the_new_tree_alone_stay() {
 }
 
 #[test]
-fn carrying_over_that_is_cut_short_is_done_again() {
+fn interrupted_carry_over_is_repeated() {
     let (site, stopped) = Site::stopped();
     for name in ["both", "replaced", "merged-replaced"] {
         let content = if name == "both" { "mine\n".into() } else { LINES.replace('1', "one") };
@@ -214,7 +213,7 @@ fn carrying_over_that_is_cut_short_is_done_again() {
     }
     drop(stopped);
     exchange(&site.machine);
-    // These files are what a pull leaves that is killed while it carries the edits over.
+    // Simulate a pull that was killed while carrying the edits over.
     let old = site.machine.etc(".conf.new/default");
     fs::hard_link(old.join("both"), site.path("both.mine")).unwrap();
     fs::hard_link(old.join("replaced"), site.machine.etc(".conf.file")).unwrap();
@@ -226,7 +225,7 @@ fn carrying_over_that_is_cut_short_is_done_again() {
     site.machine.assert_no_leftovers();
 }
 
-/// A machine with a working copy, and a clone in which new revisions are made.
+/// A machine with a working copy, and a clone for creating revisions.
 struct Site {
     machine: Machine,
     upstream: Clone,
@@ -259,7 +258,7 @@ impl Site {
         }
         upstream.push_file("default/last", "base\n");
         let machine = Machine::of(&server);
-        // So that the new tree counts as soon as it has its place.
+        // Without a reload, the update is final as soon as the trees are swapped.
         let boot = "cluster_name=default\nreload_config_on_update=false\n";
         machine.write_etc("cluster.boot", boot);
         machine.write("default/unknown", "unknown\n");
@@ -268,7 +267,7 @@ impl Site {
         Self { machine, upstream, _server: server }
     }
 
-    /// Pushes a revision that changes, deletes and adds files as their names say.
+    /// Pushes a revision that changes, deletes and adds files as their names suggest.
     fn publish(&self) {
         let upstream = &self.upstream;
         let path = |name: &str| upstream.path.join("default").join(name);
@@ -293,7 +292,7 @@ impl Site {
         upstream.push_file("default/last", "theirs\n");
     }
 
-    /// Starts a pull and stops it after it has scanned the old tree, before the exchange.
+    /// Starts a pull and stops it between the scan and the swap.
     #[track_caller]
     fn stopped() -> (Self, StoppedProcess) {
         for _ in 0..ATTEMPTS {
@@ -307,7 +306,7 @@ impl Site {
         panic!("no pull could be stopped in time");
     }
 
-    /// Edits the tree while a pull is stopped there, and lets the pull finish. Returns its output.
+    /// Edits the tree while a pull is stopped, then lets the pull finish and returns its output.
     #[track_caller]
     fn edited_during_update(edit: impl FnOnce(&Self, &Path)) -> (Self, String) {
         let (site, stopped) = Self::stopped();

@@ -13,29 +13,28 @@ use nix::unistd::mkfifo;
 use crate::fixture::Server;
 use crate::machine::Machine;
 
-/// A description of the damage, the function that does it to the directory `etc`, and a part of
-/// what pull says about it.
+/// A description, a function that damages the `etc` directory, and text expected in the output of pull.
 type Damage = (&'static str, fn(&Path), &'static str);
 
 const DAMAGES: [Damage; 6] = [
-    (".git is gone", |etc| fs::remove_file(etc.join("conf/.git")).unwrap(), "eccfg bootstrap"),
+    (".git is missing", |etc| fs::remove_file(etc.join("conf/.git")).unwrap(), "eccfg bootstrap"),
     (
-        ".git says something else",
+        ".git points elsewhere",
         |etc| fs::write(etc.join("conf/.git"), "gitdir: /nowhere\n").unwrap(),
-        "move it away",
+        "to move it aside, run `mv -i ",
     ),
     (
-        "all repositories are gone",
+        "all repositories are missing",
         |etc| fs::remove_dir_all(etc.join(".eccfg/conf")).unwrap(),
         "eccfg bootstrap",
     ),
     (
-        "one repository is gone",
+        "one repository is missing",
         |etc| fs::remove_dir_all(etc.join(".eccfg/conf/subcluster.git")).unwrap(),
         "eccfg bootstrap",
     ),
     (
-        "nobody knows what was checked out",
+        "the worktree metadata is missing",
         |etc| {
             for generation in ["a", "b"] {
                 let record = etc.join(".eccfg/conf/subcluster.git/worktrees").join(generation);
@@ -52,7 +51,7 @@ const DAMAGES: [Damage; 6] = [
 ];
 
 #[test]
-fn each_damage_is_told_with_the_next_step_and_nothing_is_changed() {
+fn damage_is_reported_with_a_hint_and_nothing_is_changed() {
     let server = Server::start();
     for (what, damage, step) in DAMAGES {
         let machine = Machine::of(&server);
@@ -69,7 +68,7 @@ fn each_damage_is_told_with_the_next_step_and_nothing_is_changed() {
 }
 
 #[test]
-fn an_index_that_is_garbage_is_made_anew() {
+fn corrupt_index_is_rebuilt() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("default/common.conf", "mine\n");
@@ -87,7 +86,7 @@ fn an_index_that_is_garbage_is_made_anew() {
 }
 
 #[test]
-fn a_working_copy_that_lost_its_git_file_can_be_bootstrapped_over_itself() {
+fn working_copy_without_a_git_file_can_be_bootstrapped_in_place() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.write("own.txt", "not under version control\n");
@@ -110,12 +109,12 @@ fn pipes_and_sockets_survive_and_are_never_read() {
     let kind = |name| machine.conf.join(name).symlink_metadata().unwrap().file_type();
     assert!(kind("pipe").is_fifo() && kind("socket").is_socket());
     server.git().clone_of("default").push_file("pipe", "a file\n");
-    assert!(machine.fails(1, "pull").contains("pipe is neither a file nor a link"));
+    assert!(machine.fails(1, "pull").contains("cannot update pipe: it is not a regular file"));
     assert!(kind("pipe").is_fifo());
 }
 
 #[test]
-fn a_name_that_is_not_utf8_stays_here_and_is_refused_in_words() {
+fn non_utf8_name_is_kept_locally_but_cannot_be_committed() {
     let server = Server::start();
     let machine = Machine::of(&server);
     let name = machine.conf.join(OsStr::from_bytes(b"caf\xe9.conf"));

@@ -1,4 +1,4 @@
-//! A disk without room for the objects that the server sends.
+//! A disk that is too small for the fetched objects.
 
 use std::fs;
 use std::process::Command;
@@ -6,7 +6,7 @@ use std::process::Command;
 use crate::fixture::{Server, private_mounts, text};
 
 #[test]
-fn a_full_disk_is_told_and_leaves_nothing_behind() {
+fn full_disk_is_reported_and_leaves_nothing_behind() {
     let Some(wrapper) = private_mounts() else { return };
     let server = Server::start();
     let mut noise = vec![0; 4 << 20];

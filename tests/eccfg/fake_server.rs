@@ -1,4 +1,4 @@
-//! A server that sends any answer a test needs, at any moment.
+//! A scriptable TLS server.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -29,8 +29,7 @@ pub struct Talk {
 }
 
 impl Fake {
-    /// Starts a server with a self-signed certificate. `talk` is called with the number of each
-    /// connection and the connection.
+    /// Starts a server with a self-signed certificate. `talk` is called with each connection and its number.
     pub fn new(talk: impl Fn(usize, &mut Talk) + Send + 'static) -> Self {
         let key = KeyPair::generate().unwrap();
         let params = CertificateParams::new(["localhost".to_owned()]).unwrap();
@@ -48,7 +47,7 @@ impl Fake {
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_no_client_auth()
-            // rustls does not check that this key belongs to the certificate, which a test needs.
+            // rustls does not check that the key matches the certificate, which one test relies on.
             .with_cert_resolver(Arc::new(SingleCertAndKey::from(CertifiedKey::new(
                 chain,
                 any_supported_type(&key.serialize_der().try_into().unwrap()).unwrap(),
@@ -64,7 +63,7 @@ impl Fake {
         Self { address, certificate, requests }
     }
 
-    /// Starts a server that gives each request the same answer.
+    /// Starts a server that sends the same response to every request.
     pub fn answering(answer: impl Into<Vec<u8>>) -> Self {
         let answer = answer.into();
         Self::new(move |_, talk| {
@@ -82,7 +81,7 @@ impl Fake {
         node
     }
 
-    /// The heads of all requests so far.
+    /// The request line and headers of all requests so far.
     pub fn requests(&self) -> Vec<String> {
         let requests = self.requests.lock().unwrap();
         requests.iter().map(|request| String::from_utf8_lossy(request).into_owned()).collect()
@@ -127,8 +126,7 @@ impl Talk {
     }
 }
 
-/// Listens on a free port. `serve` is called with the number of each connection and its socket, on
-/// a thread of its own.
+/// Listens on a free port. A background thread calls `serve` with each socket and its number.
 pub fn listen(serve: impl FnMut(usize, TcpStream) + Send + 'static) -> Address {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
@@ -141,7 +139,7 @@ pub fn listen(serve: impl FnMut(usize, TcpStream) + Send + 'static) -> Address {
     address.to_string().parse().unwrap()
 }
 
-/// An answer with a length.
+/// An HTTP response with a `Content-Length`.
 pub fn answer(
     status: &str,
     headers: &[&str],

@@ -11,7 +11,7 @@ use crate::fixture::{Server, post};
 use crate::node::{Node, fsck, quiet, tip};
 
 #[test]
-fn an_empty_repository_gets_the_whole_history() {
+fn empty_repository_gets_the_full_history() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     clone.push_file("default/a.conf", "one\n");
@@ -27,7 +27,7 @@ fn an_empty_repository_gets_the_whole_history() {
 }
 
 #[test]
-fn an_update_brings_what_is_new_and_no_more() {
+fn incremental_fetch_transfers_only_new_objects() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     let node = Node::of(&server);
@@ -50,7 +50,7 @@ fn an_update_brings_what_is_new_and_no_more() {
 }
 
 #[test]
-fn an_old_revision_can_be_fetched_without_the_new_ones() {
+fn old_revision_can_be_fetched_without_newer_ones() {
     let server = Server::start();
     let old = tip(&server, "boot");
     server.git().clone_of("default").push_file("default/a.conf", "new\n");
@@ -61,7 +61,7 @@ fn an_old_revision_can_be_fetched_without_the_new_ones() {
 }
 
 #[test]
-fn what_is_here_already_does_no_harm() {
+fn fetching_existing_objects_is_harmless() {
     let server = Server::start();
     let node = Node::of(&server);
     let mut remote = node.connect(&server);
@@ -75,7 +75,7 @@ fn what_is_here_already_does_no_harm() {
 }
 
 #[test]
-fn a_revision_that_the_server_does_not_have_is_told() {
+fn missing_revision_is_not_found() {
     let server = Server::start();
     let node = Node::of(&server);
     let mut remote = node.connect(&server);
@@ -90,7 +90,7 @@ fn a_revision_that_the_server_does_not_have_is_told() {
 }
 
 #[test]
-fn a_thin_pack_is_completed() {
+fn thin_pack_is_completed() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     let lines: String = (0..200).map(|number| format!("line {number}\n")).collect();
@@ -125,16 +125,16 @@ fn a_thin_pack_is_completed() {
 }
 
 #[test]
-fn a_repository_that_has_lost_objects_is_mended() {
+fn repository_with_missing_objects_is_repaired() {
     let server = Server::start();
     let old = tip(&server, "boot");
     server.git().clone_of("default").push_file("default/a.conf", "new\n");
     let new = tip(&server, "boot");
-    let (whole, damaged) = (Node::of(&server), Node::of(&server));
-    let mut remote = whole.connect(&server);
-    remote.fetch("default", &whole.repository, new, &[], &mut quiet).unwrap();
+    let (intact, damaged) = (Node::of(&server), Node::of(&server));
+    let mut remote = intact.connect(&server);
+    remote.fetch("default", &intact.repository, new, &[], &mut quiet).unwrap();
     // The repository has the commit, and nothing that the commit needs.
-    let odb = whole.repository.odb().unwrap();
+    let odb = intact.repository.odb().unwrap();
     let commit = odb.read(old).unwrap();
     damaged.repository.odb().unwrap().write(commit.kind(), commit.data()).unwrap();
     remote.fetch("default", &damaged.repository, new, &[old], &mut quiet).unwrap();

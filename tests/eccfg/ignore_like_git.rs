@@ -1,4 +1,4 @@
-//! eccfg ignores the files that git ignores. This is compared for random files and patterns.
+//! Compares the files that eccfg and git ignore, using random files and patterns.
 //!
 //! `ECCONFIGD_TEST_ROUNDS` sets the number of comparisons, and `ECCONFIGD_TEST_SEED` the seed.
 
@@ -36,7 +36,7 @@ const PIECES: [&str; 22] = [
 ];
 
 #[test]
-fn the_same_files_are_unknown_to_eccfg_and_git() {
+fn eccfg_and_git_report_the_same_untracked_files() {
     let mut random = Random::from(1);
     let server = Server::start();
     let machine = Machine::of(&server);

@@ -6,7 +6,7 @@ use crate::fixture::Server;
 use crate::node::{Node, quiet, tip};
 
 #[test]
-fn a_commit_becomes_the_next_revision() {
+fn commit_becomes_the_next_revision() {
     let server = Server::start();
     let node = Node::of(&server);
     let mut remote = node.connect(&server);
@@ -29,7 +29,7 @@ fn a_commit_becomes_the_next_revision() {
 }
 
 #[test]
-fn a_branch_that_has_moved_is_left_alone() {
+fn push_to_a_moved_branch_is_stale() {
     let server = Server::start();
     let node = Node::of(&server);
     let mut remote = node.connect(&server);
@@ -45,7 +45,7 @@ fn a_branch_that_has_moved_is_left_alone() {
 }
 
 #[test]
-fn a_new_branch_begins_with_its_first_commit() {
+fn first_push_creates_a_branch() {
     let server = Server::start();
     let node = Node::of(&server);
     let mut remote = node.connect_as(&server, "ecuser");
@@ -63,7 +63,7 @@ fn a_new_branch_begins_with_its_first_commit() {
 }
 
 #[test]
-fn what_the_server_refuses_is_told_in_its_words() {
+fn rejection_includes_the_servers_message() {
     let server = Server::start();
     let node = Node::of(&server);
     let old = tip(&server, "boot");
@@ -80,7 +80,7 @@ fn what_the_server_refuses_is_told_in_its_words() {
 }
 
 #[test]
-fn only_a_subcluster_in_conflict_is_taken_for_one() {
+fn conflict_is_detected_by_code_and_not_by_message() {
     let server = Server::start();
     let node = Node::of(&server);
     let old = tip(&server, "boot");
@@ -92,7 +92,7 @@ fn only_a_subcluster_in_conflict_is_taken_for_one() {
     };
     let error = push("default/CONFLICT/.gitattributes", "*.conf text eol=crlf\n");
     assert!(
-        matches!(&error, Error::Refused(why) if why.to_string().contains("CONFLICT")),
+        matches!(&error, Error::Rejected(rejection) if rejection.to_string().contains("CONFLICT")),
         "{error:?}"
     );
     server.curl("/subclusters/default/conflict").method("PUT");

@@ -1,18 +1,18 @@
-//! The first server of the node's list answers, but cannot serve. The next one can.
+//! Failover when the first server responds but cannot serve the request.
 
 use crate::fake_server::{Fake, json, text};
 use crate::fixture::{Server, eventually};
 use crate::machine::Machine;
 
-/// What servers answer that only vote, and about a repository that cannot be read.
+/// The responses of a witness, and of a server with unreadable repositories.
 fn sick_answers() -> [Vec<u8>; 2] {
-    let only_votes = text("503 Service Unavailable", "this server keeps copies and votes");
+    let only_votes = text("503 Service Unavailable", "this server is a witness");
     let head =
         |name| format!(r#"{{"name":"{name}","revision":null,"error":"{name} cannot be read"}}"#);
     [only_votes, json(&format!("[{},{}]", head("default"), head("global")))]
 }
 
-/// A machine that asks `sick` first.
+/// A machine that tries `sick` first.
 fn machine(server: &Server, sick: &Fake) -> Machine {
     let machine = Machine::of(server);
     machine.store_password(server);
@@ -23,7 +23,7 @@ fn machine(server: &Server, sick: &Fake) -> Machine {
 }
 
 #[test]
-fn a_pull_asks_the_next_one() {
+fn pull_fails_over() {
     let server = Server::start();
     for (number, answer) in sick_answers().into_iter().enumerate() {
         let sick = Fake::answering(answer);
@@ -36,7 +36,7 @@ fn a_pull_asks_the_next_one() {
 }
 
 #[test]
-fn commits_and_questions_about_the_cluster_go_to_the_next_one() {
+fn commits_and_cluster_queries_fail_over() {
     let server = Server::start();
     let [only_votes, _] = sick_answers();
     let sick = Fake::answering(only_votes);
@@ -49,7 +49,7 @@ fn commits_and_questions_about_the_cluster_go_to_the_next_one() {
 }
 
 #[test]
-fn watch_follows_the_next_one() {
+fn watch_fails_over() {
     let server = Server::start();
     let [only_votes, _] = sick_answers();
     let sick = Fake::answering(only_votes);
@@ -57,12 +57,12 @@ fn watch_follows_the_next_one() {
     machine.while_watching(|| {
         server.wait_for_log("waits for news");
         server.git().clone_of("default").push_file("new.conf", "new\n");
-        eventually("the change is here", || machine.has("new.conf"));
+        eventually("the change arrives", || machine.has("new.conf"));
     });
 }
 
 #[test]
-fn what_all_of_them_say_is_told() {
+fn errors_from_all_servers_are_reported() {
     let server = Server::start();
     let [only_votes, unreadable] = sick_answers();
     let (one, two) = (Fake::answering(only_votes), Fake::answering(unreadable));
@@ -71,7 +71,7 @@ fn what_all_of_them_say_is_told() {
     let boot = format!("cluster_name=default\nrepo={},{}\n", one.address, two.address);
     machine.write_etc("cluster.boot", &boot);
     let printed = machine.fails(4, "pull");
-    assert!(printed.contains("no configuration server can do this"), "{printed}");
-    assert!(printed.contains("keeps copies and votes"), "{printed}");
+    assert!(printed.contains("the request failed on every configuration server"), "{printed}");
+    assert!(printed.contains("this server is a witness"), "{printed}");
     assert!(printed.contains("default cannot be read"), "{printed}");
 }

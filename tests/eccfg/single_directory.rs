@@ -1,4 +1,4 @@
-//! Updates of a large tree whose changes all lie in one directory.
+//! Updates of a large tree where all changes are in one directory.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -32,7 +32,7 @@ fn publish(clone: &Clone, content: &str) {
 #[track_caller]
 fn content(machine: &Machine) -> String {
     let [one, other] = CHANGED.map(|path| machine.read(path));
-    assert_eq!(one, other, "a tree of several revisions");
+    assert_eq!(one, other, "the tree mixes revisions");
     one
 }
 
@@ -41,7 +41,7 @@ fn inode(machine: &Machine, path: &str) -> u64 {
 }
 
 #[test]
-fn files_are_changed_added_and_deleted_and_all_else_stays_what_it_is() {
+fn update_changes_only_the_affected_files() {
     for (subcluster, root) in [("default", ""), ("global", "global/")] {
         let (_server, clone, machine) = site(subcluster);
         let path = |below: &str| format!("{root}{below}");
@@ -68,7 +68,7 @@ fn files_are_changed_added_and_deleted_and_all_else_stays_what_it_is() {
 }
 
 #[test]
-fn local_changes_in_it_and_beside_it_are_kept() {
+fn local_changes_inside_and_outside_the_directory_are_kept() {
     let (_server, clone, machine) = site("default");
     for path in ["site/mta/.git", "others/1", SAME] {
         machine.write(path, "mine\n");
@@ -84,13 +84,13 @@ fn local_changes_in_it_and_beside_it_are_kept() {
 }
 
 #[test]
-fn edits_in_the_directory_that_goes_are_carried_over() {
-    for (new, going, code, kept) in
+fn edits_in_the_outgoing_directory_are_carried_over() {
+    for (new, outgoing, code, kept) in
         [("fine", ".conf.new", 0, "fine"), ("broken", "conf", 9, "first")]
     {
         let (_server, clone, machine) = site("default");
         let edit = format!(
-            "(cd \"$ECCFG_TREE/../{going}/site/mta\" && echo late | tee new >saved && mv saved same);"
+            "(cd \"$ECCFG_TREE/../{outgoing}/site/mta\" && echo late | tee new >saved && mv saved same);"
         );
         check_with(&machine, &edit, LIVE);
         publish(&clone, new);
@@ -104,9 +104,9 @@ fn edits_in_the_directory_that_goes_are_carried_over() {
 
 #[test]
 #[ignore = "long: run by .ci/extended"]
-fn a_pull_killed_at_any_step_leaves_one_revision_and_loses_no_edit() {
+fn pull_killed_at_any_step_leaves_one_revision_and_loses_no_edit() {
     let (_server, clone, machine) = site("default");
-    for (verdict, code) in [("unjudged", 0), ("broken", 9)] {
+    for (verdict, code) in [("unchecked", 0), ("broken", 9)] {
         for step in 1.. {
             let (old, new) = (content(&machine), format!("{verdict} {step}"));
             publish(&clone, &new);
@@ -131,7 +131,7 @@ fn a_pull_killed_at_any_step_leaves_one_revision_and_loses_no_edit() {
 }
 
 #[test]
-fn a_shell_that_stands_in_the_tree_is_told_to_move() {
+fn shell_inside_the_tree_is_warned_that_its_directory_was_replaced() {
     let (_server, clone, machine) = site("default");
     for here in ["site", "site/mta"] {
         publish(&clone, here);
@@ -140,9 +140,9 @@ fn a_shell_that_stands_in_the_tree_is_told_to_move() {
     }
 }
 
-/// The state is the one that commit 7db2718 leaves if it is killed right after it has exchanged the directory.
+/// Recreates the state that commit 7db2718 leaves if it is killed right after swapping the directory.
 #[test]
-fn an_interrupted_exchange_of_the_directory_is_recovered_after_an_upgrade() {
+fn interrupted_directory_swap_is_recovered_after_an_upgrade() {
     for is_trial in [true, false] {
         let (_server, clone, machine) = site("default");
         let version = || json!([clone.rev("HEAD:site/mta"), 0o040000]);

@@ -1,4 +1,4 @@
-//! Which servers are trusted, and what the person is told about the others.
+//! Server trust: pinned keys, CAs, and the errors for untrusted servers.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -41,7 +41,7 @@ fn not_accepted(server: &Server, first: ServerVerification<'_>) -> Error {
 }
 
 #[test]
-fn a_server_is_accepted_by_the_fingerprint_that_was_given() {
+fn server_is_accepted_by_a_given_fingerprint() {
     let server = Server::start();
     let mut trust = TrustStore::empty();
     trust.accept(&address(&server), ServerVerification::Fingerprint(shown(&server))).unwrap();
@@ -56,16 +56,16 @@ fn a_server_is_accepted_by_the_fingerprint_that_was_given() {
 }
 
 #[test]
-fn a_server_is_accepted_by_somebody_who_has_seen_the_fingerprint() {
+fn server_is_accepted_only_if_the_user_confirms() {
     let server = Server::start();
-    let mut asked = Vec::new();
+    let mut prompts = Vec::new();
     let mut no = |address: &Address, fingerprint| {
-        asked.push((address.clone(), fingerprint));
+        prompts.push((address.clone(), fingerprint));
         false
     };
     let error = not_accepted(&server, ServerVerification::Prompt(&mut no));
     assert!(error.to_string().contains("was not accepted"), "{error}");
-    assert_eq!(asked, [(address(&server), shown(&server))]);
+    assert_eq!(prompts, [(address(&server), shown(&server))]);
     let mut trust = TrustStore::empty();
     trust.accept(&address(&server), ServerVerification::Prompt(&mut |_, _| true)).unwrap();
     connect(&address(&server), &trust).unwrap();
@@ -74,7 +74,7 @@ fn a_server_is_accepted_by_somebody_who_has_seen_the_fingerprint() {
 }
 
 #[test]
-fn the_server_on_this_machine_is_accepted_by_its_certificate_file() {
+fn local_server_is_accepted_by_its_certificate_file() {
     let (server, other) = (Server::start(), Server::start());
     let here = Layout::new(&server.root);
     TrustStore::empty().accept(&address(&server), ServerVerification::LocalServer(&here)).unwrap();
@@ -83,7 +83,7 @@ fn the_server_on_this_machine_is_accepted_by_its_certificate_file() {
 }
 
 #[test]
-fn the_server_of_this_very_machine_is_trusted_though_another_one_was_bootstrapped_from() {
+fn local_server_is_trusted_even_after_bootstrapping_from_another() {
     let (first, own) = (Server::start(), Server::start());
     let machine = Machine::of(&first);
     assert!(
@@ -103,25 +103,30 @@ fn the_server_of_this_very_machine_is_trusted_though_another_one_was_bootstrappe
 }
 
 #[test]
-fn another_key_is_refused_with_what_it_may_mean_and_how_to_accept_it() {
+fn untrusted_key_is_rejected_with_causes_and_hints() {
     let (known, stranger) = (Server::start(), Server::start());
     let node = Node::of(&known);
     let error = node.try_connect(&stranger).err().unwrap();
     assert!(matches!(&error, Error::Certificate(_)), "{error}");
     let error = error.with_hints();
-    for part in ["newly installed", "somebody stands between", &shown(&stranger).to_string()] {
+    for part in [
+        "was reinstalled",
+        "intercepting the connection",
+        "openssl x509",
+        &shown(&stranger).to_string(),
+    ] {
         assert!(error.contains(part), "{part}: {error}");
     }
-    assert!(error.ends_with(&format!("eccfg trust {}", stranger.address)), "{error}");
+    assert!(error.ends_with(&format!("`eccfg trust {}`", stranger.address)), "{error}");
 }
 
 #[test]
-fn a_server_that_has_the_certificate_and_not_its_key_is_refused() {
+fn server_without_the_key_for_its_certificate_is_rejected() {
     let server = Server::start();
     let mut trust = Node::of(&server).trust;
-    let shown_by_all = CertificateDer::from_pem_file(server.certificate()).unwrap();
+    let certificate = CertificateDer::from_pem_file(server.certificate()).unwrap();
     for algorithm in [&rcgen::PKCS_ECDSA_P256_SHA256, &rcgen::PKCS_ECDSA_P384_SHA384] {
-        let thief = serving(vec![shown_by_all.clone()], &KeyPair::generate_for(algorithm).unwrap());
+        let thief = serving(vec![certificate.clone()], &KeyPair::generate_for(algorithm).unwrap());
         let error = connect(&thief.address, &trust).err().unwrap();
         assert!(matches!(&error, Error::Certificate(_)), "{error}");
         assert!(error.to_string().contains("cannot prove that it has the key"), "{error}");
@@ -133,7 +138,7 @@ fn a_server_that_has_the_certificate_and_not_its_key_is_refused() {
 }
 
 #[test]
-fn a_renewed_certificate_with_the_same_key_is_accepted() {
+fn renewed_certificate_with_the_same_key_is_accepted() {
     let server = Server::start();
     let node = Node::of(&server);
     let before = shown(&server);
@@ -142,11 +147,13 @@ fn a_renewed_certificate_with_the_same_key_is_accepted() {
     eventually("the new certificate is served", || now().is_ok_and(|now| now != before));
     assert_eq!(now().unwrap(), shown(&server));
     renew(&server, &["--new-key"]);
-    eventually("the new key is served and refused", || matches!(now(), Err(Error::Certificate(_))));
+    eventually("the new key is served and rejected", || {
+        matches!(now(), Err(Error::Certificate(_)))
+    });
 }
 
 #[test]
-fn names_and_dates_do_not_matter_where_the_key_is_known() {
+fn pinned_key_ignores_names_and_dates() {
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::new(["elsewhere.example.com".to_owned()]).unwrap();
     params.not_after = (SystemTime::now() - DAY).into();
@@ -157,7 +164,7 @@ fn names_and_dates_do_not_matter_where_the_key_is_known() {
 }
 
 #[test]
-fn what_was_accepted_is_kept_and_several_servers_are_known() {
+fn several_pinned_keys_are_saved_and_loaded() {
     let (one, two, stranger) = (Server::start(), Server::start(), Server::start());
     let dir = tempfile::tempdir().unwrap();
     let layout = Layout::new(dir.path());
@@ -183,7 +190,7 @@ fn what_was_accepted_is_kept_and_several_servers_are_known() {
 }
 
 #[test]
-fn the_kept_keys_are_those_that_curl_takes() {
+fn pinned_keys_use_curls_format() {
     let server = Server::start();
     let TrustStore::Keys(pins) = Node::of(&server).trust else { panic!("no keys") };
     let pin = pins[0].key.to_string();
@@ -194,7 +201,7 @@ fn the_kept_keys_are_those_that_curl_takes() {
 }
 
 #[test]
-fn a_key_that_was_met_at_the_same_address_is_forgotten() {
+fn new_key_replaces_the_old_one_for_the_same_address() {
     let server = Server::start();
     let mut node = Node::of(&server);
     let old = node.trust.clone();
@@ -207,18 +214,18 @@ fn a_key_that_was_met_at_the_same_address_is_forgotten() {
 }
 
 #[test]
-fn a_damaged_file_is_told_by_its_line() {
+fn invalid_trust_file_is_reported_with_the_line_number() {
     let dir = tempfile::tempdir().unwrap();
     let layout = Layout::new(dir.path());
     fs::create_dir_all(layout.eccfg()).unwrap();
     fs::write(layout.eccfg().join("trust"), "# mine\nsha256//AAAA mgr:2027\n").unwrap();
     let error = TrustStore::load(&layout).unwrap_err();
     assert!(matches!(&error, Error::Local(_)), "{error}");
-    assert!(error.to_string().contains(".eccfg/trust, line 2"), "{error}");
+    assert!(error.to_string().contains(".eccfg/trust:2: invalid"), "{error}");
 }
 
 #[test]
-fn an_authority_vouches_for_its_servers_and_for_no_others() {
+fn ca_accepts_only_valid_certificates_that_it_signed() {
     let authority = Authority::new();
     let good = authority.serving("127.0.0.1", -1, 1);
     let dir = tempfile::tempdir().unwrap();
@@ -239,11 +246,11 @@ fn an_authority_vouches_for_its_servers_and_for_no_others() {
     assert_eq!(remote.subclusters(&[]).unwrap(), []);
     let others = Authority::new().serving("127.0.0.1", -1, 1);
     for (server, part) in [
-        (authority.serving("127.0.0.1", -2, -1), "has expired on 20"),
-        (authority.serving("127.0.0.1", 1, 2), "clock is probably wrong, it shows 20"),
+        (authority.serving("127.0.0.1", -2, -1), "expired on 20"),
+        (authority.serving("127.0.0.1", 1, 2), "the time on this machine is 20"),
         (authority.serving("mgr.example.com", -1, 1), "mgr.example.com"),
-        (others, "has not been signed by an authority in etc/.eccfg/ca.pem"),
-        (Fake::answering(json("[]")), "has not been signed by an authority"),
+        (others, "is not signed by a CA in etc/.eccfg/ca.pem"),
+        (Fake::answering(json("[]")), "is not signed by a CA"),
     ] {
         let error = connect(&server.address, &trust).err().unwrap();
         assert!(matches!(&error, Error::Certificate(_)), "{part}: {error}");
@@ -253,7 +260,7 @@ fn an_authority_vouches_for_its_servers_and_for_no_others() {
 }
 
 #[test]
-fn of_the_two_ways_to_trust_the_last_one_is_in_force() {
+fn pins_and_cas_replace_each_other() {
     let authority = Authority::new();
     let (vouched, pinned) = (authority.serving("127.0.0.1", -1, 1), Fake::answering(json("[]")));
     let dir = tempfile::tempdir().unwrap();
@@ -283,7 +290,7 @@ fn of_the_two_ways_to_trust_the_last_one_is_in_force() {
 }
 
 #[test]
-fn a_file_of_authorities_that_is_of_no_use_is_refused() {
+fn invalid_ca_file_is_rejected() {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(file.path(), "no certificate\n").unwrap();
     for path in [file.path(), Path::new("/no/such/file")] {
@@ -312,7 +319,7 @@ fn serving(chain: Vec<CertificateDer<'static>>, key: &KeyPair) -> Fake {
     })
 }
 
-/// A certificate authority of an operator.
+/// An operator's certificate authority.
 struct Authority {
     pem: String,
     issuer: Issuer<'static, KeyPair>,
@@ -328,7 +335,7 @@ impl Authority {
         Self { pem, issuer: Issuer::new(params, key) }
     }
 
-    /// A server whose certificate is for this name and valid between two days, counted from today.
+    /// A server with a certificate for `name`. `from` and `until` are in days relative to today.
     fn serving(&self, name: &str, from: i32, until: i32) -> Fake {
         let day = |days: i32| match days {
             0.. => SystemTime::now() + DAY * days.unsigned_abs(),
