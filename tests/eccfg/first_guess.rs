@@ -1,10 +1,10 @@
-//! What administrators do all day, typed as somebody who knows Subversion or git would guess it first.
-//! Each guess must do what is meant, or name the command that does.
+//! Everyday tasks, typed the way a Subversion or git user would first guess. Each guess must either work or name the
+//! right command.
 
 use crate::fixture::{Server, text};
 use crate::machine::Machine;
 
-/// A machine with three revisions after the first: each changes a line of its own in `a.conf`.
+/// A machine with three revisions after the first, each changing a different line in `a.conf`.
 struct Site {
     server: Server,
     one: Machine,
@@ -27,7 +27,7 @@ impl Site {
     }
 }
 
-/// Each of these lines must succeed and print this.
+/// Each command line must succeed and print `expected`.
 #[track_caller]
 fn each_prints(machine: &Machine, lines: &[&str], expected: &str) {
     for line in lines {
@@ -38,7 +38,7 @@ fn each_prints(machine: &Machine, lines: &[&str], expected: &str) {
 }
 
 #[test]
-fn a_subcluster_is_made_copied_and_looked_at() {
+fn create_copy_and_list_subclusters() {
     let site = Site::new();
     each_prints(&site.one, &["subcluster create west"], "west");
     each_prints(&site.one, &["subcluster copy --with-history default east"], "east");
@@ -46,7 +46,7 @@ fn a_subcluster_is_made_copied_and_looked_at() {
 }
 
 #[test]
-fn one_of_two_changed_files_is_committed_and_then_the_other() {
+fn commit_two_changed_files_separately() {
     let site = Site::new();
     for (number, line) in ["commit a.conf -m One", "ci -m One a.conf"].iter().enumerate() {
         site.one.write("a.conf", format!("{number}\n"));
@@ -59,7 +59,7 @@ fn one_of_two_changed_files_is_committed_and_then_the_other() {
 }
 
 #[test]
-fn a_conflict_is_seen_and_ended_with_either_side() {
+fn resolve_a_conflict_with_either_side() {
     let site = Site::new();
     let two = site.other();
     for (end, expected) in [
@@ -85,7 +85,7 @@ fn a_conflict_is_seen_and_ended_with_either_side() {
 }
 
 #[test]
-fn revisions_are_compared_and_looked_at() {
+fn compare_and_inspect_revisions() {
     let site = Site::new();
     let two = site.other();
     site.one.commit_file("new.conf", "new\n");
@@ -106,7 +106,7 @@ fn revisions_are_compared_and_looked_at() {
 }
 
 #[test]
-fn what_a_revision_did_is_undone_the_last_an_older_and_one_in_the_middle() {
+fn undo_the_latest_or_an_earlier_revision() {
     for (lines, expected) in [
         (&["rollback --yes 3", "revert-revision --yes 4"][..], BEFORE.replace('a', "A")),
         (&["rollback --yes 2", "rollback --yes -r 2"], BEFORE.to_owned()),
@@ -121,7 +121,7 @@ fn what_a_revision_did_is_undone_the_last_an_older_and_one_in_the_middle() {
 }
 
 #[test]
-fn who_names_no_revision_is_told_how_to_find_one() {
+fn missing_revision_argument_explains_how_to_find_one() {
     let site = Site::new();
     for line in ["rollback", "revert-revision"] {
         let printed = site.one.fails(2, line);
@@ -130,7 +130,7 @@ fn who_names_no_revision_is_told_how_to_find_one() {
 }
 
 #[test]
-fn who_undoes_a_change_is_told_of_the_part_of_it_in_global() {
+fn reverting_a_change_mentions_its_part_in_global() {
     let site = Site::new();
     site.one.write("a.conf", "changed\n");
     site.one.write("global/all.conf", "new\n");
@@ -142,7 +142,7 @@ fn who_undoes_a_change_is_told_of_the_part_of_it_in_global() {
 }
 
 #[test]
-fn a_deleted_and_an_older_file_come_back() {
+fn restore_deleted_files_and_older_versions() {
     let site = Site::new();
     for line in ["restore a.conf", "restore -r 4 a.conf", "restore a.conf -r 4"] {
         site.one.ok("delete a.conf");
@@ -158,7 +158,7 @@ fn a_deleted_and_an_older_file_come_back() {
 }
 
 #[test]
-fn a_renamed_and_a_deleted_file_keep_their_history() {
+fn renamed_and_deleted_files_keep_their_history() {
     let site = Site::new();
     std::fs::rename(site.one.conf.join("a.conf"), site.one.conf.join("b.conf")).unwrap();
     site.one.ok("commit --add-all --delete-all -m Rename");
@@ -167,7 +167,7 @@ fn a_renamed_and_a_deleted_file_keep_their_history() {
 }
 
 #[test]
-fn who_commits_is_told_how_this_node_gets_to_use_the_change() {
+fn commit_explains_how_the_change_takes_effect_on_this_node() {
     let site = Site::new();
     site.one.write("a.conf", "changed\n");
     let (_, shown) = site.one.answers("commit -m Why", &[]);
@@ -175,18 +175,21 @@ fn who_commits_is_told_how_this_node_gets_to_use_the_change() {
 }
 
 #[test]
-fn a_wrong_password_and_a_server_that_is_down_are_told_apart() {
+fn wrong_password_and_unreachable_server_have_distinct_errors() {
     let site = Site::new();
-    assert!(site.one.fails(3, "nodes -u admin -p wrong").contains("password of admin"));
+    assert!(
+        site.one
+            .fails(3, "nodes -u admin -p wrong")
+            .contains("wrong username or password for admin")
+    );
     let Site { server, one } = site;
     drop(server);
-    assert!(one.fails(4, "pull").contains("is ecconfigd running there"));
+    assert!(one.fails(4, "pull").contains("run `systemctl status ecconfigd` on 127.0.0.1"));
 }
 
-/// As long as somebody stands in a directory of the working copy, files are named from there, also when they
-/// are gone.
+/// Inside the working copy, paths are relative to the current directory, even for deleted files.
 #[test]
-fn a_deleted_file_is_found_from_the_directory_that_it_was_in() {
+fn deleted_file_is_found_relative_to_the_current_directory() {
     let site = Site::new();
     let here = site.one.conf.join("default");
     let typed = |line: &str| {
@@ -205,7 +208,7 @@ fn a_deleted_file_is_found_from_the_directory_that_it_was_in() {
 }
 
 #[test]
-fn a_file_of_the_same_name_elsewhere_is_not_taken_for_the_one_in_the_working_copy() {
+fn same_name_outside_the_working_copy_is_ambiguous() {
     let site = Site::new();
     let elsewhere = tempfile::tempdir().unwrap();
     std::fs::write(elsewhere.path().join("a.conf"), "").unwrap();
@@ -223,7 +226,7 @@ fn a_file_of_the_same_name_elsewhere_is_not_taken_for_the_one_in_the_working_cop
 }
 
 #[test]
-fn files_that_nobody_has_committed_are_neither_sent_nor_lost_when_others_are_moved_or_restored() {
+fn move_and_restore_neither_add_nor_lose_uncommitted_files() {
     let site = Site::new();
     site.one.commit_file("app/t.conf", "t\n");
     site.one.write("app/private.key", "key\n");

@@ -1,4 +1,4 @@
-//! Interrupted transfers, and the next request after them.
+//! Interrupted transfers and the requests that follow them.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -13,7 +13,7 @@ use crate::fake_server::{Fake, answer};
 use crate::fixture::{Options, Server, eventually};
 use crate::node::{Node, fsck, quiet, tip};
 
-/// More bytes than the buffers of the network hold.
+/// Larger than the socket buffers.
 const MUCH: usize = 16 << 20;
 
 /// Random bytes, which cannot be compressed.
@@ -23,14 +23,14 @@ fn noise() -> Vec<u8> {
     noise
 }
 
-/// Starts the server again on the same files and at the same address.
+/// Restarts the server with the same files and address.
 fn start_again(server: Server) -> Server {
     let arguments = vec!["--listen".into(), server.address.to_string()];
     server.start_again(Options { arguments, ..Options::default() })
 }
 
 #[test]
-fn a_fetch_from_a_server_that_is_killed_leaves_nothing_and_the_next_one_succeeds() {
+fn fetch_from_a_killed_server_leaves_nothing_and_can_be_retried() {
     let mut server = Server::start();
     server.git().clone_of("default").push_file("default/big", noise());
     let node = Node::of(&server);
@@ -45,7 +45,7 @@ fn a_fetch_from_a_server_that_is_killed_leaves_nothing_and_the_next_one_succeeds
     };
     let error = remote.fetch("default", &node.repository, tip, &[], &mut on_progress).unwrap_err();
     assert!(matches!(&error, Error::Connection(_)), "{error}");
-    assert!(error.to_string().contains("was cut off in the middle"), "{error}");
+    assert!(error.to_string().contains("while reading the response"), "{error}");
     assert_eq!(node.packs(), [""; 0]);
     assert_eq!(node.objects(), ["info", "pack"]);
     let _server = start_again(server);
@@ -54,7 +54,7 @@ fn a_fetch_from_a_server_that_is_killed_leaves_nothing_and_the_next_one_succeeds
 }
 
 #[test]
-fn a_push_to_a_server_that_is_killed_changes_nothing_and_says_so() {
+fn push_to_a_killed_server_reports_an_unknown_outcome() {
     let mut server = Server::start();
     let mut node = Node::of(&server);
     let mut remote = node.connect(&server);
@@ -73,16 +73,16 @@ fn a_push_to_a_server_that_is_killed_changes_nothing_and_says_so() {
         relayed.push("default", &node.repository, "boot", Some(old), new, &mut quiet).unwrap_err()
     });
     assert!(matches!(&error, Error::Connection(_)), "{error}");
-    assert!(error.to_string().contains("what became of the commit"), "{error}");
+    assert!(error.to_string().contains("may or may not have been applied"), "{error}");
     let server = start_again(server);
     assert_eq!(tip(&server, "boot"), old);
     remote.push("default", &node.repository, "boot", Some(old), new, &mut quiet).unwrap();
     assert_eq!(tip(&server, "boot"), new);
 }
 
-/// Relays one connection after the other to the server, and kills it when a client has sent `limit` bytes.
+/// Relays connections to the server one at a time, and kills it once a client has sent `limit` bytes.
 fn relay_and_kill(relay: TcpListener, server: &mut Server, limit: u64) {
-    // A push that fails early must not leave this waiting for ever.
+    // A push that fails early must not leave this waiting forever.
     relay.set_nonblocking(true).unwrap();
     while server.is_running() {
         let mut accepted = None;
@@ -104,7 +104,7 @@ fn relay_and_kill(relay: TcpListener, server: &mut Server, limit: u64) {
 }
 
 #[test]
-fn a_kept_connection_outlives_a_restart() {
+fn client_reconnects_after_a_restart() {
     let mut server = Server::start();
     let node = Node::of(&server);
     let mut remote = node.connect(&server);
@@ -124,7 +124,7 @@ fn a_kept_connection_outlives_a_restart() {
 }
 
 #[test]
-fn a_server_that_falls_silent_is_given_up() {
+fn stalled_server_times_out() {
     let silent = thread::spawn(|| {
         let fake = Fake::new(|_, talk| {
             talk.request();
@@ -133,20 +133,20 @@ fn a_server_that_falls_silent_is_given_up() {
         fake.node().connect_to(&fake.address).subclusters(&[]).unwrap_err().to_string()
     });
     let fake = Fake::new(|_, talk| {
-        let whole = answer("200 OK", &[], "application/json", "[]   ");
+        let complete = answer("200 OK", &[], "application/json", "[]   ");
         if talk.request().is_some() {
-            talk.send(&whole[..whole.len() - 1]);
+            talk.send(&complete[..complete.len() - 1]);
             talk.request();
         }
     });
     let error = fake.node().connect_to(&fake.address).subclusters(&[]).unwrap_err().to_string();
-    assert!(error.contains("has stopped in the middle of its answer"), "{error}");
+    assert!(error.contains("stalled for 30 seconds"), "{error}");
     let error = silent.join().unwrap();
-    assert!(error.contains("has not answered within 30 seconds"), "{error}");
+    assert!(error.contains("did not respond within 30 seconds"), "{error}");
 }
 
 #[test]
-fn what_a_killed_fetch_has_left_is_deleted_after_a_day() {
+fn leftovers_of_a_killed_fetch_are_deleted_after_a_day() {
     let server = Server::start();
     let node = Node::of(&server);
     let objects = node.repository.path().join("objects");

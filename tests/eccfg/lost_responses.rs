@@ -12,8 +12,8 @@ use crate::node::{Node, quiet};
 const REFS: &str = "application/x-git-upload-pack-result";
 const REPORT: &str = "application/x-git-receive-pack-result";
 
-/// A server that closes the connection instead of answering the first push. It reports `tip` as the
-/// newest commit of the branch, and answers further pushes with `then`.
+/// A server that closes the connection instead of responding to the first push. It reports `tip` as the branch's
+/// latest commit, and responds to later pushes with `then`.
 fn forgetful(tip: Option<Oid>, then: &'static str) -> Fake {
     let pushes = AtomicUsize::new(0);
     Fake::new(move |_, talk| {
@@ -54,7 +54,7 @@ fn two_commits(node: &Node) -> (Oid, Oid) {
 }
 
 #[test]
-fn a_commit_that_has_arrived_is_done() {
+fn applied_commit_is_not_resent() {
     let mut node = Node::new();
     let (old, new) = two_commits(&node);
     let fake = forgetful(Some(new), "");
@@ -64,7 +64,7 @@ fn a_commit_that_has_arrived_is_done() {
 }
 
 #[test]
-fn a_commit_that_has_not_arrived_is_sent_again() {
+fn unapplied_commit_is_resent() {
     let mut node = Node::new();
     let (old, new) = two_commits(&node);
     let fake = forgetful(Some(old), "ok refs/heads/boot");
@@ -74,7 +74,7 @@ fn a_commit_that_has_not_arrived_is_sent_again() {
 }
 
 #[test]
-fn a_branch_that_has_moved_on_is_stale() {
+fn moved_branch_is_stale() {
     let mut node = Node::new();
     let (old, new) = two_commits(&node);
     let fake = forgetful(Some(Oid::from_bytes(&[7; 20]).unwrap()), "");
@@ -85,7 +85,7 @@ fn a_branch_that_has_moved_on_is_stale() {
 }
 
 #[test]
-fn what_cannot_be_found_out_is_told() {
+fn unknown_outcome_is_reported() {
     let mut node = Node::new();
     let (old, new) = two_commits(&node);
     let fake = Fake::new(|_, talk| {
@@ -94,7 +94,7 @@ fn what_cannot_be_found_out_is_told() {
     node.accept(&fake.address, fake.certificate);
     let error = push(&fake, &node, old, new).unwrap_err();
     assert!(matches!(&error, Error::Connection(_)), "{error}");
-    assert!(error.to_string().contains("before it told what became of the commit"), "{error}");
+    assert!(error.to_string().contains("did not confirm the commit"), "{error}");
     assert_eq!(pushes(&fake), 1);
 }
 

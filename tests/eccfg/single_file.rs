@@ -1,5 +1,4 @@
-//! Updates that change a single file exchange only that file. If anything prevents that, the whole
-//! tree is exchanged.
+//! An update that changes a single file swaps only that file, and falls back to a full swap if it cannot.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
@@ -16,7 +15,7 @@ const PATH: &str = "default/one.conf";
 const NOTE: &str = "user.note";
 
 #[test]
-fn the_file_takes_its_place_in_the_tree_that_is_there() {
+fn only_the_changed_file_is_swapped() {
     let site = Site::new();
     let before = site.trees();
     site.upstream.push_file(PATH, "new\n");
@@ -32,7 +31,7 @@ fn the_file_takes_its_place_in_the_tree_that_is_there() {
 }
 
 #[test]
-fn one_of_global_does_too() {
+fn only_the_changed_file_is_swapped_in_global() {
     let site = Site::new();
     let upstream = site.server.git().clone_of("global");
     upstream.push_file("all.conf", "old\n");
@@ -46,7 +45,7 @@ fn one_of_global_does_too() {
 }
 
 #[test]
-fn revisions_that_come_to_one_changed_file_are_one_update() {
+fn several_revisions_with_a_net_change_to_one_file_swap_only_that_file() {
     let site = Site::new();
     let before = site.trees();
     site.upstream.push_file("default/passing.conf", "passing\n");
@@ -59,7 +58,7 @@ fn revisions_that_come_to_one_changed_file_are_one_update() {
 }
 
 #[test]
-fn it_keeps_its_permissions_and_attributes_and_becomes_executable() {
+fn file_keeps_its_permissions_and_attributes_when_its_mode_changes() {
     let site = Site::new();
     let file = site.machine.conf.join(PATH);
     site.machine.chmod(PATH, 0o640);
@@ -82,7 +81,7 @@ fn it_keeps_its_permissions_and_attributes_and_becomes_executable() {
 }
 
 #[test]
-fn other_local_changes_stay_what_they_are() {
+fn other_local_changes_are_preserved() {
     let site = Site::new();
     let machine = &site.machine;
     machine.write("default/edited", "edited\n");
@@ -107,7 +106,7 @@ fn other_local_changes_stay_what_they_are() {
 }
 
 #[test]
-fn a_local_edit_of_the_file_is_merged() {
+fn local_edit_to_the_file_is_merged() {
     let site = Site::new();
     let before = site.trees();
     site.machine.write(PATH, LINES.replace('1', "one"));
@@ -118,7 +117,7 @@ fn a_local_edit_of_the_file_is_merged() {
 }
 
 #[test]
-fn a_local_edit_that_overlaps_is_refused_or_settled_as_asked() {
+fn conflicting_local_edit_follows_the_merge_strategy() {
     for (option, expected) in [("--mine", "mine\n"), ("--theirs", "theirs\n")] {
         let site = Site::new();
         site.machine.write(PATH, "mine\n");
@@ -142,7 +141,7 @@ fn a_local_edit_that_overlaps_is_refused_or_settled_as_asked() {
 }
 
 #[test]
-fn a_file_that_is_no_such_file_here_is_a_conflict() {
+fn locally_deleted_or_replaced_file_is_a_conflict() {
     let spoilers: [(&str, Spoil); 4] = [
         ("deleted", |machine| machine.remove(PATH)),
         ("scheduled for deletion", |machine| _ = machine.ok(&format!("delete {PATH}"))),
@@ -168,7 +167,7 @@ fn a_file_that_is_no_such_file_here_is_a_conflict() {
 }
 
 #[test]
-fn nothing_is_changed_behind_a_link_in_the_place_of_its_directory() {
+fn link_that_replaced_the_parent_directory_is_not_followed() {
     let site = Site::new();
     let outside = site.machine.root.join("outside");
     fs::rename(site.machine.conf.join("default"), &outside).unwrap();
@@ -180,7 +179,7 @@ fn nothing_is_changed_behind_a_link_in_the_place_of_its_directory() {
 }
 
 #[test]
-fn a_late_edit_is_merged() {
+fn concurrent_edit_is_merged() {
     let (site, stopped) = Site::stopped(LINES.replace('9', "nine"));
     site.replace(PATH, LINES.replace('1', "one"));
     let printed = text(&stopped.resume());
@@ -194,7 +193,7 @@ fn a_late_edit_is_merged() {
 }
 
 #[test]
-fn a_late_edit_that_overlaps_is_put_aside_with_a_word() {
+fn conflicting_concurrent_edit_is_set_aside_with_a_warning() {
     let (site, stopped) = Site::stopped("theirs\n");
     site.machine.write(PATH, "mine\n");
     let printed = text(&stopped.resume());
@@ -205,7 +204,7 @@ fn a_late_edit_that_overlaps_is_put_aside_with_a_word() {
 }
 
 #[test]
-fn a_late_directory_in_its_place_is_put_aside() {
+fn directory_that_concurrently_replaced_the_file_is_set_aside() {
     let (site, stopped) = Site::stopped("theirs\n");
     site.machine.remove(PATH);
     site.machine.write(&format!("{PATH}/inside"), "mine\n");
@@ -216,7 +215,7 @@ fn a_late_directory_in_its_place_is_put_aside() {
 }
 
 #[test]
-fn a_late_link_in_the_place_of_its_directory_is_not_followed() {
+fn link_that_concurrently_replaced_the_parent_directory_is_not_followed() {
     let (site, stopped) = Site::stopped("theirs\n");
     let outside = site.machine.root.join("outside");
     fs::create_dir(&outside).unwrap();
@@ -229,7 +228,7 @@ fn a_late_link_in_the_place_of_its_directory_is_not_followed() {
 }
 
 #[test]
-fn an_update_killed_at_each_of_its_steps_is_ended_by_the_next_command() {
+fn next_command_recovers_an_update_killed_at_any_stage() {
     let site = Site::new();
     for stage in UpdateStage::ALL {
         for next in ["pull", "commit --add-all -m Mine", "revert default/edited"] {
@@ -253,7 +252,7 @@ fn an_update_killed_at_each_of_its_steps_is_ended_by_the_next_command() {
 }
 
 #[test]
-fn an_edit_of_what_was_replaced_survives_a_kill() {
+fn edit_to_the_replaced_file_survives_a_kill() {
     let site = Site::new();
     let upstream = |number| LINES.replace('9', &format!("nine {number}"));
     drop(site.stopped_at(UpdateStage::AfterExchange, upstream));
@@ -271,13 +270,13 @@ fn an_edit_of_what_was_replaced_survives_a_kill() {
 }
 
 #[test]
-fn whoever_reads_meanwhile_sees_one_revision_or_the_other() {
+fn concurrent_reader_always_sees_a_complete_revision() {
     let site = Site::new();
     let (ends, file) = (AtomicBool::new(false), site.machine.conf.join(PATH));
     thread::scope(|scope| {
         let reader = scope.spawn(|| {
             while !ends.load(Relaxed) {
-                let content = fs::read_to_string(&file).expect("it is always there");
+                let content = fs::read_to_string(&file).expect("the file always exists");
                 let first = content.lines().next().expect("it is never empty");
                 assert!(content == LINES || content == whole(first), "{content}");
             }
@@ -298,7 +297,7 @@ fn whole(line: &str) -> String {
     format!("{line}\n").repeat(10_000)
 }
 
-/// A machine with a working copy, and a clone in which new revisions are made.
+/// A machine with a working copy, and a clone for creating revisions.
 struct Site {
     machine: Machine,
     upstream: Clone,
@@ -316,13 +315,13 @@ impl Site {
         Self { machine: Machine::of(&server), upstream, server }
     }
 
-    /// The inodes of the tree and of a directory in it, which change if the tree is exchanged.
+    /// The inodes of the tree and one of its directories, which change in a full swap.
     fn trees(&self) -> [u64; 2] {
         let number = |path: &Path| fs::metadata(path).map_or(0, |metadata| metadata.ino());
         [number(&self.machine.conf), number(&self.machine.conf.join("default"))]
     }
 
-    /// Starts a pull and stops it after it has checked the file, before the exchange.
+    /// Starts a pull and stops it between checking the file and swapping it.
     #[track_caller]
     fn stopped(content: impl AsRef<[u8]>) -> (Self, StoppedProcess) {
         for _ in 0..ATTEMPTS {

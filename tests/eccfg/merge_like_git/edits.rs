@@ -1,4 +1,4 @@
-//! Random files and random edits of them.
+//! Generates random files and edits.
 
 use super::random::RandomChoice;
 use super::tree::{EXECUTABLE, File, LINK, PLAIN, Tree, insert_file};
@@ -34,7 +34,7 @@ pub fn base(random: &mut Random) -> Tree {
     tree
 }
 
-/// The files after edits of this share of them.
+/// Edits about `share` of the files.
 pub fn edited(random: &mut Random, before: &Tree, share: f64) -> Tree {
     let mut tree = before.clone();
     for path in before.keys() {
@@ -55,7 +55,7 @@ pub fn edited(random: &mut Random, before: &Tree, share: f64) -> Tree {
     tree
 }
 
-/// The files after an edit of the content or the mode of one of them.
+/// Edits the content or mode of one file.
 pub fn one_edited(random: &mut Random, before: &Tree) -> Tree {
     let mut tree = before.clone();
     let files: Vec<&String> = before.keys().filter(|path| before[*path].mode != LINK).collect();
@@ -103,7 +103,7 @@ fn touch(random: &mut Random, tree: &mut Tree, path: &str) {
 
 fn move_to(random: &mut Random, tree: &mut Tree, path: &str, file: File) {
     let to = *random.pick(&PATHS);
-    // libgit2 does not recognise renamed links.
+    // libgit2 does not detect renamed links.
     if to != path && file.mode != LINK {
         tree.remove(path);
         insert_file(tree, to, file);

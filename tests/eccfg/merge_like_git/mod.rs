@@ -1,9 +1,7 @@
-//! A pull gives the same result as a merge by git, with the same conflicts. This is compared for
-//! random histories at the server and random local edits.
+//! Checks that a pull gives the same result and conflicts as a git merge, using random histories and local edits.
 //!
-//! `ECCONFIGD_TEST_ROUNDS` sets their number, and `ECCONFIGD_TEST_SEED` the seed. One difference is
-//! known: libgit2 measures the similarity of two files in another way than git, and may recognise a
-//! short file as renamed that git does not.
+//! `ECCONFIGD_TEST_ROUNDS` sets their number, and `ECCONFIGD_TEST_SEED` the seed. There is one known difference:
+//! libgit2 measures similarity differently, and may detect a rename of a short file that git does not.
 
 mod edits;
 pub mod random;
@@ -21,14 +19,13 @@ use self::tree::{File, PLAIN, Tree, edit, obstructs, on_disk};
 use crate::fixture::{Random, Server, rounds, succeeds, text};
 use crate::machine::Machine;
 
-/// Always the same seed, so that the test fails only for a change of the code. Other seeds try
-/// other histories. The first rounds of this one include conflicts of content and of names.
+/// Fixed, so that only a code change can fail the test. Its first rounds include content and name conflicts.
 const SEED: u64 = 3;
 /// The share of revisions that change a single file.
 const SMALL: f64 = 0.3;
 
 #[test]
-fn a_pull_comes_to_the_same_as_a_merge_by_git() {
+fn pull_matches_a_git_merge() {
     let mut random = Random::from(SEED);
     let server = Server::start();
     let reference = Reference::new(&server);
@@ -44,7 +41,7 @@ fn a_pull_comes_to_the_same_as_a_merge_by_git() {
     }
     println!("{:?}", comparison.counts);
     let Counts { clean, in_place, .. } = comparison.counts;
-    assert!(in_place > 0 && in_place < clean, "both ways of an update");
+    assert!(in_place > 0 && in_place < clean, "both kinds of swap are covered");
     assert!(failed.is_empty(), "{}", failed.join("\n"));
 }
 
@@ -53,7 +50,7 @@ struct Case {
     /// One or more commits.
     upstream: Vec<Tree>,
     local: Tree,
-    /// Whether added files were given to `git add`.
+    /// Whether new files were staged with `git add`.
     is_added: bool,
 }
 
@@ -133,7 +130,7 @@ impl Case {
     /// The differences between the sides, for the report of a failed comparison.
     fn describe(&self) -> String {
         let (base, local, upstream) = (&self.base, &self.local, self.newest());
-        let mut description = format!("additions are known: {}\n", self.is_added);
+        let mut description = format!("new files are staged: {}\n", self.is_added);
         let mut paths: Vec<_> = base.keys().chain(local.keys()).chain(upstream.keys()).collect();
         paths.sort();
         paths.dedup();
@@ -155,7 +152,7 @@ impl Case {
 #[derive(Debug, Default)]
 struct Counts {
     clean: usize,
-    /// Those of them that exchanged a single file.
+    /// The clean pulls that swapped a single file.
     in_place: usize,
     refused: usize,
     conflicts: usize,
@@ -254,7 +251,7 @@ impl Comparison {
         self.same("pull --manual", &tree, aside)
     }
 
-    /// The inode of the working copy, which changes if the whole tree is exchanged.
+    /// The inode of the working copy, which changes in a full swap.
     fn tree(&self) -> u64 {
         fs::metadata(&self.machine.conf).unwrap().ino()
     }
@@ -297,7 +294,7 @@ impl Comparison {
     }
 }
 
-/// The file without the labels behind its conflict markers, in which eccfg and git differ.
+/// The file without the labels after its conflict markers, which differ between eccfg and git.
 fn without_labels(file: &File) -> File {
     let label = |line: &[u8]| {
         let size = line.iter().take_while(|byte| b"<|>".contains(byte)).count();

@@ -3,7 +3,7 @@
 use crate::fixture::Random;
 
 pub trait RandomChoice {
-    /// A random whole number below `limit`.
+    /// A random integer below `limit`.
     fn below(&mut self, limit: usize) -> usize;
 
     /// True with this probability.

@@ -7,14 +7,14 @@ use git2::Repository;
 use super::tree::{self, File, Tree};
 use crate::fixture::{Clone, Server, run_with_input, succeeds, text};
 
-/// The result of a merge by git.
+/// The result of a git merge.
 #[derive(Debug)]
 pub struct GitMerge {
     /// All files. Those in conflict are as git leaves them, mostly with markers.
     pub tree: Tree,
     /// `MODE ID STAGE<tab>PATH` for each side of each conflict.
     pub unmerged: Vec<String>,
-    /// The messages of git.
+    /// Git's messages.
     pub printed: String,
 }
 
@@ -122,7 +122,7 @@ fn merge_output(output: Output) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// Where a file and something else would have the same path, git adds one of these to one of them.
+/// Git appends one of these suffixes when a file collides with something else at the same path.
 const NAMES: [&str; 3] = ["~local", "~HEAD", "~upstream"];
 
 fn original_path(line: &str) -> String {
@@ -130,14 +130,14 @@ fn original_path(line: &str) -> String {
     name.unwrap_or(line).to_owned()
 }
 
-/// Gives such files their path back. If both sides claim it, the local side gets it.
+/// Removes those suffixes. If both sides claim a path, the local side wins.
 fn restore_paths(tree: &mut Tree) {
     let named = tree.keys().filter(|path| NAMES.iter().any(|name| path.ends_with(name)));
     for path in named.cloned().collect::<Vec<_>>() {
         let file = tree.remove(&path).unwrap();
-        let place = original_path(&path);
-        if path.ends_with("~local") || !tree.contains_key(&place) {
-            tree.insert(place, file);
+        let original = original_path(&path);
+        if path.ends_with("~local") || !tree.contains_key(&original) {
+            tree.insert(original, file);
         }
     }
 }

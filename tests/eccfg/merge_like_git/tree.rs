@@ -33,18 +33,18 @@ impl std::fmt::Debug for File {
     }
 }
 
-/// Inserts a file, and removes the files that cannot exist beside it.
+/// Inserts a file, and removes any that cannot coexist with it.
 pub fn insert_file(tree: &mut Tree, path: &str, file: File) {
     tree.retain(|other, _| !is_above(other, path) && !is_above(path, other));
     tree.insert(path.to_owned(), file);
 }
 
-/// Whether `path` lies in `directory`.
+/// Whether `path` is inside `directory`.
 pub fn is_above(directory: &str, path: &str) -> bool {
     path.strip_prefix(directory).is_some_and(|rest| rest.starts_with('/'))
 }
 
-/// Whether the tree has a file that cannot exist beside one at `path`.
+/// Whether the tree has a file that cannot coexist with one at `path`.
 pub fn obstructs(tree: &Tree, path: &str) -> bool {
     tree.keys().any(|other| is_above(other, path) || is_above(path, other))
 }
@@ -94,7 +94,7 @@ fn add(files: &mut Tree, directory: &Path, prefix: &str) {
     }
 }
 
-/// Changes the files on disk from `before` to `after`, as a person would who edits them.
+/// Edits the files on disk from `before` to `after`, as a user would.
 pub fn edit(top: &Path, before: &Tree, after: &Tree) {
     for path in before.keys().filter(|path| !after.contains_key(*path)) {
         fs::remove_file(top.join(path)).unwrap();
@@ -102,16 +102,16 @@ pub fn edit(top: &Path, before: &Tree, after: &Tree) {
         above.take_while(|directory| fs::remove_dir(top.join(directory)).is_ok()).for_each(drop);
     }
     for (path, file) in after {
-        let there = before.get(path);
-        if there != Some(file) {
-            write(&top.join(path), there.map(|file| file.mode), file);
+        let existing = before.get(path);
+        if existing != Some(file) {
+            write(&top.join(path), existing.map(|file| file.mode), file);
         }
     }
 }
 
-fn write(path: &Path, there: Option<u32>, file: &File) {
+fn write(path: &Path, existing: Option<u32>, file: &File) {
     fs::create_dir_all(path.parent().unwrap()).unwrap();
-    if there == Some(LINK) || there.is_some() && file.mode == LINK {
+    if existing == Some(LINK) || existing.is_some() && file.mode == LINK {
         fs::remove_file(path).unwrap();
     }
     if file.mode == LINK {
