@@ -1,4 +1,4 @@
-//! The documented behaviour of `create_ssl_cert`, tried on the real binary.
+//! Tests the documented behavior of the `create_ssl_cert` binary.
 
 use std::collections::HashSet;
 use std::fs;
@@ -39,7 +39,7 @@ impl Prefix {
         self.path().join("server.crt")
     }
 
-    /// Runs the command for ecconfigd, and for the account that runs the tests.
+    /// Runs the command for ecconfigd and the current user.
     fn run(&self, options: &[&str]) -> Output {
         let account = User::from_uid(geteuid()).unwrap().unwrap().name;
         run(self.path(), &account, options)
@@ -51,7 +51,7 @@ impl Prefix {
         prefix
     }
 
-    /// A pair with an RSA key that another program made.
+    /// An operator's pair with an RSA key.
     fn of_operator() -> Prefix {
         let prefix = Prefix::new();
         let params = rcgen::CertificateParams::new([HOST.to_owned()]).unwrap();
@@ -90,18 +90,19 @@ fn succeeded(output: &Output) -> String {
     String::from_utf8(output.stdout.clone()).unwrap()
 }
 
-/// Checks for the exit code and one line on stderr, and returns that line.
+/// Checks the exit code and that stderr is one error line with optional notes and hints. Returns stderr.
 #[track_caller]
 fn failed(output: &Output, code: i32) -> String {
     assert_eq!(output.status.code(), Some(code), "{output:?}");
-    let line = String::from_utf8(output.stderr.clone()).unwrap();
-    assert!(line.starts_with("create_ssl_cert: "), "{line}");
-    assert_eq!(line.lines().count(), 1, "{line}");
-    line
+    let stderr = String::from_utf8(output.stderr.clone()).unwrap();
+    assert!(stderr.starts_with("error: "), "{stderr}");
+    let is_advice = |line: &str| line.starts_with("note: ") || line.starts_with("hint: ");
+    assert!(stderr.lines().skip(1).all(is_advice), "{stderr}");
+    stderr
 }
 
 #[test]
-fn a_pair_is_written_and_what_there_is_to_know_is_said() {
+fn writes_a_pair_and_prints_a_summary() {
     let prefix = Prefix::new();
     let said = succeeded(&prefix.run(&[]));
     let pair = prefix.pair();
@@ -113,13 +114,13 @@ fn a_pair_is_written_and_what_there_is_to_know_is_said() {
         pair.expiry_date(),
         "systemctl reload ecconfigd".to_owned(),
     ] {
-        assert!(said.contains(&fact), "{fact} is not in {said}");
+        assert!(said.contains(&fact), "{fact} is not in {stdout}");
     }
     assert_eq!(fs::read_dir(prefix.path()).unwrap().count(), 2);
 }
 
 #[test]
-fn every_documented_service_is_known_and_no_other() {
+fn accepts_only_the_documented_services() {
     for (service, code) in [("ecwebui", 0), ("msyspg", 0), ("postfix", 64)] {
         let prefix = Prefix::new();
         let account = User::from_uid(geteuid()).unwrap().unwrap().name;
@@ -134,7 +135,7 @@ fn every_documented_service_is_known_and_no_other() {
 }
 
 #[test]
-fn a_wrong_command_line_is_a_usage_error_and_help_is_none() {
+fn invalid_arguments_are_a_usage_error_but_help_is_not() {
     for (words, code) in [(&[][..], 64), (&["ecconfigd", HOST], 64), (&["--help"], 0)] {
         let output = Command::new(BINARY).args(words).output().unwrap();
         assert_eq!(output.status.code(), Some(code), "{words:?}");
@@ -143,7 +144,7 @@ fn a_wrong_command_line_is_a_usage_error_and_help_is_none() {
 }
 
 #[test]
-fn what_is_no_host_name_is_a_usage_error() {
+fn invalid_host_name_is_a_usage_error() {
     let prefix = Prefix::new();
     let output = Command::new(BINARY)
         .args(["ecconfigd", "*.example.com"])
@@ -154,7 +155,7 @@ fn what_is_no_host_name_is_a_usage_error() {
 }
 
 #[test]
-fn modes_are_right_under_any_umask() {
+fn modes_do_not_depend_on_the_umask() {
     for umask in ["0000", "0027", "0077", "0177"] {
         let above = Prefix::new();
         let prefix = above.path().join("var/apache");
@@ -173,7 +174,7 @@ fn modes_are_right_under_any_umask() {
 }
 
 #[test]
-fn the_key_is_kept_when_a_certificate_is_renewed() {
+fn renewal_keeps_the_key() {
     let prefix = Prefix::made(&[]);
     let [old_key, old_certificate] = prefix.texts();
     succeeded(&prefix.run(&[]));
@@ -184,7 +185,7 @@ fn the_key_is_kept_when_a_certificate_is_renewed() {
 }
 
 #[test]
-fn the_key_is_kept_when_the_old_certificate_was_removed_as_documented() {
+fn key_is_kept_after_removing_the_old_certificate() {
     let prefix = Prefix::made(&[]);
     let [old_key, _] = prefix.texts();
     fs::remove_file(prefix.certificate()).unwrap();
@@ -194,7 +195,7 @@ fn the_key_is_kept_when_the_old_certificate_was_removed_as_documented() {
 }
 
 #[test]
-fn a_kept_key_is_given_a_safe_mode() {
+fn reused_key_gets_a_safe_mode() {
     let prefix = Prefix::made(&[]);
     let [old_key, _] = prefix.texts();
     fs::set_permissions(prefix.key(), fs::Permissions::from_mode(0o644)).unwrap();
@@ -204,7 +205,7 @@ fn a_kept_key_is_given_a_safe_mode() {
 }
 
 #[test]
-fn a_new_key_is_made_when_asked_for() {
+fn new_key_option_replaces_the_key() {
     let prefix = Prefix::made(&[]);
     let [old_key, _] = prefix.texts();
     succeeded(&prefix.run(&["--new-key"]));
@@ -215,7 +216,7 @@ fn a_new_key_is_made_when_asked_for() {
 }
 
 #[test]
-fn an_operators_certificate_is_kept_unless_forced_and_even_then_its_rsa_key() {
+fn operator_certificate_needs_force_and_its_key_is_kept() {
     let prefix = Prefix::of_operator();
     let before = prefix.texts();
     let line = failed(&prefix.run(&["--new-key"]), 73);
@@ -228,7 +229,7 @@ fn an_operators_certificate_is_kept_unless_forced_and_even_then_its_rsa_key() {
 }
 
 #[test]
-fn a_certificate_that_cannot_be_read_as_one_is_not_overwritten_either() {
+fn unparsable_certificate_needs_force() {
     let prefix = Prefix::made(&[]);
     fs::write(prefix.certificate(), "somebody's notes\n").unwrap();
     failed(&prefix.run(&[]), 73);
@@ -237,7 +238,7 @@ fn a_certificate_that_cannot_be_read_as_one_is_not_overwritten_either() {
 }
 
 #[test]
-fn a_damaged_key_is_kept_until_a_new_one_is_asked_for() {
+fn damaged_key_needs_new_key() {
     let prefix = Prefix::made(&[]);
     fs::write(prefix.key(), "damaged\n").unwrap();
     assert!(failed(&prefix.run(&[]), 78).contains("--new-key"));
@@ -247,7 +248,7 @@ fn a_damaged_key_is_kept_until_a_new_one_is_asked_for() {
 }
 
 #[test]
-fn a_prefix_that_cannot_be_made_is_named() {
+fn error_names_a_prefix_that_cannot_be_created() {
     let above = Prefix::new();
     fs::write(above.path().join("file"), "").unwrap();
     let account = User::from_uid(geteuid()).unwrap().unwrap().name;
@@ -256,7 +257,7 @@ fn a_prefix_that_cannot_be_made_is_named() {
 }
 
 #[test]
-fn files_and_a_new_prefix_are_given_to_the_account_by_root_alone() {
+fn only_root_can_create_files_for_another_user() {
     let above = Prefix::new();
     fs::set_permissions(above.path(), fs::Permissions::from_mode(0o755)).unwrap();
     let prefix = above.path().join("apache");
@@ -276,7 +277,7 @@ fn files_and_a_new_prefix_are_given_to_the_account_by_root_alone() {
 }
 
 #[test]
-fn without_the_account_root_is_refused_and_others_keep_the_files() {
+fn missing_user_is_an_error_only_for_root() {
     let prefix = Prefix::new();
     let output = run(prefix.path(), "no-such-account", &[]);
     if geteuid().is_root() {
@@ -289,7 +290,7 @@ fn without_the_account_root_is_refused_and_others_keep_the_files() {
 }
 
 #[test]
-fn a_link_to_a_key_is_not_followed_for_another_account() {
+fn symlinked_key_is_not_followed_for_another_user() {
     let prefix = Prefix::made(&[]);
     let elsewhere = prefix.path().join("elsewhere");
     fs::rename(prefix.key(), &elsewhere).unwrap();
@@ -300,7 +301,7 @@ fn a_link_to_a_key_is_not_followed_for_another_account() {
 }
 
 #[test]
-fn a_reader_never_sees_a_broken_pair_while_keys_are_exchanged() {
+fn reader_never_sees_a_broken_pair_during_key_replacement() {
     let prefix = Prefix::made(&[]);
     let done = AtomicBool::new(false);
     let (started, reader_started) = mpsc::channel();
@@ -325,7 +326,7 @@ fn a_reader_never_sees_a_broken_pair_while_keys_are_exchanged() {
 }
 
 #[test]
-fn writers_take_turns() {
+fn concurrent_runs_are_serialized() {
     let prefix = Prefix::made(&[]);
     thread::scope(|scope| {
         for _ in 0..4 {
@@ -353,9 +354,9 @@ fn curl_and_git_trust_the_certificate_by_name_and_by_address() {
     }
 }
 
-/// tests/platforms tries this with those versions.
+/// tests/platforms checks this with the old OpenSSL versions themselves.
 #[test]
-fn the_certificate_is_no_authority_and_has_no_key_usage_for_old_openssl_to_reject() {
+fn certificate_is_not_a_ca_and_has_no_key_usage_extension() {
     let dir = TempDir::new().unwrap();
     let names = ["ecconfigd", "localhost"];
     let mut create = Command::new(env!("CARGO_BIN_EXE_create_ssl_cert"));
@@ -381,8 +382,7 @@ fn curl_does_not_trust_another_certificate_of_the_same_name() {
     assert_eq!(output.status.code(), Some(CANNOT_AUTHENTICATE_PEER));
 }
 
-/// Runs a client with nothing of the environment but the path, whose variables
-/// would name other certificates to trust.
+/// Runs a client with only PATH in its environment, because other variables could add trusted certificates.
 fn client(words: &[&str], trusted: &Path, more: &[&str]) -> Output {
     Command::new(words[0])
         .env_clear()
@@ -395,8 +395,7 @@ fn client(words: &[&str], trusted: &Path, more: &[&str]) -> Output {
         .unwrap()
 }
 
-/// Answers every request on the port it returns with one ref, which is what git's
-/// dumb protocol asks for.
+/// Responds to every request with one ref, as git's dumb protocol expects. Returns the port.
 fn serve(tls: &ServerTls) -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
@@ -405,7 +404,7 @@ fn serve(tls: &ServerTls) -> u16 {
         for socket in listener.incoming() {
             let connection = ServerConnection::new(config.clone()).unwrap();
             let mut stream = rustls::StreamOwned::new(connection, socket.unwrap());
-            // A client that does not trust the server ends the handshake.
+            // A client that does not trust the server aborts the handshake.
             _ = answer(&mut stream);
         }
     });

@@ -1,5 +1,4 @@
-//! The server's certificate: made here or by the operator, trusted by real clients, exchanged while
-//! it is served.
+//! The server's certificate: self-signed or the operator's, verified by real clients, and replaced at run time.
 
 use std::fs;
 use std::net::TcpListener;
@@ -24,7 +23,7 @@ use crate::fixture::{
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 #[test]
-fn tls_1_2_and_1_3_are_spoken_and_nothing_older() {
+fn only_tls_1_2_and_1_3_are_supported() {
     let server = Server::start();
     for (version, name) in [("1.2", "TLSv1.2"), ("1.3", "TLSv1.3")] {
         let only =
@@ -34,7 +33,7 @@ fn tls_1_2_and_1_3_are_spoken_and_nothing_older() {
         assert!(reply.stderr.contains(&format!("SSL connection using {name} ")), "{reply:?}");
     }
     for version in ["1.0", "1.1"] {
-        // Without these ciphers OpenSSL would not even ask.
+        // Without these ciphers, OpenSSL would not even attempt the handshake.
         let weak = ["--ciphers", "DEFAULT@SECLEVEL=0", "--tlsv1.0", "--tls-max", version];
         let reply = server.curl("/livez").args(weak).send();
         assert_eq!(reply.status, 0, "{reply:?}");
@@ -43,17 +42,19 @@ fn tls_1_2_and_1_3_are_spoken_and_nothing_older() {
 }
 
 #[test]
-fn http_2_and_1_1_are_agreed_on_in_the_handshake() {
+fn http_2_and_1_1_are_negotiated() {
     let server = Server::start();
     for (option, version) in [("--http2", "2"), ("--http1.1", "1.1"), ("--no-alpn", "1.1")] {
-        let told = ["--no-include", "--output", "/dev/null", "--write-out", "%{http_version}"];
-        let output = server.curl("/livez").args([option]).args(told).command().output().unwrap();
+        let print_version =
+            ["--no-include", "--output", "/dev/null", "--write-out", "%{http_version}"];
+        let output =
+            server.curl("/livez").args([option]).args(print_version).command().output().unwrap();
         assert_eq!(succeeds(output), version, "{option}");
     }
 }
 
 #[test]
-fn the_certificate_made_at_the_start_is_what_it_should_be() {
+fn generated_certificate_has_the_expected_fields() {
     let server = Server::start();
     let text = x509(&server.certificate(), &["-text"]);
     for part in ["NIST CURVE: P-256", "DNS:localhost", "IP Address:127.0.0.1", "CA:FALSE"] {
@@ -68,9 +69,9 @@ fn the_certificate_made_at_the_start_is_what_it_should_be() {
 }
 
 #[test]
-fn curl_verifies_it_by_every_name_of_the_machine_and_no_other() {
+fn curl_accepts_only_this_machines_names() {
     if TcpListener::bind("[::1]:0").is_err() {
-        return eprintln!("skipped: there is no IPv6 here");
+        return eprintln!("skipped: IPv6 is unavailable");
     }
     let arguments = vec!["--listen".into(), "[::]:0".into()];
     let server = Server::with(Options { arguments, ..Options::default() });
@@ -91,7 +92,7 @@ fn curl_verifies_it_by_every_name_of_the_machine_and_no_other() {
 }
 
 #[test]
-fn git_verifies_it_by_an_option_alone() {
+fn git_trusts_the_certificate_with_a_single_option() {
     let server = Server::start();
     for program in all_gits() {
         let option = format!("http.sslCAInfo={}", server.certificate().display());
@@ -107,7 +108,7 @@ fn git_verifies_it_by_an_option_alone() {
 }
 
 #[test]
-fn a_chain_of_the_operators_with_keys_of_any_kind_is_used_as_it_is() {
+fn operator_chain_is_served_unchanged_with_any_key_type() {
     let rsa: fn(&Path) = |root| write_operator_pair(root, &PKCS_RSA_SHA256, 90 * DAY);
     let ecdsa: fn(&Path) = |root| write_operator_pair(root, &PKCS_ECDSA_P384_SHA384, 90 * DAY);
     for prepare in [rsa, ecdsa] {
@@ -122,7 +123,7 @@ fn a_chain_of_the_operators_with_keys_of_any_kind_is_used_as_it_is() {
 }
 
 #[test]
-fn new_files_are_taken_up_without_being_told_and_connections_live_on() {
+fn new_files_are_loaded_automatically_and_connections_survive() {
     let server = Server::start();
     let mut connection = Raw::connect(&server);
     write_operator_pair(&server.root, &PKCS_ECDSA_P384_SHA384, 90 * DAY);
@@ -135,8 +136,8 @@ fn new_files_are_taken_up_without_being_told_and_connections_live_on() {
 }
 
 #[test]
-fn files_that_links_lead_to_are_taken_up_without_being_told() {
-    /// As certbot and Kubernetes have them: a link to a directory that is a link itself.
+fn changed_link_targets_are_loaded_automatically() {
+    /// The layout of certbot and Kubernetes: links into a directory that is itself a link.
     fn link(root: &Path) {
         let prefix = root.join("var/ecconfigd/apache");
         fs::create_dir_all(&prefix).unwrap();
@@ -145,7 +146,7 @@ fn files_that_links_lead_to_are_taken_up_without_being_told() {
             symlink(root.join("live").join(name), prefix.join(name)).unwrap();
         }
     }
-    /// Makes a certificate in another place.
+    /// Creates a certificate in another directory.
     fn other(root: &Path, name: &str) -> PathBuf {
         write_operator_pair(&root.join(name), &PKCS_ECDSA_P384_SHA384, 90 * DAY);
         root.join(name).join("var/ecconfigd/apache")
@@ -160,7 +161,7 @@ fn files_that_links_lead_to_are_taken_up_without_being_told() {
 }
 
 #[test]
-fn a_host_that_got_another_name_is_told_that_the_certificate_lacks_it() {
+fn renamed_host_warns_that_the_certificate_lacks_its_name() {
     let Some(mut wrapper) = private_mounts() else { return };
     let renamed = "hostname mta-prod-7 && exec \"$@\"";
     wrapper.extend(["--uts", "sh", "-c", renamed, "sh"].map(String::from));
@@ -173,15 +174,15 @@ fn a_host_that_got_another_name_is_told_that_the_certificate_lacks_it() {
 }
 
 #[test]
-fn the_old_one_goes_on_when_the_new_one_is_of_no_use() {
+fn old_certificate_is_kept_if_the_new_one_is_invalid() {
     let mut server = Server::start();
     let (certificate, key) = (server.certificate(), server.state("apache/server.key"));
     let good = [&certificate, &key].map(|path| fs::read(path).unwrap());
     let before = served(&server);
     let other = KeyPair::generate().unwrap().serialize_pem();
     for (path, content, why) in [
-        (&certificate, "no certificate", "holds no certificate in PEM form"),
-        (&key, "no key", "holds no private key"),
+        (&certificate, "no certificate", "contains no PEM certificate"),
+        (&key, "no key", "contains no valid, unencrypted PEM private key"),
         (&key, &*other, "no key in "),
     ] {
         fs::write(path, content).unwrap();
@@ -200,7 +201,7 @@ fn the_old_one_goes_on_when_the_new_one_is_of_no_use() {
 }
 
 #[test]
-fn ours_is_renewed_in_time_with_the_same_key() {
+fn our_certificate_is_renewed_with_the_same_key() {
     for prepare in [aged::<336>, aged::<400>] {
         let server = Server::with(Options { prepare: Some(prepare), ..Options::default() });
         let read = |name: &str| fs::read_to_string(server.state(name)).unwrap();
@@ -214,7 +215,7 @@ fn ours_is_renewed_in_time_with_the_same_key() {
 }
 
 #[test]
-fn ours_is_left_alone_while_it_has_time() {
+fn our_certificate_is_not_renewed_early() {
     let server = Server::with(Options { prepare: Some(aged::<330>), ..Options::default() });
     let read = |name: &str| fs::read_to_string(server.state(name)).unwrap();
     assert_eq!(read("apache/server.crt"), read("old/server.crt"));
@@ -222,7 +223,7 @@ fn ours_is_left_alone_while_it_has_time() {
 }
 
 #[test]
-fn the_end_of_an_operators_is_told_in_time_and_left_to_them() {
+fn expiring_operator_certificate_is_reported_but_not_replaced() {
     let soon: fn(&Path) = |root| write_operator_pair(root, &PKCS_ECDSA_P384_SHA384, 20 * DAY);
     let server = Server::with(Options { prepare: Some(soon), ..Options::default() });
     let log = server.log();
@@ -232,7 +233,7 @@ fn the_end_of_an_operators_is_told_in_time_and_left_to_them() {
 }
 
 #[test]
-fn an_operators_certificate_without_its_key_is_not_overwritten() {
+fn operator_certificate_without_its_key_is_not_overwritten() {
     let dir = tempfile::tempdir().unwrap();
     write_operator_pair(dir.path(), &PKCS_ECDSA_P384_SHA384, 90 * DAY);
     let prefix = dir.path().join("var/ecconfigd/apache");
@@ -245,7 +246,7 @@ fn an_operators_certificate_without_its_key_is_not_overwritten() {
 }
 
 #[test]
-fn what_create_ssl_cert_makes_is_taken_up_beside_the_running_server() {
+fn running_server_loads_the_output_of_create_ssl_cert() {
     let server = Server::start();
     let old = tempfile::NamedTempFile::new().unwrap();
     fs::copy(server.certificate(), old.path()).unwrap();
@@ -255,7 +256,7 @@ fn what_create_ssl_cert_makes_is_taken_up_beside_the_running_server() {
         .arg(server.state("apache"))
         .args([&user, "--new-key"])
         .output();
-    assert!(succeeds(output.unwrap()).contains("eccfg join HOST"));
+    assert!(succeeds(output.unwrap()).contains("eccfg join MEMBER"));
     server.wait_for_log("this server has a new key");
     eventually("the new certificate is served", || server.curl("/livez").send().status == 200);
     let port = server.address.port();
@@ -267,7 +268,7 @@ fn what_create_ssl_cert_makes_is_taken_up_beside_the_running_server() {
 }
 
 #[test]
-fn one_that_is_taken_up_shows_in_the_status_and_tells_when_it_ends_soon() {
+fn reloaded_certificate_updates_the_status_and_expiry_warning() {
     let mut server = Server::start();
     write_operator_pair(&server.root, &PKCS_ECDSA_P384_SHA384, 5 * DAY);
     let authority = server.state("authority.crt");
@@ -278,7 +279,7 @@ fn one_that_is_taken_up_shows_in_the_status_and_tells_when_it_ends_soon() {
     assert_eq!(Curl::new(&authority, &server.url("/livez")).send().status, 200);
 }
 
-/// Puts an operator's own certificate in place, signed by an authority that is kept beside it.
+/// Installs an operator's certificate, and saves the CA that signed it as `authority.crt`.
 fn write_operator_pair(root: &Path, algorithm: &'static SignatureAlgorithm, validity: Duration) {
     let mut params = CertificateParams::new(Vec::new()).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -301,7 +302,7 @@ fn write_operator_pair(root: &Path, algorithm: &'static SignatureAlgorithm, vali
     fs::write(prefix.join("server.crt"), certificate + &authority).unwrap();
 }
 
-/// Puts a certificate of ours in place as it is after so many days, and a copy beside it.
+/// Installs one of our certificates that is `DAYS` old, and saves a copy in `old`.
 fn aged<const DAYS: u32>(root: &Path) {
     let state = root.join("var/ecconfigd");
     let names = Names::of_machine("localhost").unwrap();
@@ -312,7 +313,7 @@ fn aged<const DAYS: u32>(root: &Path) {
     }
 }
 
-/// The certificates that the server shows, each in PEM.
+/// The PEM certificates that the server presents.
 fn served(server: &Server) -> Vec<String> {
     let output = Command::new("openssl")
         .args(["s_client", "-showcerts", "-connect", &server.address.to_string()])
