@@ -104,7 +104,7 @@ fn members_and_nodes_fail_over_without_being_told_of_the_other_members() {
     succeeds(node.pull());
     assert_eq!(node.read("conf/default/a.conf"), "# through another member\n");
     eventually("the watcher has the commit", || watcher.etc("conf/default/a.conf").exists());
-    assert!(fails(explicit.pull()).contains("refuses the connection"));
+    assert!(fails(explicit.pull()).contains("connection refused"));
 }
 
 #[test]

@@ -40,14 +40,14 @@ fn password_is_cached_for_later_commands() {
     let fake = Fake::answering(json("[]"));
     let dir = installation(&fake);
     let jane = typed(&dir, "USER=jane", CREATE);
-    answered(&jane, &[("Password of jane: ", "s3cret\n")]);
+    answered(&jane, &[("Password for jane: ", "s3cret\n")]);
     let shown = answered(&jane, &[]);
     assert!(!shown.contains("Password"), "{shown}");
     assert_eq!(asked_as(&fake).1, "s3cret");
     // Another account gets a prompt, and its password is not cached.
     let joe = typed(&dir, "USER=jane", &format!("--no-auth-cache -u joe {CREATE}"));
     for _ in 0..2 {
-        answered(&joe, &[("Password of joe: ", "other\n")]);
+        answered(&joe, &[("Password for joe: ", "other\n")]);
     }
     answered(&jane, &[]);
     assert_eq!(asked_as(&fake), ("jane".to_owned(), "s3cret".to_owned()));
@@ -68,9 +68,9 @@ fn rejected_cached_password_prompts_again() {
     });
     let dir = installation(&fake);
     let jane = typed(&dir, "USER=jane", CREATE);
-    answered(&jane, &[("Password of jane: ", "old\n")]);
+    answered(&jane, &[("Password for jane: ", "old\n")]);
     is_rejected.store(true, Ordering::Relaxed);
-    answered(&jane, &[("Password of jane: ", "new\n")]);
+    answered(&jane, &[("Password for jane: ", "new\n")]);
     assert_eq!(asked_as(&fake).1, "new");
     let shown = answered(&jane, &[]);
     assert!(!shown.contains("Password"), "{shown}");
@@ -81,16 +81,16 @@ fn account_sources_apply_in_order_and_root_is_prompted() {
     let fake = Fake::answering(json("[]"));
     let dir = installation(&fake);
     let root = typed(&dir, "USER=root", CREATE);
-    answered(&root, &[("Account: ", "jane\n"), ("Password of jane: ", "s3cret\n")]);
+    answered(&root, &[("Username: ", "jane\n"), ("Password for jane: ", "s3cret\n")]);
     answered(&typed(&dir, "USER=joe", CREATE), &[]);
     assert_eq!(asked_as(&fake).0, "jane");
     fs::create_dir_all(dir.path().join("config/eccfg")).unwrap();
     fs::write(dir.path().join("config/eccfg/account"), "own\n").unwrap();
-    answered(&root, &[("Password of own: ", "s3cret\n")]);
+    answered(&root, &[("Password for own: ", "s3cret\n")]);
     let variable = typed(&dir, "ECCFG_USERNAME=variable", CREATE);
-    answered(&variable, &[("Password of variable: ", "s3cret\n")]);
+    answered(&variable, &[("Password for variable: ", "s3cret\n")]);
     let option = typed(&dir, "ECCFG_USERNAME=variable", &format!("-u option {CREATE}"));
-    answered(&option, &[("Password of option: ", "s3cret\n")]);
+    answered(&option, &[("Password for option: ", "s3cret\n")]);
 }
 
 /// Runs eccfg as root, with no terminal and no account given.

@@ -110,7 +110,7 @@ fn a_token_registers_its_node_once() {
     let told = one.bootstrap(&format!("--token {made}"));
     assert!(!told.contains("password"), "{told}");
     one.ok("pull --auto");
-    assert!(one.fails(3, &format!("register --token {made}")).contains("used already"));
+    assert!(one.fails(3, &format!("register --token {made}")).contains("already used"));
 
     let mut two = Machine::new(&server);
     two.password = String::new();
@@ -134,7 +134,7 @@ fn a_token_registers_its_node_once() {
     eventually("it is over", || {
         let mut command = two.eccfg(&["register"]);
         let printed = command.env("ECCFG_TOKEN", &made).output().unwrap();
-        String::from_utf8_lossy(&printed.stderr).contains("its time is over")
+        String::from_utf8_lossy(&printed.stderr).contains("the token is invalid, expired")
     });
 }
 

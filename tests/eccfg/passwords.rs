@@ -112,7 +112,7 @@ fn terminal_prompt_does_not_echo_the_password() {
     let root = dir.path().display();
     let command =
         format!("env --unset ECCFG_PASSWORD USER=jane {ECCFG} --root {root} subcluster clusters");
-    let (status, shown) = respond_to_prompts(&command, &[("Password of jane: ", "s3cret\n")]);
+    let (status, shown) = respond_to_prompts(&command, &[("Password for jane: ", "s3cret\n")]);
     assert!(status.success(), "{shown}");
     assert!(!shown.contains("s3cret"), "{shown}");
     assert_eq!(asked_as(&fake), jane("s3cret"));

@@ -124,7 +124,7 @@ fn conflicting_local_edit_follows_the_merge_strategy() {
         site.upstream.push_file(PATH, "theirs\n");
         let printed = site.machine.fails(1, "pull");
         assert!(
-            printed.contains(&format!("C    {PATH}  (changed here and upstream)\n")),
+            printed.contains(&format!("C    {PATH}  (changed both locally and upstream)\n")),
             "{printed}"
         );
         assert_eq!(site.machine.read(PATH), "mine\n");

@@ -220,7 +220,7 @@ fn a_key_that_cannot_be_read_is_told_by_its_path() {
     fs::create_dir_all(&key).unwrap();
     fs::write(key.with_extension("crt"), certificate()).unwrap();
     let said = fails_with(EX_CONFIG, &mut serve(dir.path(), "127.0.0.1:0"));
-    assert!(said.contains(&format!("{} cannot be read", key.display())), "{said}");
+    assert!(said.contains(&format!("cannot read {}", key.display())), "{said}");
 }
 
 #[test]
@@ -248,10 +248,10 @@ fn a_root_that_cannot_be_made_is_told_with_what_to_do() {
 fn what_cannot_be_read_is_wrong_configuration_and_what_cannot_be_written_cannot_be_made() {
     for (code, in_the_way, told) in [
         (EX_CONFIG, "accounts/x", "cannot read {}/accounts: Is a directory"),
-        (EX_CONFIG, "apache/server.key/x", "{}/apache/server.key cannot be read"),
+        (EX_CONFIG, "apache/server.key/x", "cannot read {}/apache/server.key"),
         (EX_CANTCREAT, "accounts.new/x", "cannot write {}/accounts: Is a directory"),
         (EX_CANTCREAT, "accounts.lock/x", "cannot lock {}/accounts.lock: Is a directory"),
-        (EX_CANTCREAT, "apache/server.key.new/x", "{}/apache/server.key cannot be written"),
+        (EX_CANTCREAT, "apache/server.key.new/x", "cannot write {}/apache/server.key"),
         (EX_CANTCREAT, "lock/x", "cannot write {}/lock: Is a directory"),
         (EX_CANTCREAT, "initial-passwords.new/x", "cannot write {}/initial-passwords: "),
         (EX_CANTCREAT, "tmp/x/x", "cannot empty {}/tmp: Is a directory"),

@@ -125,7 +125,7 @@ fn files_that_are_there_already_and_differ_are_not_touched() {
     let line = format!("bootstrap --fingerprint {} {}", machine.fingerprint, machine.server);
     let printed = machine.fails(1, &line);
     assert!(
-        printed.contains("C    default/ecelerity.conf  (added here and upstream)"),
+        printed.contains("C    default/ecelerity.conf  (added both locally and upstream)"),
         "{printed}"
     );
     assert!(printed.contains("move it away, bootstrap"), "{printed}");

@@ -77,7 +77,10 @@ fn what_lies_behind_a_link_is_not_touched() {
     std::os::unix::fs::symlink(&outside, machine.conf.join("default")).unwrap();
     machine.run("delete default/common.conf");
     let printed = machine.fails(1, "revert default/common.conf");
-    assert!(printed.contains("default is no directory now\nhint: move it away first"), "{printed}");
+    assert!(
+        printed.contains("default is no longer a directory\nhint: to move it aside"),
+        "{printed}"
+    );
     assert_eq!(std::fs::read_to_string(outside.join("common.conf")).unwrap(), "precious\n");
     assert_eq!(std::fs::read_dir(outside).unwrap().count(), 1);
 }

@@ -37,7 +37,7 @@ fn a_file_that_was_renamed_to_the_name_of_a_new_one_leaves_its_old_name() {
     rename(&clone, "old.conf", "new.conf");
     clone.push_file("other.conf", "other\n");
     let printed = machine.fails(1, "pull");
-    assert!(printed.contains("C    new.conf  (added here and upstream)\n"), "{printed}");
+    assert!(printed.contains("C    new.conf  (added both locally and upstream)\n"), "{printed}");
     assert!(!printed.contains("old.conf"), "{printed}");
     machine.ok("pull --mine");
     assert_eq!((machine.read("new.conf").as_str(), machine.has("old.conf")), ("mine\n", false));
@@ -70,7 +70,7 @@ fn a_file_that_was_renamed_here_and_deleted_upstream_is_asked_about_under_its_ne
     clone.push_file("other.conf", "other\n");
     let printed = machine.fails(1, "pull --manual");
     assert!(
-        printed.contains("C    new.conf  (changed here, deleted or renamed upstream)\n"),
+        printed.contains("C    new.conf  (changed locally, deleted or renamed upstream)\n"),
         "{printed}"
     );
     assert_eq!(machine.git(".", &["status", "--porcelain"]), "UD new.conf\n");

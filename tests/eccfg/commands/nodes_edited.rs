@@ -36,7 +36,7 @@ fn age_last_scan(machine: &Machine) {
 /// Has the node look for local changes now, and tells whether it had to compare all files.
 fn look(machine: &Machine) -> bool {
     age_last_scan(machine);
-    text(&machine.run("--debug pull")).contains("all files are compared")
+    text(&machine.run("--debug pull")).contains("comparing all files")
 }
 
 #[test]

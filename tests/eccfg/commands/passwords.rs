@@ -13,15 +13,15 @@ fn on_a_terminal_it_is_asked_for_once_and_not_shown() {
     let mut machine = Machine::of(&server).without_key();
     let password = std::mem::take(&mut machine.password);
     machine.write("default/common.conf", "changed\n");
-    let asked = [("Password of admin: ", &*password)];
+    let asked = [("Password for admin: ", &*password)];
     let (code, shown) = machine.answers("commit -m Why", &asked);
     assert_eq!(code, Some(0), "{shown}");
     assert!(shown.contains("Committed revision 2.\n") && !shown.contains(&password), "{shown}");
     let (code, shown) = machine.answers("rollback 1", &[("Undo this? (y/n) ", "y")]);
     assert_eq!(code, Some(0), "{shown}");
-    assert!(!shown.contains("Password of"), "{shown}");
+    assert!(!shown.contains("Password for"), "{shown}");
     let (code, shown) =
-        machine.answers("pull --no-auth-cache", &[("Password of admin: ", "wrong")]);
+        machine.answers("pull --no-auth-cache", &[("Password for admin: ", "wrong")]);
     assert_eq!(code, Some(3), "{shown}");
 }
 
@@ -49,6 +49,6 @@ fn a_file_may_hold_it() {
     fs::set_permissions(&file, fs::Permissions::from_mode(0o644)).unwrap();
     let line = format!("pull --password-file {}", file.display());
     let printed = machine.warns(&line);
-    assert!(printed.starts_with("eccfg: others than its owner may read"), "{printed}");
+    assert!(printed.starts_with("warning: password file "), "{printed}");
     assert_eq!(machine.ok(&format!("{line} --quiet")), "");
 }

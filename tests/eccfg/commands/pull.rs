@@ -63,7 +63,7 @@ fn debug_tells_each_step_and_how_long_it_took() {
     let machine = Machine::of(&server);
     server.git().clone_of("default").push_file("new.conf", "new\n");
     let printed = machine.warns("pull --debug");
-    for step in ["connect", "ask", "fetch", "look at", "merge", "build", "exchange", "reload"] {
+    for step in ["connect", "ask", "fetch", "scan", "merge", "build", "swap", "reload"] {
         assert!(printed.contains(step), "{step}: {printed}");
     }
     assert!(printed.lines().all(|line| line.contains("ms") || line.contains("s ")), "{printed}");
@@ -97,16 +97,16 @@ fn overlapping_changes_are_refused_and_listed() {
     let pair = Overlap::new();
     let before = fs::metadata(&pair.two.conf).unwrap().ino();
     let printed = pair.two.fails(1, "pull");
-    assert!(printed.contains("C    both.conf  (changed here and upstream)\n"), "{printed}");
+    assert!(printed.contains("C    both.conf  (changed both locally and upstream)\n"), "{printed}");
     assert!(
-        printed.contains("C    gone.conf  (changed here, deleted or renamed upstream)\n"),
+        printed.contains("C    gone.conf  (changed locally, deleted or renamed upstream)\n"),
         "{printed}"
     );
     assert!(
-        printed.contains("C    left.conf  (deleted or renamed here, changed upstream)\n"),
+        printed.contains("C    left.conf  (deleted or renamed locally, changed upstream)\n"),
         "{printed}"
     );
-    assert!(printed.contains("C    new.conf  (added here and upstream)\n"), "{printed}");
+    assert!(printed.contains("C    new.conf  (added both locally and upstream)\n"), "{printed}");
     assert!(printed.contains("the working copy is as it was"), "{printed}");
     assert!(printed.contains("--mine, --theirs or --manual"), "{printed}");
     assert_eq!(fs::metadata(&pair.two.conf).unwrap().ino(), before);
@@ -169,12 +169,12 @@ fn manual_leaves_markers_and_marks() {
     assert_eq!(two.reloads(), 0);
     let printed = two.fails(1, "commit -m No");
     assert!(
-        printed.contains("files are in conflict: both.conf, gone.conf, left.conf, new.conf"),
+        printed.contains("unresolved conflicts in both.conf, gone.conf, left.conf, new.conf"),
         "{printed}"
     );
     one.commit_file("other.conf", "other\n");
     let printed = two.fails(1, "pull");
-    assert!(printed.contains("files are in conflict"), "{printed}");
+    assert!(printed.contains("unresolved conflicts in"), "{printed}");
     assert_eq!(two.ok("status").matches("C  ").count(), 4);
 }
 
@@ -617,10 +617,10 @@ fn a_file_and_a_directory_of_one_name_are_a_conflict_like_others() {
         printed.contains("C    there  (a file on one side, a directory on the other)\n"),
         "{printed}"
     );
-    assert!(printed.contains("C    tag  (added here and upstream)\n"), "{printed}");
+    assert!(printed.contains("C    tag  (added both locally and upstream)\n"), "{printed}");
     let printed = machine.fails(1, "pull --manual");
     assert!(
-        printed.contains("there is a directory on one side and a file on the other"),
+        printed.contains("there: it is a directory on one side and a file on the other"),
         "{printed}"
     );
     assert_eq!(machine.read("there"), "mine\n");
@@ -639,7 +639,7 @@ fn a_dry_run_shows_what_would_change_and_changes_nothing() {
     assert_eq!(told, "A    default/new.conf\nNothing was changed: eccfg pull does it.\n");
     two.write("default/new.conf", "mine\n");
     let told = two.fails(1, "pull --dry-run");
-    assert!(told.contains("C    default/new.conf  (added here and upstream)"), "{told}");
+    assert!(told.contains("C    default/new.conf  (added both locally and upstream)"), "{told}");
     assert!(told.contains("eccfg diff --server FILE"), "{told}");
     assert!(two.ok("pull --dry-run --theirs").contains("U    default/new.conf"));
     assert_eq!(two.read("default/new.conf"), "mine\n");

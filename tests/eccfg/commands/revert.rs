@@ -114,7 +114,7 @@ fn a_directory_in_the_place_of_a_file_and_the_other_way_round_is_told() {
     machine.write("default/common.conf/inside", "precious\n");
     let printed = machine.fails(1, "revert default/common.conf");
     assert!(
-        printed.contains("default/common.conf is a directory now\nhint: move it away first"),
+        printed.contains("default/common.conf is now a directory\nhint: to move it aside"),
         "{printed}"
     );
     machine.assert_no_leftovers();
@@ -124,7 +124,10 @@ fn a_directory_in_the_place_of_a_file_and_the_other_way_round_is_told() {
     fs::rename(machine.conf.join("default"), machine.root.join("default")).unwrap();
     machine.write("default", "precious\n");
     let printed = machine.fails(1, "revert default/common.conf");
-    assert!(printed.contains("default is no directory now\nhint: move it away first"), "{printed}");
+    assert!(
+        printed.contains("default is no longer a directory\nhint: to move it aside"),
+        "{printed}"
+    );
     assert_eq!(machine.read("default"), "precious\n");
 }
 

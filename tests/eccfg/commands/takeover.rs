@@ -102,9 +102,10 @@ fn so_does_one_of_subversion_1_6() {
 fn another_history_an_older_one_and_conflicts_are_refused() {
     let (server, svn, machine) = site("svn");
     let (other, before) = (Svn::new("west", ""), machine.files());
-    for (script, why) in
-        [("", "and the server only 1"), (&HISTORY.replace("# $n", "# other"), "another history")]
-    {
+    for (script, why) in [
+        ("", "but the server's latest is 1"),
+        (&HISTORY.replace("# $n", "# other"), "does not match this working copy"),
+    ] {
         other.run(script);
         succeeds(server.ecconfigd(&["import-svn", other.path(), "west"], ""));
         assert!(machine.fails(1, &takeover(&machine)).contains(why));
@@ -119,5 +120,5 @@ fn another_history_an_older_one_and_conflicts_are_refused() {
     svn.run_in(&machine.conf, &format!("{switch} $URL/boot/default/b.conf default/b.conf"));
     svn.run("echo theirs >boot/default/b.conf; ci");
     svn.run_in(&machine.conf, "echo mine >default/b.conf; svn update --accept postpone");
-    assert!(machine.fails(1, &takeover(&machine)).contains("in conflict: default/b.conf"));
+    assert!(machine.fails(1, &takeover(&machine)).contains("/conf: default/b.conf"));
 }

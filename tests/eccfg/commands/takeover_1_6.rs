@@ -129,8 +129,10 @@ fn file_externals_and_changes_inside_scheduled_copies_are_kept() {
 fn a_switched_path_and_another_history_are_refused_as_such() {
     let (_server, machine) = site(SvnDump::new(&["boot"]).add("boot/a", "1\n", &[]));
     machine.write("a", "2\n");
-    for (more, why) in [(&*format!("3={URL}/b"), "has switched paths: a"), ("", "another history")]
-    {
+    for (more, why) in [
+        (&*format!("3={URL}/b"), "has switched paths: a"),
+        ("", "does not match this working copy"),
+    ] {
         write_entries(&machine, "", "", &[&file("a", "2\n", more)]);
         assert!(machine.fails(1, &takeover(&machine)).contains(why), "{why}");
     }

@@ -56,7 +56,7 @@ fn all_is_asked_on_one_connection() {
     }
     server.wait_for_log_times("waits for news", 4);
     let told = fs::read_to_string(machine.root.join("watch.err")).unwrap();
-    assert_eq!(told.matches("TLS is agreed on").count(), 1, "{told}");
+    assert_eq!(told.matches("TLS handshake complete").count(), 1, "{told}");
     drop(watch);
 }
 
@@ -122,13 +122,13 @@ fn a_server_that_is_away_is_asked_again_and_that_is_told_once() {
     let watch = Watch::start(&machine);
     server.wait_for_log("waits for news");
     assert!(server.stop().success());
-    eventually("that it is away is told", || watch.trouble().contains("refuses the connection"));
+    eventually("that it is away is told", || watch.trouble().contains("connection refused"));
     let server = server.start_again(listening(&address));
     git.clone_of("default").push_file("new.conf", "new\n");
     eventually("the change is here", || machine.has("new.conf"));
     let told = watch.told();
     assert!(told.starts_with(&format!("{address} answers again.\n")), "{told}");
-    assert_eq!(watch.trouble().matches("refuses the connection").count(), 1);
+    assert_eq!(watch.trouble().matches("connection refused").count(), 1);
     drop(server);
 }
 
