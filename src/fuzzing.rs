@@ -120,7 +120,7 @@ impl Files for OneFile<'_> {
     }
 
     fn examined(&self, _path: &str, format: Format) -> io::Result<Arc<Examined>> {
-        Ok(Arc::new(validation::examine(format, self.content)))
+        Ok(Arc::new(validation::analyze(format, self.content)))
     }
 }
 

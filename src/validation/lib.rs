@@ -16,12 +16,12 @@
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
+mod change;
 mod configuration;
 mod drift;
 mod examine;
 mod foreign;
 mod format;
-mod judge;
 pub mod options;
 mod render;
 mod report;
@@ -29,10 +29,10 @@ mod site;
 #[cfg(test)]
 mod tests;
 
+pub use change::{judge, judge_all};
 pub use drift::{DriftedOption, EDITS_FILE, RUNNING_FILE, drifted_options};
 pub use examine::{Examined, examine, examine_size};
 pub use format::Format;
-pub use judge::{judge, judge_all};
 pub use render::{Content, Look, ReportFormat, human, human_in};
 pub use report::{FileDiagnostic, Report, counted};
 pub use site::{Files, RestartNeeded, Site, may_need_restart, restarts};

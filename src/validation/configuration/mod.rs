@@ -7,9 +7,9 @@
 //! | `duplicates` | options that are set more than once |
 
 mod address;
+mod duplicates;
 mod name;
 mod outline;
-mod settings;
 #[cfg(test)]
 mod tests;
 mod value;
@@ -20,7 +20,7 @@ use ecconfigd_momentum::config::{self, Assignment, Diagnostic, Stanza, Statement
 pub(super) use name::wrong_scope;
 pub(super) use outline::{Fault, Outline, OutlineInclude, Place, Reference, Restart, TopLevel};
 
-use self::settings::SeenOptions;
+use self::duplicates::SeenOptions;
 use super::options::{Fact, OptionScope, facts};
 
 /// Maximum number of problems reported per file, which bounds the cost of a hostile one.

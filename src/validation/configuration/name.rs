@@ -18,7 +18,7 @@ pub(super) fn in_stanza(
     scope: OptionScope,
 ) -> Option<Diagnostic> {
     if let Some(fact) = known.iter().find(|fact| fact.scopes.contains(&scope)) {
-        return if scope.is_core() { value::fault(name, value, fact) } else { None };
+        return if scope.is_core() { value::check(name, value, fact) } else { None };
     }
     if !known.is_empty() {
         return if scope.is_core() {
@@ -50,7 +50,7 @@ pub(super) fn anywhere(
         return Some((unknown(name, value, similar_fact(name.text, is_possible)?), true));
     }
     let core = known.iter().filter(|fact| fact.is_core());
-    let mut faults = core.clone().map(|fact| value::fault(name, value, fact));
+    let mut faults = core.clone().map(|fact| value::check(name, value, fact));
     let first = faults.next()??;
     faults.all(|fault| fault.is_some()).then_some((first, core.count() == known.len()))
 }
@@ -76,17 +76,17 @@ pub(crate) fn wrong_scope(
     if core.is_empty() || core.iter().any(|fact| fact.is_example) || known.iter().any(is_right) {
         return None;
     }
-    let mut place = places(scopes.iter().copied());
+    let mut place = describe_scopes(scopes.iter().copied());
     if is_included && scopes != [OptionScope::Global] {
         place.push_str(", where this file is included");
     }
     let right = core.iter().flat_map(|fact| fact.scopes).copied().filter(|scope| scope.is_core());
     let message = format!("{name} has no effect {place}");
-    let help = format!("it is only valid {}", places(right));
+    let help = format!("it is only valid {}", describe_scopes(right));
     Some(Diagnostic::warning(span, Code::WrongScope, message).with_help(help))
 }
 
-fn places(right: impl Iterator<Item = OptionScope>) -> String {
+fn describe_scopes(right: impl Iterator<Item = OptionScope>) -> String {
     let (global, stanzas): (Vec<_>, Vec<_>) =
         right.partition(|scope| *scope == OptionScope::Global);
     match (global.is_empty(), stanzas.is_empty()) {

@@ -13,7 +13,7 @@ const BOOLEANS: [&str; 10] =
 const COMPLETE: usize = 3;
 
 /// Checks a value against the option's type. `value` is `None` for a stanza.
-pub(super) fn fault(name: Word<'_>, value: Option<&Value<'_>>, fact: &Fact) -> Option<Diagnostic> {
+pub(super) fn check(name: Word<'_>, value: Option<&Value<'_>>, fact: &Fact) -> Option<Diagnostic> {
     let Some(Value::Text(word)) = value else { return None };
     // The mail server may interpolate parts of the value.
     if word.text.contains(['%', '$']) || word.is(fact.default) || word.is("auto") {

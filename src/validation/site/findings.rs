@@ -6,7 +6,7 @@ use ecconfigd_base::time::{format_utc, unix_now};
 use ecconfigd_momentum::config::{Code, Diagnostic, Severity};
 use ecconfigd_settings::ValidationSettings;
 
-use super::places::places;
+use super::scopes::file_scopes;
 use super::tree::IncludedFiles;
 use super::{Inclusion, Site};
 use crate::configuration::{OutlineInclude, Place, Reference, TopLevel, wrong_scope};
@@ -35,7 +35,7 @@ impl Site {
     /// Runs the checks that depend on other files or on the settings, and groups the results by path.
     pub(crate) fn findings(&self, policy: &ValidationSettings) -> BTreeMap<&str, Vec<Diagnostic>> {
         let mut findings = SiteFindings { policy, found: BTreeMap::new() };
-        let places = places(self);
+        let places = file_scopes(self);
         for (file, places) in places.iter().enumerate() {
             let Some(examined) = self.examined(file) else { continue };
             for fault in &examined.outline.faults {

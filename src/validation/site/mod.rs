@@ -8,8 +8,8 @@
 //! | `restarts` | finds changes that require a mail server restart |
 
 mod findings;
-mod places;
 mod restarts;
+mod scopes;
 #[cfg(test)]
 mod tests;
 mod tree;

@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 use ecconfigd_momentum::config::{Severity, Span};
 
 use super::Site;
-use super::places::places;
+use super::scopes::file_scopes;
 use crate::Examined;
 use crate::configuration::{Place, Restart};
 use crate::options::facts;
@@ -74,7 +74,7 @@ type Setting<'s> = (&'s str, &'s Restart);
 /// Every assignment of each restart-only option, across all nodes.
 fn options(site: &Site) -> HashMap<u64, Vec<Setting<'_>>> {
     let mut options: HashMap<u64, Vec<Setting<'_>>> = HashMap::new();
-    for (file, places) in places(site).iter().enumerate() {
+    for (file, places) in file_scopes(site).iter().enumerate() {
         let Some(examined) = site.examined(file) else { continue };
         for option in &examined.outline.restarts {
             if is_read(option, places) {

@@ -11,7 +11,7 @@ const ROOTS: [&str; 3] = ["ecelerity.conf", "eccluster.conf", "ecelerity-cluster
 
 /// The scopes in which each file of the tree is included. [`Place::TopLevel`] marks a file that nothing includes, which
 /// could be meant for any scope.
-pub(super) fn places(site: &Site) -> Vec<BTreeSet<Place>> {
+pub(super) fn file_scopes(site: &Site) -> Vec<BTreeSet<Place>> {
     let paths = site.tree.paths();
     let mut places = vec![BTreeSet::new(); paths.len()];
     let mut is_included = vec![false; paths.len()];
