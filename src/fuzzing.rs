@@ -15,7 +15,9 @@ pub use ecconfigd_repository::fuzzing::{pack_copy, pack_objects};
 pub use ecconfigd_server::fuzzing::http_request;
 use ecconfigd_settings::{Settings, ValidationSettings};
 pub use ecconfigd_subversion::import::svn_dump;
-use ecconfigd_validation::{self as validation, Examined, Files, Format, Site, human, judge_all};
+use ecconfigd_validation::{
+    self as validation, FileAnalysis, Files, Format, Site, human, validate_all,
+};
 
 /// Parsed pkt-lines round-trip.
 pub fn pkt_line(data: &[u8]) {
@@ -73,8 +75,8 @@ pub fn config(data: &[u8]) {
     let is_inside =
         |found: &config::Diagnostic| text.get(found.span.start..found.span.end).is_some();
     assert!(syntax.diagnostics.iter().all(is_inside));
-    let has_mistakes = !syntax.diagnostics.is_empty();
-    assert!(Settings::parse(data).is_err() || !has_mistakes);
+    let has_errors = !syntax.diagnostics.is_empty();
+    assert!(Settings::parse(data).is_err() || !has_errors);
 }
 
 /// Validates a subcluster that consists of one file. The first byte selects the file's format.
@@ -99,7 +101,7 @@ pub fn examine(data: &[u8]) {
     let Some((&number, content)) = data.split_first() else { return };
     let file = OneFile { path: PATHS[usize::from(number) % PATHS.len()], content };
     let site = Site::read(&file).expect("the files are in memory");
-    let report = judge_all(&site, &ValidationSettings::default());
+    let report = validate_all(&site, &ValidationSettings::default());
     let (text, _) = config::decode(content);
     for found in &report.diagnostics {
         let span = found.diagnostic.span;
@@ -119,7 +121,7 @@ impl Files for OneFile<'_> {
         vec![self.path.to_owned()]
     }
 
-    fn examined(&self, _path: &str, format: Format) -> io::Result<Arc<Examined>> {
+    fn analysis(&self, _path: &str, format: Format) -> io::Result<Arc<FileAnalysis>> {
         Ok(Arc::new(validation::analyze(format, self.content)))
     }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use ecconfigd_momentum::config::Code;
 use ecconfigd_settings::ValidationSettings;
-use ecconfigd_validation::{Examined, Files, Format, Site, examine, human, judge_all};
+use ecconfigd_validation::{FileAnalysis, Files, Format, Site, analyze, human, validate_all};
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/diagnostics.md");
 
@@ -20,15 +20,15 @@ impl Files for Example {
         self.0.keys().cloned().collect()
     }
 
-    fn examined(&self, path: &str, format: Format) -> io::Result<Arc<Examined>> {
-        Ok(Arc::new(examine(format, self.0[path].as_bytes())))
+    fn analysis(&self, path: &str, format: Format) -> io::Result<Arc<FileAnalysis>> {
+        Ok(Arc::new(analyze(format, self.0[path].as_bytes())))
     }
 }
 
 impl Example {
     fn report(&self) -> String {
         let site = Site::read(self).unwrap();
-        let report = judge_all(&site, &ValidationSettings::default());
+        let report = validate_all(&site, &ValidationSettings::default());
         human(&report, &|path| Some(self.0[path].clone().into_bytes()))
     }
 }

@@ -12,7 +12,7 @@ const MAIN_FILE: &str = "ecelerity.conf";
 const MAX_INCLUDES: usize = 20_000;
 const MAX_DEPTH: usize = 16;
 /// Maximum length of an option's stanza path, in bytes. Each option stores a copy of it.
-const MAX_STANZAS: usize = 400;
+const MAX_STANZA_PATH: usize = 400;
 
 /// The result of looking up a path in a working copy.
 #[derive(Clone)]
@@ -52,7 +52,7 @@ impl EffectiveOptions {
 
     /// Whether all options within these stanzas are known.
     pub fn is_complete(&self, stanzas: &str) -> bool {
-        !self.incomplete.iter().any(|around| stanzas.starts_with(around))
+        !self.incomplete.iter().any(|enclosing| stanzas.starts_with(enclosing))
     }
 
     /// Normalizes a scalar value to the form used in [`Self::values`].
@@ -95,7 +95,7 @@ impl Reader<'_> {
                         .argument
                         .map(|word| format!(" \"{}\"", word.text.to_ascii_lowercase()));
                     let inner = format!("{stanzas}{name}{} > ", argument.unwrap_or_default());
-                    if inner.len() <= MAX_STANZAS {
+                    if inner.len() <= MAX_STANZA_PATH {
                         self.scope(&stanza.body, directory, &inner, depth);
                     }
                 }
@@ -113,17 +113,18 @@ impl Reader<'_> {
         if depth > MAX_DEPTH || self.includes > MAX_INCLUDES {
             return false;
         }
-        let places = match written.strip_prefix(WORKING_COPY).or(written.strip_prefix("conf/")) {
+        let candidates = match written.strip_prefix(WORKING_COPY).or(written.strip_prefix("conf/"))
+        {
             Some(path) => vec![joined("", path)],
             None if written.starts_with('/') => return false,
             None => {
                 [directory, "global", self.node, "default"].map(|it| joined(it, written)).into()
             }
         };
-        match places.into_iter().flatten().find_map(|path| Some(((self.find)(&path)?, path))) {
+        match candidates.into_iter().flatten().find_map(|path| Some(((self.find)(&path)?, path))) {
             Some((IncludeTarget::File(content), path)) => self.file(
                 &content,
-                path.rsplit_once('/').map_or("", |(above, _)| above),
+                path.rsplit_once('/').map_or("", |(parent, _)| parent),
                 stanzas,
                 depth,
             ),

@@ -55,7 +55,7 @@ fn rules<'a>(
     settings: &'a Settings,
     subcluster: &str,
 ) -> impl Iterator<Item = (&'a str, u32)> + use<'a> {
-    let own = settings.approval.written_for(subcluster).into_iter().flat_map(|stanza| {
+    let own = settings.approval.explicit_for(subcluster).into_iter().flat_map(|stanza| {
         let patterns =
             stanza.paths.iter().map(String::as_str).chain(stanza.paths.is_empty().then_some("*"));
         patterns.map(|pattern| (pattern, stanza.required))

@@ -96,7 +96,7 @@ pub fn check_node_access(
     own: &str,
     wanted: &str,
 ) -> Result<(), PolicyRejection> {
-    match settings.cluster.keys_open_all || [own, GLOBAL].contains(&wanted) {
+    match settings.cluster.keys_access_all_subclusters || [own, GLOBAL].contains(&wanted) {
         true => Ok(()),
         false => Err(PolicyRejection::OtherSubcluster {
             node: node.into(),

@@ -141,9 +141,9 @@ impl ValueForm for Integer {
 }
 
 /// An optional string: its parser, and a description of the accepted values.
-pub(crate) struct TextOf<T>(pub fn(&str) -> Option<T>, pub &'static str);
+pub(crate) struct StringOf<T>(pub fn(&str) -> Option<T>, pub &'static str);
 
-impl<T> ValueForm for TextOf<T> {
+impl<T> ValueForm for StringOf<T> {
     type Value = Option<T>;
 
     fn default_value(&self) -> Option<T> {

@@ -25,7 +25,7 @@ pub use reference::reference;
 pub use stanzas::{
     Action, ApprovalSettings, ClusterSettings, EventChannel, EventKind, EventReceiver, MAX_BAKE,
     Mail, MetricsSettings, NodeGroup, NodeSettings, PerSubcluster, RolloutSettings, Settings,
-    SignerSettings, ValidationSettings, Webhook, WriterSettings, wave_share,
+    SignerSettings, ValidationSettings, Webhook, WriterSettings, wave_percent,
 };
 
 /// The path of the file in a working copy.

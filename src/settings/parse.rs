@@ -11,7 +11,7 @@ use crate::declaration::{Declared, invalid, text};
 use crate::stanzas::STANZAS;
 use crate::{
     ClusterSettings, EventChannel, EventReceiver, NodeGroup, NodeSettings, PerSubcluster, Settings,
-    SignerSettings, WriterSettings, wave_share,
+    SignerSettings, WriterSettings, wave_percent,
 };
 
 /// Maximum size of the file, in bytes.
@@ -133,9 +133,9 @@ impl Reader<'_> {
                     if ClusterSettings::DECLARATION.option(name.text).is_some() =>
                 {
                     // Top-level options may be repeated. Setting the default does not undo an earlier line.
-                    let mut alone = ClusterSettings::default();
-                    match alone.set(option) {
-                        Ok(()) if alone != ClusterSettings::default() => cluster.set(option).err(),
+                    let mut single = ClusterSettings::default();
+                    match single.set(option) {
+                        Ok(()) if single != ClusterSettings::default() => cluster.set(option).err(),
                         result => result.err(),
                     }
                 }
@@ -174,7 +174,7 @@ impl Reader<'_> {
             all = self.stanza(stanza, all);
         }
         let named = named.iter().map(|it| (name_of(it), self.stanza(it, all.clone()))).collect();
-        PerSubcluster { all, is_written_for_all: !for_all.is_empty(), named }
+        PerSubcluster { all, has_cluster_wide_stanza: !for_all.is_empty(), named }
     }
 
     fn named<T: Declared>(&mut self) -> Vec<(String, T)> {
@@ -235,7 +235,7 @@ impl Reader<'_> {
         let groups: HashSet<&str> = settings.groups.iter().map(|(name, _)| name.as_str()).collect();
         for wave in self.file.stanzas("rollout").flat_map(|rollout| items(rollout, "waves")) {
             if let Some(word) =
-                text(wave).filter(|it| wave_share(it).is_none() && !groups.contains(it))
+                text(wave).filter(|it| wave_percent(it).is_none() && !groups.contains(it))
             {
                 let word = format!("{word:.MAX_QUOTED$}");
                 let help = format!(
@@ -291,8 +291,8 @@ fn unknown(name: Word<'_>, known: Vec<&str>, context: &str) -> Diagnostic {
     let written = format!("{:.MAX_QUOTED$}", name.text);
     let lower = written.to_ascii_lowercase();
     let help = match known.iter().map(|it| (strsim::osa_distance(&lower, it), it)).min() {
-        Some((distance, meant)) if distance <= (lower.len() / 4).min(2) => {
-            format!("did you mean {meant}?")
+        Some((distance, suggestion)) if distance <= (lower.len() / 4).min(2) => {
+            format!("did you mean {suggestion}?")
         }
         _ => format!("expected one of {}", known.join(", ")),
     };

@@ -16,7 +16,7 @@ use ssh_key::public::KeyData;
 use strum::{EnumString, IntoStaticStr, VariantArray};
 
 use crate::declaration::{
-    Declared, Integer, ListOf, OneOf, OptionDeclaration, StanzaDeclaration, TextOf, ValueForm,
+    Declared, Integer, ListOf, OneOf, OptionDeclaration, StanzaDeclaration, StringOf, ValueForm,
     stanza,
 };
 
@@ -57,7 +57,7 @@ pub(crate) const STANZAS: &[StanzaDeclaration] = &[
 #[derive(Clone, Debug, Default)]
 pub struct PerSubcluster<T> {
     pub(crate) all: T,
-    pub(crate) is_written_for_all: bool,
+    pub(crate) has_cluster_wide_stanza: bool,
     pub(crate) named: BTreeMap<String, T>,
 }
 
@@ -68,20 +68,20 @@ impl<T> PerSubcluster<T> {
     }
 
     /// The options for a subcluster, or `None` if no stanza applies to it.
-    pub fn written_for(&self, subcluster: &str) -> Option<&T> {
-        self.named.get(subcluster).or(self.is_written_for_all.then_some(&self.all))
+    pub fn explicit_for(&self, subcluster: &str) -> Option<&T> {
+        self.named.get(subcluster).or(self.has_cluster_wide_stanza.then_some(&self.all))
     }
 
     /// The options of every stanza in the file.
     pub fn written(&self) -> impl Iterator<Item = &T> {
-        self.named.values().chain(self.is_written_for_all.then_some(&self.all))
+        self.named.values().chain(self.has_cluster_wide_stanza.then_some(&self.all))
     }
 }
 
 const ACTIONS: &[(&str, Action)] =
     &[("refuse", Action::Refuse), ("warn", Action::Warn), ("off", Action::Off)];
 const DRIFT: OneOf<bool> = OneOf(&[("report", false), ("restore", true)], false);
-const FILE: TextOf<String> = TextOf(
+const FILE: StringOf<String> = StringOf(
     |path| path.starts_with('/').then(|| path.to_owned()),
     "the absolute path of a file on each server",
 );
@@ -107,7 +107,7 @@ stanza! {
         "shared_node_password" => allows_shared_password: bool = OneOf(&[("on", true), ("off", false)], true),
         /// Which subclusters a node's key can access: `all`, or only `global` and the node's `own` subcluster. With
         /// `own`, run `eccfg register` again after moving a node to another subcluster.
-        "node_access" => keys_open_all: bool = OneOf(&[("own", false), ("all", true)], false),
+        "node_access" => keys_access_all_subclusters: bool = OneOf(&[("own", false), ("all", true)], false),
         /// Whether each commit must be signed with the key of a `signer`.
         "signatures" => requires_signatures: bool = OneOf(&[("required", true), ("optional", false)], false),
         /// The default for `drift` in the `nodes` stanza.
@@ -216,7 +216,7 @@ stanza! {
 }
 
 /// Parses a percentage such as `10%`. Returns `None` for any other word, which must then be a group name.
-pub fn wave_share(word: &str) -> Option<u8> {
+pub fn wave_percent(word: &str) -> Option<u8> {
     let percent: u8 = word.strip_suffix('%')?.parse().ok()?;
     (1..=100).contains(&percent).then_some(percent)
 }
@@ -266,7 +266,7 @@ stanza! {
     /// `url_file`. The sending server reads the files again for each delivery.
     "webhook" => Webhook {
         /// The URL. Every account can read the settings, so use `url_file` if the URL contains a token.
-        "url" => url: Option<String> = TextOf(
+        "url" => url: Option<String> = StringOf(
             |url| Webhook::is_url(url).then(|| url.to_owned()),
             "\"https://HOST/PATH\", without a password",
         ),
@@ -303,9 +303,9 @@ stanza! {
         /// The recipients. Required.
         "to" => to: Arc<[Mailbox]> = ListOf(|to| to.parse::<Mailbox>().ok(), "email addresses", &[]),
         /// The sender. If not set, `ecconfigd@HOST` is used.
-        "from" => from: Option<Mailbox> = TextOf(|from| from.parse::<Mailbox>().ok(), "an email address"),
+        "from" => from: Option<Mailbox> = StringOf(|from| from.parse::<Mailbox>().ok(), "an email address"),
         /// An SMTP relay that requires neither TLS nor authentication. If not set, `localhost:25` is used.
-        "server" => server: Option<Address> = TextOf(|server| server.parse::<Address>().ok(), "\"HOST\" or \"HOST:PORT\""),
+        "server" => server: Option<Address> = StringOf(|server| server.parse::<Address>().ok(), "\"HOST\" or \"HOST:PORT\""),
         /// The events to send.
         "events" => events: Arc<[EventKind]> = EVENTS,
     }

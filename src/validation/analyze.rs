@@ -5,12 +5,12 @@ use ecconfigd_momentum::peers;
 use ecconfigd_settings::{InvalidSettings, Settings};
 
 use super::configuration::{Outline, outline};
-use super::options::facts;
+use super::options::specs;
 use super::{Format, foreign};
 
 /// The result of analyzing a file. It is small enough to cache, because it does not hold the text.
 #[derive(Clone, Debug, Default)]
-pub struct Examined {
+pub struct FileAnalysis {
     /// The problems that do not depend on other files.
     pub diagnostics: Vec<Diagnostic>,
     /// The input to the cross-file checks.
@@ -18,26 +18,28 @@ pub struct Examined {
     pub(super) certificates: Option<Box<foreign::Certificates>>,
 }
 
-impl From<Vec<Diagnostic>> for Examined {
+impl From<Vec<Diagnostic>> for FileAnalysis {
     fn from(diagnostics: Vec<Diagnostic>) -> Self {
         Self { diagnostics, ..Self::default() }
     }
 }
 
-impl Examined {
+impl FileAnalysis {
     /// Whether both versions of a file are free of errors and equivalent for the cross-file checks.
-    pub fn is_same_for_others(&self, other: &Self) -> bool {
-        let is_whole = |examined: &Self| {
+    pub fn has_same_interface(&self, other: &Self) -> bool {
+        let is_error_free = |analysis: &Self| {
             let is_error = |found: &Diagnostic| found.severity == Severity::Error;
-            examined.certificates.is_none() && !examined.diagnostics.iter().any(is_error)
+            analysis.certificates.is_none() && !analysis.diagnostics.iter().any(is_error)
         };
-        is_whole(self) && is_whole(other) && self.outline.is_same_for_others(&other.outline)
+        is_error_free(self)
+            && is_error_free(other)
+            && self.outline.has_same_interface(&other.outline)
     }
 
     /// All diagnostics for the file, as if nothing included it and `allow_unknown` were empty.
     pub fn into_own_diagnostics(self) -> Vec<Diagnostic> {
-        let inner = self.outline.faults.into_iter().map(|fault| fault.diagnostic);
-        let outer = self.outline.top_level.into_iter().filter_map(|it| Some(it.fault?.0));
+        let inner = self.outline.problems.into_iter().map(|problem| problem.diagnostic);
+        let outer = self.outline.top_level.into_iter().filter_map(|it| Some(it.problem?.0));
         self.diagnostics.into_iter().chain(inner).chain(outer).collect()
     }
 
@@ -56,36 +58,38 @@ impl Examined {
 }
 
 /// Runs all checks that need only the file's own contents.
-pub fn examine(format: Format, content: &[u8]) -> Examined {
-    if let Some(examined) = examine_size(format, content.len()) {
-        return examined;
+pub fn analyze(format: Format, content: &[u8]) -> FileAnalysis {
+    if let Some(analysis) = analyze_oversized(format, content.len()) {
+        return analysis;
     }
-    let (text, unreadable) = decode(content);
+    let (text, decode_errors) = decode(content);
     match format {
-        Format::Configuration | Format::MsgcServer => configuration(format, &text, unreadable),
+        Format::Configuration | Format::MsgcServer => configuration(format, &text, decode_errors),
         Format::Settings => {
             Settings::parse(content).err().map_or(Vec::new(), |it| it.errors).into()
         }
-        Format::Mbus => {
-            unreadable.into_iter().chain(peers::read_mbus(&text).err()).collect::<Vec<_>>().into()
-        }
+        Format::Mbus => decode_errors
+            .into_iter()
+            .chain(peers::read_mbus(&text).err())
+            .collect::<Vec<_>>()
+            .into(),
         // In these formats, invalid UTF-8 may be data or an old comment.
         Format::Lua => Vec::from_iter(foreign::lua(&text)).into(),
         Format::Json => Vec::from_iter(foreign::json(&text)).into(),
-        Format::Xml if unreadable.is_empty() => Vec::from_iter(foreign::xml(&text)).into(),
-        Format::Xml => Examined::default(),
+        Format::Xml if decode_errors.is_empty() => Vec::from_iter(foreign::xml(&text)).into(),
+        Format::Xml => FileAnalysis::default(),
         Format::ClusterBoot => Vec::from_iter(foreign::cluster_boot(&text)).into(),
         Format::Environment => foreign::environment(&text).into(),
         Format::Pem => {
             let (certificates, damaged) = foreign::certificates(&text);
             let certificates = Some(Box::new(certificates));
-            Examined { certificates, ..Vec::from_iter(damaged).into() }
+            FileAnalysis { certificates, ..Vec::from_iter(damaged).into() }
         }
     }
 }
 
 /// The result for a file that is too large to analyze, or `None` if `size` is within the limit.
-pub fn examine_size(format: Format, size: usize) -> Option<Examined> {
+pub fn analyze_oversized(format: Format, size: usize) -> Option<FileAnalysis> {
     (size > format.max_size()).then(|| match format {
         Format::Settings => InvalidSettings::too_large().errors.into(),
         _ => vec![too_large(format)].into(),
@@ -99,7 +103,7 @@ fn too_large(format: Format) -> Diagnostic {
     Diagnostic { severity: Severity::Note, ..warning }
 }
 
-fn configuration(format: Format, text: &str, mut diagnostics: Vec<Diagnostic>) -> Examined {
+fn configuration(format: Format, text: &str, mut diagnostics: Vec<Diagnostic>) -> FileAnalysis {
     let syntax = parse(text);
     for diagnostic in &mut diagnostics {
         if syntax.is_in_comment(diagnostic.span) {
@@ -118,7 +122,7 @@ fn configuration(format: Format, text: &str, mut diagnostics: Vec<Diagnostic>) -
     if format == Format::MsgcServer {
         diagnostics.extend(peers::read_msgc_server(text).err());
     }
-    Examined { outline: outline(text, &syntax.scope), ..diagnostics.into() }
+    FileAnalysis { outline: outline(text, &syntax.scope), ..diagnostics.into() }
 }
 
 /// Whether a `.conf` file appears to be plain notes or another program's list: it has no `=`, no brackets, and no line
@@ -128,7 +132,7 @@ fn is_foreign(tokens: &[Token], text: &str) -> bool {
         Kind::Mark(_) => true,
         Kind::Word if token.starts_line => {
             let word = token.text(text).trim_end_matches(':');
-            !facts(word).is_empty() || word.to_ascii_lowercase().ends_with("include")
+            !specs(word).is_empty() || word.to_ascii_lowercase().ends_with("include")
         }
         _ => false,
     })
@@ -140,9 +144,9 @@ mod tests {
 
     #[test]
     fn only_includes_references_and_top_level_names_affect_other_files() {
-        let examined = |text: &str| examine(Format::Configuration, text.as_bytes());
-        let before = examined("include \"a.conf\"\nBinding \"b\" {\n  Max_Retries = 5\n}\n");
-        let is_same = |text: &str| before.is_same_for_others(&examined(text));
+        let analysis = |text: &str| analyze(Format::Configuration, text.as_bytes());
+        let before = analysis("include \"a.conf\"\nBinding \"b\" {\n  Max_Retries = 5\n}\n");
+        let is_same = |text: &str| before.has_same_interface(&analysis(text));
         assert!(is_same("# Why\ninclude \"a.conf\"\nBinding \"b\" {\n  Gateway = c\n}\n"));
         for text in [
             "include \"c.conf\"\nBinding \"b\" {\n}\n",

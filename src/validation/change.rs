@@ -10,29 +10,29 @@ use super::{FileDiagnostic, Report, Site};
 
 /// Reports the problems that are new in `after`. Existing errors in a changed file become warnings, so that a site
 /// that already has errors can still commit. Other existing problems are not repeated.
-pub fn judge(before: &Site, after: &Site, policy: &ValidationSettings) -> Report {
+pub fn validate_change(before: &Site, after: &Site, policy: &ValidationSettings) -> Report {
     let (old, mut new) = (before.findings(policy), after.findings(policy));
     let mut diagnostics = Vec::new();
-    for (path, examined) in &after.files {
+    for (path, analysis) in &after.files {
         let old_file = before.files.get(path);
-        let is_changed = !old_file.is_some_and(|old| Arc::ptr_eq(old, examined));
+        let is_changed = !old_file.is_some_and(|old| Arc::ptr_eq(old, analysis));
         let old_findings = old.get(path.as_str()).into_iter().flatten();
         let mut known: Vec<_> =
             old_file.iter().flat_map(|old| &old.diagnostics).chain(old_findings).collect();
         let findings = new.remove(path.as_str()).unwrap_or_default();
-        let mut found: Vec<_> = examined.diagnostics.iter().cloned().chain(findings).collect();
+        let mut found: Vec<_> = analysis.diagnostics.iter().cloned().chain(findings).collect();
         found.sort_by_key(|diagnostic| diagnostic.span);
         for diagnostic in found {
-            let mut is_known = false;
+            let mut is_preexisting = false;
             if let Some(place) = known.iter().position(|old| is_same(old, &diagnostic)) {
                 known.swap_remove(place);
                 if !is_changed || diagnostic.severity != Severity::Error {
                     continue;
                 }
-                is_known = true;
+                is_preexisting = true;
             }
             let found = FileDiagnostic { file: path.clone(), diagnostic };
-            diagnostics.extend(apply(policy, found, is_known));
+            diagnostics.extend(apply(policy, found, is_preexisting));
         }
     }
     // The nodes of a new subcluster start their mail servers anyway.
@@ -55,7 +55,7 @@ pub fn judge(before: &Site, after: &Site, policy: &ValidationSettings) -> Report
 fn apply(
     policy: &ValidationSettings,
     mut found: FileDiagnostic,
-    is_known: bool,
+    is_preexisting: bool,
 ) -> Option<FileDiagnostic> {
     if found.file == SETTINGS_FILE {
         return Some(found);
@@ -69,7 +69,7 @@ fn apply(
     };
     *severity = match action {
         Action::Off => return None,
-        Action::Refuse if !is_known => Severity::Error,
+        Action::Refuse if !is_preexisting => Severity::Error,
         Action::Refuse => Severity::Warning,
         Action::Warn => (*severity).min(Severity::Warning),
     };
@@ -77,8 +77,8 @@ fn apply(
 }
 
 /// Validates all files as if they were new.
-pub fn judge_all(site: &Site, policy: &ValidationSettings) -> Report {
-    judge(&Site::default(), site, policy)
+pub fn validate_all(site: &Site, policy: &ValidationSettings) -> Report {
+    validate_change(&Site::default(), site, policy)
 }
 
 /// Whether two diagnostics describe the same problem, possibly on different lines.
@@ -107,25 +107,29 @@ mod tests {
             FileDiagnostic { file: file.into(), diagnostic }
         };
         let (error, warning) = (Severity::Error, Severity::Warning);
-        let decided = |policy: &str, file: &str, severity, is_known: bool| {
+        let severity_with = |policy: &str, file: &str, severity, is_preexisting: bool| {
             let settings =
                 Settings::parse(format!("validation {{ {policy} }}").as_bytes()).unwrap();
-            let found = apply(settings.validation.of("west"), found(file, severity), is_known);
+            let found =
+                apply(settings.validation.of("west"), found(file, severity), is_preexisting);
             found.map(|found| found.diagnostic.severity)
         };
-        assert_eq!(decided("", "a", error, false), Some(error));
-        assert_eq!(decided("", "a", error, true), Some(warning));
-        assert_eq!(decided("errors = warn", "a", error, false), Some(warning));
-        assert_eq!(decided("errors = off", "a", error, true), None);
-        assert_eq!(decided("warnings = refuse", "a", warning, false), Some(error));
-        assert_eq!(decided("warnings = refuse", "a", warning, true), Some(warning));
-        assert_eq!(decided("warnings = refuse", "a", Severity::Note, false), Some(Severity::Note));
+        assert_eq!(severity_with("", "a", error, false), Some(error));
+        assert_eq!(severity_with("", "a", error, true), Some(warning));
+        assert_eq!(severity_with("errors = warn", "a", error, false), Some(warning));
+        assert_eq!(severity_with("errors = off", "a", error, true), None);
+        assert_eq!(severity_with("warnings = refuse", "a", warning, false), Some(error));
+        assert_eq!(severity_with("warnings = refuse", "a", warning, true), Some(warning));
+        assert_eq!(
+            severity_with("warnings = refuse", "a", Severity::Note, false),
+            Some(Severity::Note)
+        );
         let ignore = "ignore = ( \"west/scripts/*\" \"old\" )";
-        assert_eq!(decided(ignore, "west/scripts/a/b.conf", error, false), None);
-        assert_eq!(decided(ignore, "old/a.conf", error, false), None);
-        assert_eq!(decided(ignore, "west/a.conf", error, false), Some(error));
+        assert_eq!(severity_with(ignore, "west/scripts/a/b.conf", error, false), None);
+        assert_eq!(severity_with(ignore, "old/a.conf", error, false), None);
+        assert_eq!(severity_with(ignore, "west/a.conf", error, false), Some(error));
         let off = "errors = off ignore = ( \"global\" )";
-        assert_eq!(decided(off, SETTINGS_FILE, error, false), Some(error));
-        assert_eq!(decided(off, SETTINGS_FILE, error, true), Some(error));
+        assert_eq!(severity_with(off, SETTINGS_FILE, error, false), Some(error));
+        assert_eq!(severity_with(off, SETTINGS_FILE, error, true), Some(error));
     }
 }

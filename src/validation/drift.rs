@@ -5,7 +5,7 @@ use std::fmt;
 
 use ecconfigd_momentum::{EffectiveOptions, IncludeTarget};
 
-use super::options::facts;
+use super::options::specs;
 
 /// The saved running configuration, in the node's directory on the `running` branch.
 pub const RUNNING_FILE: &str = "running.conf";
@@ -35,7 +35,7 @@ pub fn drifted_options(
         let [committed, running] =
             [&files, &running].map(|it| it.values.get(key).cloned().unwrap_or_default());
         let is_default = |value: &String| {
-            facts(name).iter().any(|it| EffectiveOptions::word(it.default) == *value)
+            specs(name).iter().any(|it| EffectiveOptions::word(it.default) == *value)
         };
         let is_same = match (committed.is_empty(), running.is_empty()) {
             (true, _) => !files.is_complete(stanzas) || running.iter().all(is_default),

@@ -49,8 +49,8 @@ impl Format {
             "environment" => return Some(Self::Environment),
             _ => {}
         }
-        let (_, ending) = name.rsplit_once('.')?;
-        match ending.to_ascii_lowercase().as_str() {
+        let (_, extension) = name.rsplit_once('.')?;
+        match extension.to_ascii_lowercase().as_str() {
             "conf" => Some(Self::Configuration),
             "lua" => Some(Self::Lua),
             "json" => Some(Self::Json),

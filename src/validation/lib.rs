@@ -16,10 +16,10 @@
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
+mod analyze;
 mod change;
 mod configuration;
 mod drift;
-mod examine;
 mod foreign;
 mod format;
 pub mod options;
@@ -29,10 +29,10 @@ mod site;
 #[cfg(test)]
 mod tests;
 
-pub use change::{judge, judge_all};
+pub use analyze::{FileAnalysis, analyze, analyze_oversized};
+pub use change::{validate_all, validate_change};
 pub use drift::{DriftedOption, EDITS_FILE, RUNNING_FILE, drifted_options};
-pub use examine::{Examined, examine, examine_size};
 pub use format::Format;
-pub use render::{Content, Look, ReportFormat, human, human_in};
+pub use render::{Content, ReportFormat, TextStyle, human, human_styled};
 pub use report::{FileDiagnostic, Report, counted};
 pub use site::{Files, RestartNeeded, Site, may_need_restart, restarts};

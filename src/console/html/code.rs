@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use askama::Template;
 use ecconfigd_momentum::config::{Diagnostic, Kind, parse};
-use ecconfigd_validation::{Format, examine};
+use ecconfigd_validation::{Format, analyze};
 
 use super::Phrase;
 use super::blocks::shown;
@@ -67,7 +67,7 @@ impl<'a> SourceFile<'a> {
             starts: starts.collect(),
             tokens: if has_colours { tokens(text) } else { Vec::new() },
             diagnostics: format
-                .map(|format| examine(format, text.as_bytes()).into_own_diagnostics())
+                .map(|format| analyze(format, text.as_bytes()).into_own_diagnostics())
                 .unwrap_or_default(),
         }
     }

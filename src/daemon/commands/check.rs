@@ -6,7 +6,7 @@ use ecconfigd_base::layout::Layout;
 use ecconfigd_base::print;
 use ecconfigd_git::libgit2;
 use ecconfigd_repository::{Error, SubclusterName, WholeReport};
-use ecconfigd_validation::{Look, ReportFormat};
+use ecconfigd_validation::{ReportFormat, TextStyle};
 
 use crate::daemon::failure::Failure;
 use crate::daemon::start::system_limits;
@@ -38,7 +38,7 @@ pub(crate) fn check(
         return Ok(ExitCode::SUCCESS);
     }
     let content = |path: &str| checked.content(path);
-    print::text(&format.show(&checked.report, &content, Look::default()));
+    print::text(&format.show(&checked.report, &content, TextStyle::default()));
     Ok(match checked.report.has_errors() || checked.settings_problem.is_some() {
         true => ExitCode::FAILURE,
         false => ExitCode::SUCCESS,

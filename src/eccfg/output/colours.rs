@@ -4,7 +4,7 @@ use std::io::IsTerminal;
 use std::os::fd::AsFd;
 
 use ecconfigd_base::message::use_color;
-use ecconfigd_validation::Look;
+use ecconfigd_validation::TextStyle;
 use terminal_size::terminal_size_of;
 
 /// The role of a piece of text, which determines its color.
@@ -33,10 +33,10 @@ impl Colours {
     }
 
     /// The color and width settings for diagnostics on this stream.
-    pub fn look(stream: &(impl IsTerminal + AsFd)) -> Look {
+    pub fn look(stream: &(impl IsTerminal + AsFd)) -> TextStyle {
         let width = terminal_size_of(stream).map(|(width, _)| usize::from(width.0));
-        let Look { width: default, .. } = Look::default();
-        Look { is_coloured: Self::on(stream).is_on, width: width.unwrap_or(default) }
+        let TextStyle { width: default, .. } = TextStyle::default();
+        TextStyle { use_color: Self::on(stream).is_on, width: width.unwrap_or(default) }
     }
 
     /// Appends `text` to `painted`. Each line is colored separately, because pagers reset the color at a line break.

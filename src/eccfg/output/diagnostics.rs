@@ -4,7 +4,7 @@ use std::io::stderr;
 
 use ecconfigd_client as client;
 use ecconfigd_momentum::config::Severity;
-use ecconfigd_validation::{Report, human, human_in};
+use ecconfigd_validation::{Report, human, human_styled};
 
 use super::colours::Colours;
 use crate::session::Session;
@@ -18,7 +18,7 @@ pub fn tell_mistakes(session: &Session, comparison: &Comparison<'_>, report: &Re
     }
     let content = |path: &str| comparison.content(path);
     session.told.borrow_mut().push_str(&human(&report, &content));
-    session.output.error_text(&human_in(&report, &content, Colours::look(&stderr())));
+    session.output.error_text(&human_styled(&report, &content, Colours::look(&stderr())));
 }
 
 /// Prints the server's messages about a push, except those already shown. Prints nothing for a push that will be

@@ -1,6 +1,6 @@
 //! A quick test of whether a change might need a mail server restart. Most do not, which avoids reading other files.
 
-use ecconfigd_validation::{self as validation, Examined, Format, examine, examine_size};
+use ecconfigd_validation::{self as validation, FileAnalysis, Format, analyze, analyze_oversized};
 use ecconfigd_worktree::{FileVersion, WorkingCopy, difference};
 use git2::{Oid, Repository};
 
@@ -34,7 +34,7 @@ fn has_changed_options(
     for (path, [old, new]) in difference(repository, [tree(before)?, tree(after)?])? {
         let format = Format::of(&String::from_utf8_lossy(&path));
         let Some(format @ (Format::Configuration | Format::MsgcServer)) = format else { continue };
-        let (old, new) = (examined(repository, old, format)?, examined(repository, new, format)?);
+        let (old, new) = (analysis(repository, old, format)?, analysis(repository, new, format)?);
         if validation::may_need_restart(&old, &new) {
             return Ok(true);
         }
@@ -43,15 +43,17 @@ fn has_changed_options(
 }
 
 /// Parses one side of a changed file. A missing file or a symbolic link has no options.
-fn examined(
+fn analysis(
     repository: &Repository,
     file: Option<FileVersion>,
     format: Format,
-) -> Result<Examined, git2::Error> {
-    let Some(file) = file.filter(|file| !file.is_link()) else { return Ok(Examined::default()) };
+) -> Result<FileAnalysis, git2::Error> {
+    let Some(file) = file.filter(|file| !file.is_link()) else {
+        return Ok(FileAnalysis::default());
+    };
     let (size, _) = repository.odb()?.read_header(file.id)?;
-    match examine_size(format, size) {
-        Some(examined) => Ok(examined),
-        None => Ok(examine(format, repository.find_blob(file.id)?.content())),
+    match analyze_oversized(format, size) {
+        Some(analysis) => Ok(analysis),
+        None => Ok(analyze(format, repository.find_blob(file.id)?.content())),
     }
 }

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use ecconfigd_git::file_history::CommittedFile;
 use ecconfigd_settings::{InvalidSettings, SETTINGS_FILE, Settings};
-use ecconfigd_validation::{Format, Report, RestartNeeded, Site, judge, judge_all, restarts};
+use ecconfigd_validation::{
+    Format, Report, RestartNeeded, Site, restarts, validate_all, validate_change,
+};
 use ecconfigd_worktree::{Checkout, GLOBAL, LocalChange, TreeFiles, WorkingCopy, with_edits};
 use git2::{Oid, Repository};
 
@@ -51,18 +53,18 @@ impl<'r> Comparison<'r> {
         }
         let examinations = Examinations::of(&[&self.before, &self.after])?;
         let site = |files| site(files, &examinations, None);
-        Ok(self.reported(judge(&site(&self.before)?, &site(&self.after)?, policy)))
+        Ok(self.reported(validate_change(&site(&self.before)?, &site(&self.after)?, policy)))
     }
 
     /// Validates all files after the change as if they were new.
     ///
     /// # Errors
     /// [`Error::Worktree`] if a file cannot be read.
-    pub fn judge_all(&self) -> Result<Report, Error> {
+    pub fn validate_all(&self) -> Result<Report, Error> {
         let examinations = Examinations::of(&[&self.after])?;
         let changed = self.changed_settings()?.and_then(Result::ok);
         let policy = changed.as_ref().unwrap_or(&self.settings).validation.of(&self.subcluster);
-        Ok(self.reported(judge_all(&site(&self.after, &examinations, None)?, policy)))
+        Ok(self.reported(validate_all(&site(&self.after, &examinations, None)?, policy)))
     }
 
     /// The changed options that need a restart of a mail server whose search path is `searched`.

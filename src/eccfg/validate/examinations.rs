@@ -7,7 +7,7 @@ use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::{io, thread};
 
-use ecconfigd_validation::{self as validation, Examined, Format, examine};
+use ecconfigd_validation::{self as validation, FileAnalysis, Format, analyze};
 use git2::Oid;
 
 use super::comparison::FilesByPath;
@@ -20,7 +20,7 @@ type Contents = HashMap<(Oid, Format), Vec<u8>>;
 /// Parse results by blob ID, so that identical files are parsed once.
 #[derive(Default)]
 pub struct Examinations {
-    examined: RefCell<HashMap<(Oid, Format), Arc<Examined>>>,
+    analysis: RefCell<HashMap<(Oid, Format), Arc<FileAnalysis>>>,
 }
 
 impl Examinations {
@@ -36,30 +36,30 @@ impl Examinations {
                 entry.insert(file.content()?);
             }
         }
-        Ok(Self { examined: RefCell::new(examine_all(contents)) })
+        Ok(Self { analysis: RefCell::new(examine_all(contents)) })
     }
 }
 
-fn examine_all(contents: Contents) -> HashMap<(Oid, Format), Arc<Examined>> {
+fn examine_all(contents: Contents) -> HashMap<(Oid, Format), Arc<FileAnalysis>> {
     let contents: Vec<_> = contents.into_iter().collect();
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let share = contents.len().div_ceil(cores).max(FILES_OF_THREAD);
     thread::scope(|scope| {
         let examine_share = |share: &[((Oid, Format), Vec<u8>)]| {
-            let examined =
-                share.iter().map(|(key, content)| (*key, examine(key.1, content).into()));
-            examined.collect::<Vec<_>>()
+            let analysis =
+                share.iter().map(|(key, content)| (*key, analyze(key.1, content).into()));
+            analysis.collect::<Vec<_>>()
         };
         let shares = contents.chunks(share);
         let start = |share| {
             (share, thread::Builder::new().spawn_scoped(scope, move || examine_share(share)))
         };
         let threads: Vec<_> = shares.map(start).collect();
-        let examined = threads.into_iter().flat_map(|(share, thread)| match thread {
+        let analysis = threads.into_iter().flat_map(|(share, thread)| match thread {
             Ok(thread) => thread.join().unwrap_or_else(|panic| resume_unwind(panic)),
             Err(_) => examine_share(share),
         });
-        examined.collect()
+        analysis.collect()
     })
 }
 
@@ -80,17 +80,17 @@ impl validation::Files for ExaminedSide<'_> {
         self.searched.is_none_or(|searched| searched.iter().any(|it| it == directory))
     }
 
-    fn examined(&self, path: &str, format: Format) -> io::Result<Arc<Examined>> {
+    fn analysis(&self, path: &str, format: Format) -> io::Result<Arc<FileAnalysis>> {
         // Symbolic links are not validated.
         let Some(file) = self.files.get(path).filter(|file| !file.is_link) else {
             return Ok(Arc::default());
         };
         // An included file is configuration whatever its name, so it may not have been parsed yet.
-        Ok(match self.examinations.examined.borrow_mut().entry((file.id, format)) {
+        Ok(match self.examinations.analysis.borrow_mut().entry((file.id, format)) {
             Entry::Occupied(known) => known.get().clone(),
             Entry::Vacant(new) => {
                 let content = file.content().map_err(io::Error::other)?;
-                new.insert(examine(format, &content).into()).clone()
+                new.insert(analyze(format, &content).into()).clone()
             }
         })
     }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use ecconfigd_momentum::config::Code;
 use ecconfigd_settings::ValidationSettings;
-use ecconfigd_validation::{Examined, Files, Format, Report, Site, examine, judge_all};
+use ecconfigd_validation::{FileAnalysis, Files, Format, Report, Site, analyze, validate_all};
 
 pub use self::changed_options::may_need_restart;
 pub use self::clone::GitClone;
@@ -38,8 +38,8 @@ impl Files for SingleFile<'_> {
         vec![self.path.to_owned()]
     }
 
-    fn examined(&self, _: &str, format: Format) -> io::Result<Arc<Examined>> {
-        Ok(Arc::new(examine(format, self.content)))
+    fn analysis(&self, _: &str, format: Format) -> io::Result<Arc<FileAnalysis>> {
+        Ok(Arc::new(analyze(format, self.content)))
     }
 }
 
@@ -49,7 +49,7 @@ pub fn judge_file(name: &str, content: &[u8]) -> Report {
     let path = if Format::of(base).is_some() { base } else { CONFIGURATION };
     let site = Site::read(&SingleFile { path, content });
     let site = site.expect("the contents are already in memory");
-    let mut report = without_includes(judge_all(&site, &ValidationSettings::default()));
+    let mut report = without_includes(validate_all(&site, &ValidationSettings::default()));
     for found in &mut report.diagnostics {
         name.clone_into(&mut found.file);
     }

@@ -1,7 +1,7 @@
 //! The plan of a rollout.
 
 use ecconfigd_base::glob;
-use ecconfigd_settings::{SETTINGS_FILE, Settings, wave_share};
+use ecconfigd_settings::{SETTINGS_FILE, Settings, wave_percent};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
@@ -45,7 +45,7 @@ impl Plan {
         subcluster: &str,
         request: &PlanRequest,
     ) -> Result<Self, PlanError> {
-        let wave = |word: &String| match wave_share(word) {
+        let wave = |word: &String| match wave_percent(word) {
             Some(share) => Wave::Share(share),
             None => {
                 let group = settings.groups.iter().find(|(name, _)| name == word);

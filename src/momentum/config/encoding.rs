@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use super::diagnostic::{Code, Diagnostic};
 use super::span::Span;
 
-const MAX_PLACES: usize = 10;
+const MAX_ERRORS: usize = 10;
 
 /// Decodes a file as UTF-8. Invalid bytes are replaced and reported.
 pub fn decode(bytes: &[u8]) -> (Cow<'_, str>, Vec<Diagnostic>) {
@@ -31,6 +31,6 @@ pub fn decode(bytes: &[u8]) -> (Cow<'_, str>, Vec<Diagnostic>) {
             ));
         }
     }
-    diagnostics.truncate(MAX_PLACES);
+    diagnostics.truncate(MAX_ERRORS);
     (Cow::Owned(text), diagnostics)
 }

@@ -5,7 +5,7 @@ use super::span::Span;
 use super::token::{Kind, TYPOGRAPHIC, Token};
 
 /// Maximum number of lexer errors reported per file.
-const MAX_MISTAKES: usize = 50;
+const MAX_ERRORS: usize = 50;
 
 /// Whether to use line breaks and indentation as evidence of the author's intent. They are insignificant in a valid
 /// file, but help to locate a missing quotation mark or bracket in an invalid one.
@@ -24,7 +24,7 @@ pub(crate) fn tokens(text: &str, layout: LexerLayout) -> (Vec<Token>, Vec<Diagno
         indent: indent(text),
         starts_line: true,
         is_in_conflict: false,
-        invisible_in: None,
+        last_invisible_line: None,
         layout,
         tokens: Vec::with_capacity(text.len() / 4 + 1),
         diagnostics: Vec::new(),
@@ -45,7 +45,7 @@ struct Lexer<'t> {
     /// Whether the lexer is inside a merge conflict that it has already reported.
     is_in_conflict: bool,
     /// The last line on which an invisible character was reported.
-    invisible_in: Option<u32>,
+    last_invisible_line: Option<u32>,
     layout: LexerLayout,
     tokens: Vec<Token>,
     diagnostics: Vec<Diagnostic>,
@@ -79,11 +79,11 @@ impl<'t> Lexer<'t> {
         let Self { line, indent: columns, starts_line, .. } = *self;
         self.tokens.push(Token { kind, span, line, indent: columns, starts_line });
         self.at = span.end;
-        let taken = &self.text[span.start..span.end];
+        let consumed = &self.text[span.start..span.end];
         let may_have_lines = matches!(kind, Kind::Blank | Kind::Quoted);
-        match may_have_lines.then(|| taken.rfind('\n')).flatten() {
+        match may_have_lines.then(|| consumed.rfind('\n')).flatten() {
             Some(last) => {
-                self.line += taken.bytes().filter(|&byte| byte == b'\n').count() as u32;
+                self.line += consumed.bytes().filter(|&byte| byte == b'\n').count() as u32;
                 self.indent = indent(&self.text[span.start + last + 1..]);
                 self.starts_line = kind == Kind::Blank;
             }
@@ -93,7 +93,7 @@ impl<'t> Lexer<'t> {
 
     /// Reports an error that spans the next `length` bytes.
     fn report(&mut self, length: usize, code: Code, message: &str, help: impl Into<String>) {
-        if self.diagnostics.len() == MAX_MISTAKES {
+        if self.diagnostics.len() == MAX_ERRORS {
             return;
         }
         let span = Span { start: self.at, end: self.at + length };
@@ -141,14 +141,16 @@ impl<'t> Lexer<'t> {
     fn quoted(&mut self, quote: char) {
         let inner = &self.rest()[1..];
         match inner.find(quote) {
-            Some(end) if !self.is_doubtful(inner, end) => self.push(Kind::Quoted, end + 2),
+            Some(end) if !self.is_likely_unterminated(inner, end) => {
+                self.push(Kind::Quoted, end + 2)
+            }
             _ => self.unclosed_quote(quote, &inner[..line_length(inner)]),
         }
     }
 
     /// Whether a string that ends at `end` spans several lines, and its closing quotation mark looks more like the
     /// opening one of the next string.
-    fn is_doubtful(&self, inner: &str, end: usize) -> bool {
+    fn is_likely_unterminated(&self, inner: &str, end: usize) -> bool {
         if self.layout == LexerLayout::Ignored {
             return false;
         }
@@ -157,8 +159,8 @@ impl<'t> Lexer<'t> {
         let opens_value = before.ends_with(['=', '(', '[']);
         let is_name = !before.is_empty()
             && before.trim_ascii_start().chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-        let is_glued = inner[end + 1..].starts_with(|c: char| c.is_alphanumeric() || c == '/');
-        opens_value || is_name || is_glued
+        let is_adjacent = inner[end + 1..].starts_with(|c: char| c.is_alphanumeric() || c == '/');
+        opens_value || is_name || is_adjacent
     }
 
     fn unclosed_quote(&mut self, quote: char, line: &str) {
@@ -214,13 +216,13 @@ impl<'t> Lexer<'t> {
         let visible = rest.trim_start_matches(is_invisible);
         let length = rest.len() - visible.len();
         // Include the next character in the span, because a caret under a zero-width one would be invisible.
-        let beside = visible.chars().next().filter(|c| !c.is_ascii_whitespace());
-        let shown = length + beside.map_or(0, char::len_utf8);
+        let following = visible.chars().next().filter(|c| !c.is_ascii_whitespace());
+        let shown = length + following.map_or(0, char::len_utf8);
         if self.at == 0 && rest.starts_with('\u{feff}') {
             let message =
                 "file starts with a byte order mark, which becomes part of the first name";
             self.report(shown, Code::ByteOrderMark, message, "save the file as UTF-8 without BOM");
-        } else if self.invisible_in.replace(self.line) != Some(self.line) {
+        } else if self.last_invisible_line.replace(self.line) != Some(self.line) {
             let code = rest.chars().next().map_or(0, u32::from);
             let message = format!("invisible character U+{code:04X} is not treated as whitespace");
             self.report(

@@ -17,8 +17,8 @@ pub fn from_mbus(bytes: &[u8]) -> Result<Vec<Peer>, PeersError> {
 /// # Errors
 /// The first error in the file.
 pub fn read(text: &str) -> Result<Vec<Peer>, Diagnostic> {
-    let (tokens, unreadable) = tokens(text, LexerLayout::Ignored);
-    if let Some(error) = unreadable.into_iter().next() {
+    let (tokens, decode_errors) = tokens(text, LexerLayout::Ignored);
+    if let Some(error) = decode_errors.into_iter().next() {
         return Err(error);
     }
     let mut tokens = tokens.into_iter().filter(|token| token.kind != Kind::Blank).peekable();
@@ -105,8 +105,10 @@ mod tests {
             unclosed
                 .starts_with("mbus.conf, line 1, column 1: Spread_Segment is missing its closing")
         );
-        let alone = message("Spread_Segment 10.0.0.255:4803 {\n a\n b 10.0.0.2\n}");
-        assert!(alone.starts_with("mbus.conf, line 2, column 2: missing address after \"a\""));
+        let without_address = message("Spread_Segment 10.0.0.255:4803 {\n a\n b 10.0.0.2\n}");
+        assert!(
+            without_address.starts_with("mbus.conf, line 2, column 2: missing address after \"a\"")
+        );
         let address = message("Spread_Segment 10.0.0.255:4803 {\n a 10/8\n}");
         assert!(
             address

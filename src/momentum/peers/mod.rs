@@ -25,12 +25,12 @@ pub struct Peer {
 
 /// An error in the list of peers.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{file}, {fault}")]
+#[error("{file}, {error}")]
 pub struct PeersError {
     /// The name of the file: `msgc_server.conf` or `mbus.conf`.
     pub file: &'static str,
     /// The error and its position.
-    pub fault: ParseError,
+    pub error: ParseError,
 }
 
 /// Parses the peers from `msgc_server.conf`, or from the older `mbus.conf` if the former does not exist.
@@ -54,9 +54,9 @@ fn read_file(
     bytes: &[u8],
     read: impl Fn(&str) -> Result<Vec<Peer>, Diagnostic>,
 ) -> Result<Vec<Peer>, PeersError> {
-    let (text, unreadable) = decode(bytes);
-    let peers = unreadable.into_iter().next().map_or_else(|| read(&text), Err);
-    peers.map_err(|error| PeersError { file, fault: ParseError::new(&error, &text) })
+    let (text, decode_errors) = decode(bytes);
+    let peers = decode_errors.into_iter().next().map_or_else(|| read(&text), Err);
+    peers.map_err(|error| PeersError { file, error: ParseError::new(&error, &text) })
 }
 
 fn invalid(span: Span, message: impl Into<String>) -> Diagnostic {

@@ -30,15 +30,15 @@ pub fn read(text: &str) -> Result<Vec<Peer>, Diagnostic> {
 }
 
 fn add_all(option: &Assignment<'_>, peers: &mut Peers) -> Result<(), Diagnostic> {
-    let wrong = |place: &Assignment<'_>| {
+    let malformed = |place: &Assignment<'_>| {
         invalid(place.name.span, "expected `peers = [ NAME = \"ADDRESS\" ... ]`")
     };
     let Value::Dictionary(entries, _) = &option.value else {
-        return Err(wrong(option));
+        return Err(malformed(option));
     };
     for entry in entries {
         let Value::Text(address) = &entry.value else {
-            return Err(wrong(entry));
+            return Err(malformed(entry));
         };
         peers.add(entry.name.span, entry.name.text, address.text)?;
     }

@@ -3,7 +3,7 @@
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_settings::{SETTINGS_NAME, Settings, SettingsProblem, ValidationSettings};
-use ecconfigd_validation::{Files, Format, Report, Site, judge, may_need_restart};
+use ecconfigd_validation::{Files, Format, Report, Site, may_need_restart, validate_change};
 use git2::Repository;
 
 use super::Findings;
@@ -122,7 +122,7 @@ impl LiveChange<'_> {
         let before = self.store.checks.last_site.get([Some(old), global], || list(old))?;
         let files = list(new)?;
         let after = self.store.checks.last_site.read([Some(new), global], &files)?;
-        Ok(Findings::new(&judge(&before, &after, policy), &files))
+        Ok(Findings::new(&validate_change(&before, &after, policy), &files))
     }
 
     /// Validates only the changed files, if the change cannot affect any others. Most changes qualify, and there may be
@@ -137,14 +137,14 @@ impl LiveChange<'_> {
         if paths.len() > MAX_ALONE {
             return Ok(None);
         }
-        let examined = &self.store.checks.examined_files;
-        let [before, after] = [old, new].map(|own| SiteFiles::only(own, &paths, examined));
+        let analysis = &self.store.checks.examined_files;
+        let [before, after] = [old, new].map(|own| SiteFiles::only(own, &paths, analysis));
         let (Some(before), Some(after)) = (before?, after?) else { return Ok(None) };
         for path in &paths {
             let Some(format) = Format::of(path) else { return Ok(None) };
-            let [was, is] = [&before, &after].map(|files| files.examined(path, format));
+            let [was, is] = [&before, &after].map(|files| files.analysis(path, format));
             let (was, is) = (was?, is?);
-            if !is.is_same_for_others(&was) || may_need_restart(&was, &is) {
+            if !is.has_same_interface(&was) || may_need_restart(&was, &is) {
                 return Ok(None);
             }
         }
@@ -158,8 +158,8 @@ impl LiveChange<'_> {
         old: RevisionTree<'_>,
         new: RevisionTree<'_>,
     ) -> Result<Findings, Error> {
-        let examined = &self.store.checks.examined_files;
-        let site = |global| SiteFiles::list(None, Some(global), examined);
+        let analysis = &self.store.checks.examined_files;
+        let site = |global| SiteFiles::list(None, Some(global), analysis);
         let (before, after) = (site(old)?, site(new)?);
         let policy = self.settings.validation.of(GLOBAL);
         let mut findings = Findings::new(&compare(&before, &after, policy)?, &after);
@@ -172,7 +172,7 @@ impl LiveChange<'_> {
             let policy = self.settings.validation.of(name.as_str());
             subcluster.read(|repository| {
                 let own = RevisionTree::of(repository, head.commit)?;
-                let site = |global| SiteFiles::list(Some(own), Some(global), examined);
+                let site = |global| SiteFiles::list(Some(own), Some(global), analysis);
                 let (before, after) = (site(old)?, site(new)?);
                 let mut report = compare(&before, &after, policy)?;
                 report.diagnostics.retain(|found| !found.file.starts_with("global/"));
@@ -202,5 +202,5 @@ fn compare(
     after: &SiteFiles<'_>,
     policy: &ValidationSettings,
 ) -> Result<Report, Error> {
-    Ok(judge(&Site::read(before)?, &Site::read(after)?, policy))
+    Ok(validate_change(&Site::read(before)?, &Site::read(after)?, policy))
 }

@@ -21,7 +21,7 @@ pub use whole_subcluster::{WholeReport, check_made, check_new};
 use std::sync::Arc;
 
 use ecconfigd_base::bounded_cache::BoundedCache;
-use ecconfigd_validation::{Examined, Format, Site, examine, examine_size};
+use ecconfigd_validation::{FileAnalysis, Format, Site, analyze, analyze_oversized};
 use git2::{Oid, Repository};
 use parking_lot::Mutex;
 
@@ -47,7 +47,7 @@ type FileKey = (Format, Oid);
 
 /// Caches per-file results by content. A change leaves most files untouched, and many subclusters share files.
 pub(crate) struct ExaminedFiles {
-    kept: BoundedCache<FileKey, Arc<Examined>>,
+    kept: BoundedCache<FileKey, Arc<FileAnalysis>>,
     /// Held while a file is parsed, to limit peak memory use.
     one_at_a_time: Mutex<()>,
 }
@@ -64,21 +64,21 @@ impl ExaminedFiles {
         format: Format,
         repository: &Repository,
         blob: Oid,
-    ) -> Result<Arc<Examined>, Error> {
-        if let Some(examined) = self.kept.get(&(format, blob)) {
-            return Ok(examined);
+    ) -> Result<Arc<FileAnalysis>, Error> {
+        if let Some(analysis) = self.kept.get(&(format, blob)) {
+            return Ok(analysis);
         }
         let odb = repository.odb()?;
-        let examined = match examine_size(format, odb.read_header(blob)?.0) {
+        let analysis = match analyze_oversized(format, odb.read_header(blob)?.0) {
             Some(too_large) => too_large,
             None => {
                 let _one_at_a_time = self.one_at_a_time.lock();
-                examine(format, odb.read(blob)?.data())
+                analyze(format, odb.read(blob)?.data())
             }
         };
-        let (bytes, examined) = (OVERHEAD + examined.size(), Arc::new(examined));
-        self.kept.insert((format, blob), examined.clone(), bytes);
-        Ok(examined)
+        let (bytes, analysis) = (OVERHEAD + analysis.size(), Arc::new(analysis));
+        self.kept.insert((format, blob), analysis.clone(), bytes);
+        Ok(analysis)
     }
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_validation::{Examined, Files, Format};
+use ecconfigd_validation::{FileAnalysis, Files, Format};
 use git2::{ObjectType, Oid, Repository, Tree};
 
 use super::ExaminedFiles;
@@ -53,7 +53,7 @@ pub(super) fn with_global<T>(
 /// The files by their paths in the working copy.
 pub(super) struct SiteFiles<'a> {
     files: BTreeMap<String, File<'a>>,
-    examined: &'a ExaminedFiles,
+    analysis: &'a ExaminedFiles,
     /// The total size of the results requested so far, in bytes.
     size: Cell<usize>,
 }
@@ -72,9 +72,9 @@ impl<'a> SiteFiles<'a> {
     pub(super) fn list(
         own: Option<RevisionTree<'a>>,
         global: Option<RevisionTree<'a>>,
-        examined: &'a ExaminedFiles,
+        analysis: &'a ExaminedFiles,
     ) -> Result<Self, Error> {
-        let mut site = Self { files: BTreeMap::new(), examined, size: Cell::default() };
+        let mut site = Self { files: BTreeMap::new(), analysis, size: Cell::default() };
         for (part, dir) in [(own, String::new()), (global, format!("{GLOBAL}/"))] {
             if let Some(RevisionTree { repository, tree: Some(tree) }) = part {
                 site.add(repository, &repository.find_tree(tree)?, &dir, MAX_DEPTH)?;
@@ -87,9 +87,9 @@ impl<'a> SiteFiles<'a> {
     pub(super) fn only(
         RevisionTree { repository, tree }: RevisionTree<'a>,
         paths: &[String],
-        examined: &'a ExaminedFiles,
+        analysis: &'a ExaminedFiles,
     ) -> Result<Option<Self>, Error> {
-        let mut site = Self { files: BTreeMap::new(), examined, size: Cell::default() };
+        let mut site = Self { files: BTreeMap::new(), analysis, size: Cell::default() };
         let Some(tree) = tree else { return Ok(None) };
         let tree = repository.find_tree(tree)?;
         for path in paths {
@@ -148,13 +148,13 @@ impl Files for SiteFiles<'_> {
         self.files.keys().cloned().collect()
     }
 
-    fn examined(&self, path: &str, format: Format) -> io::Result<Arc<Examined>> {
+    fn analysis(&self, path: &str, format: Format) -> io::Result<Arc<FileAnalysis>> {
         match self.files.get(path) {
             Some(File { repository, blob: Some(blob) }) => {
-                let examined = self.examined.get(format, repository, *blob);
-                let examined = examined.map_err(io::Error::other)?;
-                self.size.update(|size| size + examined.size());
-                Ok(examined)
+                let analysis = self.analysis.get(format, repository, *blob);
+                let analysis = analysis.map_err(io::Error::other)?;
+                self.size.update(|size| size + analysis.size());
+                Ok(analysis)
             }
             _ => Ok(Arc::default()),
         }

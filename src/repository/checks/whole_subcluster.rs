@@ -7,7 +7,7 @@ use ecconfigd_git::libgit2;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_settings::SettingsProblem;
-use ecconfigd_validation::{Report, Site, judge_all};
+use ecconfigd_validation::{Report, Site, validate_all};
 use git2::{ErrorCode, Repository};
 
 use super::site_files::{RevisionTree, SiteFiles, with_global};
@@ -49,9 +49,10 @@ impl WholeReport {
         let active = global.as_ref().map(|it| settings_at(it, ref_on_disk(it, BOOT)?));
         let active = active.transpose()?.unwrap_or_default();
         let own = (name.as_str() != GLOBAL).then(|| live(&own)).transpose()?;
-        let examined = ExaminedFiles::default();
-        let files = SiteFiles::list(own, global.as_ref().map(live).transpose()?, &examined)?;
-        let report = judge_all(&Site::read(&files)?, active.settings.validation.of(name.as_str()));
+        let analysis = ExaminedFiles::default();
+        let files = SiteFiles::list(own, global.as_ref().map(live).transpose()?, &analysis)?;
+        let report =
+            validate_all(&Site::read(&files)?, active.settings.validation.of(name.as_str()));
         let paths = report.diagnostics.iter().map(|found| found.file.clone());
         let contents = paths.filter_map(|path| Some((path.clone(), files.content(&path)?)));
         Ok(Self { contents: contents.collect(), report, settings_problem: active.problem })
@@ -85,7 +86,7 @@ pub fn check_new(
             GLOBAL => SiteFiles::list(None, Some(own), &store.checks.examined_files)?,
             _ => SiteFiles::list(Some(own), global, &store.checks.examined_files)?,
         };
-        Ok(Findings::new(&judge_all(&Site::read(&files)?, policy), &files))
+        Ok(Findings::new(&validate_all(&Site::read(&files)?, policy), &files))
     })
 }
 

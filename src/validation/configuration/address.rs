@@ -4,13 +4,13 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 
 use ecconfigd_momentum::config::{Assignment, Code, Diagnostic, Value, Word};
 
-use crate::options::{Fact, OptionScope};
+use crate::options::{OptionScope, OptionSpec};
 
 /// Options whose values are addresses and networks.
 const NETWORKS: [&str; 3] = ["relay_hosts", "prohibited_hosts", "skip_hosts"];
 
 /// Checks the addresses in an option's value.
-pub(super) fn option(option: &Assignment<'_>, known: &[Fact]) -> Option<Diagnostic> {
+pub(super) fn option(option: &Assignment<'_>, known: &[OptionSpec]) -> Option<Diagnostic> {
     if !NETWORKS.contains(&known.first()?.name) {
         return None;
     }
@@ -41,7 +41,7 @@ fn invalid(word: Word<'_>, message: &str, help: &str) -> Option<Diagnostic> {
 fn network(word: Word<'_>) -> Option<Diagnostic> {
     let (address, length) = word.text.split_once('/').unwrap_or((word.text, "0"));
     let has_only =
-        |is_right: fn(char) -> bool| !address.is_empty() && address.chars().all(is_right);
+        |is_valid: fn(char) -> bool| !address.is_empty() && address.chars().all(is_valid);
     let max_length = if has_only(|c| c.is_ascii_digit() || c == '.') {
         (is_ipv4_prefix(address)).then_some(32)
     } else if has_only(|c| c.is_ascii_hexdigit() || ":.".contains(c)) && address.contains(':') {
@@ -82,11 +82,11 @@ fn listener(word: Word<'_>) -> Option<Diagnostic> {
         return invalid(word, "invalid port", "use a port number from 1 to 65535");
     }
     let is_number = |text: &str| text.chars().all(|c| c.is_ascii_digit() || c == '.');
-    let is_right = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+    let is_valid = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
         Some(inner) => inner == "*" || inner.parse::<Ipv6Addr>().is_ok(),
         None if host.is_empty() => true,
         None if is_number(host) => host.parse::<Ipv4Addr>().is_ok(),
         None => !host.contains([':', '[', ']']),
     };
-    if is_right { None } else { invalid(word, "invalid listen address", FORM) }
+    if is_valid { None } else { invalid(word, "invalid listen address", FORM) }
 }

@@ -6,13 +6,13 @@ use std::collections::hash_map::Entry;
 use ecconfigd_momentum::config::{Assignment, Code, Diagnostic};
 
 use super::hash_of;
-use crate::options::{Fact, Form};
+use crate::options::{OptionSpec, ValueType};
 
 /// The options seen so far.
 #[derive(Default)]
 pub(super) struct SeenOptions<'t> {
     /// Keyed by the stanza path and the option. One stanza can be split into several blocks.
-    first: HashMap<(u64, *const Fact), (usize, &'t Assignment<'t>)>,
+    first: HashMap<(u64, *const OptionSpec), (usize, &'t Assignment<'t>)>,
     stanzas: usize,
 }
 
@@ -29,10 +29,10 @@ impl<'t> SeenOptions<'t> {
         path: u64,
         stanza: usize,
         option: &'t Assignment<'t>,
-        known: &'static [Fact],
+        known: &'static [OptionSpec],
     ) -> Option<Diagnostic> {
-        let fact = known.iter().find(|fact| fact.is_core() && has_one_value(fact))?;
-        let (first_stanza, first) = match self.first.entry((path, std::ptr::from_ref(fact))) {
+        let spec = known.iter().find(|spec| spec.is_core() && has_one_value(spec))?;
+        let (first_stanza, first) = match self.first.entry((path, std::ptr::from_ref(spec))) {
             Entry::Vacant(place) => {
                 place.insert((stanza, option));
                 return None;
@@ -57,6 +57,9 @@ impl<'t> SeenOptions<'t> {
     }
 }
 
-fn has_one_value(fact: &Fact) -> bool {
-    !matches!(fact.form, Form::List | Form::Dictionary | Form::Stanza | Form::Unknown)
+fn has_one_value(spec: &OptionSpec) -> bool {
+    !matches!(
+        spec.value_type,
+        ValueType::List | ValueType::Dictionary | ValueType::Stanza | ValueType::Unknown
+    )
 }

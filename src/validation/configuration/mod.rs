@@ -18,13 +18,15 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use ecconfigd_momentum::config::{self, Assignment, Diagnostic, Stanza, Statement, Value, Word};
 pub(super) use name::wrong_scope;
-pub(super) use outline::{Fault, Outline, OutlineInclude, Place, Reference, Restart, TopLevel};
+pub(super) use outline::{
+    Outline, OutlineInclude, Reference, Restart, StatementProblem, StatementScope, TopLevel,
+};
 
 use self::duplicates::SeenOptions;
-use super::options::{Fact, OptionScope, facts};
+use super::options::{OptionScope, OptionSpec, specs};
 
 /// Maximum number of problems reported per file, which bounds the cost of a hostile one.
-const MAX_FAULTS: usize = 100;
+const MAX_PROBLEMS: usize = 100;
 
 /// Maximum number of unknown names per file for which a suggestion is computed.
 const MAX_COMPARED_NAMES: usize = 300;
@@ -38,7 +40,7 @@ pub(super) fn outline<'t>(text: &'t str, scope: &'t config::Scope<'t>) -> Outlin
         outline: Outline::default(),
         settings: SeenOptions::default(),
     };
-    reader.scope(scope, Parent { place: Place::TopLevel, path: 0, needs_restart: false });
+    reader.scope(scope, Parent { place: StatementScope::TopLevel, path: 0, needs_restart: false });
     reader.outline
 }
 
@@ -54,7 +56,7 @@ struct Reader<'t> {
 /// The context of a statement.
 #[derive(Clone, Copy)]
 struct Parent {
-    place: Place,
+    place: StatementScope,
     /// A hash of the names and arguments of all enclosing stanzas.
     path: u64,
     /// Whether every change inside it requires a mail server restart.
@@ -78,13 +80,13 @@ impl<'t> Reader<'t> {
     }
 
     fn option(&mut self, option: &'t Assignment<'t>, parent: Parent, stanza: usize) {
-        let (name, known) = (option.name, facts(option.name.text));
+        let (name, known) = (option.name, specs(option.name.text));
         self.name(name, Some(&option.value), known, parent.place);
         if parent.place.is_core() {
-            self.fault(name, address::option(option, known));
+            self.problem(name, address::option(option, known));
             let repeated = self.settings.add(parent.path, stanza, option, known);
-            self.fault(name, repeated);
-            self.outline.refer(option, known);
+            self.problem(name, repeated);
+            self.outline.add_reference(option, known);
         }
         if parent.needs_restart || parent.place.needs_restart(known) {
             self.restart(name, parent, hash_of(&option.value));
@@ -92,11 +94,11 @@ impl<'t> Reader<'t> {
     }
 
     fn stanza(&mut self, stanza: &'t Stanza<'t>, parent: Parent) {
-        let (name, known) = (stanza.name, facts(stanza.name.text));
+        let (name, known) = (stanza.name, specs(stanza.name.text));
         self.name(name, None, known, parent.place);
         let place = parent.place.of_stanza(OptionScope::named(name.text), known);
-        if let (Place::Stanza(scope), Some(argument)) = (place, stanza.argument) {
-            self.fault(name, address::argument(scope, argument));
+        if let (StatementScope::Stanza(scope), Some(argument)) = (place, stanza.argument) {
+            self.problem(name, address::argument(scope, argument));
             self.outline.define(scope, argument.text);
         }
         let argument = stanza.argument.map(|argument| argument.text.to_ascii_lowercase());
@@ -114,32 +116,34 @@ impl<'t> Reader<'t> {
         &mut self,
         name: Word<'_>,
         value: Option<&Value<'_>>,
-        known: &'static [Fact],
-        place: Place,
+        known: &'static [OptionSpec],
+        place: StatementScope,
     ) {
-        let is_full = self.outline.faults.len() + self.outline.top_level_faults >= MAX_FAULTS;
+        let is_full = self.outline.problems.len() + self.outline.top_level_problems >= MAX_PROBLEMS;
         self.unknown_names += usize::from(known.is_empty());
         let is_full = is_full || self.unknown_names > MAX_COMPARED_NAMES;
         match place {
             _ if is_full && known.is_empty() => {}
-            Place::Unknown => {}
-            Place::Stanza(scope) => self.fault(name, name::in_stanza(name, value, known, scope)),
-            Place::TopLevel => {
-                let fault = name::anywhere(name, value, known).map(Box::new);
-                self.outline.top_level_faults += usize::from(fault.is_some());
-                if fault.is_some() || known.iter().any(Fact::is_core) {
+            StatementScope::Unknown => {}
+            StatementScope::Stanza(scope) => {
+                self.problem(name, name::in_stanza(name, value, known, scope))
+            }
+            StatementScope::TopLevel => {
+                let problem = name::anywhere(name, value, known).map(Box::new);
+                self.outline.top_level_problems += usize::from(problem.is_some());
+                if problem.is_some() || known.iter().any(OptionSpec::is_core) {
                     let (name, span) = (name.text.into(), name.span);
-                    self.outline.top_level.push(TopLevel { name, span, known, fault });
+                    self.outline.top_level.push(TopLevel { name, span, known, problem });
                 }
             }
         }
     }
 
-    fn fault(&mut self, name: Word<'_>, fault: Option<Diagnostic>) {
-        if let Some(diagnostic) = fault
-            && self.outline.faults.len() < MAX_FAULTS
+    fn problem(&mut self, name: Word<'_>, problem: Option<Diagnostic>) {
+        if let Some(diagnostic) = problem
+            && self.outline.problems.len() < MAX_PROBLEMS
         {
-            self.outline.faults.push(Fault { name: name.text.into(), diagnostic });
+            self.outline.problems.push(StatementProblem { name: name.text.into(), diagnostic });
         }
     }
 

@@ -3,7 +3,7 @@
 use ecconfigd_momentum::config::{Code, Diagnostic, Span, Value, Word};
 
 use super::value;
-use crate::options::{Fact, OptionScope, similar, similar_fact, spelled_like};
+use crate::options::{OptionScope, OptionSpec, match_case, similar, similar_option};
 
 /// Options that every module accepts.
 const COMMON_TO_MODULES: [&str; 2] = ["enabled", "debug_level"];
@@ -14,11 +14,11 @@ const COMMON_TO_MODULES: [&str; 2] = ["enabled", "debug_level"];
 pub(super) fn in_stanza(
     name: Word<'_>,
     value: Option<&Value<'_>>,
-    known: &'static [Fact],
+    known: &'static [OptionSpec],
     scope: OptionScope,
 ) -> Option<Diagnostic> {
-    if let Some(fact) = known.iter().find(|fact| fact.scopes.contains(&scope)) {
-        return if scope.is_core() { value::check(name, value, fact) } else { None };
+    if let Some(spec) = known.iter().find(|spec| spec.scopes.contains(&scope)) {
+        return if scope.is_core() { value::check(name, value, spec) } else { None };
     }
     if !known.is_empty() {
         return if scope.is_core() {
@@ -30,11 +30,11 @@ pub(super) fn in_stanza(
     if COMMON_TO_MODULES.iter().any(|common| name.is(common)) {
         return None;
     }
-    let here = similar_fact(name.text, |fact| fact.scopes.contains(&scope));
+    let here = similar_option(name.text, |spec| spec.scopes.contains(&scope));
     let common = || similar(name.text, COMMON_TO_MODULES);
-    let core = || similar_fact(name.text, |fact| scope.is_core() && fact.is_core());
-    let meant = here.or_else(common).or_else(core)?;
-    Some(unknown(name, value, meant))
+    let core = || similar_option(name.text, |spec| scope.is_core() && spec.is_core());
+    let suggestion = here.or_else(common).or_else(core)?;
+    Some(unknown(name, value, suggestion))
 }
 
 /// Finds a problem that a statement has in every core scope that allows it. The flag is true if the problem also
@@ -42,23 +42,23 @@ pub(super) fn in_stanza(
 pub(super) fn anywhere(
     name: Word<'_>,
     value: Option<&Value<'_>>,
-    known: &'static [Fact],
+    known: &'static [OptionSpec],
 ) -> Option<(Diagnostic, bool)> {
     if known.is_empty() {
         let is_possible =
-            |fact: &Fact| fact.is_core() || fact.scopes.contains(&OptionScope::Global);
-        return Some((unknown(name, value, similar_fact(name.text, is_possible)?), true));
+            |spec: &OptionSpec| spec.is_core() || spec.scopes.contains(&OptionScope::Global);
+        return Some((unknown(name, value, similar_option(name.text, is_possible)?), true));
     }
-    let core = known.iter().filter(|fact| fact.is_core());
-    let mut faults = core.clone().map(|fact| value::check(name, value, fact));
-    let first = faults.next()??;
-    faults.all(|fault| fault.is_some()).then_some((first, core.count() == known.len()))
+    let core = known.iter().filter(|spec| spec.is_core());
+    let mut problems = core.clone().map(|spec| value::check(name, value, spec));
+    let first = problems.next()??;
+    problems.all(|problem| problem.is_some()).then_some((first, core.count() == known.len()))
 }
 
-fn unknown(name: Word<'_>, value: Option<&Value<'_>>, meant: &str) -> Diagnostic {
+fn unknown(name: Word<'_>, value: Option<&Value<'_>>, suggestion: &str) -> Diagnostic {
     let kind = if value.is_some() { "option" } else { "stanza" };
     let message = format!("unknown {kind} {:?}", name.text);
-    let help = format!("did you mean {}?", spelled_like(name.text, meant));
+    let help = format!("did you mean {}?", match_case(name.text, suggestion));
     Diagnostic::warning(name.span, Code::UnknownOption, message).with_help(help)
 }
 
@@ -67,28 +67,29 @@ fn unknown(name: Word<'_>, value: Option<&Value<'_>>, meant: &str) -> Diagnostic
 pub(crate) fn wrong_scope(
     name: &str,
     span: Span,
-    known: &[Fact],
+    known: &[OptionSpec],
     scopes: &[OptionScope],
     is_included: bool,
 ) -> Option<Diagnostic> {
-    let core: Vec<&Fact> = known.iter().filter(|fact| fact.is_core()).collect();
-    let is_right = |fact: &Fact| scopes.iter().any(|scope| fact.scopes.contains(scope));
-    if core.is_empty() || core.iter().any(|fact| fact.is_example) || known.iter().any(is_right) {
+    let core: Vec<&OptionSpec> = known.iter().filter(|spec| spec.is_core()).collect();
+    let is_valid = |spec: &OptionSpec| scopes.iter().any(|scope| spec.scopes.contains(scope));
+    if core.is_empty() || core.iter().any(|spec| spec.is_example) || known.iter().any(is_valid) {
         return None;
     }
     let mut place = describe_scopes(scopes.iter().copied());
     if is_included && scopes != [OptionScope::Global] {
         place.push_str(", where this file is included");
     }
-    let right = core.iter().flat_map(|fact| fact.scopes).copied().filter(|scope| scope.is_core());
+    let valid_scopes =
+        core.iter().flat_map(|spec| spec.scopes).copied().filter(|scope| scope.is_core());
     let message = format!("{name} has no effect {place}");
-    let help = format!("it is only valid {}", describe_scopes(right));
+    let help = format!("it is only valid {}", describe_scopes(valid_scopes));
     Some(Diagnostic::warning(span, Code::WrongScope, message).with_help(help))
 }
 
-fn describe_scopes(right: impl Iterator<Item = OptionScope>) -> String {
+fn describe_scopes(valid_scopes: impl Iterator<Item = OptionScope>) -> String {
     let (global, stanzas): (Vec<_>, Vec<_>) =
-        right.partition(|scope| *scope == OptionScope::Global);
+        valid_scopes.partition(|scope| *scope == OptionScope::Global);
     match (global.is_empty(), stanzas.is_empty()) {
         (false, true) => "at the top level".to_owned(),
         (false, false) => format!("at the top level or in {}", listed(stanzas.into_iter())),

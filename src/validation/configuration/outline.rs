@@ -2,16 +2,16 @@
 
 use ecconfigd_momentum::config::{Assignment, Diagnostic, Span, Value};
 
-use crate::options::{Fact, OptionScope};
+use crate::options::{OptionScope, OptionSpec};
 
 /// The parts of a file that affect other files or depend on them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Outline {
     /// Problems that apply regardless of where the file is included.
-    pub faults: Vec<Fault>,
+    pub problems: Vec<StatementProblem>,
     /// The statements outside any stanza.
     pub top_level: Vec<TopLevel>,
-    pub(super) top_level_faults: usize,
+    pub(super) top_level_problems: usize,
     pub includes: Vec<OutlineInclude>,
     /// The stanzas that options can refer to, with their arguments.
     pub defined: Vec<(OptionScope, Box<str>)>,
@@ -21,7 +21,7 @@ pub(crate) struct Outline {
 
 /// A problem in a statement. `allow_unknown` can suppress it by the statement's name.
 #[derive(Clone, Debug)]
-pub(crate) struct Fault {
+pub(crate) struct StatementProblem {
     pub name: Box<str>,
     pub diagnostic: Diagnostic,
 }
@@ -31,16 +31,16 @@ pub(crate) struct Fault {
 pub(crate) struct TopLevel {
     pub name: Box<str>,
     pub span: Span,
-    pub known: &'static [Fact],
+    pub known: &'static [OptionSpec],
     /// A problem that it has in every core scope, and whether that also applies in module scopes.
-    pub fault: Option<Box<(Diagnostic, bool)>>,
+    pub problem: Option<Box<(Diagnostic, bool)>>,
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct OutlineInclude {
     pub path: Box<str>,
     pub span: Span,
-    pub place: Place,
+    pub place: StatementScope,
 }
 
 /// A reference to a stanza that some file must define.
@@ -56,7 +56,7 @@ pub(crate) struct Reference {
 #[derive(Clone, Debug)]
 pub(crate) struct Restart {
     pub name: Box<str>,
-    pub place: Place,
+    pub place: StatementScope,
     /// A hash of the option's name and enclosing stanzas.
     pub option: u64,
     /// A hash of the value.
@@ -67,7 +67,7 @@ pub(crate) struct Restart {
 
 /// The scope of a statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) enum Place {
+pub(crate) enum StatementScope {
     /// Inherited from the statements that include the file.
     TopLevel,
     Stanza(OptionScope),
@@ -90,8 +90,8 @@ const REFERENCES: [(&str, &[OptionScope]); 7] = [
 const BUILT_IN: [&str; 2] = ["IO", "CPU"];
 
 /// Whether an option with this name refers to a stanza.
-pub(super) fn is_reference(fact: &Fact) -> bool {
-    REFERENCES.iter().any(|(name, _)| *name == fact.name)
+pub(super) fn is_reference(spec: &OptionSpec) -> bool {
+    REFERENCES.iter().any(|(name, _)| *name == spec.name)
 }
 
 impl Outline {
@@ -99,7 +99,7 @@ impl Outline {
     pub fn size(&self) -> usize {
         /// A short string, including allocator overhead.
         const TEXT: usize = 32;
-        self.faults.len() * (size_of::<Fault>() + 4 * TEXT)
+        self.problems.len() * (size_of::<StatementProblem>() + 4 * TEXT)
             + self.top_level.len() * (size_of::<TopLevel>() + TEXT)
             + self.includes.len() * (size_of::<OutlineInclude>() + TEXT)
             + self.defined.len() * (size_of::<(OptionScope, Box<str>)>() + TEXT)
@@ -108,8 +108,8 @@ impl Outline {
     }
 
     /// Whether two versions of a file are equivalent for the cross-file checks.
-    pub fn is_same_for_others(&self, other: &Self) -> bool {
-        let message = |it: &TopLevel| it.fault.as_ref().map(|fault| fault.0.message.clone());
+    pub fn has_same_interface(&self, other: &Self) -> bool {
+        let message = |it: &TopLevel| it.problem.as_ref().map(|problem| problem.0.message.clone());
         self.defined == other.defined
             && are_same(&self.includes, &other.includes, |a, b| {
                 (&a.path, a.place) == (&b.path, b.place)
@@ -122,9 +122,9 @@ impl Outline {
             })
     }
 
-    pub(super) fn refer(&mut self, option: &Assignment<'_>, known: &[Fact]) {
-        let Some(fact) = known.first() else { return };
-        let reference = REFERENCES.iter().find(|(name, _)| *name == fact.name);
+    pub(super) fn add_reference(&mut self, option: &Assignment<'_>, known: &[OptionSpec]) {
+        let Some(spec) = known.first() else { return };
+        let reference = REFERENCES.iter().find(|(name, _)| *name == spec.name);
         if let (Some((_, stanzas)), Value::Text(word)) = (reference, &option.value)
             && !BUILT_IN.iter().any(|name| word.is(name))
         {
@@ -144,7 +144,7 @@ fn are_same<T>(these: &[T], others: &[T], is_same: impl Fn(&T, &T) -> bool) -> b
     these.len() == others.len() && these.iter().zip(others).all(|(a, b)| is_same(a, b))
 }
 
-impl Place {
+impl StatementScope {
     /// Whether this is, or is likely to be, a scope of the core server rather than a module.
     pub(crate) fn is_core(self) -> bool {
         match self {
@@ -155,24 +155,24 @@ impl Place {
     }
 
     /// Whether changing the option in this scope requires a mail server restart.
-    pub(crate) fn needs_restart(self, known: &[Fact]) -> bool {
-        let may_stand_here = |fact: &Fact| match self {
+    pub(crate) fn needs_restart(self, known: &[OptionSpec]) -> bool {
+        let is_valid_here = |spec: &OptionSpec| match self {
             Self::TopLevel => true,
-            Self::Stanza(scope) => fact.scopes.contains(&scope),
+            Self::Stanza(scope) => spec.scopes.contains(&scope),
             Self::Unknown => false,
         };
-        known.iter().any(|fact| fact.needs_restart && may_stand_here(fact))
+        known.iter().any(|spec| spec.needs_restart && is_valid_here(spec))
     }
 
     /// The scope inside a stanza. Modules define their own stanzas, which can share a name with a core stanza.
-    pub(super) fn of_stanza(self, scope: Option<OptionScope>, known: &[Fact]) -> Self {
+    pub(super) fn of_stanza(self, scope: Option<OptionScope>, known: &[OptionSpec]) -> Self {
         let Some(scope) = scope else { return Self::Unknown };
         let parent = match self {
             Self::TopLevel => OptionScope::Global,
             Self::Stanza(parent) => parent,
             Self::Unknown => return Self::Unknown,
         };
-        let is_documented = known.iter().any(|fact| fact.scopes.contains(&parent));
+        let is_documented = known.iter().any(|spec| spec.scopes.contains(&parent));
         match is_documented || self.is_core() && scope.is_core() {
             true => Self::Stanza(scope),
             false => Self::Unknown,

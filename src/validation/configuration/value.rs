@@ -3,7 +3,7 @@
 use ecconfigd_momentum::config::{Code, Diagnostic, Value, Word};
 
 use super::outline::is_reference;
-use crate::options::{Fact, Form, similar};
+use crate::options::{OptionSpec, ValueType, similar};
 
 /// The manuals document the first eight, and some defaults use the last two.
 const BOOLEANS: [&str; 10] =
@@ -13,32 +13,38 @@ const BOOLEANS: [&str; 10] =
 const COMPLETE: usize = 3;
 
 /// Checks a value against the option's type. `value` is `None` for a stanza.
-pub(super) fn check(name: Word<'_>, value: Option<&Value<'_>>, fact: &Fact) -> Option<Diagnostic> {
+pub(super) fn check(
+    name: Word<'_>,
+    value: Option<&Value<'_>>,
+    spec: &OptionSpec,
+) -> Option<Diagnostic> {
     let Some(Value::Text(word)) = value else { return None };
     // The mail server may interpolate parts of the value.
-    if word.text.contains(['%', '$']) || word.is(fact.default) || word.is("auto") {
+    if word.text.contains(['%', '$']) || word.is(spec.default) || word.is("auto") {
         return None;
     }
-    let (is_right, message, help) = match fact.form {
-        Form::Boolean => {
+    let (is_valid, message, help) = match spec.value_type {
+        ValueType::Boolean => {
             (is_one_of(word, &BOOLEANS), "must be a boolean", "use true or false".to_owned())
         }
-        Form::Integer => (is_integer(word.text), "must be an integer", number(word.text, fact)),
-        Form::Octal => {
+        ValueType::Integer => {
+            (is_integer(word.text), "must be an integer", number(word.text, spec))
+        }
+        ValueType::Octal => {
             let help = "use four octal digits, such as 0640".to_owned();
             (is_octal(word.text), "must be a file mode", help)
         }
-        Form::Rate => {
+        ValueType::Rate => {
             let help = "use NUMBER or NUMBER/SECONDS, such as 10/60".to_owned();
             (is_rate(word.text), "must be a rate", help)
         }
-        Form::Word(words) => {
+        ValueType::Word(words) => {
             (is_word(word, words), "has an invalid value", one_of(word.text, words))
         }
         // An option may refer to a stanza by its name.
-        Form::Stanza => {
+        ValueType::Stanza => {
             let help = format!("use `{} \"...\" {{ }}`", name.text);
-            (is_reference(fact), "is a stanza, not an option", help)
+            (is_reference(spec), "is a stanza, not an option", help)
         }
         _ => return None,
     };
@@ -46,7 +52,7 @@ pub(super) fn check(name: Word<'_>, value: Option<&Value<'_>>, fact: &Fact) -> O
         let message = format!("{} {message}", name.text);
         Diagnostic::warning(word.span, Code::InvalidValue, message).with_help(help)
     };
-    (!is_right).then(warning)
+    (!is_valid).then(warning)
 }
 
 fn is_one_of(word: &Word<'_>, words: &[&str]) -> bool {
@@ -62,9 +68,9 @@ fn is_integer(text: &str) -> bool {
     )
 }
 
-fn number(text: &str, fact: &Fact) -> String {
+fn number(text: &str, spec: &OptionSpec) -> String {
     let without_unit = text.trim_end_matches(|c: char| c.is_ascii_alphabetic() || c == ' ');
-    match fact.default {
+    match spec.default {
         _ if is_integer(without_unit) => {
             "remove the unit, because only plain numbers are supported".to_owned()
         }
@@ -87,17 +93,17 @@ fn is_rate(text: &str) -> bool {
 fn is_word(word: &Word<'_>, words: &[&'static str]) -> bool {
     let is_listed = |others: &[&str]| words.iter().any(|known| others.contains(known));
     let (yes, no) = (["true", "yes", "on"], ["false", "no", "off", "none"]);
-    let says_yes = is_one_of(word, &["true", "on", "enabled", "1", "yes"]);
-    let says_no = is_one_of(word, &["false", "off", "disabled", "0", "no", "none"]);
+    let means_true = is_one_of(word, &["true", "on", "enabled", "1", "yes"]);
+    let means_false = is_one_of(word, &["false", "off", "disabled", "0", "no", "none"]);
     is_one_of(word, words)
-        || says_yes && is_listed(&yes)
-        || says_no && is_listed(&no)
+        || means_true && is_listed(&yes)
+        || means_false && is_listed(&no)
         || words.len() < COMPLETE && similar(word.text, words.iter().copied()).is_none()
 }
 
 fn one_of(text: &str, words: &[&'static str]) -> String {
     match similar(text, words.iter().copied()) {
-        Some(meant) => format!("did you mean {meant:?}?"),
+        Some(suggestion) => format!("did you mean {suggestion:?}?"),
         None => format!("expected one of {}", words.join(", ")),
     }
 }

@@ -13,13 +13,13 @@ const BEGIN: &str = "-----BEGIN ";
 /// The first certificate and the first private key of a file.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Certificates {
-    pub certificate: Option<ExaminedCertificate>,
-    /// The private key's location, and the hash of its public key as in [`ExaminedCertificate::key`].
+    pub certificate: Option<CertificateInfo>,
+    /// The private key's location, and the hash of its public key as in [`CertificateInfo::key`].
     pub private_key: Option<(Span, u64)>,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct ExaminedCertificate {
+pub(crate) struct CertificateInfo {
     pub span: Span,
     /// The expiry time, in Unix seconds.
     pub end: i64,
@@ -50,7 +50,7 @@ pub(crate) fn certificates(text: &str) -> (Certificates, Option<Diagnostic>) {
     let is_key =
         |block: &str| block.lines().next().is_some_and(|line| line.contains("PRIVATE KEY"));
     if let Some((start, block)) = blocks.find(|(_, block)| is_key(block)) {
-        found.private_key = public_half(block).map(|key| (line(start, block), key));
+        found.private_key = public_key_hash(block).map(|key| (line(start, block), key));
     }
     (found, None)
 }
@@ -59,14 +59,14 @@ fn line(start: usize, block: &str) -> Span {
     Span { start, end: start + block.lines().next().map_or(0, str::len) }
 }
 
-fn read_certificate(span: Span, block: &str) -> Option<ExaminedCertificate> {
+fn read_certificate(span: Span, block: &str) -> Option<CertificateInfo> {
     let der = CertificateDer::from_pem_slice(block.as_bytes()).ok()?;
     let (_, certificate) = X509Certificate::from_der(&der).ok()?;
     let end = certificate.validity().not_after.timestamp();
-    Some(ExaminedCertificate { span, end, key: hash(certificate.public_key().raw) })
+    Some(CertificateInfo { span, end, key: hash(certificate.public_key().raw) })
 }
 
-fn public_half(block: &str) -> Option<u64> {
+fn public_key_hash(block: &str) -> Option<u64> {
     let der = PrivateKeyDer::from_pem_slice(block.as_bytes()).ok()?;
     let key = any_supported_type(&der).ok()?;
     key.public_key().map(|key| hash(&key[..]))

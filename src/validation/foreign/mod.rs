@@ -6,7 +6,7 @@ mod lua;
 #[cfg(test)]
 mod tests;
 
-pub(super) use certificate::{Certificates, ExaminedCertificate, certificates};
+pub(super) use certificate::{CertificateInfo, Certificates, certificates};
 
 use ecconfigd_momentum::config::{Code, Diagnostic, Span};
 use ecconfigd_momentum::{ClusterBoot, ClusterBootError, Environment};
@@ -16,7 +16,7 @@ use serde::de::IgnoredAny;
 pub(super) use lua::lua;
 
 /// Maximum number of problems reported per file.
-const MAX_MISTAKES: usize = 20;
+const MAX_ERRORS: usize = 20;
 
 /// Creates a warning for the character at byte offset `start`.
 fn invalid(text: &str, start: usize, code: Code, message: String) -> Diagnostic {
@@ -78,7 +78,7 @@ pub(crate) fn environment(text: &str) -> Vec<Diagnostic> {
         let message = format!("line is ignored: {}", bad.problem);
         Diagnostic::warning(line_span(text, bad.line), Code::InvalidEnvironment, message)
     };
-    Environment::parse(text).bad_lines.into_iter().take(MAX_MISTAKES).map(warning).collect()
+    Environment::parse(text).bad_lines.into_iter().take(MAX_ERRORS).map(warning).collect()
 }
 
 fn line_span(text: &str, line: usize) -> Span {

@@ -5,22 +5,22 @@
 mod similar;
 mod table;
 
-pub use similar::{similar, similar_fact, spelled_like};
+pub use similar::{match_case, similar, similar_option};
 pub use table::OptionScope;
-use table::{FACTS, SCOPES};
+use table::{SCOPES, SPECS};
 
 /// An upper bound on the length of a known name.
 const MAX_NAME: usize = 64;
 
 /// The documented properties of an option or stanza in a set of scopes.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Fact {
+pub struct OptionSpec {
     /// The name, in lower case.
     pub name: &'static str,
     /// The scopes in which it is valid.
     pub scopes: &'static [OptionScope],
     /// The type of its value.
-    pub form: Form,
+    pub value_type: ValueType,
     /// The default value, or an empty string if it is unknown.
     pub default: &'static str,
     /// Whether a change takes effect only after a mail server restart.
@@ -32,7 +32,7 @@ pub struct Fact {
 /// The type of an option's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the names are self-explanatory")]
-pub enum Form {
+pub enum ValueType {
     Boolean,
     Integer,
     /// A file mode, such as `0640`.
@@ -52,7 +52,7 @@ pub enum Form {
     Unknown,
 }
 
-struct ScopeFact {
+struct ScopeSpec {
     name: &'static str,
     label: &'static str,
     scope: OptionScope,
@@ -63,7 +63,7 @@ impl OptionScope {
     /// The scope of the stanza with this name, ignoring case.
     pub fn named(name: &str) -> Option<Self> {
         in_lower_case(name, |name| {
-            let found = SCOPES.binary_search_by(|fact| fact.name.as_bytes().cmp(name));
+            let found = SCOPES.binary_search_by(|spec| spec.name.as_bytes().cmp(name));
             found.ok().map(|index| SCOPES[index].scope)
         })
     }
@@ -79,25 +79,25 @@ impl OptionScope {
     }
 
     /// The options and stanzas that are valid in this scope.
-    pub fn facts(self) -> impl Iterator<Item = &'static Fact> {
-        FACTS.iter().filter(move |fact| fact.scopes.contains(&self))
+    pub fn specs(self) -> impl Iterator<Item = &'static OptionSpec> {
+        SPECS.iter().filter(move |spec| spec.scopes.contains(&self))
     }
 }
 
 /// Looks up an option or stanza by name, ignoring case.
-pub fn facts(name: &str) -> &'static [Fact] {
+pub fn specs(name: &str) -> &'static [OptionSpec] {
     let found = in_lower_case(name, |name| {
-        let start = FACTS.partition_point(|fact| fact.name.as_bytes() < name);
-        let rest = &FACTS[start..];
-        let count = rest.iter().take_while(|fact| fact.name.as_bytes() == name).count();
+        let start = SPECS.partition_point(|spec| spec.name.as_bytes() < name);
+        let rest = &SPECS[start..];
+        let count = rest.iter().take_while(|spec| spec.name.as_bytes() == name).count();
         Some(&rest[..count])
     });
     found.unwrap_or_default()
 }
 
 /// All documented options and stanzas.
-pub fn all() -> &'static [Fact] {
-    &FACTS
+pub fn all() -> &'static [OptionSpec] {
+    &SPECS
 }
 
 /// Calls `find` with the name in lower case, without allocating. Names longer than [`MAX_NAME`] are never found.
@@ -109,16 +109,16 @@ fn in_lower_case<T>(name: &str, find: impl Fn(&[u8]) -> Option<T>) -> Option<T> 
     find(lower)
 }
 
-const fn fact(
+const fn spec(
     name: &'static str,
     scopes: &'static [OptionScope],
-    form: Form,
+    value_type: ValueType,
     default: &'static str,
-) -> Fact {
-    Fact { name, scopes, form, default, needs_restart: false, is_example: false }
+) -> OptionSpec {
+    OptionSpec { name, scopes, value_type, default, needs_restart: false, is_example: false }
 }
 
-impl Fact {
+impl OptionSpec {
     const fn restart(self) -> Self {
         Self { needs_restart: true, ..self }
     }
@@ -139,26 +139,26 @@ mod tests {
 
     #[test]
     fn lookup_ignores_case() {
-        assert!(FACTS.is_sorted_by_key(|fact| fact.name));
-        for (index, fact) in SCOPES.iter().enumerate() {
-            assert_eq!(OptionScope::named(&fact.name.to_uppercase()), Some(fact.scope));
-            assert_eq!(fact.scope as usize, index);
+        assert!(SPECS.is_sorted_by_key(|spec| spec.name));
+        for (index, spec) in SCOPES.iter().enumerate() {
+            assert_eq!(OptionScope::named(&spec.name.to_uppercase()), Some(spec.scope));
+            assert_eq!(spec.scope as usize, index);
         }
-        for fact in &FACTS {
-            assert!(facts(&fact.name.to_uppercase()).contains(fact));
+        for spec in &SPECS {
+            assert!(specs(&spec.name.to_uppercase()).contains(spec));
         }
-        assert_eq!((facts("no_such_option"), OptionScope::named("~")), (&[][..], None));
+        assert_eq!((specs("no_such_option"), OptionScope::named("~")), (&[][..], None));
     }
 
     #[test]
     fn well_known_options_are_in_the_table() {
-        let [spool] = facts("SpoolBase") else { panic!("one fact") };
-        assert_eq!((spool.scopes, spool.form), (&[OptionScope::Global][..], Form::Path));
+        let [spool] = specs("SpoolBase") else { panic!("one fact") };
+        assert_eq!((spool.scopes, spool.value_type), (&[OptionScope::Global][..], ValueType::Path));
         assert!(spool.needs_restart && spool.default == "/var/spool/ecelerity");
         assert_eq!(
             OptionScope::named("esmtp_listener").map(OptionScope::label),
             Some("ESMTP_Listener")
         );
-        assert!(OptionScope::Domain.facts().any(|fact| fact.name == "max_outbound_connections"));
+        assert!(OptionScope::Domain.specs().any(|spec| spec.name == "max_outbound_connections"));
     }
 }

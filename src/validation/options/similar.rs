@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use strsim::osa_distance;
 
-use super::{Fact, all};
+use super::{OptionSpec, all};
 
 /// The closest name in `known` that is within one or two edits of `name`.
 pub fn similar<'k>(name: &str, known: impl IntoIterator<Item = &'k str>) -> Option<&'k str> {
@@ -26,7 +26,10 @@ pub fn similar<'k>(name: &str, known: impl IntoIterator<Item = &'k str>) -> Opti
 
 /// Like [`similar`], among the documented names that satisfy `is_possible`. A site can have thousands of unknown
 /// names, so candidates are filtered cheaply before the edit distance is computed.
-pub fn similar_fact(name: &str, is_possible: impl Fn(&Fact) -> bool) -> Option<&'static str> {
+pub fn similar_option(
+    name: &str,
+    is_possible: impl Fn(&OptionSpec) -> bool,
+) -> Option<&'static str> {
     let written = letters(name);
     let max_distance = max_distance(&written)?;
     let set = letter_set(&written);
@@ -34,14 +37,14 @@ pub fn similar_fact(name: &str, is_possible: impl Fn(&Fact) -> bool) -> Option<&
     let start = KNOWN.partition_point(|known| known.letters.len() < shortest);
     let longest = written.len() + max_distance;
     let candidates = KNOWN[start..].iter().take_while(|known| known.letters.len() <= longest);
-    let may_be_meant = |known: &&Known| {
+    let is_candidate = |known: &&Known| {
         // A substitution removes at most one letter from the set and adds at most one.
         (known.set ^ set).count_ones() as usize <= 2 * max_distance
-            && is_possible(known.fact)
+            && is_possible(known.spec)
             && !is_numbered(&written, &known.letters)
     };
-    let distance = |known: &Known| (osa_distance(&written, &known.letters), known.fact.name);
-    let closest = candidates.filter(may_be_meant).map(distance).min()?;
+    let distance = |known: &Known| (osa_distance(&written, &known.letters), known.spec.name);
+    let closest = candidates.filter(is_candidate).map(distance).min()?;
     (closest.0 <= max_distance).then_some(closest.1)
 }
 
@@ -49,14 +52,14 @@ pub fn similar_fact(name: &str, is_possible: impl Fn(&Fact) -> bool) -> Option<&
 struct Known {
     letters: String,
     set: u32,
-    fact: &'static Fact,
+    spec: &'static OptionSpec,
 }
 
 /// All documented names, shortest first.
 static KNOWN: LazyLock<Vec<Known>> = LazyLock::new(|| {
-    let known = |fact: &'static Fact| {
-        let letters = letters(fact.name);
-        Known { set: letter_set(&letters), letters, fact }
+    let known = |spec: &'static OptionSpec| {
+        let letters = letters(spec.name);
+        Known { set: letter_set(&letters), letters, spec }
     };
     let mut all: Vec<Known> = all().iter().map(known).collect();
     all.sort_by_key(|known| known.letters.len());
@@ -89,7 +92,7 @@ fn is_numbered(a: &str, b: &str) -> bool {
 }
 
 /// Capitalizes the known name like the written one: `TLS_Verify` for `TLS_Verfy`.
-pub fn spelled_like(written: &str, known: &str) -> String {
+pub fn match_case(written: &str, known: &str) -> String {
     let is_upper = |word: &str| word.len() > 1 && !word.contains(|c: char| c.is_ascii_lowercase());
     if !written.starts_with(|c: char| c.is_ascii_uppercase()) {
         return known.to_owned();
@@ -110,7 +113,7 @@ mod tests {
     #[test]
     fn suggests_the_closest_name() {
         let known = ["tls", "server", "max_retries", "retry_interval", "max_retry_interval"];
-        for (written, meant) in [
+        for (written, suggestion) in [
             ("Max_Retrys", Some("max_retries")),
             ("MaxRetryInterval", Some("max_retry_interval")),
             ("retry-intreval", Some("retry_interval")),
@@ -121,14 +124,14 @@ mod tests {
             ("min_retries_", Some("max_retries")),
             ("frobnicate", None),
         ] {
-            assert_eq!(similar(written, known), meant, "{written}");
+            assert_eq!(similar(written, known), suggestion, "{written}");
         }
     }
 
     #[test]
     fn suggestion_matches_the_written_capitalization() {
-        assert_eq!(spelled_like("TLS_Verfy", "tls_verify"), "TLS_Verify");
-        assert_eq!(spelled_like("MaxRetries", "max_retries"), "Max_Retries");
-        assert_eq!(spelled_like("max_retrys", "max_retries"), "max_retries");
+        assert_eq!(match_case("TLS_Verfy", "tls_verify"), "TLS_Verify");
+        assert_eq!(match_case("MaxRetries", "max_retries"), "Max_Retries");
+        assert_eq!(match_case("max_retrys", "max_retries"), "max_retries");
     }
 }

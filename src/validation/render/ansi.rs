@@ -12,7 +12,7 @@ const RESET: &[u8] = b"\x1b[m";
 /// Writes colors as ANSI escape sequences.
 pub(super) struct Ansi<'t>(pub(super) &'t mut Vec<u8>);
 
-fn colour(severity: Severity) -> &'static [u8] {
+fn color(severity: Severity) -> &'static [u8] {
     match severity {
         Severity::Bug | Severity::Error => b"\x1b[1;31m",
         Severity::Warning => b"\x1b[1;33m",
@@ -32,7 +32,7 @@ impl Write for Ansi<'_> {
 
 impl WriteStyle for Ansi<'_> {
     fn set_header(&mut self, severity: Severity) -> io::Result<()> {
-        self.write_all(colour(severity))
+        self.write_all(color(severity))
     }
 
     fn set_header_message(&mut self) -> io::Result<()> {
@@ -53,7 +53,7 @@ impl WriteStyle for Ansi<'_> {
 
     fn set_label(&mut self, severity: Severity, style: LabelStyle) -> io::Result<()> {
         self.write_all(match style {
-            LabelStyle::Primary => colour(severity),
+            LabelStyle::Primary => color(severity),
             LabelStyle::Secondary => BLUE,
         })
     }

@@ -2,32 +2,33 @@
 
 use ecconfigd_momentum::config::Severity;
 
-use super::{Content, Texts};
+use super::{Content, SourceCache};
 use crate::Report;
 
 /// The report as workflow commands. `content` returns the content of a file that the report names.
 pub fn github(report: &Report, content: &Content<'_>) -> String {
-    let mut texts = Texts::new(content);
+    let mut sources = SourceCache::new(content);
     let mut commands = String::new();
     for found in &report.diagnostics {
         let (file, diagnostic) = (&found.file, &found.diagnostic);
-        let (start, end) = texts.places(file, diagnostic.span);
+        let (start, end) = sources.positions(file, diagnostic.span);
         let command = match diagnostic.severity {
             Severity::Error => "error",
             Severity::Warning => "warning",
             Severity::Note => "notice",
         };
-        let mut place = format!("line={},endLine={},col={}", start.line, end.line, start.column);
+        let mut location = format!("line={},endLine={},col={}", start.line, end.line, start.column);
         // GitHub rejects an end column if the annotation spans several lines.
         if start.line == end.line {
-            place.push_str(&format!(",endColumn={}", end.column));
+            location.push_str(&format!(",endColumn={}", end.column));
         }
         let message = match &diagnostic.help {
             Some(help) => format!("{}\n{help}", diagnostic.message),
             None => diagnostic.message.clone(),
         };
         let (file, title, message) = (property(file), diagnostic.code, data(&message));
-        commands.push_str(&format!("::{command} file={file},{place},title={title}::{message}\n"));
+        commands
+            .push_str(&format!("::{command} file={file},{location},title={title}::{message}\n"));
     }
     commands
 }

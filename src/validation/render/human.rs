@@ -9,7 +9,7 @@ use ecconfigd_momentum::config::{Diagnostic, Severity};
 
 use super::ansi::Ansi;
 use super::snippet::Snippet;
-use super::{Content, Texts};
+use super::{Content, SourceCache};
 use crate::{FileDiagnostic, Report};
 
 /// Maximum number of diagnostics to print.
@@ -20,34 +20,34 @@ const MIN_WIDTH: usize = 40;
 
 /// Options for text output.
 #[derive(Clone, Copy, Debug)]
-pub struct Look {
+pub struct TextStyle {
     /// Whether to use terminal colors.
-    pub is_coloured: bool,
+    pub use_color: bool,
     /// The width of the terminal, in characters.
     pub width: usize,
 }
 
-impl Default for Look {
+impl Default for TextStyle {
     /// Plain text.
     fn default() -> Self {
-        Self { is_coloured: false, width: 120 }
+        Self { use_color: false, width: 120 }
     }
 }
 
 /// The diagnostics as plain text. `content` returns the content of a file that the report names.
 pub fn human(report: &Report, content: &Content<'_>) -> String {
-    show_all(&report.diagnostics.iter().collect::<Vec<_>>(), content, Look::default())
+    show_all(&report.diagnostics.iter().collect::<Vec<_>>(), content, TextStyle::default())
 }
 
 /// Like [`human`], but styled and followed by a summary line. Empty if there are no diagnostics. If there are too many,
 /// only the most severe are shown.
-pub fn human_in(report: &Report, content: &Content<'_>, look: Look) -> String {
+pub fn human_styled(report: &Report, content: &Content<'_>, style: TextStyle) -> String {
     let mut found: Vec<_> = report.diagnostics.iter().collect();
     if found.len() > MAX_SHOWN {
         found.sort_by_key(|found| Reverse(found.diagnostic.severity));
         found.truncate(MAX_SHOWN);
     }
-    let text = show_all(&found, content, look);
+    let text = show_all(&found, content, style);
     match report.diagnostics.len() {
         0 => text,
         all if all == found.len() => format!("{text}{}\n", report.summary()),
@@ -55,29 +55,29 @@ pub fn human_in(report: &Report, content: &Content<'_>, look: Look) -> String {
     }
 }
 
-fn show_all(found: &[&FileDiagnostic], content: &Content<'_>, look: Look) -> String {
-    let mut texts = Texts::new(content);
+fn show_all(found: &[&FileDiagnostic], content: &Content<'_>, style: TextStyle) -> String {
+    let mut texts = SourceCache::new(content);
     let mut text = Vec::new();
     for found in found {
-        show(&found.diagnostic, &found.file, texts.of(&found.file), look, &mut text);
+        show(&found.diagnostic, &found.file, texts.of(&found.file), style, &mut text);
     }
     String::from_utf8_lossy(&text).into_owned()
 }
 
-fn show(diagnostic: &Diagnostic, name: &str, file: &str, look: Look, text: &mut Vec<u8>) {
+fn show(diagnostic: &Diagnostic, name: &str, file: &str, style: TextStyle, text: &mut Vec<u8>) {
     // Compares text: only to avoid printing the file name twice.
-    let has_place = !diagnostic.message.contains(name);
+    let needs_snippet = !diagnostic.message.contains(name);
     let related = diagnostic.related.iter().map(|(span, _)| *span);
     let spans: Vec<_> = std::iter::once(diagnostic.span).chain(related).collect();
-    let width = look.width.max(MIN_WIDTH) - MARGIN;
+    let width = style.width.max(MIN_WIDTH) - MARGIN;
     let snippet = Snippet::new(name, file, &spans, width);
     let mut diagnostic = shown(diagnostic, &snippet);
-    if !has_place {
+    if !needs_snippet {
         diagnostic.labels.clear();
     }
     let config = Config { chars: Chars::ascii(), ..Config::default() };
     // Writing to memory cannot fail, and the snippet contains every line that the renderer requests.
-    let _ = match look.is_coloured {
+    let _ = match style.use_color {
         true => term::emit_to_write_style(&mut Ansi(text), &config, &snippet, &diagnostic),
         false => term::emit_to_io_write(text, &config, &snippet, &diagnostic),
     };

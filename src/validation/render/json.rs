@@ -3,13 +3,13 @@
 use ecconfigd_momentum::config::Severity;
 use serde_json::{Value, json};
 
-use super::{Content, Texts};
+use super::{Content, SourceCache};
 use crate::{FileDiagnostic, Report};
 
 /// The report as JSON. `content` returns the content of a file that the report names.
 pub fn json(report: &Report, content: &Content<'_>) -> Value {
-    let mut texts = Texts::new(content);
-    let diagnostics = report.diagnostics.iter().map(|found| shown(found, &mut texts));
+    let mut sources = SourceCache::new(content);
+    let diagnostics = report.diagnostics.iter().map(|found| shown(found, &mut sources));
     json!({
         "diagnostics": diagnostics.collect::<Value>(),
         "errors": report.count(Severity::Error),
@@ -18,11 +18,14 @@ pub fn json(report: &Report, content: &Content<'_>) -> Value {
     })
 }
 
-fn shown(FileDiagnostic { file, diagnostic }: &FileDiagnostic, texts: &mut Texts<'_>) -> Value {
+fn shown(
+    FileDiagnostic { file, diagnostic }: &FileDiagnostic,
+    sources: &mut SourceCache<'_>,
+) -> Value {
     let severity: &str = diagnostic.severity.into();
-    let (start, end) = texts.places(file, diagnostic.span);
+    let (start, end) = sources.positions(file, diagnostic.span);
     let related = diagnostic.related.iter().map(|(span, message)| {
-        let (start, _) = texts.places(file, *span);
+        let (start, _) = sources.positions(file, *span);
         json!({ "line": start.line, "column": start.column, "message": message })
     });
     json!({

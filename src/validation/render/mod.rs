@@ -13,7 +13,7 @@ use ecconfigd_momentum::config::{Position, Span, decode};
 use super::Report;
 
 pub use github::github;
-pub use human::{Look, human, human_in};
+pub use human::{TextStyle, human, human_styled};
 pub use json::json;
 pub use sarif::sarif;
 
@@ -36,9 +36,9 @@ pub enum ReportFormat {
 
 impl ReportFormat {
     /// Renders the report in this format. The last argument only affects human-readable text.
-    pub fn show(self, report: &Report, content: &Content<'_>, look: Look) -> String {
+    pub fn show(self, report: &Report, content: &Content<'_>, style: TextStyle) -> String {
         match self {
-            Self::Human => human_in(report, content, look),
+            Self::Human => human_styled(report, content, style),
             Self::Json => format!("{:#}\n", json(report, content)),
             Self::Sarif => format!("{}\n", sarif(report, content)),
             Self::Github => github(report, content),
@@ -50,12 +50,12 @@ impl ReportFormat {
 mod tests;
 
 /// Loads file contents on demand. A report groups its diagnostics by file, so only the last file is cached.
-struct Texts<'c> {
+struct SourceCache<'c> {
     content: &'c Content<'c>,
     last: Option<(String, String)>,
 }
 
-impl<'c> Texts<'c> {
+impl<'c> SourceCache<'c> {
     fn new(content: &'c Content<'c>) -> Self {
         Self { content, last: None }
     }
@@ -71,7 +71,7 @@ impl<'c> Texts<'c> {
     }
 
     /// The start and exclusive end positions of a span.
-    fn places(&mut self, file: &str, span: Span) -> (Position, Position) {
+    fn positions(&mut self, file: &str, span: Span) -> (Position, Position) {
         let text = self.of(file);
         (Position::of(span.start, text), Position::of(span.end, text))
     }

@@ -6,7 +6,7 @@ use ecconfigd_momentum::config::Span;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Serialize;
 
-use super::{Content, Texts};
+use super::{Content, SourceCache};
 use crate::{FileDiagnostic, Report};
 
 /// The characters to percent-encode in a URI path.
@@ -93,7 +93,7 @@ struct Region {
 
 /// The report as a SARIF log. `content` returns the content of a file that the report names.
 pub fn sarif(report: &Report, content: &Content<'_>) -> String {
-    let mut texts = Texts::new(content);
+    let mut sources = SourceCache::new(content);
     let codes = report.diagnostics.iter().map(|found| found.diagnostic.code.name());
     let rules = codes.collect::<BTreeSet<_>>().into_iter().map(|id| Rule { id }).collect();
     let version = env!("CARGO_PKG_VERSION");
@@ -103,13 +103,16 @@ pub fn sarif(report: &Report, content: &Content<'_>) -> String {
         runs: [Run {
             tool: Tool { driver: Driver { name: "eccfg", version, rules } },
             column_kind: "unicodeCodePoints",
-            results: report.diagnostics.iter().map(|found| finding(found, &mut texts)).collect(),
+            results: report.diagnostics.iter().map(|found| finding(found, &mut sources)).collect(),
         }],
     };
     serde_json::to_string_pretty(&log).expect("all keys are strings")
 }
 
-fn finding(FileDiagnostic { file, diagnostic }: &FileDiagnostic, texts: &mut Texts<'_>) -> Finding {
+fn finding(
+    FileDiagnostic { file, diagnostic }: &FileDiagnostic,
+    sources: &mut SourceCache<'_>,
+) -> Finding {
     let text = match &diagnostic.help {
         Some(help) => format!("{}; {help}", diagnostic.message),
         None => diagnostic.message.clone(),
@@ -119,15 +122,20 @@ fn finding(FileDiagnostic { file, diagnostic }: &FileDiagnostic, texts: &mut Tex
         rule_id: diagnostic.code.name(),
         level: diagnostic.severity.into(),
         message: Message { text },
-        locations: [location(file, diagnostic.span, None, texts)],
+        locations: [location(file, diagnostic.span, None, sources)],
         related_locations: related
-            .map(|(span, text)| location(file, *span, Some(text.clone()), texts))
+            .map(|(span, text)| location(file, *span, Some(text.clone()), sources))
             .collect(),
     }
 }
 
-fn location(file: &str, span: Span, text: Option<String>, texts: &mut Texts<'_>) -> Location {
-    let (start, end) = texts.places(file, span);
+fn location(
+    file: &str,
+    span: Span,
+    text: Option<String>,
+    sources: &mut SourceCache<'_>,
+) -> Location {
+    let (start, end) = sources.positions(file, span);
     Location {
         physical_location: PhysicalLocation {
             artifact_location: ArtifactLocation {

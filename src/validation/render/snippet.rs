@@ -67,14 +67,14 @@ impl Snippet {
         let begin = self.text.len();
         self.text.push_str(if from == 0 { "" } else { MORE });
         // Maps byte offsets in the file to offsets in the snippet.
-        let mut places = Vec::new();
+        let mut offsets = Vec::new();
         let mut is_cut = false;
         for (at, character) in content[from..].char_indices() {
             is_cut = self.text.len() - begin >= width && content[from + at..].len() > MORE.len();
             if is_cut {
                 break;
             }
-            places.push((start + from + at, self.text.len()));
+            offsets.push((start + from + at, self.text.len()));
             match character {
                 '\t' => self.text.push_str(TAB),
                 other => self.text.push(printable_char(other)),
@@ -82,12 +82,12 @@ impl Snippet {
         }
         let end = self.text.len();
         self.text.push_str(if is_cut { MORE } else { "" });
-        let place_of = |byte: usize| {
-            let next = places.partition_point(|(source, _)| *source < byte);
-            places.get(next).map_or(end, |(_, shown)| *shown)
+        let offset_of = |byte: usize| {
+            let next = offsets.partition_point(|(source, _)| *source < byte);
+            offsets.get(next).map_or(end, |(_, shown)| *shown)
         };
         for (mark, span) in spans {
-            self.marks[*mark].0 = place_of(span.start)..place_of(span.end.max(span.start));
+            self.marks[*mark].0 = offset_of(span.start)..offset_of(span.end.max(span.start));
         }
         self.lines.insert(line, begin..self.text.len());
         self.text.push('\n');

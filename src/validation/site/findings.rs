@@ -9,12 +9,12 @@ use ecconfigd_settings::ValidationSettings;
 use super::scopes::file_scopes;
 use super::tree::IncludedFiles;
 use super::{Inclusion, Site};
-use crate::configuration::{OutlineInclude, Place, Reference, TopLevel, wrong_scope};
-use crate::foreign::ExaminedCertificate;
+use crate::configuration::{OutlineInclude, Reference, StatementScope, TopLevel, wrong_scope};
+use crate::foreign::CertificateInfo;
 use crate::options::{OptionScope, similar};
 
 /// Maximum number of suggestions to compute. Each one searches all files or names.
-const MAX_PROPOSALS: usize = 20;
+const MAX_SUGGESTIONS: usize = 20;
 
 /// The diagnostics so far, by file index.
 struct SiteFindings<'s> {
@@ -35,14 +35,14 @@ impl Site {
     /// Runs the checks that depend on other files or on the settings, and groups the results by path.
     pub(crate) fn findings(&self, policy: &ValidationSettings) -> BTreeMap<&str, Vec<Diagnostic>> {
         let mut findings = SiteFindings { policy, found: BTreeMap::new() };
-        let places = file_scopes(self);
-        for (file, places) in places.iter().enumerate() {
-            let Some(examined) = self.examined(file) else { continue };
-            for fault in &examined.outline.faults {
-                findings.add(file, Some(&fault.name), fault.diagnostic.clone());
+        let scope_set = file_scopes(self);
+        for (file, scope_set) in scope_set.iter().enumerate() {
+            let Some(analysis) = self.analysis(file) else { continue };
+            for problem in &analysis.outline.problems {
+                findings.add(file, Some(&problem.name), problem.diagnostic.clone());
             }
-            for statement in &examined.outline.top_level {
-                if let Some(diagnostic) = top_level(statement, places) {
+            for statement in &analysis.outline.top_level {
+                if let Some(diagnostic) = top_level(statement, scope_set) {
                     findings.add(file, Some(&statement.name), diagnostic);
                 }
             }
@@ -59,7 +59,7 @@ impl Site {
                 );
             }
         }
-        find_undefined(self, &places, &mut findings);
+        find_undefined(self, &scope_set, &mut findings);
         find_bad_certificates(self, &mut findings);
         let path = |(file, found): (usize, _)| (self.tree.paths()[file].as_str(), found);
         findings.found.into_iter().map(path).collect()
@@ -67,7 +67,7 @@ impl Site {
 
     /// Reports includes that match no file.
     fn find_missing(&self, findings: &mut SiteFindings<'_>) {
-        let mut proposals = MAX_PROPOSALS;
+        let mut suggestions_left = MAX_SUGGESTIONS;
         let missing =
             self.includes.iter().filter(|inclusion| inclusion.target == IncludedFiles::Missing);
         for inclusion in missing {
@@ -75,9 +75,9 @@ impl Site {
             if findings.policy.is_node_local(&include.path) {
                 continue;
             }
-            let meant = if proposals > 0 { self.similar_file(include) } else { None };
-            proposals = proposals.saturating_sub(1);
-            let help = match meant {
+            let suggestion = if suggestions_left > 0 { self.similar_file(include) } else { None };
+            suggestions_left = suggestions_left.saturating_sub(1);
+            let help = match suggestion {
                 Some(name) => format!("did you mean {name:?}?"),
                 None => "fix the path, or add it to `node_local` in global/ecconfigd.conf if the file exists \
                      only on the nodes"
@@ -98,16 +98,16 @@ impl Site {
 
 /// Checks a top-level statement of a file that is included in the given scopes. It is only reported if it is invalid
 /// in all of them.
-fn top_level(statement: &TopLevel, places: &BTreeSet<Place>) -> Option<Diagnostic> {
-    let scope = |place: &Place| match place {
-        Place::Stanza(scope) => Some(*scope),
-        Place::TopLevel | Place::Unknown => None,
+fn top_level(statement: &TopLevel, scope_set: &BTreeSet<StatementScope>) -> Option<Diagnostic> {
+    let scope = |place: &StatementScope| match place {
+        StatementScope::Stanza(scope) => Some(*scope),
+        StatementScope::TopLevel | StatementScope::Unknown => None,
     };
-    let scopes: Option<Vec<_>> = places.iter().map(scope).collect();
-    let is_known = !places.is_empty() && scopes.is_some();
-    match &statement.fault {
-        _ if places.iter().any(|place| !place.is_core()) => None,
-        Some(fault) if is_known || fault.1 => Some(fault.0.clone()),
+    let scopes: Option<Vec<_>> = scope_set.iter().map(scope).collect();
+    let is_known = !scope_set.is_empty() && scopes.is_some();
+    match &statement.problem {
+        _ if scope_set.iter().any(|place| !place.is_core()) => None,
+        Some(problem) if is_known || problem.1 => Some(problem.0.clone()),
         _ if !is_known => None,
         _ => wrong_scope(&statement.name, statement.span, statement.known, &scopes?, true),
     }
@@ -162,17 +162,21 @@ fn edges(site: &Site, file: usize) -> Box<dyn Iterator<Item = (&Inclusion, usize
 
 /// Reports references to undefined stanzas. The check is skipped if any file has errors or includes a file outside the
 /// working copy, because the definition could be there.
-fn find_undefined(site: &Site, places: &[BTreeSet<Place>], findings: &mut SiteFindings<'_>) {
-    let leads_away = |target: &IncludedFiles| {
+fn find_undefined(
+    site: &Site,
+    scope_set: &[BTreeSet<StatementScope>],
+    findings: &mut SiteFindings<'_>,
+) {
+    let is_unresolved = |target: &IncludedFiles| {
         matches!(target, IncludedFiles::Elsewhere | IncludedFiles::Missing)
     };
     let is_error = |found: &Diagnostic| found.severity == Severity::Error;
-    if site.includes.iter().any(|inclusion| leads_away(&inclusion.target))
-        || site.files.values().any(|examined| examined.diagnostics.iter().any(is_error))
+    if site.includes.iter().any(|inclusion| is_unresolved(&inclusion.target))
+        || site.files.values().any(|analysis| analysis.diagnostics.iter().any(is_error))
     {
         return;
     }
-    let outlines = || site.files.values().map(|examined| &examined.outline);
+    let outlines = || site.files.values().map(|analysis| &analysis.outline);
     let defined = outlines().flat_map(|outline| &outline.defined);
     let defined: HashSet<(OptionScope, String)> =
         defined.map(|(scope, name)| (*scope, name.to_ascii_lowercase())).collect();
@@ -180,20 +184,21 @@ fn find_undefined(site: &Site, places: &[BTreeSet<Place>], findings: &mut SiteFi
         let name = reference.name.to_ascii_lowercase();
         reference.stanzas.iter().any(|&scope| defined.contains(&(scope, name.clone())))
     };
-    let mut proposals = MAX_PROPOSALS;
-    for (file, places) in places.iter().enumerate() {
-        let Some(examined) = site.examined(file) else { continue };
-        if places.is_empty() || places.contains(&Place::TopLevel) {
+    let mut suggestions_left = MAX_SUGGESTIONS;
+    for (file, scope_set) in scope_set.iter().enumerate() {
+        let Some(analysis) = site.analysis(file) else { continue };
+        if scope_set.is_empty() || scope_set.contains(&StatementScope::TopLevel) {
             continue;
         }
-        let missing = examined.outline.references.iter().filter(|reference| !is_defined(reference));
+        let missing = analysis.outline.references.iter().filter(|reference| !is_defined(reference));
         for reference in missing {
             let names = defined.iter().filter(|(scope, _)| reference.stanzas.contains(scope));
             let names = names.map(|(_, name)| name.as_str());
-            let meant = if proposals > 0 { similar(&reference.name, names) } else { None };
-            proposals = proposals.saturating_sub(1);
-            let help = match meant {
-                Some(meant) => format!("did you mean {meant:?}?"),
+            let suggestion =
+                if suggestions_left > 0 { similar(&reference.name, names) } else { None };
+            suggestions_left = suggestions_left.saturating_sub(1);
+            let help = match suggestion {
+                Some(suggestion) => format!("did you mean {suggestion:?}?"),
                 None => "fix the name, or define the stanza".to_owned(),
             };
             let stanzas: Vec<_> = reference.stanzas.iter().map(|stanza| stanza.label()).collect();
@@ -208,12 +213,12 @@ fn find_undefined(site: &Site, places: &[BTreeSet<Place>], findings: &mut SiteFi
 /// or else in the file with the same name and a different extension.
 fn find_bad_certificates(site: &Site, findings: &mut SiteFindings<'_>) {
     let now = unix_now();
-    let mut certificates: HashMap<&str, (usize, &ExaminedCertificate)> = HashMap::new();
+    let mut certificates: HashMap<&str, (usize, &CertificateInfo)> = HashMap::new();
     let files = || {
         let paths = site.tree.paths().iter().enumerate();
         paths.filter_map(|(file, path)| {
             let stem = path.rsplit_once('.').map_or(path.as_str(), |(stem, _)| stem);
-            Some((file, stem, site.examined(file)?.certificates.as_deref()?))
+            Some((file, stem, site.analysis(file)?.certificates.as_deref()?))
         })
     };
     for (file, stem, found) in files() {

@@ -22,7 +22,7 @@ pub use restarts::{RestartNeeded, may_need_restart, restarts};
 
 use self::tree::{IncludedFiles, Tree};
 use super::configuration::OutlineInclude;
-use super::{Examined, Format};
+use super::{FileAnalysis, Format};
 
 /// Maximum number of files visited while resolving a site's includes. Further includes are not followed.
 const MAX_STEPS: usize = 1_000_000;
@@ -32,11 +32,11 @@ pub trait Files {
     /// The paths of all files, including those that are not checked.
     fn paths(&self) -> Vec<String>;
 
-    /// The result of [`super::examine`] for this file. Implementations may cache it.
+    /// The result of [`super::analyze`] for this file. Implementations may cache it.
     ///
     /// # Errors
     /// If the file cannot be read.
-    fn examined(&self, path: &str, format: Format) -> io::Result<Arc<Examined>>;
+    fn analysis(&self, path: &str, format: Format) -> io::Result<Arc<FileAnalysis>>;
 
     /// Whether this top-level directory is on the mail server's search path. Unless the caller validates for one
     /// specific node, any directory could be a node's own.
@@ -49,7 +49,7 @@ pub trait Files {
 #[derive(Debug, Default)]
 pub struct Site {
     /// The files that are checked.
-    pub(super) files: BTreeMap<String, Arc<Examined>>,
+    pub(super) files: BTreeMap<String, Arc<FileAnalysis>>,
     tree: Tree,
     includes: Vec<Inclusion>,
 }
@@ -79,9 +79,9 @@ impl Site {
         while let Some(file) = rest.pop() {
             let Some(format) = formats[file] else { continue };
             let path = &site.tree.paths()[file];
-            let examined = files.examined(path, format)?;
-            site.files.insert(path.clone(), Arc::clone(&examined));
-            for (include, written) in examined.outline.includes.iter().enumerate() {
+            let analysis = files.analysis(path, format)?;
+            site.files.insert(path.clone(), Arc::clone(&analysis));
+            for (include, written) in analysis.outline.includes.iter().enumerate() {
                 let target = site.tree.find(&written.path, file, &mut steps);
                 for &file in target.files() {
                     if formats[file].is_none() {
@@ -97,7 +97,7 @@ impl Site {
     }
 
     /// The analysis of a file, or `None` if the file is not checked.
-    fn examined(&self, file: usize) -> Option<&Examined> {
+    fn analysis(&self, file: usize) -> Option<&FileAnalysis> {
         self.files.get(&self.tree.paths()[file]).map(AsRef::as_ref)
     }
 
@@ -109,6 +109,6 @@ impl Site {
 
     /// The statement behind a resolved include.
     fn include(&self, inclusion: &Inclusion) -> Option<&OutlineInclude> {
-        self.examined(inclusion.file)?.outline.includes.get(inclusion.include)
+        self.analysis(inclusion.file)?.outline.includes.get(inclusion.include)
     }
 }

@@ -6,9 +6,9 @@ use ecconfigd_momentum::config::{Severity, Span};
 
 use super::Site;
 use super::scopes::file_scopes;
-use crate::Examined;
-use crate::configuration::{Place, Restart};
-use crate::options::facts;
+use crate::FileAnalysis;
+use crate::configuration::{Restart, StatementScope};
+use crate::options::specs;
 
 /// A changed option that the mail server does not apply on reload.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,31 +38,32 @@ pub fn restarts(before: &Site, after: &Site) -> Vec<RestartNeeded> {
             needed.extend(removed.iter().map(|(file, option)| needed_for(file, option, false)));
         }
     }
-    let gone = old.iter().filter(|(option, _)| !new.contains_key(option));
-    let gone = gone.flat_map(|(_, settings)| settings);
-    needed.extend(gone.map(|(file, option)| needed_for(file, option, false)));
+    let removed_options = old.iter().filter(|(option, _)| !new.contains_key(option));
+    let removed_options = removed_options.flat_map(|(_, settings)| settings);
+    needed.extend(removed_options.map(|(file, option)| needed_for(file, option, false)));
     needed.sort_unstable();
     needed
 }
 
 /// Whether this change to one file could make [`restarts`] report anything. Returns false if either version has syntax
 /// errors.
-pub fn may_need_restart(before: &Examined, after: &Examined) -> bool {
-    let is_readable =
-        |file: &Examined| !file.diagnostics.iter().any(|found| found.severity == Severity::Error);
+pub fn may_need_restart(before: &FileAnalysis, after: &FileAnalysis) -> bool {
+    let is_readable = |file: &FileAnalysis| {
+        !file.diagnostics.iter().any(|found| found.severity == Severity::Error)
+    };
     let is_same = values(before) == values(after) && includes(before) == includes(after);
     is_readable(before) && is_readable(after) && !is_same
 }
 
 /// The file's restart-only options and their values, independent of their order.
-fn values(file: &Examined) -> Vec<(u64, u64, Place)> {
+fn values(file: &FileAnalysis) -> Vec<(u64, u64, StatementScope)> {
     let options = file.outline.restarts.iter();
     let mut values: Vec<_> = options.map(|it| (it.option, it.value, it.place)).collect();
     values.sort_unstable();
     values
 }
 
-fn includes(file: &Examined) -> Vec<(&str, Place)> {
+fn includes(file: &FileAnalysis) -> Vec<(&str, StatementScope)> {
     let includes = file.outline.includes.iter();
     let mut includes: Vec<_> = includes.map(|it| (&*it.path, it.place)).collect();
     includes.sort_unstable();
@@ -74,10 +75,10 @@ type Setting<'s> = (&'s str, &'s Restart);
 /// Every assignment of each restart-only option, across all nodes.
 fn options(site: &Site) -> HashMap<u64, Vec<Setting<'_>>> {
     let mut options: HashMap<u64, Vec<Setting<'_>>> = HashMap::new();
-    for (file, places) in file_scopes(site).iter().enumerate() {
-        let Some(examined) = site.examined(file) else { continue };
-        for option in &examined.outline.restarts {
-            if is_read(option, places) {
+    for (file, scope_set) in file_scopes(site).iter().enumerate() {
+        let Some(analysis) = site.analysis(file) else { continue };
+        for option in &analysis.outline.restarts {
+            if is_read(option, scope_set) {
                 options.entry(option.option).or_default().push((&site.tree.paths()[file], option));
             }
         }
@@ -86,12 +87,12 @@ fn options(site: &Site) -> HashMap<u64, Vec<Setting<'_>>> {
 }
 
 /// Whether the mail server reads the option in one of these scopes.
-fn is_read(option: &Restart, places: &BTreeSet<Place>) -> bool {
-    let is_used = places.iter().any(|place| *place != Place::TopLevel);
-    let known = facts(&option.name);
+fn is_read(option: &Restart, scope_set: &BTreeSet<StatementScope>) -> bool {
+    let is_used = scope_set.iter().any(|place| *place != StatementScope::TopLevel);
+    let known = specs(&option.name);
     is_used
-        && (option.place != Place::TopLevel
-            || places.iter().any(|place| place.needs_restart(known)))
+        && (option.place != StatementScope::TopLevel
+            || scope_set.iter().any(|place| place.needs_restart(known)))
 }
 
 /// The multiset difference of `settings` and `others`, by value.
@@ -110,11 +111,11 @@ fn without<'s>(settings: &[Setting<'s>], others: &[Setting<'_>]) -> Vec<Setting<
     settings.iter().filter(is_new).copied().collect()
 }
 
-fn needed_for(file: &str, option: &Restart, is_there: bool) -> RestartNeeded {
+fn needed_for(file: &str, option: &Restart, still_exists: bool) -> RestartNeeded {
     RestartNeeded {
         file: file.to_owned(),
         line: option.line,
         option: option.name.to_string(),
-        span: is_there.then_some(option.span),
+        span: still_exists.then_some(option.span),
     }
 }

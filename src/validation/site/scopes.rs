@@ -3,17 +3,17 @@
 use std::collections::BTreeSet;
 
 use super::Site;
-use crate::configuration::Place;
+use crate::configuration::StatementScope;
 use crate::options::OptionScope;
 
 /// The files that the mail server and the cluster manager read first.
 const ROOTS: [&str; 3] = ["ecelerity.conf", "eccluster.conf", "ecelerity-cluster.conf"];
 
-/// The scopes in which each file of the tree is included. [`Place::TopLevel`] marks a file that nothing includes, which
+/// The scopes in which each file of the tree is included. [`StatementScope::TopLevel`] marks a file that nothing includes, which
 /// could be meant for any scope.
-pub(super) fn file_scopes(site: &Site) -> Vec<BTreeSet<Place>> {
+pub(super) fn file_scopes(site: &Site) -> Vec<BTreeSet<StatementScope>> {
     let paths = site.tree.paths();
-    let mut places = vec![BTreeSet::new(); paths.len()];
+    let mut scopes = vec![BTreeSet::new(); paths.len()];
     let mut is_included = vec![false; paths.len()];
     for &file in site.includes.iter().flat_map(|include| include.target.files()) {
         is_included[file] = true;
@@ -23,20 +23,21 @@ pub(super) fn file_scopes(site: &Site) -> Vec<BTreeSet<Place>> {
     let first = searched.filter_map(|(file, (path, included))| {
         let name = path.rsplit('/').next().unwrap_or(path);
         match ROOTS.contains(&name) {
-            true => Some((file, Place::Stanza(OptionScope::Global))),
-            false => (!included).then_some((file, Place::TopLevel)),
+            true => Some((file, StatementScope::Stanza(OptionScope::Global))),
+            false => (!included).then_some((file, StatementScope::TopLevel)),
         }
     });
     let mut rest: Vec<_> = first.collect();
-    while let Some((file, place)) = rest.pop() {
-        if !places[file].insert(place) {
+    while let Some((file, scope)) = rest.pop() {
+        if !scopes[file].insert(scope) {
             continue;
         }
         for inclusion in site.includes_of(file) {
             let Some(include) = site.include(inclusion) else { continue };
-            let inner = if include.place == Place::TopLevel { place } else { include.place };
+            let inner =
+                if include.scope == StatementScope::TopLevel { scope } else { include.scope };
             rest.extend(inclusion.target.files().iter().map(|&file| (file, inner)));
         }
     }
-    places
+    scopes
 }

@@ -80,8 +80,8 @@ impl Tree {
         }
         let directory = self.paths[file].rsplit_once('/').map_or("", |(directory, _)| directory);
         let from_etc = written.strip_prefix("conf/").map(|path| ("", path));
-        let places = [Some((directory, written)), from_etc, Some(("global", written))];
-        if let Some(target) = self.first_of(places, steps) {
+        let candidates = [Some((directory, written)), from_etc, Some(("global", written))];
+        if let Some(target) = self.first_of(candidates, steps) {
             return target;
         }
         match joined(directory, written) {
@@ -93,10 +93,10 @@ impl Tree {
     /// Resolves the first `(directory, path)` candidate that matches a file.
     fn first_of<const N: usize>(
         &self,
-        places: [Option<(&str, &str)>; N],
+        candidates: [Option<(&str, &str)>; N],
         steps: &mut usize,
     ) -> Option<IncludedFiles> {
-        let paths = places.into_iter().flatten();
+        let paths = candidates.into_iter().flatten();
         let paths = paths.filter_map(|(directory, path)| joined(directory, path));
         let mut found = paths.map(|path| self.select(&self.all, |path| path, &path, steps));
         found.find(|files| !files.is_empty()).map(IncludedFiles::Files)

@@ -8,13 +8,13 @@ use std::sync::Arc;
 
 use ecconfigd_settings::ValidationSettings;
 
-use super::{Examined, Files, Format, Report, Site, examine, judge, judge_all};
+use super::{FileAnalysis, Files, Format, Report, Site, analyze, validate_all, validate_change};
 
 /// Files that stand in the test, by their paths. The same content is examined once.
 #[derive(Clone, Default)]
-pub struct Written(BTreeMap<String, (String, Option<Arc<Examined>>)>);
+pub struct TestFiles(BTreeMap<String, (String, Option<Arc<FileAnalysis>>)>);
 
-impl Written {
+impl TestFiles {
     pub fn new(files: &[(&str, &str)]) -> Self {
         Self::default().with(files)
     }
@@ -22,11 +22,11 @@ impl Written {
     /// The same files with some others, or with other contents. A file without content is removed.
     pub fn with(mut self, files: &[(&str, &str)]) -> Self {
         for &(path, text) in files {
-            let examined =
-                Format::of(path).map(|format| Arc::new(examine(format, text.as_bytes())));
+            let analysis =
+                Format::of(path).map(|format| Arc::new(analyze(format, text.as_bytes())));
             match text.is_empty() {
                 true => drop(self.0.remove(path)),
-                false => drop(self.0.insert(path.to_owned(), (text.to_owned(), examined))),
+                false => drop(self.0.insert(path.to_owned(), (text.to_owned(), analysis))),
             }
         }
         self
@@ -37,13 +37,13 @@ impl Written {
     }
 
     /// What is said of all files, one line for each diagnostic.
-    pub fn said(&self) -> Vec<String> {
-        self.lines(judge_all(&self.site(), &ValidationSettings::default()))
+    pub fn diagnostics(&self) -> Vec<String> {
+        self.lines(validate_all(&self.site(), &ValidationSettings::default()))
     }
 
     /// What is said of the change to these files.
-    pub fn said_since(&self, before: &Self) -> Vec<String> {
-        self.lines(judge(&before.site(), &self.site(), &ValidationSettings::default()))
+    pub fn diagnostics_since(&self, before: &Self) -> Vec<String> {
+        self.lines(validate_change(&before.site(), &self.site(), &ValidationSettings::default()))
     }
 
     pub fn lines(&self, report: Report) -> Vec<String> {
@@ -62,13 +62,13 @@ impl Written {
     }
 }
 
-impl Files for Written {
+impl Files for TestFiles {
     fn paths(&self) -> Vec<String> {
         self.0.keys().cloned().collect()
     }
 
-    fn examined(&self, path: &str, format: Format) -> io::Result<Arc<Examined>> {
-        let (text, examined) = &self.0[path];
-        Ok(examined.clone().unwrap_or_else(|| Arc::new(examine(format, text.as_bytes()))))
+    fn analysis(&self, path: &str, format: Format) -> io::Result<Arc<FileAnalysis>> {
+        let (text, analysis) = &self.0[path];
+        Ok(analysis.clone().unwrap_or_else(|| Arc::new(analyze(format, text.as_bytes()))))
     }
 }

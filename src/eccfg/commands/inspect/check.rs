@@ -106,7 +106,7 @@ fn check(
     let is_of_change = !options.all && options.files.is_empty();
     let mut report = match comparison {
         Some(comparison) if is_of_change => comparison.judge_change()?,
-        Some(comparison) if !selection.within.is_empty() => comparison.judge_all()?,
+        Some(comparison) if !selection.within.is_empty() => comparison.validate_all()?,
         _ => Report::default(),
     };
     report.diagnostics.retain(|found| selection.has(&found.file));

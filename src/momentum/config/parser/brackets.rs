@@ -5,8 +5,8 @@ use crate::config::diagnostic::{Code, Diagnostic};
 use crate::config::token::{Kind, Token};
 
 /// Reports an unclosed list or dictionary, and resumes parsing at the next statement.
-pub(super) fn cut_off(parser: &mut Parser<'_>, opener: Token, closer: char) -> Parsed<()> {
-    parser.is_cut_off = true;
+pub(super) fn unclosed_value(parser: &mut Parser<'_>, opener: Token, closer: char) -> Parsed<()> {
+    parser.is_value_unclosed = true;
     parser.next = next_statement(parser, opener);
     let next = parser.peek();
     let text = opener.text(parser.text);
@@ -44,7 +44,7 @@ fn next_statement(parser: &Parser<'_>, opener: Token) -> usize {
 
 /// Whether any enclosing bracket other than the innermost one is `mark`.
 pub(super) fn is_within(parser: &Parser<'_>, mark: char) -> bool {
-    parser.brackets.iter().rev().skip(1).any(|&around| around == mark)
+    parser.brackets.iter().rev().skip(1).any(|&enclosing| enclosing == mark)
 }
 
 pub(super) fn missing_opening_bracket(
@@ -60,7 +60,7 @@ pub(super) fn missing_opening_bracket(
 }
 
 /// Whether a mismatched closing bracket must be meant for the current value, because nothing else matches it.
-pub(super) fn closes_wrongly(parser: &mut Parser<'_>, mark: char) -> bool {
+pub(super) fn is_mismatched_closer(parser: &mut Parser<'_>, mark: char) -> bool {
     let is_wrong = match mark {
         '}' => parser.open_braces < 0,
         ')' => !is_within(parser, '('),

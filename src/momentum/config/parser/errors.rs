@@ -149,7 +149,7 @@ pub(super) fn missing_value(parser: &mut Parser<'_>, name: Token, equals: Token)
     error(parser, name.span.to(equals.span), Code::MissingValue, message, help)
 }
 
-pub(super) fn stands_alone(parser: &mut Parser<'_>, name: Token, code: Code) -> Parsed<()> {
+pub(super) fn bare_name(parser: &mut Parser<'_>, name: Token, code: Code) -> Parsed<()> {
     let text = excerpt(name.text(parser.text));
     let text = text.trim_matches('"');
     let (message, help) = match code {
@@ -181,7 +181,7 @@ pub(super) fn missing_opening_brace(
     )
 }
 
-pub(super) fn name_with_blank(parser: &mut Parser<'_>, first: Token, second: Token) -> Parsed<()> {
+pub(super) fn name_with_space(parser: &mut Parser<'_>, first: Token, second: Token) -> Parsed<()> {
     let (span, [a, b]) = (first.span.to(second.span), [first, second].map(|t| t.text(parser.text)));
     let help = format!("did you mean {a}_{b}?");
     error(parser, span, Code::UnexpectedText, "option names cannot contain spaces", help)
@@ -286,7 +286,7 @@ pub(super) fn is_comma(parser: &Parser<'_>, token: Token) -> bool {
     token.kind == Kind::Word && token.text(parser.text).starts_with(',')
 }
 
-pub(super) fn comma_alone(parser: &mut Parser<'_>, comma: Token) -> Parsed<()> {
+pub(super) fn stray_comma(parser: &mut Parser<'_>, comma: Token) -> Parsed<()> {
     parser.bump();
     let message = "comma is not a separator and would be read as a value";
     error(

@@ -5,16 +5,16 @@ use crate::config::token::{Kind, Token};
 
 /// The opening bracket that is missing before the next value, if the value has only a closing one.
 pub(super) fn missing_opener(parser: &Parser<'_>) -> Option<char> {
-    let is_within_value = parser.brackets.last().is_some_and(|&around| around != '{');
+    let is_within_value = parser.brackets.last().is_some_and(|&enclosing| enclosing != '{');
     let rest = &parser.tokens[parser.next..];
     let is_text = |token: &&Token| matches!(token.kind, Kind::Word | Kind::Quoted);
     let has_names = rest.get(1).is_some_and(|token| token.kind == Kind::Mark('='));
     let is_part = |token: &&Token| is_text(token) || has_names && token.kind == Kind::Mark('=');
     let closer = rest.iter().find(|token| !is_part(token))?;
     // A closing bracket on its own line may be meant to close the stanza.
-    let is_of_stanza = parser.open_braces > 0 && closer.starts_line;
+    let closes_stanza = parser.open_braces > 0 && closer.starts_line;
     match closer.kind {
-        _ if is_within_value || is_of_stanza || !is_text(&&rest[0]) => None,
+        _ if is_within_value || closes_stanza || !is_text(&&rest[0]) => None,
         Kind::Mark(')') if !has_names => Some('('),
         Kind::Mark(']') if has_names => Some('['),
         _ => None,

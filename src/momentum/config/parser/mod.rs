@@ -4,8 +4,8 @@
 //! breaks and indentation to locate it. Layout therefore never affects a valid file.
 
 mod brackets;
+mod errors;
 mod lookahead;
-mod mistakes;
 mod scope;
 mod statement;
 mod value;
@@ -21,7 +21,7 @@ use super::tree::{Scope, Word};
 pub const MAX_DEPTH: usize = 64;
 
 /// Maximum number of errors reported per file.
-const MAX_MISTAKES: usize = 50;
+const MAX_ERRORS: usize = 50;
 
 /// The result of parsing a file.
 #[derive(Clone, Debug, Default)]
@@ -44,11 +44,11 @@ impl Syntax<'_> {
 
 /// Parses a configuration file, recovering from syntax errors.
 pub fn parse(text: &str) -> Syntax<'_> {
-    let strict = parse_by(text, LexerLayout::Ignored);
+    let strict = parse_with(text, LexerLayout::Ignored);
     if strict.diagnostics.is_empty() {
         return strict;
     }
-    let mut lenient = parse_by(text, LexerLayout::Trusted);
+    let mut lenient = parse_with(text, LexerLayout::Trusted);
     if lenient.diagnostics.is_empty() {
         lenient.diagnostics = strict.diagnostics;
     }
@@ -56,7 +56,7 @@ pub fn parse(text: &str) -> Syntax<'_> {
     lenient
 }
 
-fn parse_by(text: &str, layout: LexerLayout) -> Syntax<'_> {
+fn parse_with(text: &str, layout: LexerLayout) -> Syntax<'_> {
     let (tokens, diagnostics) = tokens(text, layout);
     let mut parser = Parser::new(text, &tokens, layout, diagnostics);
     let scope = parser.file().unwrap_or_default();
@@ -79,7 +79,7 @@ struct Parser<'t> {
     /// The number of `{` minus the number of `}` in the entire file, adjusted as errors are recovered from.
     open_braces: isize,
     /// Whether the last value was unclosed, so that the next token starts a new statement.
-    is_cut_off: bool,
+    is_value_unclosed: bool,
     diagnostics: Vec<Diagnostic>,
 }
 
@@ -94,8 +94,8 @@ impl<'t> Parser<'t> {
         let tokens: Vec<Token> = tokens.iter().filter(|t| !is_blank(t)).copied().collect();
         let count = |mark| tokens.iter().filter(|t| t.kind == Kind::Mark(mark)).count() as isize;
         let open_braces = count('{') - count('}');
-        let (next, brackets, is_cut_off) = (0, Vec::new(), false);
-        Self { text, tokens, next, brackets, layout, open_braces, is_cut_off, diagnostics }
+        let (next, brackets, is_value_unclosed) = (0, Vec::new(), false);
+        Self { text, tokens, next, brackets, layout, open_braces, is_value_unclosed, diagnostics }
     }
 
     fn file(&mut self) -> Parsed<Scope<'t>> {
@@ -136,7 +136,7 @@ impl<'t> Parser<'t> {
 
     fn report(&mut self, diagnostic: Diagnostic) -> Parsed<()> {
         self.diagnostics.push(diagnostic);
-        match self.layout == LexerLayout::Ignored || self.diagnostics.len() >= MAX_MISTAKES {
+        match self.layout == LexerLayout::Ignored || self.diagnostics.len() >= MAX_ERRORS {
             true => Err(Stop),
             false => Ok(()),
         }

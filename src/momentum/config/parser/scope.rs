@@ -23,7 +23,7 @@ impl<'t> Parser<'t> {
     pub(super) fn scope(&mut self, opener: Option<Opener>) -> Parsed<Scope<'t>> {
         let mut scope = Scope::default();
         loop {
-            self.is_cut_off = false;
+            self.is_value_unclosed = false;
             let next = self.peek();
             if opener.is_some_and(|opener| self.has_ended_before(opener, next)) {
                 self.unclosed_brace(opener, next)?;
@@ -37,7 +37,7 @@ impl<'t> Parser<'t> {
                 Kind::Mark('}') => {
                     self.bump();
                     match opener {
-                        Some(opener) if !self.is_surplus(opener, next) => return Ok(scope),
+                        Some(opener) if !self.is_extra_brace(opener, next) => return Ok(scope),
                         _ => {
                             self.open_braces += 1;
                             self.unopened(next)?;
@@ -83,7 +83,7 @@ impl<'t> Parser<'t> {
     }
 
     /// Whether a closing brace is an extra one, judging by its being indented deeper than the stanza it would close.
-    fn is_surplus(&self, opener: Opener, brace: Token) -> bool {
+    fn is_extra_brace(&self, opener: Opener, brace: Token) -> bool {
         self.layout == LexerLayout::Trusted
             && self.open_braces < 0
             && opener.is_indented

@@ -1,6 +1,6 @@
 //! Statements: options, stanzas and includes.
 
-use super::mistakes::{self, is_foreign_comment};
+use super::errors::{self, is_foreign_comment};
 use super::{LexerLayout, Parsed, Parser, brackets, is_include, lookahead};
 use crate::config::diagnostic::Code;
 use crate::config::token::{Kind, Token};
@@ -12,14 +12,14 @@ impl<'t> Parser<'t> {
         let name = self.bump();
         let text = name.text(self.text);
         if name.kind == Kind::Quoted {
-            mistakes::quoted_name(self, name)?;
+            errors::quoted_name(self, name)?;
         } else if is_foreign_comment(text) {
-            mistakes::foreign_comment(self, name)?;
+            errors::foreign_comment(self, name)?;
             return Ok(None);
         } else if is_include(text) {
             return self.include(name);
         } else if text.ends_with(':') {
-            mistakes::colon_for_equals(self, name)?;
+            errors::colon_for_equals(self, name)?;
         }
         let next = self.peek();
         match next.kind {
@@ -27,7 +27,7 @@ impl<'t> Parser<'t> {
             Kind::Mark('{') => self.stanza(name, None),
             Kind::Mark('[') => self.option(name),
             Kind::Mark('(') => {
-                mistakes::missing_equals(self, name, next)?;
+                errors::missing_equals(self, name, next)?;
                 self.option(name)
             }
             Kind::Word | Kind::Quoted if !next.starts_line => self.with_argument(name),
@@ -38,17 +38,17 @@ impl<'t> Parser<'t> {
     fn include(&mut self, keyword: Token) -> Parsed<Option<Statement<'t>>> {
         if self.peek().kind == Kind::Mark('=') {
             let equals = self.bump();
-            mistakes::equals_before_argument(self, keyword, equals)?;
+            errors::equals_before_argument(self, keyword, equals)?;
         }
         let path = self.peek();
         let is_path = matches!(path.kind, Kind::Word | Kind::Quoted) && !self.is_statement_at(0);
         if !is_path || path.text(self.text).is_empty() {
-            mistakes::missing_path(self, keyword)?;
+            errors::missing_path(self, keyword)?;
             self.skip_line();
             return Ok(None);
         }
         self.bump();
-        mistakes::expect_line_end(self, keyword, &Value::Text(self.word(path)))?;
+        errors::expect_line_end(self, keyword, &Value::Text(self.word(path)))?;
         Ok(Some(Statement::Include(Include { keyword: self.word(keyword), path: self.word(path) })))
     }
 
@@ -57,23 +57,23 @@ impl<'t> Parser<'t> {
         let equals = self.bump();
         if self.peek().kind == Kind::Mark('=') {
             let second = self.bump();
-            mistakes::unexpected(self, second, "use a single `=`")?;
+            errors::unexpected(self, second, "use a single `=`")?;
         }
         let next = self.peek();
         if next.kind == Kind::Word && next.text(self.text) == ">" {
             self.bump();
-            mistakes::unexpected(self, next, "use `=` instead of `=>`")?;
+            errors::unexpected(self, next, "use `=` instead of `=>`")?;
         }
         if let Some(mark) = lookahead::missing_opener(self) {
             return self.unopened_option(name, equals, mark);
         }
         let next = self.peek();
         if self.is_statement_at(0) && next.starts_line || !self.begins_value(next) {
-            mistakes::missing_value(self, name, equals)?;
+            errors::missing_value(self, name, equals)?;
             return Ok(None);
         }
         if matches!(next.kind, Kind::Word | Kind::Quoted) && self.opens_body_at(1) {
-            mistakes::equals_before_argument(self, name, equals)?;
+            errors::equals_before_argument(self, name, equals)?;
             return self.with_argument(name);
         }
         self.option(name)
@@ -82,8 +82,8 @@ impl<'t> Parser<'t> {
     /// Parses an option's value.
     fn option(&mut self, name: Token) -> Parsed<Option<Statement<'t>>> {
         let Some(value) = self.value()? else { return Ok(None) };
-        if !self.is_cut_off {
-            mistakes::expect_line_end(self, name, &value)?;
+        if !self.is_value_unclosed {
+            errors::expect_line_end(self, name, &value)?;
         }
         Ok(Some(Statement::Option(Assignment { name: self.word(name), value })))
     }
@@ -111,19 +111,19 @@ impl<'t> Parser<'t> {
         if next.kind == Kind::Mark('{') {
             return self.stanza(name, Some(argument));
         }
-        if self.lacks_brace(name) {
-            mistakes::missing_opening_brace(self, name, argument)?;
+        if self.is_brace_missing(name) {
+            errors::missing_opening_brace(self, name, argument)?;
             return self.body(name, Some(argument), argument);
         }
         if next.kind == Kind::Mark('=') && !next.starts_line {
             match argument.text(self.text) == ":" {
-                true => mistakes::colon_for_equals(self, name)?,
-                false => mistakes::name_with_blank(self, name, argument)?,
+                true => errors::colon_for_equals(self, name)?,
+                false => errors::name_with_space(self, name, argument)?,
             }
             return self.assignment(name);
         }
         self.next -= 1;
-        mistakes::missing_equals(self, name, argument)?;
+        errors::missing_equals(self, name, argument)?;
         if argument.text(self.text) == ":" {
             self.bump();
         }
@@ -136,8 +136,8 @@ impl<'t> Parser<'t> {
     /// Whether the token at this distance is a brace that opens a stanza body, rather than part of a value.
     fn opens_body_at(&self, distance: usize) -> bool {
         let [word, brace, next] = [0, 1, 2].map(|further| self.peek_at(distance - 1 + further));
-        let is_glued = brace.span.start == word.span.end && !next.starts_line;
-        brace.kind == Kind::Mark('{') && !is_glued
+        let is_adjacent = brace.span.start == word.span.end && !next.starts_line;
+        brace.kind == Kind::Mark('{') && !is_adjacent
     }
 
     fn stanza(&mut self, name: Token, argument: Option<Token>) -> Parsed<Option<Statement<'t>>> {
@@ -159,29 +159,29 @@ impl<'t> Parser<'t> {
     }
 
     /// Whether the next line is the body of a stanza whose opening brace is missing.
-    fn lacks_brace(&mut self, name: Token) -> bool {
+    fn is_brace_missing(&mut self, name: Token) -> bool {
         let next = self.peek();
         let is_body = match next.kind {
             Kind::Mark('}') => !next.starts_line,
             Kind::End => false,
             _ => next.starts_line && next.indent > name.indent,
         };
-        let lacks = self.layout == LexerLayout::Trusted && self.open_braces < 0 && is_body;
-        if lacks {
+        let is_missing = self.layout == LexerLayout::Trusted && self.open_braces < 0 && is_body;
+        if is_missing {
             self.open_braces += 1;
         }
-        lacks
+        is_missing
     }
 
     /// Reports a name without a value or a body.
     fn incomplete(&mut self, name: Token) -> Parsed<Option<Statement<'t>>> {
-        if self.lacks_brace(name) {
-            mistakes::missing_opening_brace(self, name, name)?;
+        if self.is_brace_missing(name) {
+            errors::missing_opening_brace(self, name, name)?;
             return self.body(name, None, name);
         }
         match name.text(self.text).trim_end_matches(':').contains(':') {
-            true => mistakes::colon_for_equals(self, name)?,
-            false => mistakes::stands_alone(self, name, Code::IncompleteStatement)?,
+            true => errors::colon_for_equals(self, name)?,
+            false => errors::bare_name(self, name, Code::IncompleteStatement)?,
         }
         Ok(None)
     }

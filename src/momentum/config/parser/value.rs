@@ -1,6 +1,6 @@
 //! Values: text, lists and dictionaries.
 
-use super::{Parsed, Parser, brackets, lookahead, mistakes};
+use super::{Parsed, Parser, brackets, errors, lookahead};
 use crate::config::diagnostic::Code;
 use crate::config::token::{Kind, Token};
 use crate::config::tree::{Assignment, Value};
@@ -14,7 +14,7 @@ impl<'t> Parser<'t> {
     pub(super) fn value(&mut self) -> Parsed<Option<Value<'t>>> {
         let first = self.bump();
         match first.kind {
-            Kind::Word => mistakes::text_value(self, first).map(Some),
+            Kind::Word => errors::text_value(self, first).map(Some),
             Kind::Quoted => Ok(Some(Value::Text(self.word(first)))),
             Kind::Mark('(') => self.nested(first, |parser| parser.list(first)).map(Some),
             Kind::Mark('[') => self.nested(first, |parser| parser.dictionary(first, ']')).map(Some),
@@ -23,7 +23,7 @@ impl<'t> Parser<'t> {
                 Ok(None)
             }
             _ => {
-                mistakes::unexpected(self, first, "add a value here")?;
+                errors::unexpected(self, first, "add a value here")?;
                 Ok(None)
             }
         }
@@ -32,7 +32,7 @@ impl<'t> Parser<'t> {
     /// Parses a list after its opening parenthesis.
     pub(super) fn list(&mut self, opener: Token) -> Parsed<Value<'t>> {
         let mut values = Vec::new();
-        while !self.is_cut_off {
+        while !self.is_value_unclosed {
             let next = self.peek();
             match next.kind {
                 Kind::Mark(')') => {
@@ -44,15 +44,15 @@ impl<'t> Parser<'t> {
                     self.next -= 1;
                     return self.dictionary(opener, ')');
                 }
-                Kind::Mark(mark @ (']' | '}')) if brackets::closes_wrongly(self, mark) => {
+                Kind::Mark(mark @ (']' | '}')) if brackets::is_mismatched_closer(self, mark) => {
                     self.bump();
                     brackets::wrong_closer(self, opener, next, ')')?;
                     return Ok(Value::List(values, opener.span.to(next.span)));
                 }
                 Kind::Mark('=' | '{' | '}' | ']') | Kind::End => {
-                    brackets::cut_off(self, opener, ')')?;
+                    brackets::unclosed_value(self, opener, ')')?;
                 }
-                _ if mistakes::is_comma(self, next) => mistakes::comma_alone(self, next)?,
+                _ if errors::is_comma(self, next) => errors::stray_comma(self, next)?,
                 _ => values.extend(self.value()?),
             }
         }
@@ -62,20 +62,22 @@ impl<'t> Parser<'t> {
     /// Parses a dictionary after its opening bracket, up to `closer`.
     pub(super) fn dictionary(&mut self, opener: Token, closer: char) -> Parsed<Value<'t>> {
         let mut entries: Vec<Assignment<'t>> = Vec::new();
-        while !self.is_cut_off {
+        while !self.is_value_unclosed {
             let key = self.peek();
             match key.kind {
                 Kind::Mark(mark) if mark == closer => {
                     self.bump();
                     return Ok(Value::Dictionary(entries, opener.span.to(key.span)));
                 }
-                Kind::Mark(mark @ (']' | ')' | '}')) if brackets::closes_wrongly(self, mark) => {
+                Kind::Mark(mark @ (']' | ')' | '}'))
+                    if brackets::is_mismatched_closer(self, mark) =>
+                {
                     self.bump();
                     brackets::wrong_closer(self, opener, key, closer)?;
                     return Ok(Value::Dictionary(entries, opener.span.to(key.span)));
                 }
-                Kind::Word | Kind::Quoted if mistakes::is_comma(self, key) => {
-                    mistakes::comma_alone(self, key)?
+                Kind::Word | Kind::Quoted if errors::is_comma(self, key) => {
+                    errors::stray_comma(self, key)?
                 }
                 Kind::Word | Kind::Quoted if !self.begins_stanza() => {
                     match self.entry(opener, entries.is_empty())? {
@@ -84,7 +86,7 @@ impl<'t> Parser<'t> {
                         Entry::List(list) => return Ok(list),
                     }
                 }
-                _ => brackets::cut_off(self, opener, closer)?,
+                _ => brackets::unclosed_value(self, opener, closer)?,
             }
         }
         Ok(Value::Dictionary(entries, opener.span))
@@ -100,14 +102,14 @@ impl<'t> Parser<'t> {
                 return self.rest_of_list(opener);
             }
             if next.starts_line || !self.begins_value(next) {
-                mistakes::stands_alone(self, key, Code::MissingValue)?;
+                errors::bare_name(self, key, Code::MissingValue)?;
                 return Ok(Entry::Skipped);
             }
-            mistakes::missing_equals(self, key, next)?;
+            errors::missing_equals(self, key, next)?;
         } else if !self.begins_value(self.peek())
             || self.peek().starts_line && self.peek_at(1).kind == Kind::Mark('=')
         {
-            mistakes::missing_value(self, key, next)?;
+            errors::missing_value(self, key, next)?;
             return Ok(Entry::Skipped);
         }
         let name = self.word(key);

@@ -8,13 +8,13 @@ fn found(text: &str) -> Vec<(Code, usize)> {
 }
 
 #[track_caller]
-fn assert_found(code: Code, line: usize, text: &str) {
+fn assert_reported(code: Code, line: usize, text: &str) {
     assert_eq!(found(text), [(code, line)], "{text}");
 }
 
 #[test]
 fn unclosed_bracket_is_reported_at_its_opening() {
-    let at = |line, text| assert_found(Code::UnclosedBracket, line, text);
+    let at = |line, text| assert_reported(Code::UnclosedBracket, line, text);
     at(2, "A {\n  B 1 {\n    c = 1\n  B 2 {\n    c = 2\n  }\n}\nD = 1\n");
     at(1, "A {\n  B {\n    c = 1\n  }\n\nD {\n  c = 1\n}\n");
     at(2, "A {\n  B {\n}\nC = 1\n");
@@ -27,18 +27,18 @@ fn unclosed_bracket_is_reported_at_its_opening() {
 
 #[test]
 fn missing_opening_bracket_is_reported_before_the_contents() {
-    let at = |line, text| assert_found(Code::MissingOpeningBrace, line, text);
+    let at = |line, text| assert_reported(Code::MissingOpeningBrace, line, text);
     at(2, "a = 1\nB \"c\"\n  d = 1\n}\n");
     at(2, "A {\n  B \"c\"\n    d = 1\n  }\n}\ne = 1\n");
     at(1, "A\n  b = 1\n}\n");
     at(1, "A }\nb = 1\n");
-    assert_found(Code::UnopenedBracket, 1, "a = \"b\" \"c\" )\nd = 1\n");
-    assert_found(Code::UnopenedBracket, 1, "a =\n  b = 1\n  c = 2\n]\n");
+    assert_reported(Code::UnopenedBracket, 1, "a = \"b\" \"c\" )\nd = 1\n");
+    assert_reported(Code::UnopenedBracket, 1, "a =\n  b = 1\n  c = 2\n]\n");
 }
 
 #[test]
 fn extra_closing_bracket_is_located_by_indentation() {
-    let at = |line, text| assert_found(Code::UnopenedBracket, line, text);
+    let at = |line, text| assert_reported(Code::UnopenedBracket, line, text);
     at(3, "A {\n}\n}\n");
     at(5, "A {\n  B {\n    c = 1\n  }\n  }\n  d = 1\n}\n");
     at(1, "a = 1 )\n");
@@ -46,7 +46,7 @@ fn extra_closing_bracket_is_located_by_indentation() {
 
 #[test]
 fn mismatched_bracket_is_reported() {
-    let at = |line, text| assert_found(Code::WrongBracket, line, text);
+    let at = |line, text| assert_reported(Code::WrongBracket, line, text);
     at(1, "a = ( 1 ]\n");
     at(3, "A {\n  b = 1\n)\nc = 1\n");
     at(4, "A {\n  b = [\n    c = 1\n  }\n}\n");
@@ -58,12 +58,12 @@ fn mismatched_bracket_is_reported() {
 
 #[test]
 fn missing_quotation_mark_is_reported_on_its_line() {
-    let at = |line, text| assert_found(Code::UnclosedQuote, line, text);
+    let at = |line, text| assert_reported(Code::UnclosedQuote, line, text);
     at(2, "A {\n  b = \"1\n  c = \"2\"\n  D \"e\" {\n    f = 1\n  }\n}\n");
     at(1, "A \"b {\n  c = 1\n}\n");
     at(2, "a = (\n  \"b\n  \"c\"\n)\nd = \"e\"\n");
     at(1, "a = 'b\nc = 1\n");
-    let within = |line, text| assert_found(Code::QuoteInWord, line, text);
+    let within = |line, text| assert_reported(Code::QuoteInWord, line, text);
     within(2, "A {\n  b = Bob's_office\n  c = 1\n}\n");
     within(1, "a = b\"\nc = 1\n");
     within(1, "a = ( \"b \"c\" )\nd = \"e\"\n");
@@ -76,7 +76,7 @@ fn help_shows_an_unquoted_value_in_quotes() {
         let diagnostics = parse(&text).diagnostics;
         let help = diagnostics[0].help.as_deref().unwrap_or_default();
         assert_eq!(help, format!("quote the value: \"{}\"", value.trim_end_matches('"')));
-        assert_found(Code::UnquotedValue, 2, &text);
+        assert_reported(Code::UnquotedValue, 2, &text);
     }
 }
 
@@ -116,7 +116,7 @@ fn syntax_from_other_languages_is_recognized() {
         (Code::EqualsBeforeArgument, 1, "A = \"b\" {\n}\n"),
         (Code::EqualsBeforeArgument, 1, "include = \"b\"\n"),
     ] {
-        assert_found(code, line, text);
+        assert_reported(code, line, text);
     }
 }
 
@@ -138,24 +138,24 @@ fn missing_part_of_a_statement_is_identified() {
         (Code::UnexpectedText, 1, "a = ( 1 ) oops\nb = 1\n"),
         (Code::UnclosedComment, 2, "a = 1\n/* b\nc = 1\n"),
     ] {
-        assert_found(code, line, text);
+        assert_reported(code, line, text);
     }
 }
 
 #[test]
 fn lookalike_characters_are_reported() {
-    assert_found(Code::TypographicQuote, 1, "a = “b c”\nd = 1\n");
-    assert_found(Code::TypographicQuote, 2, "a = 1\nd = b”\n");
-    assert_found(Code::InvisibleCharacter, 2, "A {\n\u{a0}\u{a0}b\u{a0}= 1\n}\n");
-    assert_found(Code::ByteOrderMark, 1, "\u{feff}a = 1\n");
+    assert_reported(Code::TypographicQuote, 1, "a = “b c”\nd = 1\n");
+    assert_reported(Code::TypographicQuote, 2, "a = 1\nd = b”\n");
+    assert_reported(Code::InvisibleCharacter, 2, "A {\n\u{a0}\u{a0}b\u{a0}= 1\n}\n");
+    assert_reported(Code::ByteOrderMark, 1, "\u{feff}a = 1\n");
     assert_eq!(found("a = \"b\u{a0}c “d”\" # \u{a0}\n"), []);
 }
 
 #[test]
 fn merge_conflict_is_reported_once() {
     let text = "a = 1\n<<<<<<< mine\nb = 1\n=======\nb = 2\n>>>>>>> theirs\nc = 1\n";
-    assert_found(Code::ConflictMarker, 2, text);
-    assert_found(Code::ConflictMarker, 2, "a = 1\n>>>>>>> theirs\nb = 1\n");
+    assert_reported(Code::ConflictMarker, 2, text);
+    assert_reported(Code::ConflictMarker, 2, "a = 1\n>>>>>>> theirs\nb = 1\n");
 }
 
 #[test]

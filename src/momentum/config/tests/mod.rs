@@ -1,6 +1,6 @@
 //! Parsing of valid files, and properties that hold for any input.
 
-mod mistakes;
+mod errors;
 
 use proptest::prelude::*;
 
@@ -81,8 +81,8 @@ fn nesting_depth_is_limited() {
     assert_eq!(found[0].code, Code::TooDeep);
     assert_eq!(Position::of(found[0].span.start, &text).line, MAX_DEPTH + 1);
     for bracket in ["(", "[a=", "a{", "(\n", "[\na=", "a\n{\n"] {
-        let bottomless = format!("a = ( {}", bracket.repeat(100_000));
-        assert!(!parse(&bottomless).diagnostics.is_empty());
+        let deeply_nested = format!("a = ( {}", bracket.repeat(100_000));
+        assert!(!parse(&deeply_nested).diagnostics.is_empty());
     }
 }
 
@@ -96,16 +96,16 @@ fn messages_truncate_long_text() {
 
 /// A generated syntax tree. It prints with quotation marks wherever they are allowed.
 #[derive(Clone, Debug)]
-enum Written {
+enum Generated {
     Text(String),
-    List(Vec<Written>),
-    Dictionary(Vec<(String, Written)>),
-    Option(String, Box<Written>),
-    Stanza(String, Option<String>, Vec<Written>),
+    List(Vec<Generated>),
+    Dictionary(Vec<(String, Generated)>),
+    Option(String, Box<Generated>),
+    Stanza(String, Option<String>, Vec<Generated>),
     Include(String),
 }
 
-impl Written {
+impl Generated {
     fn print(&self) -> String {
         let all = |written: &[Self]| written.iter().map(Self::print).collect::<String>();
         match self {
@@ -168,25 +168,26 @@ fn any_text() -> impl Strategy<Value = String> {
     prop_oneof!["[^\"]{0,12}", "[^']{0,12}"]
 }
 
-fn any_value() -> impl Strategy<Value = Written> {
-    any_text().prop_map(Written::Text).prop_recursive(3, 12, 4, |inner| {
+fn any_value() -> impl Strategy<Value = Generated> {
+    any_text().prop_map(Generated::Text).prop_recursive(3, 12, 4, |inner| {
         prop_oneof![
-            prop::collection::vec(inner.clone(), 0..4).prop_map(Written::List),
-            prop::collection::vec((any_text(), inner), 0..4).prop_map(Written::Dictionary),
+            prop::collection::vec(inner.clone(), 0..4).prop_map(Generated::List),
+            prop::collection::vec((any_text(), inner), 0..4).prop_map(Generated::Dictionary),
         ]
     })
 }
 
-fn any_statement() -> impl Strategy<Value = Written> {
+fn any_statement() -> impl Strategy<Value = Generated> {
     let path = any_text().prop_filter("no empty path", |path| !path.is_empty());
     let leaf = prop_oneof![
-        (any_name(), any_value()).prop_map(|(name, value)| Written::Option(name, Box::new(value))),
-        path.prop_map(Written::Include),
+        (any_name(), any_value())
+            .prop_map(|(name, value)| Generated::Option(name, Box::new(value))),
+        path.prop_map(Generated::Include),
     ];
     leaf.prop_recursive(4, 24, 4, |inner| {
         let body = prop::collection::vec(inner, 0..4);
         (any_name(), prop::option::of(any_text()), body)
-            .prop_map(|(name, argument, body)| Written::Stanza(name, argument, body))
+            .prop_map(|(name, argument, body)| Generated::Stanza(name, argument, body))
     })
 }
 
@@ -228,7 +229,7 @@ fn any_tokens() -> impl Strategy<Value = String> {
 proptest! {
     #[test]
     fn printed_tree_round_trips(statements in prop::collection::vec(any_statement(), 0..5)) {
-        let printed: String = statements.iter().map(Written::print).collect();
+        let printed: String = statements.iter().map(Generated::print).collect();
         let syntax = parse(&printed);
         prop_assert_eq!(messages(&syntax, &printed), [""; 0], "{}", printed);
         prop_assert_eq!(written(&syntax.scope), printed);

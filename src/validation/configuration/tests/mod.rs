@@ -1,10 +1,10 @@
 //! Problems within a single configuration file.
 
-use crate::tests::Written;
+use crate::tests::TestFiles;
 
 /// The diagnostics for an ecelerity.conf, each as its code, line and help.
-fn said(text: &str) -> Vec<String> {
-    let lines = Written::new(&[("default/ecelerity.conf", text)]).said();
+fn diagnostics(text: &str) -> Vec<String> {
+    let lines = TestFiles::new(&[("default/ecelerity.conf", text)]).diagnostics();
     let short = |line: String| {
         let (code, rest) = line.split_once(" default/ecelerity.conf, line ").expect("the file");
         let (line, _) = rest.split_once(',').expect("a column");
@@ -16,12 +16,15 @@ fn said(text: &str) -> Vec<String> {
 
 #[test]
 fn misspelled_names_get_a_suggestion() {
-    assert_eq!(said("Max_Retrys = 5"), ["unknown-option 1: did you mean Max_Retries?"]);
-    assert_eq!(said("Domian \"a.example\" {\n}"), ["unknown-option 1: did you mean Domain?"]);
-    let text = "ESMTP_Listener {\n  Listen \":25\" {\n    IdleTime = 30\n  }\n}";
-    assert_eq!(said(text), ["unknown-option 3: did you mean Idle_Time?"]);
+    assert_eq!(diagnostics("Max_Retrys = 5"), ["unknown-option 1: did you mean Max_Retries?"]);
     assert_eq!(
-        said("ec_logger \"x\" {\n  mainlgo = \"/a\"\n}"),
+        diagnostics("Domian \"a.example\" {\n}"),
+        ["unknown-option 1: did you mean Domain?"]
+    );
+    let text = "ESMTP_Listener {\n  Listen \":25\" {\n    IdleTime = 30\n  }\n}";
+    assert_eq!(diagnostics(text), ["unknown-option 3: did you mean Idle_Time?"]);
+    assert_eq!(
+        diagnostics("ec_logger \"x\" {\n  mainlgo = \"/a\"\n}"),
         ["unknown-option 2: did you mean mainlog?"]
     );
 }
@@ -34,18 +37,18 @@ fn unknown_names_without_a_close_match_are_accepted() {
         "ec_logger { debug_level = \"info\"  enabled = true  log_of_our_own = 1  timeout = 5 }",
         "alias \"a\" { host1 = 1 host2 = 2 }",
     ] {
-        assert_eq!(said(text), [""; 0], "{text}");
+        assert_eq!(diagnostics(text), [""; 0], "{text}");
     }
 }
 
 #[test]
 fn core_options_must_be_in_a_valid_scope() {
     let text = "Domain \"a.example\" {\n  SpoolBase = \"/var/spool\"\n}";
-    assert_eq!(said(text), ["wrong-scope 2: it is only valid at the top level"]);
+    assert_eq!(diagnostics(text), ["wrong-scope 2: it is only valid at the top level"]);
     let text = "Binding \"a\" {\n  Open_Relay = true\n}";
     let help = "it is only valid in ESMTP_Listener, Listen, Pathway, Pathway_Group or Peer";
-    assert_eq!(said(text), [format!("wrong-scope 2: {help}")]);
-    assert_eq!(said("Listen \":25\" {\n}").len(), 1);
+    assert_eq!(diagnostics(text), [format!("wrong-scope 2: {help}")]);
+    assert_eq!(diagnostics("Listen \":25\" {\n}").len(), 1);
 }
 
 #[test]
@@ -64,7 +67,7 @@ fn values_must_match_the_option_type() {
         ("TLS = requird", "did you mean \"required\"?"),
         ("TLS = perhaps", "expected one of ifavailable, no, required"),
     ] {
-        assert_eq!(said(text), [format!("invalid-value 1: {help}")], "{text}");
+        assert_eq!(diagnostics(text), [format!("invalid-value 1: {help}")], "{text}");
     }
     for text in [
         "Max_Retries = auto",
@@ -75,7 +78,7 @@ fn values_must_match_the_option_type() {
         "TLS = \"IfAvailable\"  Blackhole = 0  RFC2822_MessageID_Header = \"pedantic\"",
         "Max_Outbound_Connections = ( 5 10 )",
     ] {
-        assert_eq!(said(text), [""; 0], "{text}");
+        assert_eq!(diagnostics(text), [""; 0], "{text}");
     }
 }
 
@@ -85,7 +88,7 @@ fn addresses_are_validated() {
         ["25", "192.0.2.1", "192.0.2.300:25", ":0", ":70000", "::1:25", "[::g]:25", ":25x"]
     {
         let text = format!("ESMTP_Listener {{\n  Listen \"{address}\" {{ }}\n}}");
-        assert!(said(&text)[0].starts_with("invalid-address 2: use "), "{address}");
+        assert!(diagnostics(&text)[0].starts_with("invalid-address 2: use "), "{address}");
     }
     for address in [
         ":25",
@@ -98,7 +101,7 @@ fn addresses_are_validated() {
         ":smtp",
     ] {
         assert_eq!(
-            said(&format!("ESMTP_Listener {{ Listen \"{address}\" {{ }} }}")),
+            diagnostics(&format!("ESMTP_Listener {{ Listen \"{address}\" {{ }} }}")),
             [""; 0],
             "{address}"
         );
@@ -106,19 +109,22 @@ fn addresses_are_validated() {
     for network in ["192.0.2.0/33", "192.0.2.256", "1.2.3.4.5", "::1/129", "1::2::3", "192.0.2.0/x"]
     {
         let text = format!("Relay_Hosts = ( \"127.0.0.1\" \"{network}\" )");
-        assert!(said(&text)[0].starts_with("invalid-address 1: use "), "{network}");
+        assert!(diagnostics(&text)[0].starts_with("invalid-address 1: use "), "{network}");
     }
     let text = "Relay_Hosts = ( 10.0.0.0/8 10.1/16 ::1 2001:db8::/32 mta.example *.example )";
-    assert_eq!(said(text), [""; 0]);
+    assert_eq!(diagnostics(text), [""; 0]);
 }
 
 #[test]
 fn duplicate_option_is_reported_once() {
-    assert_eq!(said("Max_Retries = 5\nmax_retries = 5"), ["repeated-option 2: remove one of them"]);
+    assert_eq!(
+        diagnostics("Max_Retries = 5\nmax_retries = 5"),
+        ["repeated-option 2: remove one of them"]
+    );
     let twice =
         "Domain \"a.example\" {\n  Max_Retries = 5\n}\nDomain A.example {\n  Max_Retries = 6\n}";
     assert_eq!(
-        said(twice),
+        diagnostics(twice),
         ["shadowed-stanza 5: merge the two stanzas, because only one value takes effect"]
     );
     for text in [
@@ -127,7 +133,7 @@ fn duplicate_option_is_reported_once() {
         "Binding a { Domain a.example { Max_Retries = 5 } } Domain a.example { Max_Retries = 6 }",
         "Relay_Hosts = ( ::1 ) Relay_Hosts = ( 127.0.0.1 )",
     ] {
-        assert_eq!(said(text), [""; 0], "{text}");
+        assert_eq!(diagnostics(text), [""; 0], "{text}");
     }
 }
 
@@ -136,5 +142,5 @@ fn diagnostics_per_file_are_limited() {
     let text: String = (0..15_000)
         .map(|n| format!("Domain a{n} {{ Max_Retris = a }}\nMax_Retris = 1\n"))
         .collect();
-    assert_eq!(said(&text).len(), super::MAX_FAULTS);
+    assert_eq!(diagnostics(&text).len(), super::MAX_PROBLEMS);
 }

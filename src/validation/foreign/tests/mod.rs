@@ -2,15 +2,15 @@
 
 use std::time::{Duration, SystemTime};
 
-use crate::tests::Written;
+use crate::tests::TestFiles;
 
-fn said(path: &str, text: &str) -> Vec<String> {
-    Written::new(&[(path, text)]).said()
+fn diagnostics(path: &str, text: &str) -> Vec<String> {
+    TestFiles::new(&[(path, text)]).diagnostics()
 }
 
 #[test]
 fn syntax_errors_in_scripts_and_data_have_a_position() {
-    for (path, text, place) in [
+    for (path, text, location) in [
         ("a.lua", "local a = 1\nif a then\n  print(a)\n", "invalid-lua a.lua, line "),
         ("a.lua", "local a = 'x\nprint(a)", "invalid-lua a.lua, line 1"),
         ("a.lua", "goto = = 1", "invalid-lua a.lua, line 1, column 6"),
@@ -28,8 +28,11 @@ fn syntax_errors_in_scripts_and_data_have_a_position() {
         ),
         ("environment", "TRY=5\nexport 5=6", "invalid-environment environment, line 2"),
     ] {
-        let said = said(path, text);
-        assert!(said.len() == 1 && said[0].starts_with(&format!("warning {place}")), "{said:?}");
+        let diagnostics = diagnostics(path, text);
+        assert!(
+            diagnostics.len() == 1 && diagnostics[0].starts_with(&format!("warning {location}")),
+            "{diagnostics:?}"
+        );
     }
 }
 
@@ -46,7 +49,7 @@ fn valid_files_have_no_diagnostics() {
         ("environment", "export A=5 B='6 7'\n"),
         ("dh.pem", "-----BEGIN DH PARAMETERS-----\nAA==\n-----END DH PARAMETERS-----\n"),
     ] {
-        assert_eq!(said(path, text), [""; 0], "{path}");
+        assert_eq!(diagnostics(path, text), [""; 0], "{path}");
     }
 }
 
@@ -65,13 +68,13 @@ fn deep_nesting_does_not_overflow_the_stack() {
         "a=a^",
         "a=a[",
     ] {
-        let bottomless = text.repeat(100_000);
-        said("a.lua", &bottomless);
-        said("a.lua", &text.repeat(190));
-        said("a.lua", &format!("x={}", &text.replace("a=", "").repeat(190)));
+        let deeply_nested = text.repeat(100_000);
+        diagnostics("a.lua", &deeply_nested);
+        diagnostics("a.lua", &text.repeat(190));
+        diagnostics("a.lua", &format!("x={}", &text.replace("a=", "").repeat(190)));
     }
-    assert_eq!(said("a.json", &"[".repeat(100_000)).len(), 1);
-    assert_eq!(said("a.xml", &"<a>".repeat(100_000)).len(), 1);
+    assert_eq!(diagnostics("a.json", &"[".repeat(100_000)).len(), 1);
+    assert_eq!(diagnostics("a.xml", &"<a>".repeat(100_000)).len(), 1);
 }
 
 #[test]
@@ -87,17 +90,22 @@ fn certificates_are_checked_for_expiry_and_key_mismatch() {
     let (valid, old) = (certificate(&key, now + day), certificate(&key, now - day));
 
     let both = valid.clone() + &key.serialize_pem();
-    let site = Written::new(&[
+    let site = TestFiles::new(&[
         ("tls/a.crt", &valid),
         ("tls/a.key", &key.serialize_pem()),
         ("b.pem", &both),
     ]);
-    assert_eq!(site.said(), [""; 0]);
-    let said = site.with(&[("tls/a.key", &other.serialize_pem()), ("b.pem", &old)]).said();
-    assert!(said[0].starts_with("warning expired-certificate b.pem, line 1"), "{said:?}");
-    assert!(said[1].starts_with("warning wrong-key tls/a.key, line 1"), "{said:?}");
+    assert_eq!(site.diagnostics(), [""; 0]);
+    let diagnostics =
+        site.with(&[("tls/a.key", &other.serialize_pem()), ("b.pem", &old)]).diagnostics();
+    assert!(
+        diagnostics[0].starts_with("warning expired-certificate b.pem, line 1"),
+        "{diagnostics:?}"
+    );
+    assert!(diagnostics[1].starts_with("warning wrong-key tls/a.key, line 1"), "{diagnostics:?}");
     let damaged = valid.replace("\nMII", "\nMI");
     assert!(
-        self::said("c.pem", &damaged)[0].starts_with("warning invalid-certificate c.pem, line 1")
+        self::diagnostics("c.pem", &damaged)[0]
+            .starts_with("warning invalid-certificate c.pem, line 1")
     );
 }

@@ -4,19 +4,19 @@ use ecconfigd_momentum::config::{Severity, Span};
 use serde_json::json;
 
 use super::*;
-use crate::{FileDiagnostic, Format, Report, examine};
+use crate::{FileDiagnostic, Format, Report, analyze};
 
 const TEXT: &str = "Relay_Hosts = (\n\t\"192.0.2.0/24\"\n)\nESMTP_Listener {\n\tPort 25\n";
 
 fn report(text: &str) -> Report {
-    let found = examine(Format::Configuration, text.as_bytes()).diagnostics.into_iter();
+    let found = analyze(Format::Configuration, text.as_bytes()).diagnostics.into_iter();
     let file = "west/a b.conf".to_owned();
     let diagnostics = found.map(|diagnostic| FileDiagnostic { file: file.clone(), diagnostic });
     Report { diagnostics: diagnostics.collect() }
 }
 
-fn shown(text: &str, look: Look) -> String {
-    human_in(&report(text), &|_| Some(text.into()), look)
+fn shown(text: &str, style: TextStyle) -> String {
+    human_styled(&report(text), &|_| Some(text.into()), style)
 }
 
 #[test]
@@ -39,7 +39,7 @@ error[missing-equals]: missing `=` between Port and its value
 
 "#;
     assert_eq!(human(&report(TEXT), &|_| Some(TEXT.into())), expected);
-    assert_eq!(shown(TEXT, Look::default()), format!("{expected}2 errors in 1 file\n"));
+    assert_eq!(shown(TEXT, TextStyle::default()), format!("{expected}2 errors in 1 file\n"));
 }
 
 #[test]
@@ -56,7 +56,7 @@ fn related_locations_are_shown() {
 
 #[test]
 fn empty_report_prints_nothing() {
-    assert_eq!(shown("Port = 25\n", Look::default()), "");
+    assert_eq!(shown("Port = 25\n", TextStyle::default()), "");
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn snippet_is_omitted_if_the_message_has_the_location() {
 fn long_lines_are_truncated_to_the_terminal_width() {
     let text = format!("Long = \"{}\" ;; {}\n", "a".repeat(500), "b".repeat(500));
     for width in [0, 40, 80, 200] {
-        let shown = shown(&text, Look { width, ..Look::default() });
+        let shown = shown(&text, TextStyle { width, ..TextStyle::default() });
         let mut lines = shown.lines().skip_while(|line| !line.starts_with("1 |"));
         let (line, carets) = (lines.next().unwrap(), lines.next().unwrap());
         assert!(line.chars().count() <= width.max(40), "{shown}");
@@ -83,7 +83,7 @@ fn long_lines_are_truncated_to_the_terminal_width() {
 
 #[test]
 fn errors_are_bold_red() {
-    let shown = shown("Port 25\n", Look { is_coloured: true, width: 80 });
+    let shown = shown("Port 25\n", TextStyle { use_color: true, width: 80 });
     assert!(shown.starts_with("\x1b[1;31merror["), "{shown:?}");
 }
 
@@ -93,8 +93,8 @@ fn file_contents_cannot_inject_escape_sequences() {
     let mut report = report(text);
     report.diagnostics[0].file = "a\x1b[2J.conf".to_owned();
     let shown = human(&report, &|_| Some(text.into()));
-    let is_harmless = |c: char| c == '\n' || ecconfigd_base::print::printable_char(c) == c;
-    assert!(shown.chars().all(is_harmless), "{shown:?}");
+    let is_printable = |c: char| c == '\n' || ecconfigd_base::print::printable_char(c) == c;
+    assert!(shown.chars().all(is_printable), "{shown:?}");
 }
 
 #[test]
@@ -116,14 +116,14 @@ fn truncated_report_prefers_errors() {
     warning.diagnostic.severity = Severity::Warning;
     report.diagnostics = vec![warning; 150];
     report.diagnostics.push(error);
-    let shown = human_in(&report, &|_| Some(b"Port 25\n".to_vec()), Look::default());
+    let shown = human_styled(&report, &|_| Some(b"Port 25\n".to_vec()), TextStyle::default());
     assert_eq!((shown.matches("error[").count(), shown.matches("warning[").count()), (1, 99));
     assert!(shown.ends_with("1 error, 150 warnings in 1 file (only 100 shown)\n"));
 }
 
 #[test]
 fn json_matches_the_schema() {
-    let mistake = |line: usize, column: usize, end: usize| {
+    let diagnostic_at = |line: usize, column: usize, end: usize| {
         json!({
             "file": "west/a b.conf", "severity": "error", "related": [],
             "line": line, "column": column, "end_line": line, "end_column": end,
@@ -136,7 +136,7 @@ fn json_matches_the_schema() {
         assert!(words.iter().all(|word| word.as_str().is_some_and(|word| !word.is_empty())));
         diagnostic.as_object_mut().unwrap().retain(|_, value| !value.is_null());
     }
-    assert_eq!(diagnostics, json!([mistake(4, 16, 17), mistake(5, 2, 9)]));
+    assert_eq!(diagnostics, json!([diagnostic_at(4, 16, 17), diagnostic_at(5, 2, 9)]));
     assert_eq!(report, json!({ "diagnostics": null, "errors": 2, "warnings": 0, "notes": 0 }));
 }
 

@@ -2,14 +2,14 @@
 
 use ecconfigd_settings::ValidationSettings;
 
-use crate::tests::Written;
-use crate::{Format, examine, judge, judge_all, may_need_restart, restarts};
+use crate::tests::TestFiles;
+use crate::{Format, analyze, may_need_restart, restarts, validate_all, validate_change};
 
 const ROOT: &str = "default/ecelerity.conf";
 
 #[test]
 fn included_file_inherits_the_scope_of_the_include() {
-    let site = Written::new(&[
+    let site = TestFiles::new(&[
         (
             ROOT,
             "Domain \"a.example\" { include \"domain.conf\" }\ninclude \"../default/common.conf\"",
@@ -20,7 +20,7 @@ fn included_file_inherits_the_scope_of_the_include() {
     ]);
     let line = "has no effect";
     assert_eq!(
-        site.said(),
+        site.diagnostics(),
         [
             format!(
                 "warning wrong-scope default/common.conf, line 2, column 1: Idle_Time {line} at the top \
@@ -35,7 +35,7 @@ fn included_file_inherits_the_scope_of_the_include() {
     );
     // A statement is accepted if it is valid for at least one include of its file.
     let both = site.with(&[(ROOT, "include \"domain.conf\" Domain a { include \"domain.conf\" }")]);
-    assert_eq!(both.said(), [""; 0]);
+    assert_eq!(both.diagnostics(), [""; 0]);
 }
 
 #[test]
@@ -47,7 +47,7 @@ fn includes_follow_the_mail_server_search_path() {
         ("default/domains/.hidden", "Max_Retrys = 5"),
         ("default/domains/old/b", "Max_Retrys = 5"),
     ];
-    let site = Written::new(&others);
+    let site = TestFiles::new(&others);
     for path in [
         "shared.conf",
         "../global/shared.conf",
@@ -60,43 +60,44 @@ fn includes_follow_the_mail_server_search_path() {
         "none*.conf",
     ] {
         let site = site.clone().with(&[(ROOT, &format!("include \"{path}\""))]);
-        assert_eq!(site.said(), [""; 0], "{path}");
+        assert_eq!(site.diagnostics(), [""; 0], "{path}");
     }
     for path in
         ["domains", "domains/a", "domains/*", "/opt/msys/ecelerity/etc/conf/default/domains"]
     {
-        let said = site.clone().with(&[(ROOT, &format!("include \"{path}\""))]).said();
-        assert_eq!(said.len(), 1, "{path}: {said:?}");
-        assert!(said[0].contains("default/domains/a, line 1"), "{said:?}");
+        let diagnostics =
+            site.clone().with(&[(ROOT, &format!("include \"{path}\""))]).diagnostics();
+        assert_eq!(diagnostics.len(), 1, "{path}: {diagnostics:?}");
+        assert!(diagnostics[0].contains("default/domains/a, line 1"), "{diagnostics:?}");
     }
     let wrong = site.with(&[(ROOT, "include \"sharde.conf\"\ninclude \"none.d\"")]);
-    let said = wrong.said();
+    let diagnostics = wrong.diagnostics();
     assert!(
-        said[0]
+        diagnostics[0]
             .ends_with("line 1, column 9: included file not found; did you mean \"shared.conf\"?"),
-        "{said:?}"
+        "{diagnostics:?}"
     );
-    assert!(said[1].starts_with("warning missing-include default/ecelerity.conf, line 2"));
+    assert!(diagnostics[1].starts_with("warning missing-include default/ecelerity.conf, line 2"));
 
     let policy = ValidationSettings {
         node_local: ["none.d".into(), "sharde.conf".into()].into(),
         ..ValidationSettings::default()
     };
-    assert_eq!(judge_all(&wrong.site(), &policy).diagnostics, []);
+    assert_eq!(validate_all(&wrong.site(), &policy).diagnostics, []);
 }
 
 #[test]
 fn include_cycle_is_reported_once() {
-    let site = Written::new(&[
+    let site = TestFiles::new(&[
         (ROOT, "include \"a.conf\""),
         ("default/a.conf", "include \"b.conf\""),
         ("default/b.conf", "Max_Retries = 5\ninclude \"a.conf\""),
         ("mta1/ecelerity.conf", "include \"ecelerity.conf\""),
     ]);
-    let said = site.said();
-    assert_eq!(said.len(), 2, "{said:?}");
-    assert!(said[0].starts_with("warning include-cycle default/b.conf, line 2, column 9"));
-    assert!(said[1].starts_with("warning include-cycle mta1/ecelerity.conf, line 1"));
+    let diagnostics = site.diagnostics();
+    assert_eq!(diagnostics.len(), 2, "{diagnostics:?}");
+    assert!(diagnostics[0].starts_with("warning include-cycle default/b.conf, line 2, column 9"));
+    assert!(diagnostics[1].starts_with("warning include-cycle mta1/ecelerity.conf, line 1"));
 }
 
 #[test]
@@ -104,44 +105,47 @@ fn undefined_references_are_reported_if_all_files_are_known() {
     let text =
         "Binding a { Binding_Group = \"gruop-one\" }\nEvent_Loop = x\ninclude \"groups.conf\"";
     let site =
-        Written::new(&[(ROOT, text), ("default/groups.conf", "Binding_Group \"group-one\" { }")]);
-    let said = site.said();
+        TestFiles::new(&[(ROOT, text), ("default/groups.conf", "Binding_Group \"group-one\" { }")]);
+    let diagnostics = site.diagnostics();
     let expected = "no Binding_Group with this name is defined; did you mean \"group-one\"?";
-    assert!(said.iter().any(|line| line.ends_with(expected)), "{said:?}");
+    assert!(diagnostics.iter().any(|line| line.ends_with(expected)), "{diagnostics:?}");
     for other in ["include \"/opt/groups.conf\"", "Binding_Group \"gruop-one\" {"] {
-        let said = site.clone().with(&[("global/x.conf", other)]).said();
-        assert!(!said.iter().any(|line| line.contains("undefined-reference")), "{said:?}");
+        let diagnostics = site.clone().with(&[("global/x.conf", other)]).diagnostics();
+        assert!(
+            !diagnostics.iter().any(|line| line.contains("undefined-reference")),
+            "{diagnostics:?}"
+        );
     }
 }
 
 #[test]
 fn change_reports_what_it_breaks_in_other_files() {
-    let before = Written::new(&[
+    let before = TestFiles::new(&[
         (ROOT, "Max_Retrys = 5\ninclude \"a.conf\""),
         ("default/a.conf", "Max_Retries = 5"),
     ]);
     let after = before.clone().with(&[("default/a.conf", "")]);
-    let said = after.said_since(&before);
-    assert_eq!(said.len(), 1, "{said:?}");
-    assert!(said[0].starts_with("warning missing-include default/ecelerity.conf, line 2"));
-    assert_eq!(before.said_since(&before), [""; 0]);
+    let diagnostics = after.diagnostics_since(&before);
+    assert_eq!(diagnostics.len(), 1, "{diagnostics:?}");
+    assert!(diagnostics[0].starts_with("warning missing-include default/ecelerity.conf, line 2"));
+    assert_eq!(before.diagnostics_since(&before), [""; 0]);
 }
 
 #[test]
 fn existing_errors_become_warnings_and_existing_warnings_are_omitted() {
-    let before = Written::new(&[(ROOT, "Max_Retrys = 5\nDomain {\n")]);
+    let before = TestFiles::new(&[(ROOT, "Max_Retrys = 5\nDomain {\n")]);
     let after = before.clone().with(&[(ROOT, "\nMax_Retrys = 5\nDomain {\n")]);
-    assert!(before.said()[0].starts_with("error unclosed-bracket"));
-    assert!(after.said_since(&before)[0].starts_with("warning unclosed-bracket"));
-    let before = Written::new(&[(ROOT, "Max_Retrys = 5")]);
+    assert!(before.diagnostics()[0].starts_with("error unclosed-bracket"));
+    assert!(after.diagnostics_since(&before)[0].starts_with("warning unclosed-bracket"));
+    let before = TestFiles::new(&[(ROOT, "Max_Retrys = 5")]);
     let after = before.clone().with(&[(ROOT, "Max_Retrys = 5\nMax_Retry_Intervall = 5")]);
-    assert_eq!(after.said_since(&before).len(), 1);
+    assert_eq!(after.diagnostics_since(&before).len(), 1);
 }
 
 #[test]
 fn options_that_need_a_restart_are_listed() {
     let text = "SpoolBase = /a\nSecurity { User = ecuser }\nSNMP { State = on }\nMax_Retries = 5";
-    let before = Written::new(&[(ROOT, text), ("default/more.conf", "SpoolBase = /z")]);
+    let before = TestFiles::new(&[(ROOT, text), ("default/more.conf", "SpoolBase = /z")]);
     let needed = |changes: &[(&str, &str)]| {
         let after = before.clone().with(changes);
         let needed = restarts(&before.site(), &after.site());
@@ -166,7 +170,7 @@ fn options_that_need_a_restart_are_listed() {
     assert_eq!(needed(&[("default/more.conf", "SpoolBase = /y")]), [""; 0]);
 
     let after = before.clone().with(&[(ROOT, &text.replace("/a", "/b"))]);
-    let report = judge(&before.site(), &after.site(), &ValidationSettings::default());
+    let report = validate_change(&before.site(), &after.site(), &ValidationSettings::default());
     let expected = "note needs-restart default/ecelerity.conf, line 1, column 1: SpoolBase (default/ecelerity.conf:1) \
          requires a mail server restart";
     assert_eq!(after.lines(report), [expected]);
@@ -174,7 +178,7 @@ fn options_that_need_a_restart_are_listed() {
 
 #[test]
 fn restart_precheck_ignores_unrelated_changes() {
-    let file = |text: &str| examine(Format::Configuration, text.as_bytes());
+    let file = |text: &str| analyze(Format::Configuration, text.as_bytes());
     let before = file("SpoolBase = /a\nMax_Retries = 5\ninclude \"a.conf\"");
     for (text, expected) in [
         ("# moved\ninclude \"a.conf\"\nMax_Retries = 6\nSpoolBase = /a", false),
@@ -194,12 +198,12 @@ fn packaged_samples_have_no_diagnostics() {
             ($name, include_str!(concat!("../../../../compat/sample-configs/", $name)))
         };
     }
-    let site = Written::new(&[
+    let site = TestFiles::new(&[
         sample!("default/ecelerity.conf"),
         sample!("default/eccluster.conf"),
         sample!("default/ecelerity-cluster.conf"),
         sample!("default/common.conf"),
         ("global/msgc_server.conf", sample!("default/msgc_server.conf").1),
     ]);
-    assert_eq!(site.said(), [""; 0]);
+    assert_eq!(site.diagnostics(), [""; 0]);
 }
