@@ -61,7 +61,7 @@ fn rules<'a>(
         patterns.map(|pattern| (pattern, stanza.required))
     });
     let strictest =
-        settings.approval.written().map(|stanza| stanza.required).max().unwrap_or_default();
+        settings.approval.explicit().map(|stanza| stanza.required).max().unwrap_or_default();
     own.chain(KEY_FILES.map(|file| (file, strictest))).filter(|(_, required)| *required > 0)
 }
 

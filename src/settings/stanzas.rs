@@ -73,7 +73,7 @@ impl<T> PerSubcluster<T> {
     }
 
     /// The options of every stanza in the file.
-    pub fn written(&self) -> impl Iterator<Item = &T> {
+    pub fn explicit(&self) -> impl Iterator<Item = &T> {
         self.named.values().chain(self.has_cluster_wide_stanza.then_some(&self.all))
     }
 }
