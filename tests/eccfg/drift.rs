@@ -56,11 +56,11 @@ fn neither_a_local_change_of_the_settings_nor_a_file_that_cannot_be_put_back_is_
     machine.write("a.conf", "by hand\n");
     machine.remove("b.conf");
     machine.write("b.conf/other", "other\n");
-    assert!(pull_by_timer(&machine).contains("cannot restore default/b.conf"));
+    assert!(pull_by_timer(&machine).contains("cannot restore b.conf"));
     assert_eq!(machine.read("a.conf"), "a\n");
     assert!(machine.read("global/ecconfigd.conf").contains("restore"));
     let reloads = machine.reloads();
-    assert!(pull_by_timer(&machine).contains("cannot restore default/b.conf"));
+    assert!(pull_by_timer(&machine).contains("cannot restore b.conf"));
     assert_eq!(machine.reloads(), reloads, "nothing has changed");
     assert_eq!(machine.read("b.conf/other"), "other\n");
 }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use ecconfigd_client::{Credentials, Error, HeadsQuery, HeadsResponse};
+use ecconfigd_client::{Credentials, Error, HeadsQuery, HeadsResponse, TransferProgress};
 use git2::Oid;
 
 use crate::fake_server::{Fake, answer, json, text};
@@ -129,7 +129,7 @@ fn hints_on_the_side_band_move_to_the_error_of_a_rejected_push() {
 }
 
 #[test]
-fn what_is_no_ecconfigds_is_not_passed_on() {
+fn responses_from_other_services_are_not_shown() {
     let html = |status: &str| answer(status, &[], "text/html", "<p>Welcome to nginx!");
     for bytes in [
         html("200 OK"),
