@@ -45,14 +45,14 @@ impl Prefix {
         run(self.path(), &account, options)
     }
 
-    fn made(options: &[&str]) -> Prefix {
+    fn created(options: &[&str]) -> Prefix {
         let prefix = Prefix::new();
         succeeded(&prefix.run(options));
         prefix
     }
 
     /// An operator's pair with an RSA key.
-    fn of_operator() -> Prefix {
+    fn with_operator_pair() -> Prefix {
         let prefix = Prefix::new();
         let params = rcgen::CertificateParams::new([HOST.to_owned()]).unwrap();
         let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_RSA_SHA256).unwrap();
@@ -104,7 +104,7 @@ fn failed(output: &Output, code: i32) -> String {
 #[test]
 fn writes_a_pair_and_prints_a_summary() {
     let prefix = Prefix::new();
-    let said = succeeded(&prefix.run(&[]));
+    let stdout = succeeded(&prefix.run(&[]));
     let pair = prefix.pair();
     assert!(pair.is_ours());
     for fact in [
@@ -114,7 +114,7 @@ fn writes_a_pair_and_prints_a_summary() {
         pair.expiry_date(),
         "systemctl reload ecconfigd".to_owned(),
     ] {
-        assert!(said.contains(&fact), "{fact} is not in {stdout}");
+        assert!(stdout.contains(&fact), "{fact} is not in {stdout}");
     }
     assert_eq!(fs::read_dir(prefix.path()).unwrap().count(), 2);
 }
@@ -175,7 +175,7 @@ fn modes_do_not_depend_on_the_umask() {
 
 #[test]
 fn renewal_keeps_the_key() {
-    let prefix = Prefix::made(&[]);
+    let prefix = Prefix::created(&[]);
     let [old_key, old_certificate] = prefix.texts();
     succeeded(&prefix.run(&[]));
     let [key, certificate] = prefix.texts();
@@ -186,7 +186,7 @@ fn renewal_keeps_the_key() {
 
 #[test]
 fn key_is_kept_after_removing_the_old_certificate() {
-    let prefix = Prefix::made(&[]);
+    let prefix = Prefix::created(&[]);
     let [old_key, _] = prefix.texts();
     fs::remove_file(prefix.certificate()).unwrap();
     succeeded(&prefix.run(&[]));
@@ -196,7 +196,7 @@ fn key_is_kept_after_removing_the_old_certificate() {
 
 #[test]
 fn reused_key_gets_a_safe_mode() {
-    let prefix = Prefix::made(&[]);
+    let prefix = Prefix::created(&[]);
     let [old_key, _] = prefix.texts();
     fs::set_permissions(prefix.key(), fs::Permissions::from_mode(0o644)).unwrap();
     succeeded(&prefix.run(&[]));
@@ -206,7 +206,7 @@ fn reused_key_gets_a_safe_mode() {
 
 #[test]
 fn new_key_option_replaces_the_key() {
-    let prefix = Prefix::made(&[]);
+    let prefix = Prefix::created(&[]);
     let [old_key, _] = prefix.texts();
     succeeded(&prefix.run(&["--new-key"]));
     let [key, _] = prefix.texts();
@@ -217,7 +217,7 @@ fn new_key_option_replaces_the_key() {
 
 #[test]
 fn operator_certificate_needs_force_and_its_key_is_kept() {
-    let prefix = Prefix::of_operator();
+    let prefix = Prefix::with_operator_pair();
     let before = prefix.texts();
     let line = failed(&prefix.run(&["--new-key"]), 73);
     assert!(line.contains("server.crt") && line.contains("--force"), "{line}");
@@ -230,7 +230,7 @@ fn operator_certificate_needs_force_and_its_key_is_kept() {
 
 #[test]
 fn unparsable_certificate_needs_force() {
-    let prefix = Prefix::made(&[]);
+    let prefix = Prefix::created(&[]);
     fs::write(prefix.certificate(), "somebody's notes\n").unwrap();
     failed(&prefix.run(&[]), 73);
     succeeded(&prefix.run(&["--force"]));
@@ -239,7 +239,7 @@ fn unparsable_certificate_needs_force() {
 
 #[test]
 fn damaged_key_needs_new_key() {
-    let prefix = Prefix::made(&[]);
+    let prefix = Prefix::created(&[]);
     fs::write(prefix.key(), "damaged\n").unwrap();
     assert!(failed(&prefix.run(&[]), 78).contains("--new-key"));
     assert_eq!(prefix.texts()[0], "damaged\n");
@@ -291,7 +291,7 @@ fn missing_user_is_an_error_only_for_root() {
 
 #[test]
 fn symlinked_key_is_not_followed_for_another_user() {
-    let prefix = Prefix::made(&[]);
+    let prefix = Prefix::created(&[]);
     let elsewhere = prefix.path().join("elsewhere");
     fs::rename(prefix.key(), &elsewhere).unwrap();
     std::os::unix::fs::symlink(&elsewhere, prefix.key()).unwrap();
@@ -302,7 +302,7 @@ fn symlinked_key_is_not_followed_for_another_user() {
 
 #[test]
 fn reader_never_sees_a_broken_pair_during_key_replacement() {
-    let prefix = Prefix::made(&[]);
+    let prefix = Prefix::created(&[]);
     let done = AtomicBool::new(false);
     let (started, reader_started) = mpsc::channel();
     let seen = thread::scope(|scope| {
@@ -327,7 +327,7 @@ fn reader_never_sees_a_broken_pair_during_key_replacement() {
 
 #[test]
 fn concurrent_runs_are_serialized() {
-    let prefix = Prefix::made(&[]);
+    let prefix = Prefix::created(&[]);
     thread::scope(|scope| {
         for _ in 0..4 {
             scope.spawn(|| succeeded(&prefix.run(&["--new-key"])));
@@ -339,7 +339,7 @@ fn concurrent_runs_are_serialized() {
 
 #[test]
 fn curl_and_git_trust_the_certificate_by_name_and_by_address() {
-    let prefix = Prefix::made(&[]);
+    let prefix = Prefix::created(&[]);
     let port = serve(&ServerTls::new(prefix.pair()).unwrap());
     let trusted = prefix.certificate();
     for host in ["localhost", "127.0.0.1"] {
@@ -375,7 +375,7 @@ fn certificate_is_not_a_ca_and_has_no_key_usage_extension() {
 #[test]
 fn curl_does_not_trust_another_certificate_of_the_same_name() {
     const CANNOT_AUTHENTICATE_PEER: i32 = 60;
-    let (served, other) = (Prefix::made(&[]), Prefix::made(&[]));
+    let (served, other) = (Prefix::created(&[]), Prefix::created(&[]));
     let port = serve(&ServerTls::new(served.pair()).unwrap());
     let url = format!("https://localhost:{port}/");
     let output = client(&["curl", "--silent", "--cacert"], &other.certificate(), &[&url]);
@@ -405,13 +405,13 @@ fn serve(tls: &ServerTls) -> u16 {
             let connection = ServerConnection::new(config.clone()).unwrap();
             let mut stream = rustls::StreamOwned::new(connection, socket.unwrap());
             // A client that does not trust the server aborts the handshake.
-            _ = answer(&mut stream);
+            _ = response(&mut stream);
         }
     });
     port
 }
 
-fn answer(stream: &mut (impl Read + Write)) -> std::io::Result<()> {
+fn response(stream: &mut (impl Read + Write)) -> std::io::Result<()> {
     let mut request = Vec::new();
     let mut buffer = [0; 1024];
     while !request.ends_with(b"\r\n\r\n") {

@@ -72,16 +72,16 @@ fn disk_too_full_for_the_new_tree_is_reported() {
 fn read_only_disk_is_reported() {
     for before in BEFORE {
         // A plain remount repeats the option uid=, which a user namespace rejects.
-        let (spoil, fix) =
+        let (sabotage, fix) =
             ("mount -o remount,bind,ro \"$root\"", "mount -o remount,bind,rw \"$root\"");
-        let Some(printed) = pull_on_a_bad_disk(before, spoil, fix) else { return };
+        let Some(printed) = pull_on_a_bad_disk(before, sabotage, fix) else { return };
         let expected = "Read-only file system\nhint: remount the file system read-write";
         assert!(printed.contains(expected), "{printed}");
     }
 }
 
 /// The output of the pull; `None` if this machine does not allow private mounts.
-fn pull_on_a_bad_disk(before: &[&str], spoil: &str, fix: &str) -> Option<String> {
+fn pull_on_a_bad_disk(before: &[&str], sabotage: &str, fix: &str) -> Option<String> {
     let wrapper = private_mounts()?;
     let server = Server::start();
     for content in before {
@@ -92,7 +92,7 @@ fn pull_on_a_bad_disk(before: &[&str], spoil: &str, fix: &str) -> Option<String>
         .args(&wrapper[1..])
         .args(["sh", "-c", SCRIPT, "sh"])
         .arg(&machine.root)
-        .args([&machine.fingerprint, &machine.server, spoil, fix])
+        .args([&machine.fingerprint, &machine.server, sabotage, fix])
         .env("ECCFG", ECCFG)
         .env("ECCFG_PASSWORD", &machine.password)
         .env("ECCFG_RELOAD", "true")

@@ -6,7 +6,7 @@ use std::time::Duration;
 use ecconfigd_client::{Error, Remote};
 use ecconfigd_momentum::Address;
 
-use crate::fake_server::{Fake, json, listen};
+use crate::fake_server::{FakeServer, json, listen};
 use crate::fixture::{Options, Server};
 use crate::node::{Node, address};
 
@@ -24,14 +24,14 @@ fn closed_port() -> String {
 #[test]
 fn first_reachable_and_trusted_server_is_used() {
     let server = Server::start();
-    let stranger = Fake::answering(json("[]"));
+    let untrusted = FakeServer::responding_with(json("[]"));
     let node = Node::of(&server);
     let closed = closed_port().parse().unwrap();
     let right = address(&server);
-    let addresses = [closed, stranger.address.clone(), right.clone(), stranger.address.clone()];
+    let addresses = [closed, untrusted.address.clone(), right.clone(), untrusted.address.clone()];
     let remote = Remote::connect(&addresses, node.trust.client_config().unwrap()).unwrap();
     assert_eq!(remote.address(), &right);
-    assert_eq!(stranger.requests(), [""; 0]);
+    assert_eq!(untrusted.requests(), [""; 0]);
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn each_servers_failure_is_reported() {
 
 #[test]
 fn trust_error_takes_precedence_over_connection_errors() {
-    let fake = Fake::answering("");
+    let fake = FakeServer::responding_with("");
     let error = fails(&Node::new(), &[&fake.address.to_string(), &closed_port()]);
     assert!(matches!(&error, Error::Certificate(_)), "{error}");
     assert!(error.to_string().contains("is not trusted yet"), "{error}");

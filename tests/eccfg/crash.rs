@@ -56,10 +56,10 @@ fn killed_pull_leaves_one_revision_and_all_local_edits() {
             let part = if round % 4 > 0 { 0.4 } else { 1.0 };
             // The kill must come at a random moment, so there is no condition to wait for.
             thread::sleep(full_time.mul_f64(random.fraction() * part));
-            let is_over = pull.child.try_wait().unwrap().is_some();
+            let is_finished = pull.child.try_wait().unwrap().is_some();
             pull.child.kill().unwrap();
             pull.child.wait().unwrap();
-            *phases.entry(phase(&site.machine, before, is_over)).or_insert(0) += 1;
+            *phases.entry(phase(&site.machine, before, is_finished)).or_insert(0) += 1;
             let start = Instant::now();
             site.check_next_pull(&format!("round {round}"));
             // Track the pull's duration, which varies with the machine's load.
@@ -78,22 +78,22 @@ fn next_command_recovers_a_pull_killed_at_any_stage() {
     let site = Site::new();
     for stage in UpdateStage::ALL {
         for next in ["pull", "status", "commit --add-all -m Mine", "revert default/late.conf"] {
-            let what = format!("{stage:?}, {next}");
+            let context = format!("{stage:?}, {next}");
             site.machine.write("default/late.conf", "before\n");
             site.machine.run("commit --add-all -m Before");
             site.kill_at(stage);
-            let edited = format!("late {what}\n");
+            let edited = format!("late {context}\n");
             let tree = if stage == UpdateStage::AfterExchange { ".conf.new" } else { "conf" };
             let late = site.machine.etc(tree).join("default/late.conf");
             replace(&site.machine, &late, &edited);
             let output = site.machine.run(next);
-            assert!(output.status.success(), "{what}: {}", text(&output));
+            assert!(output.status.success(), "{context}: {}", text(&output));
             if next != "status" {
                 site.machine.assert_no_leftovers();
             }
-            site.check_next_pull(&what);
+            site.check_next_pull(&context);
             let expected = if next.starts_with("revert") { "before\n" } else { &edited };
-            assert_eq!(site.machine.read("default/late.conf"), *expected, "{what}");
+            assert_eq!(site.machine.read("default/late.conf"), *expected, "{context}");
         }
     }
 }
@@ -125,14 +125,14 @@ fn killed_commands_can_be_rerun() {
         ] {
             let full_time = full_time.entry(arguments[0]).or_insert(Duration::ZERO);
             kill_at_random(machine, arguments, *full_time, &mut random);
-            let what = format!("round {round}, {arguments:?}");
+            let context = format!("round {round}, {arguments:?}");
             let start = Instant::now();
             let output = machine.eccfg(arguments).output().unwrap();
             *full_time = (*full_time).max(start.elapsed());
             let printed = text(&output);
             // If the killed command has deleted the file, deleting it again fails.
             let is_done = output.status.success() || arguments[0] == "delete";
-            assert!(is_done, "{what}: {printed}");
+            assert!(is_done, "{context}: {printed}");
         }
         assert_eq!(machine.read("default/mine.conf"), format!("mine {round}\n"));
         machine.assert_no_leftovers();
@@ -252,13 +252,13 @@ impl Site {
     }
 
     #[track_caller]
-    fn check_next_pull(&self, what: &str) {
+    fn check_next_pull(&self, context: &str) {
         let output = self.machine.run("pull");
-        assert!(output.status.success(), "{what}: {}", text(&output));
+        assert!(output.status.success(), "{context}: {}", text(&output));
         let tree = File::open(&self.machine.conf).unwrap();
         let marker = read_tree(&self.machine.conf, &tree).unwrap();
-        assert_eq!(marker, self.upstream.read("default/00.conf").trim(), "{what}");
-        assert_eq!(self.machine.read(ONE), self.upstream.read(ONE), "{what}");
+        assert_eq!(marker, self.upstream.read("default/00.conf").trim(), "{context}");
+        assert_eq!(self.machine.read(ONE), self.upstream.read(ONE), "{context}");
         self.machine.assert_no_leftovers();
     }
 
@@ -309,11 +309,11 @@ fn retry_not_found<T>(mut work: impl FnMut() -> io::Result<T>) -> T {
 }
 
 /// The phase in which a pull was killed.
-fn phase(machine: &Machine, before: [u64; 2], is_over: bool) -> &'static str {
+fn phase(machine: &Machine, before: [u64; 2], is_finished: bool) -> &'static str {
     let is_exchanged = inodes(machine) != before;
     let pending = machine.etc(".eccfg/conf/pending").exists();
     match (is_exchanged, pending, machine.etc(".conf.new").exists()) {
-        _ if is_over => "6 finished",
+        _ if is_finished => "6 finished",
         (false, false, false) => "1 before writing",
         (false, false, true) => "2 building",
         (false, true, _) => "3 before the swap",

@@ -53,17 +53,17 @@ const DAMAGES: [Damage; 6] = [
 #[test]
 fn damage_is_reported_with_a_hint_and_nothing_is_changed() {
     let server = Server::start();
-    for (what, damage, step) in DAMAGES {
+    for (description, damage, step) in DAMAGES {
         let machine = Machine::of(&server);
         machine.write("default/common.conf", "mine\n");
         let before = machine.files();
         damage(&machine.etc(""));
         let output = machine.run("pull");
         let printed = crate::fixture::fails(output);
-        assert!(printed.contains(step), "{what}: {printed}");
-        assert!(!printed.contains("panicked"), "{what}: {printed}");
-        assert_eq!(machine.files(), before, "{what}");
-        assert_eq!(machine.read("default/common.conf"), "mine\n", "{what}");
+        assert!(printed.contains(step), "{description}: {printed}");
+        assert!(!printed.contains("panicked"), "{description}: {printed}");
+        assert_eq!(machine.files(), before, "{description}");
+        assert_eq!(machine.read("default/common.conf"), "mine\n", "{description}");
     }
 }
 

@@ -5,13 +5,13 @@ use std::time::{Duration, Instant};
 use ecconfigd_client::{Credentials, Error, HeadsQuery, HeadsResponse, TransferProgress};
 use git2::Oid;
 
-use crate::fake_server::{Fake, answer, json, text};
+use crate::fake_server::{FakeServer, json, response, text};
 use crate::fixture::{Server, post, succeeds};
 use crate::node::{Node, quiet, tip};
 
 /// The error of a request to this server, which must fail.
 #[track_caller]
-fn fails(fake: &Fake) -> Error {
+fn fails(fake: &FakeServer) -> Error {
     fake.node().connect_to(&fake.address).subclusters(&["default"]).unwrap_err()
 }
 
@@ -63,7 +63,7 @@ fn status_determines_the_variant_and_the_servers_message_is_kept() {
         ("503 Service Unavailable", "Connection"),
         ("507 Insufficient Storage", "Connection"),
     ] {
-        let error = fails(&Fake::answering(text(status, "the \x1b[31mreason\x07\n")));
+        let error = fails(&FakeServer::responding_with(text(status, "the \x1b[31mreason\x07\n")));
         assert!(format!("{error:?}").starts_with(kind), "{status}: {error:?}");
         assert!(error.to_string().contains(": the [31mreason"), "{status}: {error}");
     }
@@ -77,8 +77,12 @@ fn problem_is_classified_by_code_or_status_and_never_by_message() {
         ("of-a-later-version", "why", "Authentication"),
     ] {
         let body = serde_json::json!({ "code": code, "detail": detail, "later": 1 }).to_string();
-        let error =
-            fails(&Fake::answering(answer("403 Forbidden", &[], "application/problem+json", body)));
+        let error = fails(&FakeServer::responding_with(response(
+            "403 Forbidden",
+            &[],
+            "application/problem+json",
+            body,
+        )));
         assert!(format!("{error:?}").starts_with(kind), "{code}: {error:?}");
         assert!(error.to_string().contains(detail), "{error}");
     }
@@ -90,7 +94,12 @@ fn server_hints_are_sanitized_and_limited() {
     let hints = ["hint: run `eccfg pull`", &long, "third"];
     let body =
         serde_json::json!({ "detail": "error: no\nhint: forged", "hints": hints }).to_string();
-    let error = fails(&Fake::answering(answer("500 Oops", &[], "application/problem+json", body)));
+    let error = fails(&FakeServer::responding_with(response(
+        "500 Oops",
+        &[],
+        "application/problem+json",
+        body,
+    )));
     let text = error.with_hints();
     let [summary, first, second] = text.lines().collect::<Vec<_>>()[..] else { panic!("{text}") };
     assert!(summary.contains("(HTTP 500): no"), "{text}");
@@ -108,8 +117,12 @@ fn hints_on_the_side_band_move_to_the_error_of_a_rejected_push() {
     let mut body = lines.map(|line| packet(2, line.as_bytes())).concat();
     body.extend(packet(1, &post::lines(["unpack ok", "ng refs/heads/boot rejected: no"], "0000")));
     body.extend(b"0000");
-    let fake =
-        Fake::answering(answer("200 OK", &[], "application/x-git-receive-pack-result", body));
+    let fake = FakeServer::responding_with(response(
+        "200 OK",
+        &[],
+        "application/x-git-receive-pack-result",
+        body,
+    ));
     let node = fake.node();
     let commit = node.commit(&[], "a", "1");
     let mut printed = Vec::new();
@@ -130,7 +143,7 @@ fn hints_on_the_side_band_move_to_the_error_of_a_rejected_push() {
 
 #[test]
 fn responses_from_other_services_are_not_shown() {
-    let html = |status: &str| answer(status, &[], "text/html", "<p>Welcome to nginx!");
+    let html = |status: &str| response(status, &[], "text/html", "<p>Welcome to nginx!");
     for bytes in [
         html("200 OK"),
         html("302 Found"),
@@ -139,7 +152,7 @@ fn responses_from_other_services_are_not_shown() {
         json("{\"name\":1}"),
         b"SSH-2.0-OpenSSH_9.2\r\n".to_vec(),
     ] {
-        let error = fails(&Fake::answering(bytes));
+        let error = fails(&FakeServer::responding_with(bytes));
         assert!(matches!(&error, Error::Connection(_)), "{error}");
         assert!(error.to_string().contains("is not an ecconfigd server"), "{error}");
         assert!(!error.to_string().contains("nginx"), "{error}");
@@ -150,20 +163,20 @@ fn responses_from_other_services_are_not_shown() {
 fn busy_server_is_retried_a_limited_number_of_times() {
     let busy = |seconds: u32| {
         let after = format!("Retry-After: {seconds}");
-        answer("503 Service Unavailable", &[&after], "text/plain", "the server is busy")
+        response("503 Service Unavailable", &[&after], "text/plain", "the server is busy")
     };
-    let fake = Fake::new(move |_, talk| {
-        talk.request();
-        talk.send(&busy(1));
-        talk.request();
-        talk.send(&json("[]"));
-        talk.request();
+    let fake = FakeServer::new(move |_, connection| {
+        connection.request();
+        connection.send(&busy(1));
+        connection.request();
+        connection.send(&json("[]"));
+        connection.request();
     });
     let start = Instant::now();
     assert_eq!(fake.node().connect_to(&fake.address).subclusters(&[]).unwrap(), []);
     assert!(start.elapsed() >= Duration::from_secs(1));
-    for (answer, attempts) in [(busy(0), 3), (busy(3600), 1)] {
-        let fake = Fake::answering(answer);
+    for (response, attempts) in [(busy(0), 3), (busy(3600), 1)] {
+        let fake = FakeServer::responding_with(response);
         let error = fails(&fake);
         assert!(error.to_string().contains("the server is busy"), "{error}");
         assert_eq!(fake.requests().len(), attempts);
@@ -172,9 +185,9 @@ fn busy_server_is_retried_a_limited_number_of_times() {
 
 #[test]
 fn status_report_falls_back_to_get_on_an_older_server() {
-    let fake = Fake::new(|_, talk| {
-        while let Some(request) = talk.request() {
-            talk.send(&match request.starts_with(b"GET ") {
+    let fake = FakeServer::new(|_, connection| {
+        while let Some(request) = connection.request() {
+            connection.send(&match request.starts_with(b"GET ") {
                 true => json("[]"),
                 false => text("405 Method Not Allowed", "only GET, HEAD can be done here"),
             });
@@ -208,9 +221,9 @@ fn first_line(head: &str) -> String {
 
 #[test]
 fn closed_connection_is_reopened() {
-    let fake = Fake::new(|_, talk| {
-        talk.request();
-        talk.send(&json("[]"));
+    let fake = FakeServer::new(|_, connection| {
+        connection.request();
+        connection.send(&json("[]"));
     });
     let mut remote = fake.node().connect_to(&fake.address);
     for _ in 0..3 {
@@ -221,9 +234,9 @@ fn closed_connection_is_reopened() {
 #[test]
 fn truncated_response_is_an_error() {
     let complete = json("[]             ");
-    let fake = Fake::new(move |_, talk| {
-        talk.request();
-        talk.send(&complete[..complete.len() - 3]);
+    let fake = FakeServer::new(move |_, connection| {
+        connection.request();
+        connection.send(&complete[..complete.len() - 3]);
     });
     let error = fails(&fake);
     assert!(error.to_string().contains("while reading the response"), "{error}");
@@ -243,7 +256,7 @@ fn truncated_or_corrupt_pack_leaves_nothing_behind() {
     damaged[middle] ^= 1;
     let ended = [&body[..60.min(body.len())], &b"0000"[..]].concat();
     for body in [cut, damaged, ended, b"0000".to_vec(), Vec::new()] {
-        let fake = Fake::answering(answer("200 OK", &[], RESULT, body));
+        let fake = FakeServer::responding_with(response("200 OK", &[], RESULT, body));
         let mut node = Node::new();
         node.accept(&fake.address, fake.certificate);
         let mut remote = node.connect_to(&fake.address);
@@ -252,7 +265,7 @@ fn truncated_or_corrupt_pack_leaves_nothing_behind() {
         assert_eq!(node.packs(), [""; 0]);
         assert_eq!(node.objects(), ["info", "pack"]);
     }
-    let fake = Fake::answering(answer("200 OK", &[], RESULT, body));
+    let fake = FakeServer::responding_with(response("200 OK", &[], RESULT, body));
     let mut other = Node::new();
     other.accept(&fake.address, fake.certificate);
     let mut remote = other.connect_to(&fake.address);

@@ -1,23 +1,23 @@
 //! Failover when the first server responds but cannot serve the request.
 
-use crate::fake_server::{Fake, json, text};
+use crate::fake_server::{FakeServer, json, text};
 use crate::fixture::{Server, eventually};
 use crate::machine::Machine;
 
 /// The responses of a witness, and of a server with unreadable repositories.
-fn sick_answers() -> [Vec<u8>; 2] {
-    let only_votes = text("503 Service Unavailable", "this server is a witness");
+fn failure_responses() -> [Vec<u8>; 2] {
+    let witness = text("503 Service Unavailable", "this server is a witness");
     let head =
         |name| format!(r#"{{"name":"{name}","revision":null,"error":"{name} cannot be read"}}"#);
-    [only_votes, json(&format!("[{},{}]", head("default"), head("global")))]
+    [witness, json(&format!("[{},{}]", head("default"), head("global")))]
 }
 
-/// A machine that tries `sick` first.
-fn machine(server: &Server, sick: &Fake) -> Machine {
+/// A machine that tries `unhealthy` first.
+fn machine(server: &Server, unhealthy: &FakeServer) -> Machine {
     let machine = Machine::of(server);
     machine.store_password(server);
-    machine.ok(&format!("trust --fingerprint {} {}", sick.certificate, sick.address));
-    let boot = format!("cluster_name=default\nrepo={},{}\n", sick.address, server.address);
+    machine.ok(&format!("trust --fingerprint {} {}", unhealthy.certificate, unhealthy.address));
+    let boot = format!("cluster_name=default\nrepo={},{}\n", unhealthy.address, server.address);
     machine.write_etc("cluster.boot", &boot);
     machine
 }
@@ -25,22 +25,22 @@ fn machine(server: &Server, sick: &Fake) -> Machine {
 #[test]
 fn pull_fails_over() {
     let server = Server::start();
-    for (number, answer) in sick_answers().into_iter().enumerate() {
-        let sick = Fake::answering(answer);
-        let machine = machine(&server, &sick);
+    for (number, response) in failure_responses().into_iter().enumerate() {
+        let unhealthy = FakeServer::responding_with(response);
+        let machine = machine(&server, &unhealthy);
         server.git().clone_of("default").push_file("new.conf", format!("{number}\n"));
         machine.ok("pull --auto");
         assert_eq!(machine.read("new.conf"), format!("{number}\n"));
-        assert!(!sick.requests().is_empty());
+        assert!(!unhealthy.requests().is_empty());
     }
 }
 
 #[test]
 fn commits_and_cluster_queries_fail_over() {
     let server = Server::start();
-    let [only_votes, _] = sick_answers();
-    let sick = Fake::answering(only_votes);
-    let machine = machine(&server, &sick);
+    let [witness, _] = failure_responses();
+    let unhealthy = FakeServer::responding_with(witness);
+    let machine = machine(&server, &unhealthy);
     machine.commit_file("new.conf", "new\n");
     machine.ok("rollback --yes 1");
     machine.ok("put running -u admin --running-command 'echo x'");
@@ -51,9 +51,9 @@ fn commits_and_cluster_queries_fail_over() {
 #[test]
 fn watch_fails_over() {
     let server = Server::start();
-    let [only_votes, _] = sick_answers();
-    let sick = Fake::answering(only_votes);
-    let machine = machine(&server, &sick);
+    let [witness, _] = failure_responses();
+    let unhealthy = FakeServer::responding_with(witness);
+    let machine = machine(&server, &unhealthy);
     machine.while_watching(|| {
         server.wait_for_log("waits for news");
         server.git().clone_of("default").push_file("new.conf", "new\n");
@@ -64,8 +64,9 @@ fn watch_fails_over() {
 #[test]
 fn errors_from_all_servers_are_reported() {
     let server = Server::start();
-    let [only_votes, unreadable] = sick_answers();
-    let (one, two) = (Fake::answering(only_votes), Fake::answering(unreadable));
+    let [witness, unreadable] = failure_responses();
+    let (one, two) =
+        (FakeServer::responding_with(witness), FakeServer::responding_with(unreadable));
     let machine = machine(&server, &one);
     machine.ok(&format!("trust --fingerprint {} {}", two.certificate, two.address));
     let boot = format!("cluster_name=default\nrepo={},{}\n", one.address, two.address);

@@ -16,31 +16,31 @@ use rustls::{ServerConfig, ServerConnection, StreamOwned};
 
 use crate::node::Node;
 
-pub struct Fake {
+pub struct FakeServer {
     pub address: Address,
     pub certificate: Fingerprint,
     requests: Arc<Mutex<Vec<Vec<u8>>>>,
 }
 
 /// One connection.
-pub struct Talk {
+pub struct FakeConnection {
     stream: StreamOwned<ServerConnection, TcpStream>,
     requests: Arc<Mutex<Vec<Vec<u8>>>>,
 }
 
-impl Fake {
-    /// Starts a server with a self-signed certificate. `talk` is called with each connection and its number.
-    pub fn new(talk: impl Fn(usize, &mut Talk) + Send + 'static) -> Self {
+impl FakeServer {
+    /// Starts a server with a self-signed certificate. `connection` is called with each connection and its number.
+    pub fn new(connection: impl Fn(usize, &mut FakeConnection) + Send + 'static) -> Self {
         let key = KeyPair::generate().unwrap();
         let params = CertificateParams::new(["localhost".to_owned()]).unwrap();
         let certificate = params.self_signed(&key).unwrap().der().clone();
-        Self::with(vec![certificate], &key, talk)
+        Self::with(vec![certificate], &key, connection)
     }
 
     pub fn with(
         chain: Vec<CertificateDer<'static>>,
         key: &KeyPair,
-        talk: impl Fn(usize, &mut Talk) + Send + 'static,
+        connection: impl Fn(usize, &mut FakeConnection) + Send + 'static,
     ) -> Self {
         let certificate = Fingerprint::of(&chain[0]);
         let config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
@@ -58,17 +58,17 @@ impl Fake {
         let address = listen(move |number, socket| {
             let session = ServerConnection::new(config.clone()).unwrap();
             let stream = StreamOwned::new(session, socket);
-            talk(number, &mut Talk { stream, requests: shared_requests.clone() });
+            connection(number, &mut FakeConnection { stream, requests: shared_requests.clone() });
         });
         Self { address, certificate, requests }
     }
 
     /// Starts a server that sends the same response to every request.
-    pub fn answering(answer: impl Into<Vec<u8>>) -> Self {
-        let answer = answer.into();
-        Self::new(move |_, talk| {
-            while talk.request().is_some() {
-                talk.send(&answer);
+    pub fn responding_with(response: impl Into<Vec<u8>>) -> Self {
+        let response = response.into();
+        Self::new(move |_, connection| {
+            while connection.request().is_some() {
+                connection.send(&response);
             }
         })
     }
@@ -88,7 +88,7 @@ impl Fake {
     }
 }
 
-impl Talk {
+impl FakeConnection {
     /// The next request, with its body; `None` if the client closes the connection.
     pub fn request(&mut self) -> Option<Vec<u8>> {
         let mut request = Vec::new();
@@ -96,19 +96,19 @@ impl Talk {
             if let Some(at) = request.windows(4).position(|bytes| bytes == b"\r\n\r\n") {
                 break at + 4;
             }
-            self.more(&mut request)?;
+            self.read_more(&mut request)?;
         };
         let text = String::from_utf8_lossy(&request[..head]).to_lowercase();
         let length = text.lines().find_map(|line| line.strip_prefix("content-length: "));
         let length = head + length.map_or(0, |length| length.parse::<usize>().unwrap());
         while request.len() < length {
-            self.more(&mut request)?;
+            self.read_more(&mut request)?;
         }
         self.requests.lock().unwrap().push(request[..head].to_vec());
         Some(request)
     }
 
-    fn more(&mut self, request: &mut Vec<u8>) -> Option<()> {
+    fn read_more(&mut self, request: &mut Vec<u8>) -> Option<()> {
         let mut buffer = [0; 16 << 10];
         match self.stream.read(&mut buffer) {
             Ok(0) | Err(_) => None,
@@ -140,25 +140,25 @@ pub fn listen(serve: impl FnMut(usize, TcpStream) + Send + 'static) -> Address {
 }
 
 /// An HTTP response with a `Content-Length`.
-pub fn answer(
+pub fn response(
     status: &str,
     headers: &[&str],
     content_type: &str,
     body: impl AsRef<[u8]>,
 ) -> Vec<u8> {
     let body = body.as_ref();
-    let more: String = headers.iter().map(|header| format!("{header}\r\n")).collect();
+    let read_more: String = headers.iter().map(|header| format!("{header}\r\n")).collect();
     let head = format!(
-        "HTTP/1.1 {status}\r\nContent-Type: {content_type}\r\nContent-Length: {}\r\n{more}\r\n",
+        "HTTP/1.1 {status}\r\nContent-Type: {content_type}\r\nContent-Length: {}\r\n{read_more}\r\n",
         body.len()
     );
     [head.as_bytes(), body].concat()
 }
 
 pub fn text(status: &str, body: &str) -> Vec<u8> {
-    answer(status, &[], "text/plain; charset=utf-8", body)
+    response(status, &[], "text/plain; charset=utf-8", body)
 }
 
 pub fn json(body: &str) -> Vec<u8> {
-    answer("200 OK", &[], "application/json", body)
+    response("200 OK", &[], "application/json", body)
 }

@@ -6,7 +6,7 @@ use std::process::Stdio;
 use ecconfigd_client::{Error, TransferProgress};
 use git2::Oid;
 
-use crate::fake_server::{Fake, answer};
+use crate::fake_server::{FakeServer, response};
 use crate::fixture::{Server, post};
 use crate::node::{Node, fsck, quiet, tip};
 
@@ -116,7 +116,12 @@ fn thin_pack_is_completed() {
     let mut body = post::line("packfile");
     body.extend(format!("{:04x}\u{1}", pack.len() + 5).into_bytes());
     body.extend([&pack[..], b"0000"].concat());
-    let fake = Fake::answering(answer("200 OK", &[], "application/x-git-upload-pack-result", body));
+    let fake = FakeServer::responding_with(response(
+        "200 OK",
+        &[],
+        "application/x-git-upload-pack-result",
+        body,
+    ));
     node.accept(&fake.address, fake.certificate);
     let mut remote = node.connect_to(&fake.address);
     remote.fetch("default", &node.repository, new, &[old], &mut quiet).unwrap();

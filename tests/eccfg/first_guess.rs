@@ -135,8 +135,8 @@ fn reverting_a_change_mentions_its_part_in_global() {
     site.one.write("a.conf", "changed\n");
     site.one.write("global/all.conf", "new\n");
     site.one.ok("commit --add-all -m Both");
-    let told = site.one.warns("revert-revision --yes HEAD");
-    assert!(told.contains("eccfg revert-revision --global 2"), "{told}");
+    let printed = site.one.warns("revert-revision --yes HEAD");
+    assert!(printed.contains("eccfg revert-revision --global 2"), "{printed}");
     site.one.warns("revert-revision --yes --global 2");
     assert!(!site.one.has("global/all.conf"));
 }
@@ -170,8 +170,8 @@ fn renamed_and_deleted_files_keep_their_history() {
 fn commit_explains_how_the_change_takes_effect_on_this_node() {
     let site = Site::new();
     site.one.write("a.conf", "changed\n");
-    let (_, shown) = site.one.answers("commit -m Why", &[]);
-    assert!(shown.contains("reads the change when it reloads: echo reload"), "{shown}");
+    let (_, screen) = site.one.answers("commit -m Why", &[]);
+    assert!(screen.contains("reads the change when it reloads: echo reload"), "{screen}");
 }
 
 #[test]
@@ -199,8 +199,8 @@ fn deleted_file_is_found_relative_to_the_current_directory() {
     };
     for line in ["revert common.conf", "restore common.conf", "revert default/common.conf"] {
         std::fs::remove_file(here.join("common.conf")).unwrap();
-        let (_, shown) = site.one.answers("up", &[]);
-        assert!(shown.contains("missing here: default/common.conf"), "{shown}");
+        let (_, screen) = site.one.answers("up", &[]);
+        assert!(screen.contains("missing here: default/common.conf"), "{screen}");
         assert!(text(&typed("log common.conf")).contains("r1 "));
         let printed = text(&typed(line));
         assert!(here.join("common.conf").exists(), "{line}: {printed}");
@@ -216,10 +216,10 @@ fn same_name_outside_the_working_copy_is_ambiguous() {
     for line in [["revert", "a.conf"], ["delete", "a.conf"]] {
         let output = site.one.eccfg(&line).current_dir(elsewhere.path()).output().unwrap();
         assert_eq!(output.status.code(), Some(2));
-        let told = text(&output);
+        let printed = text(&output);
         assert!(
-            told.contains(&format!("type {}", site.one.conf.join("a.conf").display())),
-            "{told}"
+            printed.contains(&format!("type {}", site.one.conf.join("a.conf").display())),
+            "{printed}"
         );
         assert_eq!(site.one.read("a.conf"), "changed\n");
     }

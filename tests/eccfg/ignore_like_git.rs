@@ -62,14 +62,14 @@ fn eccfg_and_git_report_the_same_untracked_files() {
                 rules += &format!("{directory}: {text:?}\n");
             }
         }
-        let told = machine.ok(&format!("status {area}"));
-        let told: BTreeSet<&str> = told.lines().map(|line| &line[5..]).collect();
+        let printed = machine.ok(&format!("status {area}"));
+        let printed: BTreeSet<&str> = printed.lines().map(|line| &line[5..]).collect();
         let list = ["ls-files", "-z", "--others", "--exclude-standard", &area];
         let by_git = machine.git(".", &list);
         let by_git: BTreeSet<&str> = by_git.split_terminator('\0').collect();
-        assert_eq!(told, by_git, "round {round}: {rules}");
-        unknown += told.len();
-        ignored += files.len().saturating_sub(told.len());
+        assert_eq!(printed, by_git, "round {round}: {rules}");
+        unknown += printed.len();
+        ignored += files.len().saturating_sub(printed.len());
         fs::remove_dir_all(machine.conf.join(&area)).unwrap();
     }
     assert!(ignored > 50 && unknown > 50, "{ignored} ignored, {unknown} unknown");

@@ -9,16 +9,16 @@ use std::time::{Duration, SystemTime};
 use ecconfigd_client::{Credentials, Error, TransferProgress};
 use ecconfigd_tls::fingerprint;
 
-use crate::fake_server::{Fake, answer};
+use crate::fake_server::{FakeServer, response};
 use crate::fixture::{Options, Server, eventually};
 use crate::node::{Node, fsck, quiet, tip};
 
 /// Larger than the socket buffers.
-const MUCH: usize = 16 << 20;
+const LARGE_FILE_BYTES: usize = 16 << 20;
 
 /// Random bytes, which cannot be compressed.
 fn noise() -> Vec<u8> {
-    let mut noise = vec![0; MUCH];
+    let mut noise = vec![0; LARGE_FILE_BYTES];
     getrandom::fill(&mut noise).unwrap();
     noise
 }
@@ -66,7 +66,7 @@ fn push_to_a_killed_server_reports_an_unknown_outcome() {
     let certificate = fingerprint(server.certificate().parent().unwrap()).unwrap();
     let login = Credentials::new("admin", server.password("admin"));
     let error = thread::scope(|scope| {
-        scope.spawn(|| relay_and_kill(relay, &mut server, MUCH as u64 / 2));
+        scope.spawn(|| relay_and_kill(relay, &mut server, LARGE_FILE_BYTES as u64 / 2));
         node.accept(&address, certificate);
         let mut relayed = node.connect_to(&address);
         relayed.log_in(&login);
@@ -126,17 +126,17 @@ fn client_reconnects_after_a_restart() {
 #[test]
 fn stalled_server_times_out() {
     let silent = thread::spawn(|| {
-        let fake = Fake::new(|_, talk| {
-            talk.request();
-            talk.request();
+        let fake = FakeServer::new(|_, connection| {
+            connection.request();
+            connection.request();
         });
         fake.node().connect_to(&fake.address).subclusters(&[]).unwrap_err().to_string()
     });
-    let fake = Fake::new(|_, talk| {
-        let complete = answer("200 OK", &[], "application/json", "[]   ");
-        if talk.request().is_some() {
-            talk.send(&complete[..complete.len() - 1]);
-            talk.request();
+    let fake = FakeServer::new(|_, connection| {
+        let complete = response("200 OK", &[], "application/json", "[]   ");
+        if connection.request().is_some() {
+            connection.send(&complete[..complete.len() - 1]);
+            connection.request();
         }
     });
     let error = fake.node().connect_to(&fake.address).subclusters(&[]).unwrap_err().to_string();

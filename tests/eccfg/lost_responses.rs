@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use ecconfigd_client::Error;
 use git2::Oid;
 
-use crate::fake_server::{Fake, answer};
+use crate::fake_server::{FakeServer, response};
 use crate::fixture::post::lines;
 use crate::node::{Node, quiet};
 
@@ -14,19 +14,19 @@ const REPORT: &str = "application/x-git-receive-pack-result";
 
 /// A server that closes the connection instead of responding to the first push. It reports `tip` as the branch's
 /// latest commit, and responds to later pushes with `then`.
-fn forgetful(tip: Option<Oid>, then: &'static str) -> Fake {
+fn dropping_first_response(tip: Option<Oid>, then: &'static str) -> FakeServer {
     let pushes = AtomicUsize::new(0);
-    Fake::new(move |_, talk| {
-        while let Some(request) = talk.request() {
+    FakeServer::new(move |_, connection| {
+        while let Some(request) = connection.request() {
             if request.starts_with(b"POST /config/default/git-receive-pack") {
                 if pushes.fetch_add(1, Ordering::Relaxed) == 0 {
                     return;
                 }
-                talk.send(&answer("200 OK", &[], REPORT, report(then)));
+                connection.send(&response("200 OK", &[], REPORT, report(then)));
             } else {
                 let refs = tip.map(|tip| format!("{tip} refs/heads/boot"));
                 let revision = ["X-Config-Revision: 7"];
-                talk.send(&answer("200 OK", &revision, REFS, lines(refs, "0000")));
+                connection.send(&response("200 OK", &revision, REFS, lines(refs, "0000")));
             }
         }
     })
@@ -42,7 +42,7 @@ fn report(result: &str) -> Vec<u8> {
 
 /// The result of a push to this server.
 #[track_caller]
-fn push(fake: &Fake, node: &Node, old: Oid, new: Oid) -> Result<Option<u64>, Error> {
+fn push(fake: &FakeServer, node: &Node, old: Oid, new: Oid) -> Result<Option<u64>, Error> {
     let mut remote = node.connect_to(&fake.address);
     let pushed = remote.push("default", &node.repository, "boot", Some(old), new, &mut quiet);
     pushed.map(|pushed| pushed.revision)
@@ -57,7 +57,7 @@ fn two_commits(node: &Node) -> (Oid, Oid) {
 fn applied_commit_is_not_resent() {
     let mut node = Node::new();
     let (old, new) = two_commits(&node);
-    let fake = forgetful(Some(new), "");
+    let fake = dropping_first_response(Some(new), "");
     node.accept(&fake.address, fake.certificate);
     assert_eq!(push(&fake, &node, old, new).unwrap(), Some(7));
     assert_eq!(pushes(&fake), 1);
@@ -67,7 +67,7 @@ fn applied_commit_is_not_resent() {
 fn unapplied_commit_is_resent() {
     let mut node = Node::new();
     let (old, new) = two_commits(&node);
-    let fake = forgetful(Some(old), "ok refs/heads/boot");
+    let fake = dropping_first_response(Some(old), "ok refs/heads/boot");
     node.accept(&fake.address, fake.certificate);
     push(&fake, &node, old, new).unwrap();
     assert_eq!(pushes(&fake), 2);
@@ -77,7 +77,7 @@ fn unapplied_commit_is_resent() {
 fn moved_branch_is_stale() {
     let mut node = Node::new();
     let (old, new) = two_commits(&node);
-    let fake = forgetful(Some(Oid::from_bytes(&[7; 20]).unwrap()), "");
+    let fake = dropping_first_response(Some(Oid::from_bytes(&[7; 20]).unwrap()), "");
     node.accept(&fake.address, fake.certificate);
     let error = push(&fake, &node, old, new).unwrap_err();
     assert!(matches!(&error, Error::Stale { .. }), "{error}");
@@ -88,8 +88,8 @@ fn moved_branch_is_stale() {
 fn unknown_outcome_is_reported() {
     let mut node = Node::new();
     let (old, new) = two_commits(&node);
-    let fake = Fake::new(|_, talk| {
-        talk.request();
+    let fake = FakeServer::new(|_, connection| {
+        connection.request();
     });
     node.accept(&fake.address, fake.certificate);
     let error = push(&fake, &node, old, new).unwrap_err();
@@ -98,6 +98,6 @@ fn unknown_outcome_is_reported() {
     assert_eq!(pushes(&fake), 1);
 }
 
-fn pushes(fake: &Fake) -> usize {
+fn pushes(fake: &FakeServer) -> usize {
     fake.requests().iter().filter(|request| request.contains("git-receive-pack")).count()
 }

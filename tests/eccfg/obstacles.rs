@@ -74,8 +74,11 @@ fn immutable_file_blocks_neither_the_reload_nor_later_updates() {
     let Some(immutable) = Immutable::new(&machine.conf.join("local/here.conf")) else { return };
     let leftovers = Immutable(machine.etc(".eccfg/conf/remains"));
     push_two_files(&server, "1\n");
-    let told = machine.warns("pull");
-    assert!(told.contains("remains/1/local/here.conf: ") && told.contains("lsattr"), "{told}");
+    let printed = machine.warns("pull");
+    assert!(
+        printed.contains("remains/1/local/here.conf: ") && printed.contains("lsattr"),
+        "{printed}"
+    );
     assert_eq!(machine.reloads(), 1);
     for content in ["2\n", "3\n"] {
         push_two_files(&server, content);

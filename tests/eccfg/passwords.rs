@@ -11,13 +11,13 @@ use ecconfigd_eccfg::password::{load_service_credentials, store_service_password
 use headers::authorization::Credentials;
 use tempfile::TempDir;
 
-use crate::fake_server::{Fake, json};
+use crate::fake_server::{FakeServer, json};
 use crate::fixture::{fails, respond_to_prompts, succeeds};
 
 const ECCFG: &str = env!("CARGO_BIN_EXE_eccfg");
 
 /// An installation that trusts and uses this server.
-pub fn installation(fake: &Fake) -> TempDir {
+pub fn installation(fake: &FakeServer) -> TempDir {
     let dir = tempfile::tempdir().unwrap();
     let layout = Layout::new(dir.path());
     fs::create_dir_all(layout.etc()).unwrap();
@@ -41,11 +41,11 @@ fn eccfg(dir: &TempDir, arguments: &[&str]) -> Command {
     command
 }
 
-const ASK: [&str; 2] = ["subcluster", "clusters"];
+const LIST: [&str; 2] = ["subcluster", "clusters"];
 
 /// The name and password in the last request.
 #[track_caller]
-pub fn asked_as(fake: &Fake) -> (String, String) {
+pub fn last_login(fake: &FakeServer) -> (String, String) {
     let requests = fake.requests();
     let head = requests.last().expect("no request was received");
     let value = head.lines().find_map(|line| line.strip_prefix("authorization: ")).unwrap();
@@ -59,20 +59,20 @@ fn jane(password: &str) -> (String, String) {
 
 #[test]
 fn option_overrides_environment_which_overrides_file() {
-    let fake = Fake::answering(json("[]"));
+    let fake = FakeServer::responding_with(json("[]"));
     let dir = installation(&fake);
     let file = dir.path().join("password");
     fs::write(&file, "from file\nmore\n").unwrap();
     fs::set_permissions(&file, Permissions::from_mode(0o600)).unwrap();
     let with_file = ["--password-file", file.to_str().unwrap()];
-    succeeds(eccfg(&dir, &[&ASK[..], &with_file].concat()).output().unwrap());
-    assert_eq!(asked_as(&fake), jane("from file"));
-    let mut command = eccfg(&dir, &[&ASK[..], &with_file].concat());
+    succeeds(eccfg(&dir, &[&LIST[..], &with_file].concat()).output().unwrap());
+    assert_eq!(last_login(&fake), jane("from file"));
+    let mut command = eccfg(&dir, &[&LIST[..], &with_file].concat());
     succeeds(command.env("ECCFG_PASSWORD", "from environment").output().unwrap());
-    assert_eq!(asked_as(&fake), jane("from environment"));
-    let mut command = eccfg(&dir, &[&ASK[..], &["-p", "from option", "-u", "joe"]].concat());
+    assert_eq!(last_login(&fake), jane("from environment"));
+    let mut command = eccfg(&dir, &[&LIST[..], &["-p", "from option", "-u", "joe"]].concat());
     succeeds(command.env("ECCFG_PASSWORD", "from environment").output().unwrap());
-    assert_eq!(asked_as(&fake), ("joe".to_owned(), "from option".to_owned()));
+    assert_eq!(last_login(&fake), ("joe".to_owned(), "from option".to_owned()));
 }
 
 #[test]
@@ -80,16 +80,16 @@ fn command_line_password_is_hidden_from_the_process_list() {
     for arguments in [&["-p", "s3cret"][..], &["-ps3cret"], &["--password=s3cret"]] {
         let (notify_request, request_received) = channel();
         let (resume, resumed) = channel();
-        let fake = Fake::new(move |_, talk| {
-            if talk.request().is_some() {
+        let fake = FakeServer::new(move |_, connection| {
+            if connection.request().is_some() {
                 notify_request.send(()).unwrap();
                 resumed.recv().unwrap();
-                talk.send(&json("[]"));
+                connection.send(&json("[]"));
             }
         });
         let dir = installation(&fake);
         let child =
-            eccfg(&dir, &[arguments, &ASK].concat()).stdout(Stdio::piped()).spawn().unwrap();
+            eccfg(&dir, &[arguments, &LIST].concat()).stdout(Stdio::piped()).spawn().unwrap();
         request_received.recv().unwrap();
         let read_proc = |file: &str| {
             let bytes = fs::read(format!("/proc/{}/{file}", child.id())).unwrap();
@@ -101,29 +101,29 @@ fn command_line_password_is_hidden_from_the_process_list() {
         assert!(command_line.contains("subcluster clusters"), "{command_line}");
         assert!(!command_line.contains("s3cret"), "{command_line}");
         assert_eq!(name, "eccfg\n");
-        assert_eq!(asked_as(&fake), jane("s3cret"));
+        assert_eq!(last_login(&fake), jane("s3cret"));
     }
 }
 
 #[test]
 fn terminal_prompt_does_not_echo_the_password() {
-    let fake = Fake::answering(json("[]"));
+    let fake = FakeServer::responding_with(json("[]"));
     let dir = installation(&fake);
     let root = dir.path().display();
     let command =
         format!("env --unset ECCFG_PASSWORD USER=jane {ECCFG} --root {root} subcluster clusters");
-    let (status, shown) = respond_to_prompts(&command, &[("Password for jane: ", "s3cret\n")]);
-    assert!(status.success(), "{shown}");
-    assert!(!shown.contains("s3cret"), "{shown}");
-    assert_eq!(asked_as(&fake), jane("s3cret"));
+    let (status, screen) = respond_to_prompts(&command, &[("Password for jane: ", "s3cret\n")]);
+    assert!(status.success(), "{screen}");
+    assert!(!screen.contains("s3cret"), "{screen}");
+    assert_eq!(last_login(&fake), jane("s3cret"));
 }
 
 #[test]
 fn without_a_terminal_the_hint_names_other_sources() {
-    let fake = Fake::answering(json("[]"));
+    let fake = FakeServer::responding_with(json("[]"));
     let dir = installation(&fake);
     let mut command = Command::new("setsid");
-    command.args(["--wait", ECCFG, "--root"]).arg(dir.path()).args(ASK);
+    command.args(["--wait", ECCFG, "--root"]).arg(dir.path()).args(LIST);
     let output = command
         .env("USER", "jane")
         .env_remove("ECCFG_PASSWORD")
@@ -137,7 +137,7 @@ fn without_a_terminal_the_hint_names_other_sources() {
 
 #[test]
 fn invalid_usernames_and_password_files_are_reported() {
-    let fake = Fake::answering(json("[]"));
+    let fake = FakeServer::responding_with(json("[]"));
     let dir = installation(&fake);
     let empty = dir.path().join("empty");
     fs::write(&empty, "\nsecond line\n").unwrap();
@@ -147,7 +147,7 @@ fn invalid_usernames_and_password_files_are_reported() {
         (&["--password-file", empty], "the first line is empty", 2),
         (&["--password-file", "/no/such/file"], "/no/such/file", 6),
     ] {
-        let output = eccfg(&dir, &[&ASK[..], arguments].concat()).output().unwrap();
+        let output = eccfg(&dir, &[&LIST[..], arguments].concat()).output().unwrap();
         assert_eq!(output.status.code(), Some(code), "{output:?}");
         let printed = fails(output);
         assert!(printed.contains(part), "{printed}");

@@ -20,7 +20,7 @@ fn key(directory: &Path, name: &str, kind: &str) -> (String, String) {
     (file, public.trim().to_owned())
 }
 
-fn server_that_knows(keys: &[(String, String)]) -> Server {
+fn server_with_signers(keys: &[(String, String)]) -> Server {
     let server = Server::start();
     let keys: String = keys.iter().map(|(_, public)| format!("\"{public}\" ")).collect();
     let rules = format!("signatures = required\nsigner \"postmaster\" {{ keys = ( {keys}) }}\n");
@@ -32,7 +32,7 @@ fn server_that_knows(keys: &[(String, String)]) -> Server {
 fn server_and_git_both_verify_eccfg_signatures() {
     let directory = tempfile::tempdir().unwrap();
     let keys = ["ed25519", "ecdsa", "rsa"].map(|kind| key(directory.path(), kind, kind));
-    let server = server_that_knows(&keys);
+    let server = server_with_signers(&keys);
     let node = Machine::of(&server);
     node.write("a.txt", "a\n");
     let commit = |key: &str| format!("commit --add-all -m Änderung --signing-key {key}");
@@ -63,7 +63,7 @@ fn server_and_git_both_verify_eccfg_signatures() {
 fn every_pushed_commit_needs_a_valid_signature() {
     let directory = tempfile::tempdir().unwrap();
     let keys = [key(directory.path(), "key", "ed25519")];
-    let server = server_that_knows(&keys);
+    let server = server_with_signers(&keys);
     let git =
         server.git().option("gpg.format=ssh").option(&format!("user.signingKey={}", keys[0].0));
     let clone = git.clone_of("default");
@@ -77,7 +77,7 @@ fn every_pushed_commit_needs_a_valid_signature() {
     succeeds(clone.git(&["commit", "-S", "-m", "Signed"]));
     clone.write("forged", succeeds(clone.git(&["cat-file", "commit", "HEAD"])) + "And more\n");
     let forged = succeeds(clone.git(&["hash-object", "-w", "-t", "commit", "forged"]));
-    let told = fails(clone.git(&["push", "origin", &format!("{}:boot", forged.trim())]));
-    assert!(told.contains("a signature that does not fit"), "{told}");
+    let printed = fails(clone.git(&["push", "origin", &format!("{}:boot", forged.trim())]));
+    assert!(printed.contains("a signature that does not fit"), "{printed}");
     succeeds(clone.git(&["push"]));
 }

@@ -55,9 +55,9 @@ fn update_changes_only_the_affected_files() {
         machine.assert_clean();
         succeeds(clone.git(&["rm", "-rq", "site/mta/inner"]));
         clone.push_file("site/mta/inner", "a file now\n");
-        let told = machine.ok("pull");
+        let printed = machine.ok("pull");
         let expected = format!("A    {root}site/mta/inner\nD    {root}site/mta/inner/b.conf\n");
-        assert!(told.contains(&expected), "{told}");
+        assert!(printed.contains(&expected), "{printed}");
         assert_eq!(kept(), before);
         assert_eq!(
             ["site/mta", CHANGED[0]].map(|below| machine.mode(&path(below))),
@@ -111,7 +111,7 @@ fn pull_killed_at_any_step_leaves_one_revision_and_loses_no_edit() {
             let (old, new) = (content(&machine), format!("{verdict} {step}"));
             publish(&clone, &new);
             let mut pull = WatchedProcess::begin(&machine, &["pull"]);
-            let is_over = !pull.wait_for_changes(step);
+            let is_finished = !pull.wait_for_changes(step);
             pull.child.kill().unwrap();
             pull.child.wait().unwrap();
             assert!([&old, &new].contains(&&content(&machine)), "{new}");
@@ -122,7 +122,7 @@ fn pull_killed_at_any_step_leaves_one_revision_and_loses_no_edit() {
             assert_eq!(content(&machine), if code == 0 { new } else { old });
             machine.remove("site/mta/late");
             machine.assert_clean();
-            if is_over {
+            if is_finished {
                 break;
             }
         }

@@ -142,7 +142,7 @@ fn conflicting_local_edit_follows_the_merge_strategy() {
 
 #[test]
 fn locally_deleted_or_replaced_file_is_a_conflict() {
-    let spoilers: [(&str, Spoil); 4] = [
+    let cases: [(&str, Sabotage); 4] = [
         ("deleted", |machine| machine.remove(PATH)),
         ("scheduled for deletion", |machine| _ = machine.ok(&format!("delete {PATH}"))),
         ("a link", |machine| {
@@ -154,14 +154,14 @@ fn locally_deleted_or_replaced_file_is_a_conflict() {
             machine.write(&format!("{PATH}/inside"), "mine\n");
         }),
     ];
-    for (what, spoil) in spoilers {
+    for (context, sabotage) in cases {
         let site = Site::new();
-        spoil(&site.machine);
+        sabotage(&site.machine);
         let (before, files) = (site.trees(), site.machine.files());
         site.upstream.push_file(PATH, "theirs\n");
         let printed = site.machine.fails(1, "pull");
-        assert!(printed.contains(&format!("C    {PATH}")), "{what}: {printed}");
-        assert_eq!((site.trees(), site.machine.files()), (before, files), "{what}");
+        assert!(printed.contains(&format!("C    {PATH}")), "{context}: {printed}");
+        assert_eq!((site.trees(), site.machine.files()), (before, files), "{context}");
         site.machine.assert_no_leftovers();
     }
 }
@@ -232,19 +232,19 @@ fn next_command_recovers_an_update_killed_at_any_stage() {
     let site = Site::new();
     for stage in UpdateStage::ALL {
         for next in ["pull", "commit --add-all -m Mine", "revert default/edited"] {
-            let what = format!("{stage:?}, {next}");
+            let context = format!("{stage:?}, {next}");
             site.machine.ok("pull");
-            drop(site.stopped_at(stage, |number| format!("{what} {number}\n")));
+            drop(site.stopped_at(stage, |number| format!("{context} {number}\n")));
             let before = site.trees();
-            site.machine.write("default/edited", format!("{what}\n"));
+            site.machine.write("default/edited", format!("{context}\n"));
             let output = site.machine.run(next);
-            assert!(output.status.success(), "{what}: {}", text(&output));
+            assert!(output.status.success(), "{context}: {}", text(&output));
             site.machine.assert_no_leftovers();
-            assert_eq!(site.trees(), before, "{what}");
+            assert_eq!(site.trees(), before, "{context}");
             let output = site.machine.run("pull");
-            assert!(output.status.success(), "{what}: {}", text(&output));
+            assert!(output.status.success(), "{context}: {}", text(&output));
             succeeds(site.upstream.git(&["pull", "--quiet", "--rebase"]));
-            assert_eq!(site.machine.read(PATH), site.upstream.read(PATH), "{what}");
+            assert_eq!(site.machine.read(PATH), site.upstream.read(PATH), "{context}");
             site.machine.run("revert default/edited");
             site.machine.assert_clean();
         }
@@ -272,28 +272,28 @@ fn edit_to_the_replaced_file_survives_a_kill() {
 #[test]
 fn concurrent_reader_always_sees_a_complete_revision() {
     let site = Site::new();
-    let (ends, file) = (AtomicBool::new(false), site.machine.conf.join(PATH));
+    let (is_done, file) = (AtomicBool::new(false), site.machine.conf.join(PATH));
     thread::scope(|scope| {
         let reader = scope.spawn(|| {
-            while !ends.load(Relaxed) {
+            while !is_done.load(Relaxed) {
                 let content = fs::read_to_string(&file).expect("the file always exists");
                 let first = content.lines().next().expect("it is never empty");
-                assert!(content == LINES || content == whole(first), "{content}");
+                assert!(content == LINES || content == large_content(first), "{content}");
             }
         });
         for number in 0..10 {
-            site.upstream.push_file(PATH, whole(&format!("revision {number}")));
+            site.upstream.push_file(PATH, large_content(&format!("revision {number}")));
             site.machine.ok("pull");
         }
-        ends.store(true, Relaxed);
+        is_done.store(true, Relaxed);
         reader.join().unwrap();
     });
 }
 
-type Spoil = fn(&Machine);
+type Sabotage = fn(&Machine);
 
 /// More content than one system call writes.
-fn whole(line: &str) -> String {
+fn large_content(line: &str) -> String {
     format!("{line}\n").repeat(10_000)
 }
 

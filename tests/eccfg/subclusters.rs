@@ -4,7 +4,7 @@ use ecconfigd_client::Error;
 use hyper::Method;
 use serde_json::{Value, json};
 
-use crate::fake_server::{Fake, answer};
+use crate::fake_server::{FakeServer, response};
 use crate::fixture::Server;
 use crate::node::{Node, quiet, tip};
 
@@ -36,13 +36,13 @@ fn missing_subcluster_is_not_found() {
 
 #[test]
 fn api_requests_send_and_receive_json() {
-    let fake = Fake::new(|_, talk| {
-        let Some(request) = talk.request() else { return };
+    let fake = FakeServer::new(|_, connection| {
+        let Some(request) = connection.request() else { return };
         assert!(request.ends_with(b"\r\n\r\n{\"from\":\"west\"}"));
-        talk.send(&answer("201 Created", &[], "application/json", r#"{"name":"east"}"#));
-        talk.request();
-        talk.send(b"HTTP/1.1 204 No Content\r\n\r\n");
-        talk.request();
+        connection.send(&response("201 Created", &[], "application/json", r#"{"name":"east"}"#));
+        connection.request();
+        connection.send(b"HTTP/1.1 204 No Content\r\n\r\n");
+        connection.request();
     });
     let mut remote = fake.node().connect_to(&fake.address);
     let body = json!({"from": "west"});

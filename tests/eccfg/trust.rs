@@ -16,14 +16,14 @@ use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 
-use crate::fake_server::{Fake, json};
+use crate::fake_server::{FakeServer, json};
 use crate::fixture::{Server, eventually, succeeds};
 use crate::machine::Machine;
 use crate::node::{Node, address};
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
-fn shown(server: &Server) -> Fingerprint {
+fn server_fingerprint(server: &Server) -> Fingerprint {
     fingerprint(&server.state("apache")).unwrap()
 }
 
@@ -44,13 +44,15 @@ fn not_accepted(server: &Server, first: ServerVerification<'_>) -> Error {
 fn server_is_accepted_by_a_given_fingerprint() {
     let server = Server::start();
     let mut trust = TrustStore::empty();
-    trust.accept(&address(&server), ServerVerification::Fingerprint(shown(&server))).unwrap();
+    trust
+        .accept(&address(&server), ServerVerification::Fingerprint(server_fingerprint(&server)))
+        .unwrap();
     let remote = connect(&address(&server), &trust).unwrap();
-    assert_eq!(remote.fingerprint(), shown(&server));
+    assert_eq!(remote.fingerprint(), server_fingerprint(&server));
     let other = Server::start();
-    let error = not_accepted(&other, ServerVerification::Fingerprint(shown(&server)));
+    let error = not_accepted(&other, ServerVerification::Fingerprint(server_fingerprint(&server)));
     assert!(matches!(&error, Error::Certificate(_)), "{error}");
-    for part in [shown(&server), shown(&other)] {
+    for part in [server_fingerprint(&server), server_fingerprint(&other)] {
         assert!(error.to_string().contains(&part.to_string()), "{error}");
     }
 }
@@ -65,7 +67,7 @@ fn server_is_accepted_only_if_the_user_confirms() {
     };
     let error = not_accepted(&server, ServerVerification::Prompt(&mut no));
     assert!(error.to_string().contains("was not accepted"), "{error}");
-    assert_eq!(prompts, [(address(&server), shown(&server))]);
+    assert_eq!(prompts, [(address(&server), server_fingerprint(&server))]);
     let mut trust = TrustStore::empty();
     trust.accept(&address(&server), ServerVerification::Prompt(&mut |_, _| true)).unwrap();
     connect(&address(&server), &trust).unwrap();
@@ -104,20 +106,20 @@ fn local_server_is_trusted_even_after_bootstrapping_from_another() {
 
 #[test]
 fn untrusted_key_is_rejected_with_causes_and_hints() {
-    let (known, stranger) = (Server::start(), Server::start());
+    let (known, untrusted) = (Server::start(), Server::start());
     let node = Node::of(&known);
-    let error = node.try_connect(&stranger).err().unwrap();
+    let error = node.try_connect(&untrusted).err().unwrap();
     assert!(matches!(&error, Error::Certificate(_)), "{error}");
     let error = error.with_hints();
     for part in [
         "was reinstalled",
         "intercepting the connection",
         "openssl x509",
-        &shown(&stranger).to_string(),
+        &server_fingerprint(&untrusted).to_string(),
     ] {
         assert!(error.contains(part), "{part}: {error}");
     }
-    assert!(error.ends_with(&format!("`eccfg trust {}`", stranger.address)), "{error}");
+    assert!(error.ends_with(&format!("`eccfg trust {}`", untrusted.address)), "{error}");
 }
 
 #[test]
@@ -126,14 +128,16 @@ fn server_without_the_key_for_its_certificate_is_rejected() {
     let mut trust = Node::of(&server).trust;
     let certificate = CertificateDer::from_pem_file(server.certificate()).unwrap();
     for algorithm in [&rcgen::PKCS_ECDSA_P256_SHA256, &rcgen::PKCS_ECDSA_P384_SHA384] {
-        let thief = serving(vec![certificate.clone()], &KeyPair::generate_for(algorithm).unwrap());
-        let error = connect(&thief.address, &trust).err().unwrap();
+        let impostor =
+            serving(vec![certificate.clone()], &KeyPair::generate_for(algorithm).unwrap());
+        let error = connect(&impostor.address, &trust).err().unwrap();
         assert!(matches!(&error, Error::Certificate(_)), "{error}");
         assert!(error.to_string().contains("cannot prove that it has the key"), "{error}");
-        let error =
-            trust.accept(&thief.address, ServerVerification::Prompt(&mut |_, _| true)).unwrap_err();
+        let error = trust
+            .accept(&impostor.address, ServerVerification::Prompt(&mut |_, _| true))
+            .unwrap_err();
         assert!(matches!(&error, Error::Certificate(_)), "{error}");
-        assert_eq!(thief.requests(), [""; 0]);
+        assert_eq!(impostor.requests(), [""; 0]);
     }
 }
 
@@ -141,11 +145,11 @@ fn server_without_the_key_for_its_certificate_is_rejected() {
 fn renewed_certificate_with_the_same_key_is_accepted() {
     let server = Server::start();
     let node = Node::of(&server);
-    let before = shown(&server);
+    let before = server_fingerprint(&server);
     renew(&server, &[]);
     let now = || node.try_connect(&server).map(|remote| remote.fingerprint());
     eventually("the new certificate is served", || now().is_ok_and(|now| now != before));
-    assert_eq!(now().unwrap(), shown(&server));
+    assert_eq!(now().unwrap(), server_fingerprint(&server));
     renew(&server, &["--new-key"]);
     eventually("the new key is served and rejected", || {
         matches!(now(), Err(Error::Certificate(_)))
@@ -165,21 +169,23 @@ fn pinned_key_ignores_names_and_dates() {
 
 #[test]
 fn several_pinned_keys_are_saved_and_loaded() {
-    let (one, two, stranger) = (Server::start(), Server::start(), Server::start());
+    let (one, two, untrusted) = (Server::start(), Server::start(), Server::start());
     let dir = tempfile::tempdir().unwrap();
     let layout = Layout::new(dir.path());
     fs::create_dir_all(layout.etc()).unwrap();
     assert!(TrustStore::load(&layout).unwrap().is_empty());
     for server in [&one, &two] {
         let mut trust = TrustStore::load(&layout).unwrap();
-        trust.accept(&address(server), ServerVerification::Fingerprint(shown(server))).unwrap();
+        trust
+            .accept(&address(server), ServerVerification::Fingerprint(server_fingerprint(server)))
+            .unwrap();
         trust.save(&layout).unwrap();
     }
     let trust = TrustStore::load(&layout).unwrap();
     for server in [&one, &two] {
         connect(&address(server), &trust).unwrap();
     }
-    assert!(connect(&address(&stranger), &trust).is_err());
+    assert!(connect(&address(&untrusted), &trust).is_err());
     let path = layout.eccfg().join("trust");
     let text = fs::read_to_string(&path).unwrap();
     let lines: Vec<_> = text.lines().filter(|line| !line.starts_with('#')).collect();
@@ -207,7 +213,7 @@ fn new_key_replaces_the_old_one_for_the_same_address() {
     let old = node.trust.clone();
     renew(&server, &["--new-key"]);
     eventually("the new key is served", || connect(&address(&server), &old).is_err());
-    node.accept(&address(&server), shown(&server));
+    node.accept(&address(&server), server_fingerprint(&server));
     let TrustStore::Keys(pins) = &node.trust else { panic!("no keys") };
     assert_eq!(pins.len(), 1);
     node.try_connect(&server).unwrap();
@@ -250,7 +256,7 @@ fn ca_accepts_only_valid_certificates_that_it_signed() {
         (authority.serving("127.0.0.1", 1, 2), "the time on this machine is 20"),
         (authority.serving("mgr.example.com", -1, 1), "mgr.example.com"),
         (others, "is not signed by a CA in etc/.eccfg/ca.pem"),
-        (Fake::answering(json("[]")), "is not signed by a CA"),
+        (FakeServer::responding_with(json("[]")), "is not signed by a CA"),
     ] {
         let error = connect(&server.address, &trust).err().unwrap();
         assert!(matches!(&error, Error::Certificate(_)), "{part}: {error}");
@@ -262,13 +268,14 @@ fn ca_accepts_only_valid_certificates_that_it_signed() {
 #[test]
 fn pins_and_cas_replace_each_other() {
     let authority = Authority::new();
-    let (vouched, pinned) = (authority.serving("127.0.0.1", -1, 1), Fake::answering(json("[]")));
+    let (ca_signed, pinned) =
+        (authority.serving("127.0.0.1", -1, 1), FakeServer::responding_with(json("[]")));
     let dir = tempfile::tempdir().unwrap();
     let layout = Layout::new(dir.path());
     fs::create_dir_all(layout.etc()).unwrap();
     let file = dir.path().join("ours.pem");
     fs::write(&file, &authority.pem).unwrap();
-    let is_trusted = |fake: &Fake| {
+    let is_trusted = |fake: &FakeServer| {
         let trust = TrustStore::load(&layout).unwrap();
         connect(&fake.address, &trust).is_ok()
     };
@@ -276,16 +283,16 @@ fn pins_and_cas_replace_each_other() {
         let mut trust = TrustStore::load(&layout).unwrap();
         trust.accept(&pinned.address, ServerVerification::Fingerprint(pinned.certificate)).unwrap();
         trust.save(&layout).unwrap();
-        assert!(is_trusted(&pinned) && !is_trusted(&vouched));
+        assert!(is_trusted(&pinned) && !is_trusted(&ca_signed));
         let mut trust = TrustStore::load(&layout).unwrap();
         trust
             .accept(
-                &vouched.address,
+                &ca_signed.address,
                 ServerVerification::Authorities(TrustStore::from_ca_file(&file).unwrap()),
             )
             .unwrap();
         trust.save(&layout).unwrap();
-        assert!(!is_trusted(&pinned) && is_trusted(&vouched));
+        assert!(!is_trusted(&pinned) && is_trusted(&ca_signed));
     }
 }
 
@@ -311,10 +318,10 @@ fn renew(server: &Server, options: &[&str]) {
     succeeds(output.unwrap());
 }
 
-fn serving(chain: Vec<CertificateDer<'static>>, key: &KeyPair) -> Fake {
-    Fake::with(chain, key, |_, talk| {
-        while talk.request().is_some() {
-            talk.send(&json("[]"));
+fn serving(chain: Vec<CertificateDer<'static>>, key: &KeyPair) -> FakeServer {
+    FakeServer::with(chain, key, |_, connection| {
+        while connection.request().is_some() {
+            connection.send(&json("[]"));
         }
     })
 }
@@ -336,7 +343,7 @@ impl Authority {
     }
 
     /// A server with a certificate for `name`. `from` and `until` are in days relative to today.
-    fn serving(&self, name: &str, from: i32, until: i32) -> Fake {
+    fn serving(&self, name: &str, from: i32, until: i32) -> FakeServer {
         let day = |days: i32| match days {
             0.. => SystemTime::now() + DAY * days.unsigned_abs(),
             _ => SystemTime::now() - DAY * days.unsigned_abs(),

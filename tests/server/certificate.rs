@@ -64,7 +64,10 @@ fn generated_certificate_has_the_expected_fields() {
     let host = nix::unistd::gethostname().unwrap().into_string().unwrap().to_lowercase();
     let short = host.split('.').next().unwrap();
     assert!(text.contains(&format!("DNS:{host}")) && text.contains(&format!("DNS:{short}")));
-    assert!(lasts(&server.certificate(), 364 * DAY) && !lasts(&server.certificate(), 366 * DAY));
+    assert!(
+        is_valid_after(&server.certificate(), 364 * DAY)
+            && !is_valid_after(&server.certificate(), 366 * DAY)
+    );
     assert_eq!(served(&server), [fs::read_to_string(server.certificate()).unwrap()]);
 }
 
@@ -77,17 +80,17 @@ fn curl_accepts_only_this_machines_names() {
     let server = Server::with(Options { arguments, ..Options::default() });
     let port = server.address.port();
     let host = nix::unistd::gethostname().unwrap().into_string().unwrap();
-    let ask = |name: &str| {
+    let get = |name: &str| {
         let curl = Curl::new(&server.certificate(), &format!("https://{name}:{port}/livez"));
         curl.args(["--connect-to", &format!("{host}:{port}:127.0.0.1:{port}")])
             .args(["--connect-to", &format!("other.example.com:{port}:127.0.0.1:{port}")])
             .send()
     };
     for name in ["localhost", "127.0.0.1", "[::1]", &host] {
-        let reply = ask(name);
+        let reply = get(name);
         assert_eq!(reply.status, 200, "{name}: {reply:?}");
     }
-    let reply = ask("other.example.com");
+    let reply = get("other.example.com");
     assert!(reply.stderr.contains("no alternative certificate subject name matches"), "{reply:?}");
 }
 
@@ -128,8 +131,8 @@ fn new_files_are_loaded_automatically_and_connections_survive() {
     let mut connection = Raw::connect(&server);
     write_operator_pair(&server.root, &PKCS_ECDSA_P384_SHA384, 90 * DAY);
     let authority = server.state("authority.crt");
-    let ask = || Curl::new(&authority, &server.url("/livez")).send();
-    eventually("the new certificate is served", || ask().status == 200);
+    let get = || Curl::new(&authority, &server.url("/livez")).send();
+    eventually("the new certificate is served", || get().status == 200);
     connection.send("GET /livez HTTP/1.1\r\nhost: localhost\r\n\r\n");
     assert_eq!(connection.reply().unwrap().status, 200);
     assert!(server.log().contains("a new certificate is served"));
@@ -180,7 +183,7 @@ fn old_certificate_is_kept_if_the_new_one_is_invalid() {
     let good = [&certificate, &key].map(|path| fs::read(path).unwrap());
     let before = served(&server);
     let other = KeyPair::generate().unwrap().serialize_pem();
-    for (path, content, why) in [
+    for (path, content, reason) in [
         (&certificate, "no certificate", "contains no PEM certificate"),
         (&key, "no key", "contains no valid, unencrypted PEM private key"),
         (&key, &*other, "no key in "),
@@ -188,10 +191,13 @@ fn old_certificate_is_kept_if_the_new_one_is_invalid() {
         fs::write(path, content).unwrap();
         server.signal(Signal::SIGHUP);
         server.wait_for("READY=1");
-        assert_eq!(served(&server), before, "{why}");
+        assert_eq!(served(&server), before, "{reason}");
         let log = server.log();
         let mut lines = log.lines().filter(|line| line.contains("goes on being served"));
-        assert!(lines.any(|line| line.contains(" ERROR ") && line.contains(why)), "{why}: {log}");
+        assert!(
+            lines.any(|line| line.contains(" ERROR ") && line.contains(reason)),
+            "{reason}: {log}"
+        );
         fs::write(&certificate, &good[0]).unwrap();
         fs::write(&key, &good[1]).unwrap();
     }
@@ -208,7 +214,7 @@ fn our_certificate_is_renewed_with_the_same_key() {
         assert_eq!(read("apache/server.key"), read("old/server.key"));
         assert_ne!(read("apache/server.crt"), read("old/server.crt"));
         assert_eq!(served(&server), [read("apache/server.crt")]);
-        assert!(lasts(&server.certificate(), 364 * DAY));
+        assert!(is_valid_after(&server.certificate(), 364 * DAY));
         server.wait_for_log("the certificate has been renewed with the same key");
         assert_eq!(server.curl("/livez").send().status, 200);
     }
@@ -332,7 +338,7 @@ fn served(server: &Server) -> Vec<String> {
 }
 
 /// Whether the certificate will still be valid after this time.
-fn lasts(certificate: &Path, time: Duration) -> bool {
+fn is_valid_after(certificate: &Path, time: Duration) -> bool {
     let seconds = time.as_secs().to_string();
     let mut command = Command::new("openssl");
     command.args(["x509", "-noout", "-checkend", &seconds, "-in"]).arg(certificate);

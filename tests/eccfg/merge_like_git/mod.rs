@@ -35,8 +35,8 @@ fn pull_matches_a_git_merge() {
     for round in 0..rounds(12, 25) {
         let mut cases = std::iter::repeat_with(|| Case::random(&mut random, round));
         let case = cases.find(|case| !case.may_have_adjacent_changes()).unwrap();
-        if let Err(why) = comparison.check(&case) {
-            failed.push(format!("ROUND {round}: {why}\n{}", case.describe()));
+        if let Err(reason) = comparison.check(&case) {
+            failed.push(format!("ROUND {round}: {reason}\n{}", case.describe()));
         }
     }
     println!("{:?}", comparison.counts);
@@ -156,7 +156,7 @@ struct Counts {
     in_place: usize,
     refused: usize,
     conflicts: usize,
-    in_the_way: usize,
+    file_directory_conflicts: usize,
 }
 
 struct Comparison {
@@ -183,7 +183,7 @@ impl Comparison {
         self.reference.push("upstream");
         let expected = self.reference.merge("local", "upstream");
         let result = self.check_pull(case, &expected, &aside);
-        let result = result.map_err(|why| format!("{why}\ngit: {}", expected.printed));
+        let result = result.map_err(|reason| format!("{reason}\ngit: {}", expected.printed));
         self.restore();
         edit(&self.machine.conf, &case.local, &case.base);
         self.machine.git(".", &["reset", "--quiet"]);
@@ -225,7 +225,7 @@ impl Comparison {
     ) -> Result<(), String> {
         let printed = self.pull("--manual", false)?;
         if expected.printed.contains("CONFLICT (file/directory)") {
-            self.counts.in_the_way += 1;
+            self.counts.file_directory_conflicts += 1;
             return self.same(&printed, &case.local, &Tree::new());
         }
         let unmerged = self.machine.git(".", &["ls-files", "--unmerged", "-z"]);
@@ -256,8 +256,8 @@ impl Comparison {
         fs::metadata(&self.machine.conf).unwrap().ino()
     }
 
-    fn pull(&self, option: &str, is_decided: bool) -> Result<String, String> {
-        let code = if is_decided { 0 } else { 1 };
+    fn pull(&self, option: &str, should_succeed: bool) -> Result<String, String> {
+        let code = if should_succeed { 0 } else { 1 };
         let output = self.machine.run(&format!("pull {option}"));
         match output.status.code() == Some(code) {
             true => Ok(text(&output)),
