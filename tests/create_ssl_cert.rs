@@ -405,13 +405,13 @@ fn serve(tls: &ServerTls) -> u16 {
             let connection = ServerConnection::new(config.clone()).unwrap();
             let mut stream = rustls::StreamOwned::new(connection, socket.unwrap());
             // A client that does not trust the server aborts the handshake.
-            _ = response(&mut stream);
+            _ = respond(&mut stream);
         }
     });
     port
 }
 
-fn response(stream: &mut (impl Read + Write)) -> std::io::Result<()> {
+fn respond(stream: &mut (impl Read + Write)) -> std::io::Result<()> {
     let mut request = Vec::new();
     let mut buffer = [0; 1024];
     while !request.ends_with(b"\r\n\r\n") {

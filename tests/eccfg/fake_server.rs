@@ -29,18 +29,18 @@ pub struct FakeConnection {
 }
 
 impl FakeServer {
-    /// Starts a server with a self-signed certificate. `connection` is called with each connection and its number.
-    pub fn new(connection: impl Fn(usize, &mut FakeConnection) + Send + 'static) -> Self {
+    /// Starts a server with a self-signed certificate. `handler` is called with each connection and its number.
+    pub fn new(handler: impl Fn(usize, &mut FakeConnection) + Send + 'static) -> Self {
         let key = KeyPair::generate().unwrap();
         let params = CertificateParams::new(["localhost".to_owned()]).unwrap();
         let certificate = params.self_signed(&key).unwrap().der().clone();
-        Self::with(vec![certificate], &key, connection)
+        Self::with(vec![certificate], &key, handler)
     }
 
     pub fn with(
         chain: Vec<CertificateDer<'static>>,
         key: &KeyPair,
-        connection: impl Fn(usize, &mut FakeConnection) + Send + 'static,
+        handler: impl Fn(usize, &mut FakeConnection) + Send + 'static,
     ) -> Self {
         let certificate = Fingerprint::of(&chain[0]);
         let config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
@@ -58,7 +58,7 @@ impl FakeServer {
         let address = listen(move |number, socket| {
             let session = ServerConnection::new(config.clone()).unwrap();
             let stream = StreamOwned::new(session, socket);
-            connection(number, &mut FakeConnection { stream, requests: shared_requests.clone() });
+            handler(number, &mut FakeConnection { stream, requests: shared_requests.clone() });
         });
         Self { address, certificate, requests }
     }
@@ -147,9 +147,9 @@ pub fn response(
     body: impl AsRef<[u8]>,
 ) -> Vec<u8> {
     let body = body.as_ref();
-    let read_more: String = headers.iter().map(|header| format!("{header}\r\n")).collect();
+    let headers: String = headers.iter().map(|header| format!("{header}\r\n")).collect();
     let head = format!(
-        "HTTP/1.1 {status}\r\nContent-Type: {content_type}\r\nContent-Length: {}\r\n{read_more}\r\n",
+        "HTTP/1.1 {status}\r\nContent-Type: {content_type}\r\nContent-Length: {}\r\n{headers}\r\n",
         body.len()
     );
     [head.as_bytes(), body].concat()
