@@ -1,47 +1,45 @@
-//! Whether this member stands for election, and whether it sends heartbeats when it leads.
+//! Controls whether this member starts elections, and whether it sends heartbeats as the leader.
 
 use openraft::error::Fatal;
 use parking_lot::Mutex;
 
 use crate::raft::Raft;
 
-/// What keeps this member from being the leader.
+/// Conditions that keep this member from being the leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LeadershipObstacles {
-    /// A committed entry cannot be applied on this host: a leader that cannot apply holds up everybody.
+    /// A committed entry cannot be applied on this host. A stuck leader blocks the whole cluster.
     pub is_stuck: bool,
-    /// The log may lack entries that this server has acknowledged.
+    /// The log may be missing entries that this server has acknowledged.
     pub has_stale_log: bool,
-    /// Another member is taking over.
+    /// Leadership is being transferred to another member.
     pub hands_over: bool,
 }
 
 impl LeadershipObstacles {
-    /// Whether this member stands for election when it hears of no leader.
     fn allow_election(self) -> bool {
         self == Self::default()
     }
 
-    /// Whether this member, if it leads, tells the others so. Followers of a silent leader elect another.
+    /// Without heartbeats, the followers elect another leader.
     fn allow_heartbeats(self) -> bool {
         !self.hands_over
     }
 }
 
-/// Sets openraft's switches for elections and heartbeats, and begins elections. Nobody else does.
+/// The only code that enables or disables openraft's elections and heartbeats, or triggers an election.
 pub struct Candidacy {
     raft: Raft,
     obstacles: Mutex<LeadershipObstacles>,
 }
 
 impl Candidacy {
-    /// The candidacy of a member that has just been started.
     pub fn new(raft: Raft, has_stale_log: bool) -> Self {
         let obstacles = LeadershipObstacles { has_stale_log, ..LeadershipObstacles::default() };
         Self { raft, obstacles: obstacles.into() }
     }
 
-    /// Stands for election without waiting for a leader to fall silent.
+    /// Starts an election without waiting for the election timeout.
     ///
     /// # Errors
     /// If the log has been closed.
@@ -49,12 +47,12 @@ impl Candidacy {
         self.raft.trigger().elect().await
     }
 
-    /// Whether nothing keeps this member from standing for election, if it has a vote.
+    /// Whether this member may start elections, provided that it is a voter.
     pub fn is_allowed(&self) -> bool {
         self.obstacles.lock().allow_election()
     }
 
-    /// Changes what is known and sets the switches by it.
+    /// Changes the conditions and reconfigures openraft to match.
     pub fn update(&self, change: impl FnOnce(&mut LeadershipObstacles)) {
         let mut obstacles = self.obstacles.lock();
         change(&mut obstacles);
@@ -68,9 +66,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_stands_for_election_without_obstacles_only_and_is_silent_while_it_hands_over() {
+    fn any_obstacle_disables_elections_and_a_transfer_disables_heartbeats() {
         let expected = [
-            // stuck, stale log, hands over: elections, heartbeats
+            // stuck, stale log, transferring: elections, heartbeats
             ([false, false, false], [true, true]),
             ([false, false, true], [false, false]),
             ([false, true, false], [false, true]),

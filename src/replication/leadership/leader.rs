@@ -1,4 +1,4 @@
-//! Whether this member leads, and when it leaves that to another one.
+//! Whether this member is the leader, and when it steps down.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,22 +14,17 @@ use crate::raft::{MemberInfo, Raft};
 use crate::state_machine::StateStore;
 use crate::transport::Peers;
 
-/// Time between two checks whether this member should lead.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// This member as a leader, or as one that may become the leader.
+/// This member's state as a leader or potential leader.
 pub struct Leadership {
-    /// This member's number in the log.
     pub(super) id: u64,
     pub(super) raft: Raft,
     pub(super) peers: Arc<Peers>,
-    /// Whether this member stands for election.
     pub candidacy: Candidacy,
-    /// Held for reading by whoever appends to the log, and for writing while another member takes over.
+    /// Read-locked to append to the log, and write-locked during a leadership transfer.
     pub append_gate: RwLock<()>,
-    /// Whether this server serves no clients.
     pub only_votes: bool,
-    /// Whether this server is to have no vote.
     pub only_follows: bool,
 }
 
@@ -54,25 +49,23 @@ impl Leadership {
         }
     }
 
-    /// The leader and its number, as far as this member knows.
+    /// The leader's ID and address, as far as this member knows.
     pub fn leader(&self) -> Option<(u64, MemberInfo)> {
         let metrics = self.raft.metrics().borrow().clone();
         let id = metrics.current_leader?;
         Some((id, metrics.membership_config.membership().get_node(&id)?.clone()))
     }
 
-    /// Whether this member leads.
     pub fn is_leader(&self) -> bool {
         self.raft.metrics().borrow().state == ServerState::Leader
     }
 
-    /// Whether this member begins an election when it hears no leader.
+    /// Whether this member starts an election when it loses contact with the leader.
     pub fn begins_elections(&self) -> bool {
         let membership = self.raft.metrics().borrow().membership_config.clone();
         membership.voter_ids().any(|id| id == self.id) && self.candidacy.is_allowed()
     }
 
-    /// The members with a vote, except this one.
     pub(super) fn other_voters(&self) -> BTreeMap<u64, MemberInfo> {
         let view = MembershipView::of(&self.raft.metrics().borrow(), self.id);
         let mut others = view.members;
@@ -80,12 +73,12 @@ impl Leadership {
         others
     }
 
-    /// This server's log has been found to lack nothing: it may be elected.
+    /// Allows this member to be elected, now that its log is known to be complete.
     pub fn log_is_complete(&self) {
         self.candidacy.update(|obstacles| obstacles.has_stale_log = false);
     }
 
-    /// Keeps this member from leading while it cannot apply a committed entry, for as long as it runs.
+    /// Keeps this member from leading while it cannot apply a committed entry.
     pub async fn yield_while_stuck_loop(&self, state: &StateStore) {
         loop {
             sleep(CHECK_INTERVAL).await;
@@ -93,17 +86,17 @@ impl Leadership {
             self.candidacy.update(|obstacles| obstacles.is_stuck = is_stuck);
             if is_stuck && self.is_leader() {
                 tracing::warn!(
-                    "this server hands the leadership of the cluster over, because it cannot apply a committed entry",
+                    "transferring leadership because this server cannot apply a committed entry",
                 );
                 self.transfer_before_stop().await;
-                // Without a successor this member goes on leading.
+                // Without a successor, this member remains the leader.
                 self.candidacy.update(|obstacles| obstacles.hands_over = false);
             }
         }
     }
 
-    /// Keeps a member that serves no clients, or is to lose its vote, from leading while another one can, for as
-    /// long as it runs. It may have been elected because it alone had the newest entries.
+    /// Transfers leadership away from a witness or read replica whenever possible. It may have been elected because
+    /// it was the only member with the newest entries.
     pub async fn yield_to_serving_members_loop(&self) {
         if !self.only_votes && !self.only_follows {
             return;
@@ -115,8 +108,8 @@ impl Leadership {
         }
     }
 
-    /// Returns when this member cannot apply a committed entry and does not lead: then the new leader
-    /// knows the outcome of what was proposed here.
+    /// Returns when this member is stuck and no longer the leader. The new leader then knows the outcome of the
+    /// proposals that were made here.
     pub async fn cannot_apply_and_follows(&self, state: &StateStore) {
         while self.is_leader() || !state.is_stuck() {
             sleep(CHECK_INTERVAL).await;

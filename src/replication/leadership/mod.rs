@@ -1,9 +1,8 @@
-//! Who leads the cluster, and how a leader hands over to another member.
+//! Elections and leadership transfer.
 //!
-//! [`Leadership`] knows whether this member leads, whether it may be elected, and whether entries may
-//! be appended at the moment. Its `Candidacy` is the only place that switches openraft's elections and
-//! heartbeats on and off. openraft has no command for a transfer, so `transfer` and `release_lease`
-//! make one of what it has.
+//! [`Leadership`] knows whether this member is the leader, whether it may be elected, and whether entries may be
+//! appended. Its `Candidacy` is the only code that enables or disables openraft's elections and heartbeats. openraft
+//! has no leadership transfer, so `transfer` and `release_lease` emulate one.
 
 mod candidacy;
 mod leader;

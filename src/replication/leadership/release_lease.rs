@@ -1,5 +1,4 @@
-//! Releases voters from the lease of a leader that hands over: they would vote for nobody else
-//! until it ends.
+//! Releases voters from the outgoing leader's lease, during which they would not vote for another candidate.
 
 use std::time::Duration;
 
@@ -11,19 +10,17 @@ use super::leader::Leadership;
 use crate::raft::{LogId, Types};
 use crate::transport::{APPEND, LinkPurpose};
 
-/// Time limit for a voter's answer.
 const ASK_TIME: Duration = Duration::from_millis(500);
 /// An index that no log reaches.
 const NO_ENTRY: u64 = u64::MAX >> 1;
 
 impl Leadership {
-    /// Releases as many voters from this leader's lease as the next leader needs votes, beside its own
-    /// and this member's.
+    /// Releases as many voters from this leader's lease as the successor needs votes, in addition to its own and this
+    /// member's.
     ///
-    /// openraft has no request for that. But the lease belongs to the vote for this leader, and a
-    /// member replaces its vote by a later one in any request before it looks at the entries. So the
-    /// request appends after an entry that no log has, in the next leader's term. That elects nobody:
-    /// a released voter still compares the logs before it votes.
+    /// openraft has no request for this. However, the lease belongs to the vote for this leader, and a member adopts
+    /// the later vote of any request before it looks at the entries. So the request appends after an entry that no
+    /// log has, in the successor's term. This elects nobody: a released voter still compares logs before it votes.
     pub(super) async fn release_voters(&self, next: u64) {
         let mut others = self.other_voters();
         let voters = others.len() + 1;

@@ -1,4 +1,4 @@
-//! The transfer of leadership to another member.
+//! Leadership transfer.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,15 +12,14 @@ use super::leader::Leadership;
 use crate::raft::{LEASE, MemberInfo};
 use crate::transport::{HAND_OVER, LEAD, LinkPurpose};
 
-/// Time limit for the successor to have the whole log, and to answer.
+/// Timeout for the successor to catch up, and for each of its responses.
 const ASK_TIME: Duration = Duration::from_secs(1);
-/// Time limit for one election, which takes a few writes to disks. Then another one is requested.
+/// Timeout for one election, which takes a few disk writes. Another election is requested after it.
 const ELECTION_TIME: Duration = Duration::from_millis(500);
-/// Time limit for a transfer as a whole.
 const TRANSFER_TIME: Duration = Duration::from_secs(3);
 
 impl Leadership {
-    /// Makes the member of this name the leader, if it votes.
+    /// Transfers leadership to the member with this name, if it is a voter.
     pub async fn transfer_to(&self, name: &str) {
         let Some((id, leader)) = self.leader() else { return };
         if id == self.id {
@@ -33,7 +32,7 @@ impl Leadership {
         }
     }
 
-    /// If this member leads, hands over to one of the voters that `may_lead` accepts.
+    /// If this member is the leader, transfers leadership to a voter that `may_lead` accepts.
     pub async fn transfer_to_any(&self, may_lead: impl Fn(u64, &MemberInfo) -> bool) {
         let mut successors = self.other_voters();
         successors.retain(|id, member| may_lead(*id, member));
@@ -43,24 +42,26 @@ impl Leadership {
         }
     }
 
-    /// Hands over to any other voter. This member does not stand for election afterwards.
+    /// Transfers leadership to any other voter. This member starts no elections afterwards.
     pub async fn transfer_before_stop(&self) {
         let successors = self.other_voters();
         if successors.is_empty() {
             return;
         }
         match self.transfer(successors).await {
-            Some(leader) => tracing::info!("{} leads the cluster now", leader.name),
-            None => tracing::warn!("no other member has taken over; the others elect a leader"),
+            Some(leader) => tracing::info!("transferred leadership to {}", leader.name),
+            None => tracing::warn!(
+                "leadership transfer failed; the remaining voters will elect a leader if they have a quorum"
+            ),
         }
     }
 
-    /// Hands over to one of these members, and returns the new leader.
+    /// Transfers leadership to one of these members, and returns the new leader.
     ///
-    /// openraft has no request for that: this leader stops its heartbeats, and the successor stands
-    /// for election. This member votes for it at once, and others when they have been released from
-    /// the lease. Nobody votes for a successor that lacks an entry, and a leader that hears of an
-    /// election stops leading, whatever the result: so no entry is appended meanwhile.
+    /// openraft has no request for this, so the leader stops its heartbeats and the successor starts an election.
+    /// This member votes for it immediately, and the others once they are released from the lease. No entry is
+    /// appended meanwhile: nobody votes for a successor that is missing an entry, and a leader steps down when it
+    /// hears of an election, whatever the result.
     async fn transfer(&self, mut successors: BTreeMap<u64, MemberInfo>) -> Option<MemberInfo> {
         let transferred = async {
             self.wait_out_own_lease().await;
@@ -79,7 +80,7 @@ impl Leadership {
         timeout(TRANSFER_TIME, transferred).await.ok().flatten()
     }
 
-    /// Waits until this member may vote for another one. Entries are appended meanwhile.
+    /// Waits until this member may vote for another candidate. Entries can still be appended meanwhile.
     async fn wait_out_own_lease(&self) {
         let elected = self.raft.with_raft_state(|state| state.vote_last_modified()).await;
         if let Ok(Some(elected)) = elected {
@@ -87,7 +88,7 @@ impl Leadership {
         }
     }
 
-    /// Asks a member to stand for election until somebody leads; returns none if it does not answer.
+    /// Makes a member start elections until another leader emerges. Returns `None` if it does not respond.
     async fn request_election(&self, next: &MemberInfo) -> Option<MemberInfo> {
         loop {
             let link = self.peers.link(next, LinkPurpose::Control);
@@ -99,7 +100,7 @@ impl Leadership {
         }
     }
 
-    /// Waits until one of these members has the whole log, and returns its number.
+    /// Waits until one of these members has the entire log, and returns its ID.
     async fn caught_up_voter(&self, next: &BTreeMap<u64, MemberInfo>) -> Option<u64> {
         let has_all = |id: &&u64, now: &RaftMetrics<u64, MemberInfo>| {
             let there = now.replication.as_ref().and_then(|all| *all.get(*id)?);
@@ -112,8 +113,7 @@ impl Leadership {
         one(&now)
     }
 
-    /// openraft's metrics with all entries that have been appended until now: it publishes them a moment
-    /// later.
+    /// Waits until openraft's metrics, which lag slightly, include every entry appended so far.
     pub(crate) async fn newest_metrics(
         &self,
     ) -> Option<watch::Receiver<RaftMetrics<u64, MemberInfo>>> {

@@ -9,13 +9,13 @@ use ecconfigd_state::{Admission, Admissions};
 
 use crate::raft::MemberInfo;
 
-/// Maximum size in bytes of a file that lists members: each is a line of it.
+/// In bytes. Each member takes only one line.
 const MAX_FILE: usize = 1 << 20;
 
 /// The servers that the newest revision of `global` lists. Blocks.
 ///
 /// # Errors
-/// The text says what is wrong with the repository or the file.
+/// If the repository cannot be read or the file is invalid.
 pub fn listed_peers(store: &Store) -> Result<Vec<Peer>, String> {
     let global = store.get(GLOBAL).map_err(|e| e.to_string())?;
     let revision = global.resolve_revision("boot", None).map_err(|e| e.to_string())?;
@@ -27,21 +27,20 @@ pub fn listed_peers(store: &Store) -> Result<Vec<Peer>, String> {
     from_files(msgc_server.as_deref(), mbus.as_deref()).map_err(|e| format!("global/{e}"))
 }
 
-/// The address, with a port, of the server that a host name means.
+/// The listed address of a host, including the port.
 pub fn address_of(peers: &[Peer], name: &str) -> Option<String> {
     let peer = peers.iter().find(|peer| is_same_node(&peer.name.to_ascii_lowercase(), name))?;
     Some(peer.address.with_default_port().to_string())
 }
 
-/// The addresses of the admitted servers that are listed, by their keys.
+/// The listed addresses of the admitted servers, by key.
 pub fn listed_addresses(admissions: &Admissions, peers: &[Peer]) -> BTreeMap<String, String> {
     let admitted = admissions.admitted();
     let listed = admitted.filter_map(|(name, a)| Some((a.key.clone(), address_of(peers, name)?)));
     listed.collect()
 }
 
-/// The membership as it should be: the admitted servers that are listed and have announced themselves,
-/// by the numbers of their logs.
+/// The desired membership, by log ID: the servers that are admitted, listed and announced.
 pub fn wanted_members(admissions: &Admissions, peers: &[Peer]) -> BTreeMap<u64, MemberInfo> {
     let member = |(name, admission): (&String, &Admission)| {
         let (address, id) = (address_of(peers, name)?, admission.id?);
@@ -55,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_are_admitted_listed_and_have_announced_themselves() {
+    fn members_must_be_admitted_listed_and_announced() {
         let peer = |name: &str| Peer { name: name.into(), address: "192.0.2.1".parse().unwrap() };
         let peers = [peer("M1.example.com"), peer("m2")];
         let mut admissions = Admissions::default();

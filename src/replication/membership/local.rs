@@ -1,4 +1,4 @@
-//! What a server keeps of the membership beside the log.
+//! The membership state that a server holds outside the log.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -12,25 +12,22 @@ use rustls::ServerConfig;
 use super::access::KeyRights;
 use super::introduction::IntroductionFile;
 
-/// Time between two announcements that are proposed.
+/// The minimum interval between two proposed announcements.
 const ANNOUNCEMENT_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A server's own view of the membership.
 pub struct LocalMembership {
-    /// What each key may request here.
     pub access: Arc<KeyRights>,
-    /// TLS for connections of members, which admits the keys that have a right.
+    /// The TLS configuration for member connections. It accepts only keys that have a right.
     pub tls: Arc<ServerConfig>,
     pub(super) introduction: IntroductionFile,
     pub(super) announcements: AnnouncementLimit,
     is_removed: AtomicBool,
-    /// Whether another server has ever been admitted, or this one was.
     is_open: AtomicBool,
 }
 
 impl LocalMembership {
-    /// `introduction` are the paths of the files with the members' names. `is_open` tells whether another
-    /// server has ever been admitted, or this one was.
+    /// `introduction` holds the paths of the saved member list.
     pub fn new(
         access: Arc<KeyRights>,
         tls: Arc<ServerConfig>,
@@ -43,7 +40,7 @@ impl LocalMembership {
         Self { access, tls, introduction, announcements, is_removed, is_open }
     }
 
-    /// Whether another server has ever been admitted, or this one was.
+    /// Whether this server has ever admitted another server or been admitted itself.
     pub fn is_open(&self) -> bool {
         self.is_open.load(Ordering::Relaxed)
     }
@@ -52,19 +49,19 @@ impl LocalMembership {
         self.is_open.store(true, Ordering::Relaxed);
     }
 
-    /// Whether the other members say that this server is none any more.
+    /// Whether the other members report that this server was removed.
     pub fn is_removed(&self) -> bool {
         self.is_removed.load(Ordering::Relaxed)
     }
 
-    /// Notes what the others say, and returns what they said before.
+    /// Returns the previous value.
     pub(super) fn set_removed(&self, is_removed: bool) -> bool {
         self.is_removed.swap(is_removed, Ordering::Relaxed)
     }
 }
 
-/// Limits how often servers announce new logs here: each is an entry of the cluster's log, and a server
-/// that may do nothing but announce itself could otherwise fill it.
+/// Rate-limits announcements of new logs. Each adds a log entry, so a server that may only announce itself could
+/// otherwise flood the log.
 #[derive(Default)]
 pub struct AnnouncementLimit(Mutex<Option<Instant>>);
 
@@ -72,11 +69,11 @@ impl AnnouncementLimit {
     /// Counts an announcement.
     ///
     /// # Errors
-    /// If the last one was less than half a second ago.
+    /// If the previous announcement was less than half a second ago.
     pub fn count(&self) -> Result<(), Error> {
         let mut last = self.0.lock();
         if last.is_some_and(|when| when.elapsed() < ANNOUNCEMENT_INTERVAL) {
-            let text = "another server has just announced itself; try again";
+            let text = "too many announcements from joining servers; retry later";
             return Err(Error::Unreplicated(text.into()));
         }
         *last = Some(Instant::now());
@@ -89,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_second_announcement_waits_for_half_a_second() {
+    fn announcements_are_rate_limited() {
         let limit = AnnouncementLimit::default();
         limit.count().unwrap();
         assert!(limit.count().is_err());

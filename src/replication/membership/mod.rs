@@ -1,11 +1,10 @@
-//! Who may be a member of the cluster, who is one, and where members are reached.
+//! Cluster membership: admission, member addresses, and membership changes.
 //!
 //! Administrators admit servers ([`ecconfigd_state::Admissions`], part of the replicated state), and
-//! `global/msgc_server.conf` lists them. From both the leader derives the membership that it wants and
-//! takes one step after the other towards it (`reconcile`, `plan`), once an address has been confirmed.
-//! [`LocalMembership`] is what one server keeps beside the log: which keys have which rights, the
-//! members' names for the next start, and whether the others have removed it. A server joins by
-//! announcing itself to the members that it was introduced to (`announce`).
+//! `global/msgc_server.conf` lists them. From these two the leader derives the desired membership, confirms its
+//! addresses, and moves toward it one step at a time (`reconcile`, `plan`). [`LocalMembership`] is the state that each
+//! server holds outside the log: the rights of keys, the saved member list, and whether it was removed. A server joins
+//! by announcing itself to the members that it was introduced to (`announce`).
 
 mod access;
 mod addresses;

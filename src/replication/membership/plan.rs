@@ -1,5 +1,4 @@
-//! Which members should vote, and the next step from the membership that is to the one that is wanted:
-//! decisions without I/O.
+//! Chooses the voters, and the next step toward the desired membership. No I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,10 +6,10 @@ use openraft::RaftMetrics;
 
 use crate::raft::MemberInfo;
 
-/// Maximum number of voters: more would make each commit slower, and seven survive the loss of three.
+/// Seven voters tolerate three failures, and more would slow down every commit.
 const MAX_VOTERS: usize = 7;
 
-/// Maximum number of entries that a member may lack to become a voter: it has them in a moment.
+/// A learner that is at most this many entries behind may become a voter.
 const MAX_LAG: u64 = 64;
 
 /// The membership, as the leader sees it.
@@ -18,17 +17,17 @@ const MAX_LAG: u64 = 64;
 pub struct MembershipView {
     pub members: BTreeMap<u64, MemberInfo>,
     pub voters: BTreeSet<u64>,
-    /// The members that have nearly all of the log.
+    /// The members that have nearly caught up.
     pub current: BTreeSet<u64>,
-    /// The members that are to have no vote.
+    /// The members that must not vote.
     pub without_vote: BTreeSet<u64>,
-    /// Those that did not answer when they were last asked.
+    /// The members that did not respond to the last status request.
     pub silent: BTreeSet<u64>,
     pub leader: u64,
 }
 
 impl MembershipView {
-    /// What openraft's metrics say, at the member with the number `own_id`.
+    /// The view in the metrics of the member `own_id`.
     pub fn of(metrics: &RaftMetrics<u64, MemberInfo>, own_id: u64) -> Self {
         let membership = metrics.membership_config.membership();
         let last = metrics.last_log_index.unwrap_or_default();
@@ -46,20 +45,19 @@ impl MembershipView {
     }
 }
 
-/// A change of the membership.
 #[derive(Debug, PartialEq, Eq)]
 pub enum MembershipStep {
-    /// This server becomes a member without a vote, and gets the log.
+    /// Add a non-voting member, which starts receiving the log.
     Learn(u64, MemberInfo),
-    /// This member has another name or address.
+    /// Change a member's name or address.
     Readdress(u64, MemberInfo),
-    /// These members vote, and no others.
+    /// Replace the set of voters.
     Vote(BTreeSet<u64>),
-    /// These members are removed.
+    /// Remove these learners.
     Leave(BTreeSet<u64>),
 }
 
-/// The next step from the membership in `view` to the `wanted` members; none if they are the same.
+/// The next step from the membership in `view` toward `wanted`, if one is needed and possible.
 pub fn next_step(
     wanted: &BTreeMap<u64, MemberInfo>,
     view: &MembershipView,
@@ -85,12 +83,12 @@ pub fn next_step(
     (!left.is_empty()).then_some(MembershipStep::Leave(left))
 }
 
-/// The members that should vote: an odd number, for one more survives no more losses. Of two both vote,
-/// or the loss of one could lose entries. Voters stay voters, also while they are away.
+/// The desired voters: an odd number, because one more tolerates no additional failure. With two members both vote,
+/// or losing one could lose entries. A voter keeps its vote while it is unreachable.
 fn voters(wanted: &BTreeMap<u64, MemberInfo>, view: &MembershipView) -> BTreeSet<u64> {
     let ids = wanted.keys().copied().filter(|id| !view.without_vote.contains(id));
     let (mut old, others): (Vec<u64>, Vec<u64>) = ids.partition(|id| view.voters.contains(id));
-    // If some have to go, those stay that are of use.
+    // If some must be demoted, prefer to keep the leader and the responsive voters.
     old.sort_by_key(|id| {
         (*id != view.leader, view.silent.contains(id) || !view.current.contains(id))
     });
@@ -130,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn where_fewer_are_to_vote_the_leader_and_those_that_answer_stay() {
+    fn demotion_keeps_the_leader_and_responsive_voters() {
         let all = [1, 2, 3, 4, 5];
         let view = MembershipView {
             without_vote: [5].into(),
@@ -142,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_member_learns_first_and_votes_when_it_has_the_log() {
+    fn new_member_is_a_learner_until_it_has_caught_up() {
         let wanted = members([1, 2]);
         let alone = view(&[1], &[1]);
         assert_eq!(next_step(&wanted, &alone), Some(MembershipStep::Learn(2, member(2))));
@@ -155,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn an_odd_number_votes_and_seven_at_the_most() {
+    fn voter_count_is_odd_and_at_most_seven() {
         for (count, voters) in [(1, 1), (2, 2), (3, 3), (4, 3), (5, 5), (6, 5), (7, 7), (9, 7)] {
             let ids: Vec<u64> = (1..=count).collect();
             let then: BTreeSet<u64> = (1..=voters).collect();
@@ -165,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_is_away_goes_on_voting_until_it_is_removed() {
+    fn unreachable_voter_keeps_its_vote_until_it_is_removed() {
         let mut view = view(&[1, 2, 3, 4], &[1, 2, 3]);
         view.current.remove(&3);
         assert_eq!(next_step(&members([1, 2, 3, 4]), &view), None);
@@ -176,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_is_not_wanted_loses_its_vote_before_it_leaves() {
+    fn voter_is_demoted_before_it_is_removed() {
         let wanted = members([1, 2, 3]);
         assert_eq!(
             next_step(&wanted, &view(&[1, 2, 3, 4], &[1, 2, 4])),
@@ -186,15 +184,11 @@ mod tests {
             next_step(&wanted, &view(&[1, 2, 3, 4], &[1, 2, 3])),
             Some(MembershipStep::Leave([4].into()))
         );
-        assert_eq!(
-            next_step(&members([]), &view(&[1], &[1])),
-            None,
-            "a file without anybody in it"
-        );
+        assert_eq!(next_step(&members([]), &view(&[1], &[1])), None, "an empty list is ignored");
     }
 
     #[test]
-    fn another_address_is_taken_up() {
+    fn changed_address_is_applied() {
         let mut wanted = members([1, 2]);
         wanted.get_mut(&2).unwrap().address = "elsewhere:2027".into();
         let step = next_step(&wanted, &view(&[1, 2], &[1, 2]));

@@ -1,4 +1,4 @@
-//! The leader brings the membership to what `global/msgc_server.conf` lists, one step after the other.
+//! The leader reconciles the membership with `global/msgc_server.conf`, one step at a time.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,12 +16,9 @@ use super::plan::{MembershipStep, MembershipView, next_step};
 use crate::member::Member;
 use crate::transport::{LinkPurpose, STATUS};
 
-/// Time between two steps.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// Time limit for the answer of a member that is to vote.
 const ASK_TIME: Duration = Duration::from_secs(2);
 
-/// Keeps the membership as it is listed, for as long as this server runs.
 pub async fn reconcile_loop(local: Arc<Member>) {
     let mut logged = String::new();
     let mut checks = AddressChecks::default();
@@ -42,7 +39,7 @@ pub async fn reconcile_loop(local: Arc<Member>) {
         };
         match done {
             Err(fault) if fault != logged => {
-                tracing::warn!("the cluster's members stay as they are: {fault}");
+                tracing::warn!("cannot change the cluster membership: {fault}");
                 logged = fault;
             }
             Err(_) => {}
@@ -51,7 +48,7 @@ pub async fn reconcile_loop(local: Arc<Member>) {
     }
 }
 
-/// Followers, too, look for members at their listed addresses and at earlier ones.
+/// Followers also try the listed and previous addresses of members.
 fn update_addresses(local: &Member, peers: Option<&[Peer]>) {
     let state = &local.machine.state;
     let addresses = &local.machine.peers.addresses;
@@ -66,7 +63,6 @@ fn update_addresses(local: &Member, peers: Option<&[Peer]>) {
     local.machine.peers.retain_links(&members);
 }
 
-/// Takes one step towards what is listed.
 async fn reconcile_once(
     local: &Member,
     listed: &[Peer],
@@ -83,8 +79,8 @@ async fn reconcile_once(
     }
 }
 
-/// Fails unless these voters could decide something without the others: if too few of them answer,
-/// the change of the voters would never end, and no better list could be committed either.
+/// Fails unless a majority of these voters responds. Otherwise the membership change would never complete, and a
+/// corrected list could not be committed either.
 async fn require_quorum(local: &Member, voters: &BTreeSet<u64>) -> Result<(), String> {
     let mut asking = JoinSet::new();
     let members = local.members();
@@ -99,7 +95,8 @@ async fn require_quorum(local: &Member, voters: &BTreeSet<u64>) -> Result<(), St
     match 2 * answers > voters.len() {
         true => Ok(()),
         false => Err(format!(
-            "of the {} that would vote, as global/msgc_server.conf (or mbus.conf) lists them, {answers} can be reached, and more than half are needed; start them, or commit another list",
+            "only {answers} of the {} voters listed in global/msgc_server.conf (or mbus.conf) are \
+             reachable, which is not a majority; start the others, or commit a corrected list",
             voters.len(),
         )),
     }
@@ -116,20 +113,20 @@ async fn take_step(local: &Member, step: MembershipStep) -> Result<(), String> {
     };
     let (change, done) = match step {
         MembershipStep::Learn(id, member) => {
-            let done =
-                format!("{} ({}) is a member of the cluster now", member.name, member.address);
+            let done = format!("added member {} at {}", member.name, member.address);
             (ChangeMembers::AddNodes([(id, member)].into()), done)
         }
         MembershipStep::Readdress(id, member) => {
-            let done = format!("{} is reached at {} now", member.name, member.address);
+            let done =
+                format!("changed the address of member {} to {}", member.name, member.address);
             (ChangeMembers::SetNodes([(id, member)].into()), done)
         }
         MembershipStep::Vote(ids) => {
-            let done = format!("these members vote now: {}", names(&ids));
+            let done = format!("voters are now: {}", names(&ids));
             (ChangeMembers::ReplaceAllVoters(ids), done)
         }
         MembershipStep::Leave(ids) => {
-            let done = format!("no member of the cluster any more: {}", names(&ids));
+            let done = format!("removed from the cluster: {}", names(&ids));
             (ChangeMembers::RemoveNodes(ids), done)
         }
     };

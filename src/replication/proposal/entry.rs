@@ -1,4 +1,4 @@
-//! An entry of the log, and its result. The next version must read both: `tests/formats` pins them.
+//! A log entry and its result. The next version must be able to read both, so `tests/formats` pins them.
 
 use std::collections::BTreeMap;
 
@@ -9,14 +9,14 @@ use serde::{Deserialize, Serialize};
 use super::pending::NO_TICKET;
 use super::v1::EntryV1;
 
-/// A command, with what members need to carry it out.
+/// A command, with the data that members need to apply it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(from = "Versioned", into = "Versioned")]
 pub(crate) struct Proposal {
     pub(crate) command: Command,
-    /// The small packs that the command names, by name. A large one is sent to the members before the entry.
+    /// The command's small packs, by name. A large pack is sent to the members ahead of the entry.
     pub(crate) packs: BTreeMap<String, InlinePack>,
-    /// The request that waits for the result on the member that submitted the command (`pending`).
+    /// Identifies the request that waits for the result on the submitting member (`pending`).
     pub(crate) ticket: u64,
 }
 
@@ -57,20 +57,20 @@ impl Proposal {
         self.packs.get(change.pack()?)
     }
 
-    /// The packs that the command names and that are not in the entry.
+    /// The packs that the command refers to but the entry does not contain.
     pub(crate) fn large_packs(&self) -> impl Iterator<Item = &str> {
         let named = self.command.subcluster_changes().iter().filter_map(SubclusterChange::pack);
         named.filter(|pack| !self.packs.contains_key(*pack))
     }
 }
 
-/// What a member answers when it has applied an entry.
+/// The result of applying an entry.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum CommandResult {
     /// With one element for each change of a subcluster.
     Applied(Vec<Applied>),
     Rejected(Rejection),
-    /// The only member could not carry the command out. A request that waits for it gets the cause (`pending`).
+    /// The only member failed to apply the command. A waiting request receives the cause (`pending`).
     Failed,
 }
 
@@ -80,7 +80,7 @@ impl CommandResult {
             Self::Applied(applied) => Ok(applied),
             Self::Rejected(rejection) => Err(rejection.into()),
             Self::Failed => Err(Error::Corrupt(
-                "the change could not be written to a repository; see the server's log".into(),
+                "cannot write the change to the repository; see the server's log".into(),
             )),
         }
     }

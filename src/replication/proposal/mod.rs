@@ -1,4 +1,4 @@
-//! What an entry of the log says, its way to the leader, and who waits for its outcome.
+//! Log entries, their submission to the leader, and the requests that wait for their outcome.
 
 pub(super) mod entry;
 pub(super) mod pending;

@@ -1,5 +1,5 @@
-//! The requests on this member that wait for the outcome of a change. They are answered as soon as readers
-//! on this member see the change, which is before it is in the repository on disk.
+//! The local requests that wait for the outcome of a change. They are resolved as soon as local readers see the
+//! change, which is before it reaches the repository on disk.
 
 use std::collections::HashMap;
 use std::io;
@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 
 use super::entry::CommandResult;
 
-/// The ticket of a change for which no request on this member waits.
+/// The ticket of a change that no local request waits for.
 pub(crate) const NO_TICKET: u64 = 0;
 
 /// All pending requests, by the tickets in their log entries.
@@ -23,13 +23,12 @@ pub(crate) struct PendingProposals(
 /// One pending request. Dropping it ends the wait.
 pub(super) struct PendingProposal {
     all: Arc<PendingProposals>,
-    /// Stands in the log entry of the change.
+    /// Included in the log entry of the change.
     pub(super) ticket: u64,
     outcome: oneshot::Receiver<Result<CommandResult, Error>>,
 }
 
 impl PendingProposals {
-    /// Registers a request that waits.
     pub(super) fn register(self: &Arc<Self>) -> io::Result<PendingProposal> {
         let ticket = getrandom::u64().map_err(io::Error::other)?;
         let (sender, outcome) = oneshot::channel();
@@ -37,17 +36,17 @@ impl PendingProposals {
         Ok(PendingProposal { all: self.clone(), ticket, outcome })
     }
 
-    /// Answers the request with this ticket, if it waits on this member.
+    /// Resolves the request with this ticket, if it is waiting on this member.
     pub(crate) fn resolve(&self, ticket: u64, outcome: Result<CommandResult, Error>) {
         if let Some(sender) = self.0.lock().remove(&ticket) {
-            // The client may have gone a moment ago.
+            // The client may have just disconnected.
             let _ = sender.send(outcome);
         }
     }
 }
 
 impl PendingProposal {
-    /// The outcome of the change. Never returns if nobody resolves it.
+    /// Never returns unless the request is resolved.
     pub(super) async fn outcome(&mut self) -> Result<CommandResult, Error> {
         match (&mut self.outcome).await {
             Ok(outcome) => outcome,
@@ -67,7 +66,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_request_gets_the_outcome_of_its_own_change_only() {
+    async fn request_receives_only_its_own_outcome() {
         let all = Arc::new(PendingProposals::default());
         let (mut one, other) = (all.register().unwrap(), all.register().unwrap());
         all.resolve(0, Ok(CommandResult::Failed));
@@ -77,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_left_of_a_request_that_was_dropped() {
+    fn dropped_request_is_unregistered() {
         let all = Arc::new(PendingProposals::default());
         let pending = all.register().unwrap();
         let ticket = pending.ticket;

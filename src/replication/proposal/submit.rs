@@ -1,6 +1,6 @@
-//! The way of a change into the log: first its pack to a majority, then its entry to the leader. Three
-//! verbs: `submit` takes a change to the leader, `append` is what the leader does, and `forward` takes it
-//! to the member that alone may submit it.
+//! Commits a change: first its pack goes to a quorum, then its entry goes to the leader. `submit` sends a change to
+//! the leader, `append` runs on the leader, and `forward` sends a change to the member that its subcluster is pinned
+//! to.
 
 use std::fmt::Display;
 use std::io;
@@ -22,19 +22,16 @@ use crate::raft::MemberInfo;
 use crate::sync::standalone::check_for_manual_changes;
 use crate::transport::{FORWARD, LinkPurpose, PROPOSE, PeerError, Propose, Proposed};
 
-/// Time limit for the commit of a change. After it, whoever waits is told that the outcome is unknown.
+/// After this timeout, the client is told that the outcome is unknown.
 const COMMIT_TIME: Duration = Duration::from_secs(20);
-/// Time limit for the election of a leader.
+/// How long to wait for a leader to be elected.
 const LEADERLESS_TIME: Duration = Duration::from_secs(5);
-/// Time limit for the answer of one member.
 const ASK_TIME: Duration = Duration::from_secs(5);
-/// Time between two attempts while there is no leader.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
-/// Time limit for applying a committed change on this member. After it, the change is acknowledged all
-/// the same.
+/// How long to wait for a committed change to be applied locally. It is acknowledged even after the timeout.
 const APPLY_TIME: Duration = Duration::from_secs(10);
 
-/// Proposes changes of subclusters, each with the quarantine that has its pack, as one command. Blocks.
+/// Proposes changes to subclusters as one command. Each quarantine holds the pack of its change. Blocks.
 pub(crate) fn propose(
     local: &Member,
     changes: &[(&SubclusterChange, Option<&Quarantine>)],
@@ -70,7 +67,7 @@ pub(crate) fn propose(
     local.runtime.block_on(local.until_stopped(committed))
 }
 
-/// The first subcluster of a command that accepts commits only through another member, and that member.
+/// The first subcluster in a command that is pinned to another member, and that member.
 fn pinned_elsewhere(local: &Member, command: &Command) -> Option<(String, MemberInfo)> {
     let changes = command.subcluster_changes().iter();
     changes.filter(|it| matches!(it.change, Operation::Move(_))).find_map(|change| {
@@ -101,7 +98,7 @@ async fn forward(
     result.into_result()
 }
 
-/// Submits what another member has forwarded as this member's own.
+/// Submits a forwarded proposal under this member's name.
 pub(crate) async fn submit_forwarded(
     local: &Member,
     mut proposal: Proposal,
@@ -128,7 +125,7 @@ async fn submit_and_wait(local: &Member, proposal: Proposal) -> Result<Vec<Appli
     }
 }
 
-/// Takes an entry to the leader. Returns its result and its index when it is committed and applied on this member.
+/// Sends an entry to the leader. Returns its result and index once it is committed and applied on this member.
 async fn commit(local: &Member, proposal: Proposal) -> Result<(CommandResult, u64), Error> {
     let _pending = METRICS.pending_proposal();
     let mut is_sent = false;
@@ -153,8 +150,7 @@ async fn commit(local: &Member, proposal: Proposal) -> Result<(CommandResult, u6
     Ok((outcome, index))
 }
 
-/// Returns when there has been no leader for longer than an election takes: whoever waits is told what is
-/// the case, and may ask another member.
+/// Returns when the cluster has had no leader for longer than an election takes, so that the client can fail over.
 async fn cut_off(local: &Member) {
     let mut since = Instant::now();
     while since.elapsed() < LEADERLESS_TIME {
@@ -180,7 +176,7 @@ async fn submit_once(local: &Member, proposal: &Proposal) -> Option<(CommandResu
     }
 }
 
-/// Appends a change to the log, if this member leads. Returns when the entry is committed and applied.
+/// Appends a change to the log, if this member is the leader. Returns when the entry is committed and applied.
 pub(crate) async fn append(local: &Member, proposal: Proposal) -> Result<Proposed, Error> {
     let closed = |error: &dyn Display| Error::Unreplicated(error.to_string());
     let applied = local.machine.state.now().applied.map_or(0, |id| id.index);
@@ -188,7 +184,7 @@ pub(crate) async fn append(local: &Member, proposal: Proposal) -> Result<Propose
     let gate = local.leadership.append_gate.read().await;
     let appended = local.raft.client_write_ff(proposal).await.map_err(|e| closed(&e))?;
     drop(gate);
-    // openraft warns of every answer that nobody takes.
+    // openraft logs a warning for every response whose receiver was dropped.
     let appended = tokio::spawn(appended);
     let applied = tokio::select! {
         biased;
@@ -203,8 +199,8 @@ pub(crate) async fn append(local: &Member, proposal: Proposal) -> Result<Propose
     }
 }
 
-/// Sends a request to the leader and waits for as long as no other member leads: a connection to a
-/// host that has fallen silent ends much later.
+/// Sends a request to the leader, and stops waiting if another member becomes the leader. A connection to an
+/// unresponsive host would time out much later.
 pub(crate) async fn ask_leader(
     local: &Member,
     (id, leader): &(u64, MemberInfo),
@@ -215,8 +211,8 @@ pub(crate) async fn ask_leader(
     let mut metrics = local.raft.metrics();
     let is_other = |current: Option<u64>| current.is_some_and(|current| current != *id);
     let (link, path) = (local.machine.peers.link(leader, LinkPurpose::Control), path.to_owned());
-    // The answer is read even if nobody waits for it any more: cancelling one request after the other
-    // would end the connection (`max_local_error_reset_streams` in h2).
+    // The response is read even if the caller has given up, because repeatedly canceling requests would close the
+    // connection (`max_local_error_reset_streams` in h2).
     let answer = tokio::spawn(async move { link.ask(&path, request, limit).await });
     tokio::select! {
         answer = answer => answer.ok()?.inspect_err(|e| tracing::debug!("{e}")).ok(),
@@ -224,19 +220,19 @@ pub(crate) async fn ask_leader(
     }
 }
 
-/// Returns when this member has applied the log up to `index`, or false after the time limit.
+/// Waits until this member has applied the log up to `index`. Returns false on timeout.
 pub(crate) async fn applied(local: &Member, index: u64, limit: Duration) -> bool {
     timeout(limit, wait_applied_to(local, index)).await.unwrap_or(false)
 }
 
-/// Returns when this member has applied the log up to `index`; false if the log has been closed.
+/// Waits until this member has applied the log up to `index`. Returns false if the log is closed.
 pub(crate) async fn wait_applied_to(local: &Member, index: u64) -> bool {
     let mut metrics = local.raft.metrics();
     let come = metrics.wait_for(|now| now.last_applied.map_or(0, |id| id.index) >= index);
     come.await.is_ok()
 }
 
-/// Sends the pack to the other members. Returns when a majority of the voters has it on disk.
+/// Sends the pack to the other members. Returns when a quorum has it on disk.
 async fn send_pack(local: &Member, pack: &str) -> Result<(), Error> {
     let members = local.members();
     let voters = members.values().filter(|(_, votes)| *votes).count();
@@ -261,27 +257,27 @@ async fn send_pack(local: &Member, pack: &str) -> Result<(), Error> {
             Some(Err(_)) => {}
         }
     }
-    // The others get it too, but nobody waits for them.
+    // The remaining transfers continue in the background.
     storing.detach_all();
     Ok(())
 }
 
 fn log_failure(error: &PeerError) {
-    tracing::debug!("objects of a change could not be sent: {error}");
+    tracing::debug!("cannot send a change to a member: {error}");
 }
 
-/// The error if no majority has answered. `is_sent` says whether the change may have reached another member.
+/// `is_sent` is whether the change may have reached another member. Scripts match the words "may or may not".
 fn no_majority(is_sent: bool) -> Error {
     let (error, outcome): (fn(String) -> Error, _) = match is_sent {
         true => (
             Error::OutcomeUnknown,
-            "can be changed; it may or may not have been made: look before you try again",
+            "the change may or may not have been committed; check before you retry",
         ),
-        false => (Error::Unreplicated, "was changed; try again when they are back"),
+        false => (Error::Unreplicated, "nothing was changed"),
     };
     error(format!(
-        "fewer than half of the cluster's servers can be reached, so nothing {outcome} (ecconfigd members, \
-         on a server, tells which are away)"
+        "no quorum: cannot reach a majority of the cluster's servers, so {outcome}; to see which are down, \
+         run `ecconfigd members` on a server"
     ))
 }
 
@@ -289,6 +285,6 @@ fn no_majority(is_sent: bool) -> Error {
 pub(crate) fn import(local: &Member, history: ImportedHistory) -> Result<(), Error> {
     let (change, quarantine) = prepare::import(&local.machine.store, history)?;
     propose(local, &[(&change, Some(&quarantine))])?;
-    // The next command reads the repository itself, which follows the acknowledgment.
+    // The next command reads the repository on disk, which is written after the acknowledgment.
     local.runtime.block_on(local.until_stopped(local.catch_up()))
 }

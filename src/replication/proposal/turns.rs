@@ -1,8 +1,8 @@
-//! Members take turns when commits to one live branch come through several of them.
+//! Fairness between members that commit to the same live branch.
 //!
-//! The leader learns first of each new revision, so its next commit would always be first too. But every member sees in
-//! the log whose commit came too late, and lets that member go next. This is a courtesy that needs no message: whether a
-//! commit is accepted is decided by the log alone.
+//! The leader learns of each new revision first, so its next commit would always win the race. Every member sees in
+//! the log whose commit lost, and lets that member go next. This is advisory and needs no messages: only the log
+//! decides whether a commit is accepted.
 
 use std::time::{Duration, Instant};
 
@@ -11,10 +11,10 @@ use parking_lot::{Condvar, Mutex};
 
 use super::entry::CommandResult;
 
-/// How long a member keeps its place, and how long another one waits at the most. Plain git does not try again.
+/// How long a member keeps its position, and the longest that another member waits. Plain git does not retry.
 const TURN_TIME: Duration = Duration::from_millis(500);
 
-/// The members whose last commit came too late, in the order in which that happened.
+/// The members whose last commit lost a race, in the order in which they lost.
 #[derive(Default)]
 pub(crate) struct MemberTurns {
     queue: Mutex<Vec<WaitingMember>>,
@@ -28,7 +28,7 @@ struct WaitingMember {
 }
 
 impl MemberTurns {
-    /// Notes the result of a command.
+    /// Updates the queue with the result of a command.
     pub(crate) fn note(&self, command: &Command, result: &CommandResult) {
         let Command::ChangeSubclusters { changes, member } = command else { return };
         for change in changes {
@@ -46,7 +46,7 @@ impl MemberTurns {
     fn enqueue(&self, subcluster: &str, name: &str) {
         let (mut queue, now) = (self.queue.lock(), Instant::now());
         queue.retain(|it| it.until > now);
-        // One that comes too late again keeps its place for no longer, or it could hold up the others for ever.
+        // Losing again does not extend the deadline, or one member could block the others forever.
         if !queue.iter().any(|it| it.subcluster == subcluster && it.name == name) {
             let (subcluster, name) = (subcluster.to_owned(), name.to_owned());
             queue.push(WaitingMember { subcluster, name, until: now + TURN_TIME });
@@ -58,7 +58,7 @@ impl MemberTurns {
         self.advanced.notify_all();
     }
 
-    /// Returns when no other member is ahead of the one with this name. Blocks.
+    /// Blocks until no other member is ahead of `name`.
     pub(crate) fn wait(&self, subcluster: &str, name: &str) {
         let (mut queue, deadline) = (self.queue.lock(), Instant::now() + TURN_TIME);
         while let Some(until) = other_ahead(&queue, subcluster, name, Instant::now())
@@ -69,7 +69,7 @@ impl MemberTurns {
     }
 }
 
-/// Until when it is the turn of another member, if it is.
+/// The deadline of the member at the head of the queue, unless that member is `name`.
 fn other_ahead(
     queue: &[WaitingMember],
     subcluster: &str,
@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_that_came_too_late_go_next_in_their_order() {
+    fn members_that_lost_a_race_go_next_in_order() {
         let (turns, now) = (MemberTurns::default(), Instant::now());
         let waits = |subcluster| {
             ["a", "b", "c"]
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_does_not_try_again_loses_its_place() {
+    fn member_that_does_not_retry_leaves_the_queue() {
         let (turns, begun) = (MemberTurns::default(), Instant::now());
         turns.enqueue("one", "b");
         turns.wait("one", "a");

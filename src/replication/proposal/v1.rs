@@ -1,5 +1,5 @@
-//! Entries as versions up to 4.2 wrote them. They are read from the log of an upgraded standalone server, and by
-//! `recover`, and never written.
+//! The entry format of versions up to 4.2. It is never written, and is read only by an upgraded standalone server and
+//! by `recover`.
 
 use ecconfigd_accounts::{AccountChange, StoredAccount};
 use ecconfigd_base::audit::AuditRecord;

@@ -1,6 +1,5 @@
-//! The accounts: this member's file of them is a copy of what the log has led to. What somebody changes
-//! on this server (`ecconfigd passwd`) is noted beside the file, and the others are told of that alone:
-//! whatever happens to the file itself, it is written again.
+//! Synchronizes the local accounts file with the replicated state. Local changes (`ecconfigd passwd`) are queued in a
+//! separate file, and only that queue is replicated. Any other change to the accounts file is overwritten.
 
 use std::io;
 use std::sync::Arc;
@@ -16,11 +15,9 @@ use crate::member::Member;
 use crate::proposal::submit::submit;
 use crate::state_machine::AppliedState;
 
-/// How soon what could not be done is tried again.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// The accounts that the cluster has, and what has been changed here since. None while nothing is
-/// known of the cluster. Blocks.
+/// The cluster's accounts with the pending local changes applied; `None` until they have been received. Blocks.
 pub(crate) fn of_cluster(local: &Member) -> Option<ClusterAccounts> {
     let state = local.machine.state.now();
     let noted = local.machine.accounts.pending_changes().unwrap_or_default();
@@ -30,12 +27,11 @@ pub(crate) fn of_cluster(local: &Member) -> Option<ClusterAccounts> {
     })
 }
 
-/// Keeps the file what it should be and tells the others of what is noted, for as long as this
-/// server runs.
+/// Keeps the accounts file up to date, and replicates pending local changes.
 pub(crate) async fn sync_loop(local: Arc<Member>) {
     let mut moved = local.machine.state.watch_accounts();
     let mut changed_here = local.accounts_changed.subscribe();
-    let mut told = false;
+    let mut has_failed = false;
     // One that has just been admitted has a file of its own.
     let mut copied = match local.machine.state.now().applied {
         None => local.machine.accounts.read().ok(),
@@ -43,13 +39,13 @@ pub(crate) async fn sync_loop(local: Arc<Member>) {
     };
     loop {
         match sync_once(&local, &mut copied).await {
-            Ok(()) => told = false,
-            Err(error) if !std::mem::replace(&mut told, true) => tracing::warn!(
+            Ok(()) => has_failed = false,
+            Err(error) if !std::mem::replace(&mut has_failed, true) => tracing::warn!(
                 "the accounts of this server and those of the cluster are not the same, until this can be fixed: {error}",
             ),
             Err(_) => {}
         }
-        match told {
+        match has_failed {
             true => sleep(PAUSE).await,
             false => tokio::select! {
                 _ = changed_here.changed() => {}
@@ -68,7 +64,9 @@ async fn sync_once(local: &Member, copied: &mut Option<StoredAccounts>) -> Resul
     let store = local.machine.state.clone();
     let written = task::spawn_blocking(move || {
         if let Err(error) = store.store_old_names(Default::default()) {
-            tracing::warn!("what is known of the original's accounts cannot be kept: {error}");
+            tracing::warn!(
+                "cannot record the account names from the original's password file: {error}"
+            );
         }
         write_copy(&file, &state, before)
     });
@@ -82,23 +80,25 @@ async fn sync_once(local: &Member, copied: &mut Option<StoredAccounts>) -> Resul
     }
     let (file, state) = (local.machine.accounts.clone(), local.machine.state.now());
     let accounts: StoredAccounts = state.accounts.clone().into();
-    let (later, told): (Vec<_>, Vec<_>) =
+    let (unapplied, settled): (Vec<_>, Vec<_>) =
         noted.into_iter().partition(|noted| !noted.is_empty() && noted.applies_to(&accounts));
-    let forget = move || {
-        told.iter().for_each(|noted| warn_of_other(noted, &state));
-        file.lock()?.remove_changes(&told)
+    let remove = move || {
+        settled.iter().for_each(|noted| warn_if_overridden(noted, &state));
+        file.lock()?.remove_changes(&settled)
     };
-    let forgotten = task::spawn_blocking(forget).await.map_err(io::Error::other)?;
-    forgotten.map_err(io::Error::other)?;
-    // What is noted no longer may have been refused.
+    let removed = task::spawn_blocking(remove).await.map_err(io::Error::other)?;
+    removed.map_err(io::Error::other)?;
+    // A change that has left the queue may have been rejected, so the file must be checked again.
     local.accounts_changed.send_replace(());
-    match later.is_empty() {
+    match unapplied.is_empty() {
         true => Ok(()),
-        false => Err(Error::Unreplicated("a change of them has not been made here yet".into())),
+        false => Err(Error::Unreplicated(
+            "an account change has not been applied on this server yet".into(),
+        )),
     }
 }
 
-/// Submits a change of an account. It is no error that the account has been changed elsewhere first: that one counts.
+/// A conflict with a change on another member is not an error: the earlier change wins.
 pub(super) async fn submit_change(local: &Member, change: AccountChange) -> Result<(), Error> {
     match submit(local, Command::ChangeAccount(change)).await {
         Err(Error::RejectedCommand(Rejection::StaleAccount(_))) => Ok(()),
@@ -106,7 +106,7 @@ pub(super) async fn submit_change(local: &Member, change: AccountChange) -> Resu
     }
 }
 
-/// The accounts of the cluster with what has been changed here since.
+/// The cluster's accounts with the pending local changes applied.
 pub(crate) fn with_local_changes(state: &AppliedState, noted: &[AccountChange]) -> StoredAccounts {
     let before: StoredAccounts = state.accounts.clone().into();
     let mut accounts = before.clone();
@@ -115,8 +115,8 @@ pub(crate) fn with_local_changes(state: &AppliedState, noted: &[AccountChange]) 
     accounts
 }
 
-/// Makes the file what it should be. `before` is what it was when it was looked at last. Returns what
-/// it holds, and what the others are to be told of. Blocks.
+/// Rewrites the file if necessary. `before` is its content at the last check. Returns its new content and the pending
+/// changes. Blocks.
 fn write_copy(
     file: &accounts::AccountsFile,
     state: &AppliedState,
@@ -127,21 +127,22 @@ fn write_copy(
     let now = with_local_changes(state, &noted);
     let here = file.read();
     if here.as_ref().ok() != Some(&now) {
-        // Changed by nobody but the log, or by `passwd` while the log has moved on.
-        let as_left = |here: &StoredAccounts| {
-            let Some(mut left) = before else { return false };
-            let is_left = *here == left;
-            noted.iter().for_each(|noted| noted.apply(&mut left));
-            is_left || *here == left
+        // Expected: the file is unchanged, or was changed only by `passwd`, while the log advanced.
+        let is_expected = |here: &StoredAccounts| {
+            let Some(mut expected) = before else { return false };
+            let is_unchanged = *here == expected;
+            noted.iter().for_each(|noted| noted.apply(&mut expected));
+            is_unchanged || *here == expected
         };
         let path = file.path().display();
         match &here {
-            Ok(here) if as_left(here) => {}
+            Ok(here) if is_expected(here) => {}
             Ok(_) => tracing::warn!(
-                "{path} was not what the cluster has: it was damaged, edited, or an old copy, and has been written again with the accounts of the cluster; to change one, use ecconfigd passwd",
+                "{path} was damaged, edited or replaced by an old copy; rewriting it with the cluster's \
+                 accounts; to change an account, run `ecconfigd passwd NAME`",
             ),
             Err(error) => tracing::warn!(
-                "the file of accounts was damaged and has been written again with the accounts of the cluster: {error}",
+                "cannot read the accounts file; rewriting it with the cluster's accounts: {error}",
             ),
         }
         locked.write(&now)?;
@@ -149,12 +150,13 @@ fn write_copy(
     Ok((now, noted))
 }
 
-fn warn_of_other(noted: &AccountChange, state: &AppliedState) {
+fn warn_if_overridden(noted: &AccountChange, state: &AppliedState) {
     let name = &noted.name;
     if state.accounts.get(name) != noted.account.as_ref() {
         tracing::warn!(
             account = name,
-            "the account {name}, changed on this server, has been changed on another one too, and stays as it was set there: set its password again if that is not the one you want (ecconfigd passwd {name})",
+            "discarded the local change to account {name} because another member changed it first; to set \
+             its password again, run `ecconfigd passwd {name}`",
         );
     }
 }

@@ -1,4 +1,4 @@
-//! Who changed what, in the journal of the server on which it happened and in the replicated state.
+//! Adds audit records to the replicated state. The server where a change was made also logs it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,14 +12,14 @@ use tokio::time::sleep;
 use crate::member::Member;
 use crate::proposal::submit::submit;
 
-/// Time between two looks for notes of commands on this host.
+/// How often to poll for audit notes from local subcommands.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// Replicates a record of a change that has just been made here. The journal has it already.
+/// Replicates the record of a local change that has already been logged.
 pub(crate) async fn record(local: &Member, record: AuditRecord) {
     if let Err(error) = submit_record(local, record).await {
         tracing::warn!(
-            "the change above is in this server's journal only, and not in the list of ecconfigd audit: {error}",
+            "cannot replicate the audit record of the previous change, so `ecconfigd audit` may not list it: {error}",
         );
     }
 }
@@ -29,7 +29,7 @@ async fn submit_record(local: &Member, record: AuditRecord) -> Result<(), Error>
     submit(local, Command::RecordAudit { id, record }).await
 }
 
-/// Takes up what commands on this host have noted, for as long as this server runs.
+/// Logs and replicates the audit notes of local subcommands.
 pub(crate) async fn audit_loop(local: Arc<Member>, notes: Arc<AuditNotes>) {
     let mut logged: Vec<AuditRecord> = Vec::new();
     loop {
@@ -42,7 +42,7 @@ pub(crate) async fn audit_loop(local: Arc<Member>, notes: Arc<AuditNotes>) {
                 tracing::info!(account = note.who, "{note}");
                 logged.push(note.clone());
             }
-            // While nothing can be committed, the notes stay where they are.
+            // Without a quorum, the notes stay queued.
             if submit_record(&local, note.clone()).await.is_err() {
                 break;
             }
@@ -55,7 +55,9 @@ pub(crate) async fn audit_loop(local: Arc<Member>, notes: Arc<AuditNotes>) {
         let writer = notes.clone();
         let removed = task::spawn_blocking(move || writer.remove(&recorded)).await;
         if let Ok(Err(error)) = removed {
-            tracing::warn!("notes of changes cannot be removed, and are recorded again: {error}");
+            tracing::warn!(
+                "cannot remove replicated audit notes, so they will be recorded twice: {error}"
+            );
         }
     }
 }

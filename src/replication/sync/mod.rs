@@ -1,5 +1,5 @@
-//! Files beside the log that follow it or feed it: the accounts, the audit notes of commands on this host, the copy of
-//! the nodes' keys and, on a standalone server, repositories that were changed by hand.
+//! Files that mirror the log or feed into it: the accounts, the audit notes of local subcommands, the copy of the node
+//! keys and, on a standalone server, manually changed repositories.
 
 pub(crate) mod accounts;
 pub(crate) mod audit;

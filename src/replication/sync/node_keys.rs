@@ -1,5 +1,4 @@
-//! The keys by which the server knows nodes: the copy of them in a file. A log that
-//! begins anew, as after a backup was restored, takes them from there.
+//! Keeps a copy of the node keys in a file. A new log, such as after a restore, is seeded from it.
 
 use std::io;
 use std::path::Path;
@@ -13,10 +12,8 @@ use tokio::time::sleep;
 
 use crate::member::Member;
 
-/// How soon a copy that could not be written is written again.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
 
-/// Keeps the copy up to date, for as long as this server runs.
 pub(crate) async fn copy_loop(local: Arc<Member>) {
     let mut changed = local.machine.state.watch_node_keys();
     let path = local.node_keys_file.clone();
@@ -28,7 +25,7 @@ pub(crate) async fn copy_loop(local: Arc<Member>) {
             let copied = task::spawn_blocking(move || write_copy(&path, &keys)).await;
             if let Err(error) = copied.map_err(io::Error::other).flatten() {
                 tracing::warn!(
-                    "{} cannot be written, so that a backup lacks the newest keys of nodes: {error}",
+                    "cannot write {}, so backups will lack the newest node keys: {error}",
                     local.node_keys_file.display(),
                 );
                 sleep(RETRY_PAUSE).await;
@@ -42,19 +39,19 @@ pub(crate) async fn copy_loop(local: Arc<Member>) {
     }
 }
 
-/// Writes the copy. Blocks.
+/// Blocks.
 pub(crate) fn write_copy(path: &Path, keys: &NodeKeys) -> io::Result<()> {
     files::replace_private(path, &serde_json::to_vec(keys)?)
 }
 
-/// The keys in the copy; none if there is none. With a damaged one, the nodes must be registered again. Tokens are left
-/// out: they may have been used since. Blocks.
+/// The keys in the copy. The result is empty if the copy is missing or damaged, and nodes must then register again.
+/// Tokens are omitted, because they may have been used since. Blocks.
 pub(crate) fn read_copy(path: &Path) -> NodeKeys {
     let read = std::fs::read(path).and_then(|text| Ok(serde_json::from_slice(&text)?));
     read.map(NodeKeys::without_tokens).unwrap_or_else(|error: io::Error| {
         if error.kind() != io::ErrorKind::NotFound {
             tracing::error!(
-                "{} cannot be read, so no node is known by its key until it is registered again (eccfg register): {error}",
+                "cannot read the node keys in {}: {error}; to register the nodes again, run `eccfg register` on each",
                 path.display(),
             );
         }
