@@ -32,7 +32,7 @@ pub(crate) async fn sync_loop(local: Arc<Member>) {
     let mut moved = local.machine.state.watch_accounts();
     let mut changed_here = local.accounts_changed.subscribe();
     let mut has_failed = false;
-    // One that has just been admitted has a file of its own.
+    // A newly admitted server still has its own accounts file.
     let mut copied = match local.machine.state.now().applied {
         None => local.machine.accounts.read().ok(),
         Some(_) => None,
@@ -40,9 +40,9 @@ pub(crate) async fn sync_loop(local: Arc<Member>) {
     loop {
         match sync_once(&local, &mut copied).await {
             Ok(()) => has_failed = false,
-            Err(error) if !std::mem::replace(&mut has_failed, true) => tracing::warn!(
-                "the accounts of this server and those of the cluster are not the same, until this can be fixed: {error}",
-            ),
+            Err(error) if !std::mem::replace(&mut has_failed, true) => {
+                tracing::warn!("cannot synchronize accounts with the cluster; retrying: {error}",)
+            }
             Err(_) => {}
         }
         match has_failed {
