@@ -1,5 +1,4 @@
-//! Finds repositories on this disk that differ from the log: somebody wrote into them, or they are
-//! damaged.
+//! Finds local repositories that differ from the log because of damage or manual changes.
 
 use std::collections::HashMap;
 use std::io;
@@ -21,9 +20,9 @@ use crate::state_machine::apply::chain;
 use crate::state_machine::machine::StateMachine;
 use crate::transport::{COMPARE, LinkPurpose};
 
-/// Time limit for the comparison of one repository.
+/// Timeout for comparing one repository.
 pub const COMPARE_TIME: Duration = Duration::from_secs(60);
-/// Time limit for repairs before clients are served.
+/// How long repairs may delay startup.
 const START_TIME: Duration = Duration::from_secs(5);
 /// Delays before a failed repair is retried.
 const RETRY: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
@@ -39,25 +38,23 @@ pub struct Repairer {
 }
 
 impl Repairer {
-    /// Repairs the repositories of this state machine.
     pub fn new(machine: StateMachine) -> Self {
         Self { machine, check_requested: Notify::new(), failures: Mutex::default() }
     }
 
-    /// Has [`Self::repair_loop`] check all repositories soon.
+    /// Makes [`Self::repair_loop`] check all repositories soon.
     pub fn request_check(&self) {
         self.check_requested.notify_one();
     }
 
-    /// Repairs repositories that are in a state which the log never had. Ends after a few seconds: the
-    /// rest is repaired while clients are served.
+    /// Repairs repositories that match no state in the log. Gives up after a few seconds, and the remaining repairs
+    /// run while clients are served.
     pub async fn repair_before_serving(&self) {
         let _ = timeout(START_TIME, self.repair_displaced()).await;
     }
 
-    /// Checks all repositories at the start and whenever that is requested, and tries failed repairs
-    /// again, for as long as this server runs. `has_caught_up` ends when all entries have been applied
-    /// that may have been applied before the start.
+    /// Checks all repositories at startup and on request, and retries failed repairs. `has_caught_up` completes once
+    /// the log has been replayed.
     pub async fn repair_loop(&self, has_caught_up: impl Future<Output = bool>) {
         let mut has_caught_up = pin!(has_caught_up);
         let mut backoff = RETRY;
@@ -78,8 +75,7 @@ impl Repairer {
         }
     }
 
-    /// Checks repositories in which somebody could not read something, for as long as this server runs.
-    /// Each is checked once in a while only, however often that happens.
+    /// Checks repositories in which a read has failed, at a limited rate.
     pub async fn check_suspects_loop(&self) {
         let mut checked: HashMap<SubclusterName, Instant> = HashMap::new();
         loop {
@@ -94,7 +90,6 @@ impl Repairer {
         }
     }
 
-    /// Checks all repositories now.
     pub async fn check_all(&self) {
         for name in self.names() {
             if !self.check_and_log(&name).await {
@@ -103,14 +98,13 @@ impl Repairer {
         }
     }
 
-    /// Compares a repository with the log, repairs it, and then reads its whole history and its newest
-    /// files.
+    /// Compares a repository with the log, repairs it, and then reads its entire history and its newest files.
     ///
     /// # Errors
-    /// What is wrong with the repository and could not be repaired.
+    /// If the repository has damage that cannot be repaired.
     pub async fn compare(&self, name: &str) -> Result<(), Error> {
         let late = |_| {
-            let text = "a change is being made there, and cannot be: its log tells why";
+            let text = "timed out waiting for a change to be applied; see that server's log";
             Err(Error::Corrupt(text.into()))
         };
         timeout(COMPARE_TIME, self.check_and_repair(name)).await.unwrap_or_else(late)?;
@@ -139,14 +133,14 @@ impl Repairer {
         self.machine.state.now().subcluster_names().cloned().collect()
     }
 
-    /// Checks and repairs a repository. Returns whether it is as it should be.
+    /// Checks and repairs a repository. Returns whether it is intact afterwards.
     pub(super) async fn check_and_log(&self, name: &str) -> bool {
         self.log_failure(name, self.check_and_repair(name).await)
     }
 
     async fn check_and_repair(&self, name: &str) -> Result<(), Error> {
         let (machine, worker) = (self.machine.clone(), name.to_owned());
-        // Entries are applied while the repository is read.
+        // Entries can still be applied during this first check.
         let is_consistent = task::spawn_blocking(move || machine.is_consistent(&worker)).await;
         if is_consistent.unwrap_or(false) {
             return Ok(());
@@ -154,26 +148,26 @@ impl Repairer {
         let _lock = self.machine.apply_lock.lock().await;
         let (machine, worker) = (self.machine.clone(), name.to_owned());
         let is_ahead = move || machine.differs_from_log(&worker) && !machine.is_displaced(&worker);
-        // After a start, until there is a leader. A repair would take back what readers have seen.
+        // This happens after a restart, until a leader is elected. A repair would undo what readers have seen.
         if task::spawn_blocking(is_ahead).await.unwrap_or(false) {
             return Ok(());
         }
         self.machine.repair(name).await
     }
 
-    /// Logs why a repair has failed, unless that was logged before. Returns whether it has succeeded.
+    /// Logs a failed repair, unless the same cause was logged before. Returns whether the repair succeeded.
     pub(super) fn log_failure(&self, name: &str, repaired: Result<(), Error>) -> bool {
         let cause = repaired.as_ref().err().map(chain);
         if let Some(cause) = self.new_failure(name, cause) {
             tracing::error!(
                 subcluster = name,
-                "the repository of subcluster {name} on this server is not what the cluster has, and could not be repaired: {cause}",
+                "cannot repair the repository of subcluster {name}, which differs from the replication log: {cause}",
             );
         }
         repaired.is_ok()
     }
 
-    /// Notes a failure, or that there is none any more. Returns it if it is another one than before.
+    /// Records or clears a failure. Returns the cause if it is new.
     fn new_failure(&self, name: &str, cause: Option<String>) -> Option<String> {
         let mut failures = self.failures.lock();
         let before = match &cause {
@@ -190,12 +184,12 @@ impl StateMachine {
         let (refs, overrides) = (self.refs_of(name), self.state.now().overrides_of(name));
         !self.differs_from_log(name)
             && repair::is_intact(&self.store, name, &refs, &overrides).unwrap_or(false)
-            // git may have put its packs together.
+            // git may have repacked it.
             && self.store.get(name).is_ok_and(|subcluster| subcluster.reread().is_ok())
     }
 
-    /// Whether a repository cannot be read, or is in a state which the log never had. A server that was
-    /// killed may have applied entries that its recorded state does not have yet. Blocks.
+    /// Whether a repository is unreadable or matches no state in the log. A server that was killed may have applied
+    /// entries beyond its last checkpoint. Blocks.
     fn is_displaced(&self, name: &str) -> bool {
         if !self.differs_from_log(name) {
             return false;
@@ -223,10 +217,10 @@ impl StateMachine {
     }
 }
 
-/// Has every member compare its repository of a subcluster with the log, and repair it.
+/// Makes every member compare a subcluster's repository with the log and repair it.
 ///
 /// # Errors
-/// [`Error::Corrupt`] with what could not be repaired, and where.
+/// [`Error::Corrupt`], listing the members where that failed and why.
 pub async fn compare_on_all_members(local: &Member, name: &str) -> Result<(), Error> {
     let request = serde_json::to_vec(name).map_err(io::Error::other)?;
     let mut faults = Vec::new();
@@ -257,7 +251,7 @@ mod tests {
     use crate::tests::openraft_suite::Builder;
 
     #[tokio::test]
-    async fn a_failure_is_logged_once_and_again_after_a_repair() {
+    async fn failure_is_logged_once_until_it_is_repaired() {
         let (_dir, _log, machine) = Builder.build().await.unwrap();
         let repairer = Repairer::new(machine);
         let cause = || Some("missing".to_owned());

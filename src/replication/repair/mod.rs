@@ -1,9 +1,8 @@
-//! Brings repositories on this disk back to what the log has led to, after damage or manual changes.
+//! Restores local repositories to the replicated state after damage or manual changes.
 //!
-//! [`Repairer`] checks repositories at the start, when somebody cannot read one, and when an
-//! administrator asks for it, and `scrub` reads everything once a day.
-//! `restore` has the steps that bring one repository back. The state machine takes them, too, when it cannot
-//! apply an entry.
+//! [`Repairer`] checks repositories at startup, after a failed read, and on an administrator's request. `scrub` reads
+//! everything once a day. `restore` repairs one repository, and the state machine also uses it when it cannot apply
+//! an entry.
 
 mod check;
 mod restore;

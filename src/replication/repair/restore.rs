@@ -1,4 +1,4 @@
-//! Brings one repository back to what the log has led to, whatever has happened to it.
+//! Restores one repository to the replicated state, whatever the damage.
 
 use std::io;
 
@@ -9,21 +9,20 @@ use tokio::task;
 use crate::state_machine::apply::log_manual_change;
 use crate::state_machine::machine::StateMachine;
 
-/// What was wrong with the objects and files of a repository.
+/// The damage that a repair found.
 #[derive(Default)]
 struct RepairedFiles {
     damaged: Vec<String>,
-    /// The member that had the missing objects.
+    /// The member that supplied the missing objects.
     fetched_from: Option<String>,
 }
 
 impl StateMachine {
-    /// Isolates the damaged files of a repository, fetches what is missing from the other members, and
-    /// sets the references and overrides that the log has led to. Whoever calls this holds
-    /// [`StateMachine::apply_lock`].
+    /// Isolates the damaged files of a repository, fetches missing objects from other members, and resets the
+    /// references and overrides to the replicated state. The caller must hold [`StateMachine::apply_lock`].
     ///
     /// # Errors
-    /// What is missing, and what an administrator can do.
+    /// If no member can supply the missing objects, or the repository cannot be written.
     pub async fn repair(&self, name: &str) -> Result<(), Error> {
         let state = self.state.now();
         if !state.has_subcluster(name) {
@@ -45,11 +44,11 @@ impl StateMachine {
         Ok(())
     }
 
-    /// Has a repository hold all objects for the references and overrides of a snapshot, and moves no
-    /// reference: the snapshot may never be installed. Whoever calls this holds [`StateMachine::apply_lock`].
+    /// Ensures that a repository has all objects for a snapshot's references and overrides. It moves no reference,
+    /// because the snapshot may never be installed. The caller must hold [`StateMachine::apply_lock`].
     ///
     /// # Errors
-    /// As [`Self::repair`].
+    /// See [`Self::repair`].
     pub async fn restore_objects_for(
         &self,
         name: &str,
@@ -62,12 +61,12 @@ impl StateMachine {
         Ok(())
     }
 
-    /// The references of a subcluster, as the log has them.
+    /// The references of a subcluster in the replicated state.
     pub fn refs_of(&self, name: &str) -> Vec<Ref> {
         self.state.now().refs_of(name).into_iter().flatten().collect()
     }
 
-    /// Isolates damaged files and fetches missing objects. None if the repository is intact.
+    /// Isolates damaged files and fetches missing objects. Returns `None` if the repository is intact.
     async fn repair_files(
         &self,
         name: &str,
@@ -77,7 +76,7 @@ impl StateMachine {
         if self.differs_from_log(name) {
             repair::take_offline(&self.store, name)?;
         } else if self.is_intact(name, refs, overrides).await {
-            // The disk may refuse writes: readers go on with what they have.
+            // The disk may be rejecting writes, so keep serving what it has.
             return Ok(None);
         }
         let damaged = self.blocking(name, repair::isolate_damaged_files).await?;
@@ -85,8 +84,7 @@ impl StateMachine {
         Ok(Some(RepairedFiles { damaged, fetched_from }))
     }
 
-    /// Fetches the objects that are missing for these references. Returns the name of the member that
-    /// had them, or none if nothing was missing.
+    /// Fetches the objects missing for these references. Returns the member that supplied them, if any were missing.
     async fn fetch_missing(&self, name: &str, refs: &[Ref]) -> Result<Option<String>, Error> {
         let mut why = match self.missing_history(name, refs).await? {
             None => return Ok(None),
@@ -99,13 +97,14 @@ impl StateMachine {
                 Ok(()) => match self.missing_history(name, refs).await? {
                     None => return Ok(Some(member.name.clone())),
                     Some(missing) => {
-                        why = format!("{why}; with what {} has: {missing}", member.name)
+                        why = format!("{why}; after fetching from {}: {missing}", member.name)
                     }
                 },
             }
         }
         Err(Error::Corrupt(format!(
-            "objects of subcluster {name} are missing here and no other member could give them ({why}): start the others, or put the files of objects/pack of its repository back from a backup; it is tried again"
+            "cannot fetch the missing objects of subcluster {name} from any member ({why}); retrying; start \
+             the other members, or restore the repository's objects/pack directory from a backup"
         )))
     }
 
@@ -134,23 +133,24 @@ impl StateMachine {
 }
 
 impl RepairedFiles {
-    /// Logs what was wrong. Returns whether anything was.
+    /// Logs the damage, and returns whether there was any.
     fn log(self, name: &str) -> bool {
         let Self { damaged, fetched_from } = self;
         if damaged.is_empty() && fetched_from.is_none() {
             return false;
         }
         let what = match damaged.is_empty() {
-            true => "objects were missing".to_owned(),
+            true => "missing objects".to_owned(),
             false => damaged.join(", "),
         };
         let from = fetched_from.map_or_else(
-            || "from the cluster's log".to_owned(),
-            |member| format!("with what {member} has"),
+            || "from the replication log".to_owned(),
+            |member| format!("with objects from {member}"),
         );
         tracing::warn!(
             subcluster = name,
-            "the repository of subcluster {name} on this server was damaged ({what}) and has been repaired {from}; what was moved away lies in its directory ecconfigd-damaged and may be deleted",
+            "repository of subcluster {name} was damaged ({what}) and has been repaired {from}; any damaged \
+             files were moved to its ecconfigd-damaged directory and can be deleted",
         );
         true
     }

@@ -1,5 +1,4 @@
-//! Reads everything in the repositories again and again, so that rotten bits are found while another copy
-//! is there, and not when somebody needs them.
+//! Periodically reads every repository in full, to find bit rot while another copy still exists.
 
 use std::io;
 use std::sync::Arc;
@@ -12,24 +11,21 @@ use tokio::time::{Instant, sleep};
 
 use super::check::Repairer;
 
-/// Time between two checks of the same repository.
 const INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
-/// A check is followed by a pause of so many times its own duration: other work on the disk goes first.
+/// Each check is followed by a pause this many times as long, so that other disk I/O has priority.
 const PAUSE_FACTOR: u32 = 9;
 
 impl Repairer {
-    /// Checks each repository once a day, for as long as this server runs. `is_standalone` tells whether
-    /// nobody else has a copy.
+    /// Checks each repository once a day. A standalone server has no copy to repair from, and only reports damage.
     pub async fn scrub_loop(&self, is_standalone: impl Fn() -> bool) {
         loop {
             let began = Instant::now();
             sleep(INTERVAL).await;
             self.scrub_once(&is_standalone).await;
-            tracing::debug!("all repositories have been read within {:?}", began.elapsed());
+            tracing::debug!("scrub cycle finished after {:?}", began.elapsed());
         }
     }
 
-    /// Checks all repositories, one after the other.
     pub(super) async fn scrub_once(&self, is_standalone: impl Fn() -> bool) {
         for name in self.names() {
             let began = Instant::now();
@@ -44,7 +40,7 @@ impl Repairer {
         }
     }
 
-    /// Checks a repository of which there is no other copy, and whose administrator may change it by hand.
+    /// Checks a repository without repairing it: it has no other copy, and manual changes to it are allowed.
     async fn check_only(&self, name: &str) -> bool {
         let (store, worker) = (self.machine.store.clone(), name.to_owned());
         let checked = task::spawn_blocking(move || check_all_of(&store, &worker)).await;
@@ -53,17 +49,17 @@ impl Repairer {
     }
 }
 
-/// Reads all of a repository. Blocks.
+/// Reads an entire repository. Blocks.
 fn check_all_of(store: &Store, name: &str) -> Result<(), Error> {
     let subcluster = store.get(name)?;
     let snapshot = subcluster.snapshot();
     let refs: Vec<Ref> = snapshot.refs().iter().map(|r| (r.name.clone(), r.target)).collect();
     let is_intact = repair::is_intact(store, name, &refs, &snapshot.overrides)?;
-    // A change that came meanwhile makes a difference, and no damage.
+    // A concurrent change causes a mismatch that is not damage.
     match is_intact || !Arc::ptr_eq(&snapshot, &subcluster.snapshot()) {
         true => Ok(()),
         false => Err(Error::Corrupt(
-            "something in it cannot be read any more; put the subcluster back from a backup".into(),
+            "some of its data is unreadable; restore the subcluster from a backup".into(),
         )),
     }
 }
@@ -81,7 +77,7 @@ mod tests {
     use crate::tests::openraft_suite::Builder;
 
     #[tokio::test]
-    async fn a_rotten_object_is_found_though_nobody_reads_it() {
+    async fn scrub_finds_a_corrupt_object_that_no_client_reads() {
         let (_dir, _log, mut machine) = Builder.build().await.unwrap();
         let none = RefTransaction::default();
         outcomes(&mut machine, &[Operation::Create(none)]).await;

@@ -1,7 +1,6 @@
-//! A server that stands alone is the only member of its log. It commits like a member of a cluster, but
-//! its administrator may also change repositories and accounts by hand: what is found on the disk is
-//! taken into the log. When the first other server is admitted, the log is opened to others, and from then
-//! on the log is right and the disk follows it.
+//! A standalone server is the only member of its log. It commits like a cluster member, but its administrator may also
+//! change repositories and accounts manually, and the log adopts whatever is on disk. Once another server is admitted,
+//! the log is authoritative and the disk follows it.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -21,13 +20,12 @@ use crate::membership::bootstrap;
 use crate::proposal::entry::Proposal;
 use crate::proposal::submit::wait_applied_to;
 
-/// Readers wait for so long at the start for changes that have to be applied again.
+/// How long startup waits for the log to be replayed.
 const START_TIME: Duration = Duration::from_secs(5);
-/// How soon accounts that could not be copied into the log are copied again.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// Begins a log, or applies what a kill or a loss of power has taken from the repositories, and takes
-/// up what has been changed by hand while the server was down.
+/// Initializes the log, or replays the changes lost in a crash or power failure and then adopts the manual changes
+/// made while the server was down.
 pub(crate) async fn start(local: &Member) -> io::Result<()> {
     if !local.raft.is_initialized().await.map_err(io::Error::other)? {
         return bootstrap::initialize(local).await;
@@ -36,14 +34,13 @@ pub(crate) async fn start(local: &Member) -> io::Result<()> {
         wait_applied_to(local, local.machine.state.last_index_at_start).await;
         adopt_differences(local).await;
     };
-    // What takes longer goes on while readers are served.
+    // After the timeout, the replay continues while clients are served.
     let _ = timeout(START_TIME, caught_up).await;
     Ok(())
 }
 
-/// Before a change: whether somebody has moved its references by hand since they were read, or has
-/// repaired the repository. Then that goes into the log first, and whoever proposes a change upon an
-/// older revision is told to fetch. Blocks.
+/// Checks before a change whether its references were moved manually, or the repository was repaired. The log adopts
+/// that first, so that a change based on an older revision is rejected as stale. Blocks.
 pub(crate) fn check_for_manual_changes(
     local: &Member,
     change: &SubclusterChange,
@@ -65,19 +62,18 @@ pub(crate) fn check_for_manual_changes(
     Ok(())
 }
 
-/// Reads the repositories again, and takes what has been changed in them by hand into the log.
+/// Rescans the repositories and adopts manual changes into the log.
 pub(crate) async fn adopt_manual_changes(local: &Member) {
     let store = local.machine.store.clone();
     let read = task::spawn_blocking(move || store.rescan()).await;
     if let Ok(Err(error)) = read {
-        tracing::error!("the repositories could not be read again: {error}");
+        tracing::error!("cannot rescan the repositories: {error}");
     }
     adopt_differences(local).await;
 }
 
-/// Takes what the repositories have and the log has not into the log.
 async fn adopt_differences(local: &Member) {
-    // Nothing is proposed meanwhile, and everything that was is applied.
+    // Block new proposals, and wait until all earlier ones are applied.
     let _closed = local.leadership.append_gate.write().await;
     let Some(metrics) = local.leadership.newest_metrics().await else { return };
     let last = metrics.borrow().last_log_index.unwrap_or_default();
@@ -88,12 +84,14 @@ async fn adopt_differences(local: &Member) {
         log_adopted(&change);
         check_adopted(local, &change).await;
         if let Err(error) = local.raft.client_write(Proposal::new(change)).await {
-            return tracing::error!("what was changed by hand is not in the log: {error}");
+            return tracing::error!(
+                "cannot record a manual repository change in the replication log: {error}"
+            );
         }
     }
 }
 
-/// Tells the journal of mistakes in files that somebody has had go live by hand.
+/// Logs validation problems in files that went live through a manual change.
 async fn check_adopted(local: &Member, change: &Command) {
     let Command::AdoptRepository { subcluster, refs, .. } = change else { return };
     let before = local.machine.state.now().refs_of(subcluster).unwrap_or_default();
@@ -111,12 +109,12 @@ async fn check_adopted(local: &Member, change: &Command) {
         tracing::warn!(
             subcluster,
             found,
-            "the files that were put into the repository of {subcluster} by hand have what may be a mistake: {found}",
+            "validation found problems in files added manually to subcluster {subcluster}: {found}",
         );
     }
 }
 
-/// Copies accounts that have been changed in their file into the log.
+/// Copies changes in the accounts file into the log.
 pub(crate) async fn copy_accounts(local: &Member) -> Result<(), Error> {
     let file = local.machine.accounts.clone();
     let read = task::spawn_blocking(move || file.read()).await.map_err(io::Error::other)?;
@@ -135,21 +133,21 @@ pub(crate) async fn copy_accounts(local: &Member) -> Result<(), Error> {
     Ok(())
 }
 
-/// Does so whenever the file changes, for as long as this server stands alone.
+/// Runs [`copy_accounts`] whenever the file changes, until this server is no longer standalone.
 pub(crate) async fn copy_accounts_loop(local: Arc<Member>) {
     let mut changed_here = local.accounts_changed.subscribe();
     while local.is_standalone() {
         match copy_accounts(&local).await {
             Ok(()) => _ = changed_here.changed().await,
             Err(error) => {
-                tracing::debug!("the accounts cannot be copied into the log: {error}");
+                tracing::debug!("cannot copy the accounts into the replication log: {error}");
                 sleep(RETRY_PAUSE).await;
             }
         }
     }
 }
 
-/// The commands that bring the state to what the repositories have. Blocks.
+/// The commands that make the state match the repositories. Blocks.
 pub(crate) fn differences(store: &Store, state: &State) -> Vec<Command> {
     let mut commands = Vec::new();
     for (name, snapshot) in store.snapshots() {
@@ -160,10 +158,10 @@ pub(crate) fn differences(store: &Store, state: &State) -> Vec<Command> {
             commands.push(Command::AdoptRepository { subcluster, refs, overrides });
         }
     }
-    let there = store.names();
-    let is_gone = |name: &&String| there.iter().all(|other| other.as_str() != name.as_str());
-    let gone = state.subcluster_names().filter(is_gone).cloned();
-    commands.extend(gone.map(|subcluster| Command::DeleteSubcluster { subcluster }));
+    let existing = store.names();
+    let is_missing = |name: &&String| existing.iter().all(|other| other.as_str() != name.as_str());
+    let missing = state.subcluster_names().filter(is_missing).cloned();
+    commands.extend(missing.map(|subcluster| Command::DeleteSubcluster { subcluster }));
     commands
 }
 
@@ -171,12 +169,11 @@ fn log_adopted(command: &Command) {
     match command {
         Command::AdoptRepository { subcluster, .. } => tracing::info!(
             subcluster,
-            "the repository of subcluster {subcluster} has been changed by hand: this server goes on with what is there",
+            "repository of subcluster {subcluster} was changed manually; adopting its current state",
         ),
-        Command::DeleteSubcluster { subcluster } => tracing::info!(
-            subcluster,
-            "the repository of subcluster {subcluster} has been removed by hand",
-        ),
+        Command::DeleteSubcluster { subcluster } => {
+            tracing::info!(subcluster, "repository of subcluster {subcluster} was removed manually",)
+        }
         _ => {}
     }
 }

@@ -1,4 +1,4 @@
-//! What the key of a connection may request.
+//! Authorizes requests by the key of their connection.
 
 use std::sync::Once;
 
@@ -15,26 +15,25 @@ use super::wire::{
 };
 use crate::membership::{KeyRight, KeyRights};
 
-/// Requests to one log, whose number follows the path.
+/// Requests addressed to a specific log, whose ID follows the path.
 const TO_LOG: [&str; 3] = [APPEND, VOTE, SNAPSHOT];
-/// Requests of commands on this host.
+/// Requests that local subcommands may make.
 const OF_COMMANDS: [&str; 7] = [AUDIT, IMPORT, MEMBERS, ADMITTED, REVOKE, TRY_ADDRESS, NODE_KEY];
-/// Requests that no other member may make: an administrator on this host does.
+/// Requests that only local subcommands may make, not other members.
 const OF_COMMANDS_ONLY: [&str; 4] = [IMPORT, REVOKE, TRY_ADDRESS, NODE_KEY];
 
-/// A request whose key may make it.
 pub struct AuthorizedRequest<'a> {
     access: &'a KeyRights,
     key: KeyId,
-    /// The path without the number of a log.
+    /// The path without the log ID.
     pub path: String,
 }
 
 impl<'a> AuthorizedRequest<'a> {
-    /// `log` is the number of this member's log.
+    /// `log` is this member's log ID.
     ///
     /// # Errors
-    /// If the key has not the right, or another log is meant.
+    /// If the key lacks the right, or the request is addressed to another log.
     pub fn new(
         access: &'a KeyRights,
         log: u64,
@@ -52,13 +51,13 @@ impl<'a> AuthorizedRequest<'a> {
         authorized.check()?;
         match to_log {
             Some((_, number)) if number != log.to_string() => {
-                Err((StatusCode::GONE, "this server has begun another log".into()))
+                Err((StatusCode::GONE, "this server has started a new log".into()))
             }
             _ => Ok(authorized),
         }
     }
 
-    /// Reads the body. The right may have been lost while it was on its way.
+    /// Reads the body and authorizes the request again, because the key may have lost its right meanwhile.
     pub async fn json<T: DeserializeOwned>(
         &self,
         request: Request<Incoming>,
@@ -66,28 +65,31 @@ impl<'a> AuthorizedRequest<'a> {
         let body = Limited::new(request.into_body(), MAX_QUESTION).collect().await;
         let body = body.map_err(|e| (StatusCode::BAD_REQUEST, e.to_string()))?;
         self.check()?;
-        serde_json::from_slice(&body.to_bytes()).map_err(|e| {
-            (StatusCode::BAD_REQUEST, format!("the request is of another version: {e}"))
-        })
+        serde_json::from_slice(&body.to_bytes())
+            .map_err(|e| (StatusCode::BAD_REQUEST, format!("unsupported request format: {e}")))
     }
 
-    /// Fails if the key has not the right to make this request, or not any more.
+    /// Fails unless the key currently has the right to make this request.
     pub fn check(&self) -> Result<(), ErrorResponse> {
         let Self { access, key, path } = self;
         if may_request(access.right(key), access.is_own(key), path) {
             return Ok(());
         }
-        // The key may be that of a leader of which this server has not heard.
+        // The key may belong to a leader that this server does not know yet.
         access.refused();
-        Err((StatusCode::FORBIDDEN, "you are no member of this cluster, or not any more".into()))
+        Err((
+            StatusCode::FORBIDDEN,
+            "the client's key does not belong to a member of this cluster".into(),
+        ))
     }
 }
 
 fn reject_outdated(key: KeyId) -> ErrorResponse {
-    // Such a server asks again every second.
+    // Such a server retries every second.
     static WARNING: Once = Once::new();
     let text = format!(
-        "the server with the key {key} runs ecconfigd 4.2 or older and cannot be a member of this cluster until it is upgraded"
+        "rejecting the server with key {key}: it runs ecconfigd 4.2 or older; upgrade it before it joins \
+         this cluster"
     );
     WARNING.call_once(|| tracing::warn!("{text}"));
     (StatusCode::UPGRADE_REQUIRED, text)
@@ -107,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_right_allows_its_own_requests() {
+    fn each_right_allows_only_its_requests() {
         let allowed = |right, is_own| {
             let paths = [APPEND, ANNOUNCE, MEMBERS, REVOKE].into_iter();
             paths.filter(|path| may_request(right, is_own, path)).collect::<Vec<_>>()

@@ -13,29 +13,24 @@ use tokio::task;
 
 use super::wire::MemberBody;
 
-/// Size of a chunk, in bytes.
 const CHUNK_SIZE: usize = 128 << 10;
-/// Maximum number of chunks that wait for a slow member.
+/// Maximum number of chunks buffered for a slow member.
 const MAX_WAITING_CHUNKS: usize = 2;
-/// Maximum size of a body that is spooled, in bytes: the same as of a push.
+/// In bytes. The same as the limit for a push.
 const MAX_SPOOLED: u64 = 4 << 30;
 
-/// An empty body.
 pub fn empty() -> MemberBody {
     Empty::new().map_err(|never| match never {}).boxed_unsync()
 }
 
-/// A body that is in memory.
 pub fn bytes(content: Vec<u8>) -> MemberBody {
     Full::new(Bytes::from(content)).map_err(|never| match never {}).boxed_unsync()
 }
 
-/// The content of a file.
 pub fn file(file: File) -> MemberBody {
     in_chunks(move |buffer| (&file).read(buffer))
 }
 
-/// What was spooled.
 pub fn spool(spool: Spool) -> MemberBody {
     let mut offset = 0;
     in_chunks(move |buffer| {
@@ -57,7 +52,7 @@ fn in_chunks(mut read: impl FnMut(&mut [u8]) -> io::Result<usize> + Send + 'stat
                 Ok(length) => buffer.truncate(length),
                 Err(error) => return sender.abort(error),
             }
-            // The other side has closed the connection.
+            // The peer has closed the connection.
             if runtime.block_on(sender.send_data(buffer.into())).is_err() {
                 return;
             }
@@ -78,7 +73,7 @@ pub async fn spool_and_read<T: Send + 'static>(
         let Ok(data) = frame.map_err(io::Error::other)?.into_data() else { continue };
         length += data.len() as u64;
         if length > MAX_SPOOLED {
-            return Err(io::Error::other("the body is larger than a push may be"));
+            return Err(io::Error::other("the body exceeds the maximum size of a push"));
         }
         if usize::try_from(length).is_ok_and(|length| writer.stays_in_memory(length)) {
             writer.write_all(&data)?;

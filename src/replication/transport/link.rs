@@ -1,4 +1,4 @@
-//! A connection to another member: HTTP/2 over TLS, kept open, and made again when it has ended.
+//! A persistent connection to another member, over HTTP/2 and TLS. It reconnects when needed.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -26,25 +26,22 @@ use super::wire::{MAX_ANSWER, MemberBody, PORT};
 use crate::membership::Addresses;
 use crate::raft::MemberInfo;
 
-/// Time limit for a new connection.
 const CONNECT_TIME: Duration = Duration::from_secs(3);
-/// A late answer ends a connection over which nothing came back for so long. Otherwise the member's
-/// disk may be slow, and a new connection would be no faster.
+/// A timeout replaces the connection only if nothing was received for this long. Otherwise the member's disk may be
+/// slow, and a new connection would not help.
 pub const SUSPECT_AFTER: Duration = Duration::from_secs(1);
-/// Time between HTTP/2 pings, and time limit for their answers.
+/// The interval and the timeout of HTTP/2 pings.
 const KEEP_ALIVE_TIME: Duration = Duration::from_secs(5);
 
-/// Why a member did not answer.
+/// Why a request to a member failed.
 #[derive(Debug, thiserror::Error)]
 pub enum PeerError {
-    /// No connection, or it ended.
-    #[error("{0} cannot be reached: {1}")]
+    /// The connection failed or was closed.
+    #[error("cannot reach {0}: {1}")]
     Unreachable(String, io::Error),
-    /// No answer within the time limit.
-    #[error("{0} has not answered in time")]
+    #[error("request to {0} timed out")]
     TooLate(String),
-    /// The member answered with an error.
-    #[error("{member} answers {status}: {text}")]
+    #[error("{member} responded with {status}: {text}")]
     Refused { member: String, status: StatusCode, text: String },
 }
 
@@ -57,7 +54,7 @@ struct SharedLink {
     addresses: Arc<Addresses>,
     tls: Arc<ServerTls>,
     connection: Mutex<Option<SendRequest<MemberBody>>>,
-    /// When the member has answered last.
+    /// When the member last responded.
     last_heard: parking_lot::Mutex<Instant>,
 }
 
@@ -72,10 +69,10 @@ impl PeerLink {
         }))
     }
 
-    /// Sends a request and returns the answer, which must be short.
+    /// Sends a request and returns the response body, which must be small.
     ///
     /// # Errors
-    /// If the member cannot be reached, refuses, or does not answer within `limit`.
+    /// If the member is unreachable, rejects the request, or does not respond within `limit`.
     pub async fn ask(
         &self,
         path: &str,
@@ -104,7 +101,7 @@ impl PeerLink {
         }
     }
 
-    /// Sends a request and waits for the head of the answer.
+    /// Sends a request and waits for the response headers.
     pub async fn send(
         &self,
         method: Method,
@@ -118,7 +115,7 @@ impl PeerLink {
             .uri(format!("https://member{path}"))
             .header(PORT, link.addresses.own_port())
             .body(body)
-            .expect("the paths of members are plain");
+            .expect("member request paths are valid URIs");
         let response = connection.send_request(request).await;
         let response = response.map_err(|e| link.unreachable(io::Error::other(e)))?;
         link.note_heard();
@@ -132,8 +129,8 @@ impl PeerLink {
         Err(PeerError::Refused { member: link.member.name.clone(), status, text })
     }
 
-    /// The open connection, or a new one. A new one is made to the end even if this request is given up
-    /// before: over a slow network, that takes longer than some requests may.
+    /// The open connection, or a new one. Connecting continues even if this request is canceled, because on a slow
+    /// network it takes longer than the timeout of some requests.
     async fn connection(&self) -> Result<SendRequest<MemberBody>, PeerError> {
         if let Some(open) = self.0.open_connection() {
             return Ok(open);
@@ -150,24 +147,24 @@ impl SharedLink {
         connection.as_ref().filter(|connection| !connection.is_closed()).cloned()
     }
 
-    /// Has the next request make a new connection, unless one is being made.
+    /// Makes the next request reconnect, unless a connection attempt is in progress.
     fn forget_connection(&self) {
         if let Ok(mut connection) = self.connection.try_lock() {
             connection.take();
         }
     }
 
-    /// Whoever comes while a connection is being made waits for that one.
+    /// Concurrent callers share one connection attempt.
     async fn connect_once(&self) -> Result<SendRequest<MemberBody>, PeerError> {
-        let mut kept = self.connection.lock().await;
-        if let Some(connection) = kept.as_ref().filter(|connection| !connection.is_closed()) {
+        let mut current = self.connection.lock().await;
+        if let Some(connection) = current.as_ref().filter(|connection| !connection.is_closed()) {
             return Ok(connection.clone());
         }
-        let made = timeout(CONNECT_TIME, self.connect()).await;
-        let late = |_| io::Error::from(io::ErrorKind::TimedOut);
-        let made = made.map_err(late).flatten().map_err(|e| self.unreachable(e))?;
+        let result = timeout(CONNECT_TIME, self.connect()).await;
+        let timed_out = |_| io::Error::from(io::ErrorKind::TimedOut);
+        let connection = result.map_err(timed_out).flatten().map_err(|e| self.unreachable(e))?;
         self.note_heard();
-        Ok(kept.insert(made).clone())
+        Ok(current.insert(connection).clone())
     }
 
     async fn connect(&self) -> io::Result<SendRequest<MemberBody>> {
@@ -183,19 +180,17 @@ impl SharedLink {
         // Not supervised: the next request connects again.
         tokio::spawn(async move {
             if let Err(error) = connection.await {
-                tracing::debug!("the connection to {name} has ended: {error}");
+                tracing::debug!("connection to {name} was closed: {error}");
             }
         });
         Ok(sender)
     }
 
-    /// Connects to all addresses at once, for a request may not wait for one after the other, and takes
-    /// the first at which the member answers.
+    /// Connects to all addresses in parallel and uses the first that works. Trying them in sequence would be too slow.
     async fn dial_all(&self) -> io::Result<TlsStream<TcpStream>> {
-        let key: KeyId =
-            self.member.key.parse().map_err(|()| {
-                io::Error::other(format!("the key of {} is no key", self.member.name))
-            })?;
+        let key: KeyId = self.member.key.parse().map_err(|()| {
+            io::Error::other(format!("member {} has an invalid key", self.member.name))
+        })?;
         let tls = Arc::new(self.tls.to_member(key).map_err(io::Error::other)?);
         let mut dialing = JoinSet::new();
         for address in self.addresses.of(&self.member) {
@@ -230,22 +225,22 @@ impl SharedLink {
             true => PeerError::Refused {
                 member,
                 status: StatusCode::FORBIDDEN,
-                text: "the key of this server is not known there".into(),
+                text: "this server's key is not recognized".into(),
             },
             false => PeerError::Unreachable(member, error),
         }
     }
 }
 
-/// An answer in a few words, for the log.
+/// Summarizes a response for the trace log.
 fn summary(answer: &Result<Bytes, PeerError>) -> impl fmt::Display {
     fmt::from_fn(move |f| match answer {
-        Ok(answer) => write!(f, "answered with {} bytes", answer.len()),
+        Ok(answer) => write!(f, "received {} bytes", answer.len()),
         Err(error) => write!(f, "{error}"),
     })
 }
 
-/// Whether the other server has ended the TLS connection because of this server's certificate.
+/// Whether the peer closed the TLS connection because it rejected this server's certificate.
 fn is_refused_by_tls(error: &io::Error) -> bool {
     let mut next: Option<&(dyn std::error::Error + 'static)> = Some(error);
     while let Some(error) = next {
@@ -254,7 +249,7 @@ fn is_refused_by_tls(error: &io::Error) -> bool {
         {
             return true;
         }
-        // The source of an `io::Error` is that of the error in it.
+        // `io::Error::source` skips the wrapped error.
         let inner = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
         next = inner.map(|inner| inner as _).or_else(|| error.source());
     }

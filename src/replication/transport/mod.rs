@@ -1,8 +1,8 @@
-//! How members speak to each other: HTTP/2 over mutual TLS, on the port that clients use.
+//! Communication between members: HTTP/2 over mutual TLS, on the same port that clients use.
 //!
-//! [`Peers`] is the requesting side: one link for each member and purpose, over which openraft's
-//! messages (`rpc`) and the other wings' requests go. The answering side (`server`) checks what a key
-//! may request (`authorize`) and calls the wing that knows the answer. `wire` has the paths and bodies.
+//! [`Peers`] is the client side, with one link per member and purpose for openraft's messages (`rpc`) and all other
+//! requests. The server side (`server`) authorizes each request (`authorize`) and dispatches it to the responsible
+//! module. `wire` defines the paths and bodies.
 
 mod authorize;
 mod body;

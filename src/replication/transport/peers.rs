@@ -23,9 +23,9 @@ use super::wire::{MissingObjects, OBJECTS, PACKS, STATUS};
 use crate::membership::Addresses;
 use crate::raft::MemberInfo;
 
-/// Time limit for the transfer of a pack, or of a repository's objects.
+/// Timeout for transferring a pack or a repository's objects.
 const TRANSFER_TIME: Duration = Duration::from_secs(15 * 60);
-/// Time limit for the answer of a member that is up.
+/// Timeout for checking whether a member is up.
 const ANSWER_TIME: Duration = Duration::from_secs(3);
 
 /// What a link is used for: heartbeats must not wait behind packs.
@@ -37,7 +37,7 @@ pub enum LinkPurpose {
     Bulk,
 }
 
-/// The other members, as this server reaches them.
+/// The connections to the other members.
 pub struct Peers {
     tls: Arc<ServerTls>,
     own_key: String,
@@ -59,7 +59,7 @@ impl Peers {
         Self { tls, own_key, spool_dir, addresses, links }
     }
 
-    /// The link to a member. A member with another address gets a new one.
+    /// The link to a member. A changed address gets a new link.
     pub fn link(&self, member: &MemberInfo, purpose: LinkPurpose) -> Arc<PeerLink> {
         let mut links = self.links.lock();
         let key = (purpose, member.key.clone(), member.address.clone());
@@ -70,24 +70,24 @@ impl Peers {
         links.entry(key).or_insert_with(new).clone()
     }
 
-    /// Closes the connections to all others than these members.
+    /// Closes the connections to all servers except these members.
     pub fn retain_links(&self, members: &[MemberInfo]) {
         let mut links = self.links.lock();
         links.retain(|(_, key, _), _| members.iter().any(|member| member.key == *key));
     }
 
-    /// Whether the member answers now, at its address and nowhere else. That takes a new connection: an
-    /// old one may lead to a server that has another key by now.
+    /// Whether the member responds at exactly this address. It uses a new connection, because an old one may lead to
+    /// a server whose key has changed since.
     pub async fn responds(&self, member: &MemberInfo) -> bool {
         let link = PeerLink::new(member.clone(), Arc::default(), self.tls.clone());
         match link.ask(STATUS, Vec::new(), ANSWER_TIME).await {
-            // The member is up, and does not know this server yet.
+            // A rejection means that the member is up but does not know this server yet.
             Ok(_) | Err(PeerError::Refused { .. }) => true,
             Err(_) => false,
         }
     }
 
-    /// These members without this server.
+    /// These members, excluding this server.
     pub fn others<'a>(
         &self,
         members: &'a [MemberInfo],
@@ -99,7 +99,7 @@ impl Peers {
     /// Syncs the packs in this server's own inbox to its disk.
     pub async fn sync_own_inbox(&self, inbox: Arc<Inbox>) -> Result<(), PeerError> {
         let synced = task::spawn_blocking(move || inbox.sync()).await.map_err(io::Error::other);
-        synced.flatten().map_err(|error| PeerError::Unreachable("the disk".into(), error))
+        synced.flatten().map_err(|error| PeerError::Unreachable("the local disk".into(), error))
     }
 
     /// Sends a pack to a member. When this returns, the pack is on the member's disk.
@@ -118,14 +118,14 @@ impl Peers {
         timeout(TRANSFER_TIME, sent).await.unwrap_or_else(late).map(drop)
     }
 
-    /// Fetches a pack from the first of these members that has it. Returns whether one had.
+    /// Fetches a pack from the first of these members that has it. Returns whether any did.
     pub async fn fetch_pack(&self, members: &[MemberInfo], pack: &str, inbox: &Arc<Inbox>) -> bool {
         for member in self.others(members) {
             let fetched = timeout(TRANSFER_TIME, self.fetch_from(member, pack, inbox)).await;
             match fetched {
                 Ok(Ok(())) => return true,
-                Ok(Err(error)) => tracing::debug!("the pack {pack} cannot be fetched: {error}"),
-                Err(_) => tracing::debug!("{} has not sent the pack {pack} in time", member.name),
+                Ok(Err(error)) => tracing::debug!("cannot fetch pack {pack}: {error}"),
+                Err(_) => tracing::debug!("fetching pack {pack} from {} timed out", member.name),
             }
         }
         false
@@ -146,7 +146,7 @@ impl Peers {
             value.to_str().ok()?.parse::<u64>().ok()
         };
         let (Some(objects), Some(length)) = (number("objects"), number("length")) else {
-            return Err(io::Error::other("the answer does not say how much was pushed"));
+            return Err(io::Error::other("the response has no object count or length"));
         };
         let objects = u32::try_from(objects).map_err(io::Error::other)?;
         let pushed = PushedPack { pack: pack.to_owned(), objects, length };
@@ -157,7 +157,7 @@ impl Peers {
         .await
     }
 
-    /// Fetches the objects that are missing here for the references in `wanted` from a member.
+    /// Fetches from a member the objects that are missing for the references in `wanted`.
     pub async fn fetch_objects(
         &self,
         member: &MemberInfo,
@@ -177,7 +177,7 @@ impl Peers {
             .await
     }
 
-    /// Fetches all objects to which these references of a subcluster lead from a member.
+    /// Fetches from a member all objects reachable from these references.
     pub async fn fetch_all(
         &self,
         member: &MemberInfo,

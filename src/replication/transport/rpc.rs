@@ -24,7 +24,7 @@ use crate::log::LeaderAppend;
 use crate::raft::{MemberInfo, SNAPSHOT_TIME, Types};
 use crate::raft_runtime::RPC_TIME;
 
-/// Makes openraft's connections to members.
+/// Creates openraft's connections to members.
 pub struct NetworkFactory {
     pub peers: Arc<Peers>,
     pub leader_append: Arc<LeaderAppend>,
@@ -51,7 +51,7 @@ impl RaftNetworkFactory<Types> for NetworkFactory {
 type Answer<T> = Result<T, RPCError<u64, MemberInfo, RaftError<u64>>>;
 
 impl PeerNetwork {
-    /// The path with the number of the log that is meant: the server may have begun another one since.
+    /// Appends the target's log ID, because the server may have started a new log.
     fn path_of(&self, path: &str) -> String {
         format!("{path}/{}", self.id)
     }
@@ -72,8 +72,8 @@ impl PeerNetwork {
     }
 }
 
-/// openraft waits before it tries an unreachable member again, and retries after other errors at once.
-/// So a member that refuses counts as unreachable.
+/// openraft backs off from an unreachable member, but retries other errors immediately. So a rejection is reported as
+/// unreachable.
 fn rpc_error<E: std::error::Error>(error: PeerError) -> RPCError<u64, MemberInfo, E> {
     match error {
         PeerError::TooLate(_) => RPCError::Network(NetworkError::new(&error)),
@@ -88,12 +88,12 @@ impl RaftNetwork<Types> for PeerNetwork {
         option: RPCOption,
     ) -> Answer<AppendEntriesResponse<u64>> {
         if let Some(committed) = request.leader_commit {
-            // This leader's own disk must have what the others take for committed.
+            // An entry must be on the leader's own disk before the leader reports it as committed.
             self.leader_append.written(committed.index).await;
         }
         let begun = std::time::Instant::now();
         let answer = self.ask(APPEND, &request, option.hard_ttl().max(RPC_TIME)).await?;
-        // Entries would add the time of the other disk.
+        // With entries, the time would include the peer's disk write.
         if request.entries.is_empty() {
             let peer = [("peer", self.member.name.escape_default().to_string())];
             METRICS.peer_round_trip.get_or_create(&peer).observe(begun.elapsed().as_secs_f64());
@@ -120,7 +120,7 @@ impl RaftNetwork<Types> for PeerNetwork {
         let sent = SnapshotSent { vote, meta, manifest: *snapshot };
         let request = serde_json::to_vec(&sent)
             .map_err(|e| StreamingError::Network(NetworkError::new(&e)))?;
-        // The member answers when it has fetched all objects. Heartbeats have another connection.
+        // The member responds only after fetching all objects. Heartbeats use another connection.
         let link = self.peers.link(&self.member, LinkPurpose::Bulk);
         let (path, limit) = (self.path_of(SNAPSHOT), Duration::from_millis(SNAPSHOT_TIME));
         METRICS.snapshots_sent.inc();

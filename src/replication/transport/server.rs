@@ -1,4 +1,4 @@
-//! The answers to other members' requests: each comes from the wing that knows it.
+//! Dispatches the requests of other members.
 
 use std::convert::Infallible;
 use std::fmt::Display;
@@ -36,12 +36,12 @@ use crate::stale_log;
 use crate::state_machine::machine::StateMachine;
 use crate::transport::snapshot;
 
-const STALE_LOG: &str = "this server's log may be an old copy";
+const STALE_LOG: &str = "this server's replication log may be an outdated copy";
 
-/// A status and a text for the member that made the request.
+/// The status and body of an error response.
 pub type ErrorResponse = (StatusCode, String);
 
-/// Answers a member on its connection until that ends, or until the key loses its right.
+/// Serves a connection until it closes or its key loses its right.
 pub async fn serve(
     local: Arc<Member>,
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -65,10 +65,10 @@ pub async fn serve(
         .serve_connection(TokioIo::new(stream), service);
     tokio::select! {
         ended = connection => if let Err(error) = ended {
-            tracing::debug!("a member's connection has ended: {error}");
+            tracing::debug!("connection from a member was closed: {error}");
         },
         () = access.wait_until_less_than(&key, right) => tracing::debug!(
-            "a connection is closed, as {key} is the key of no member any more",
+            "closing a connection because key {key} no longer belongs to a member",
         ),
     }
 }
@@ -81,7 +81,7 @@ async fn respond(
     let access = &local.membership.access;
     let authorized = AuthorizedRequest::new(access, local.id, key, &request)?;
     let path = authorized.path.as_str();
-    tracing::trace!("{} {path} of the member with the key {key}", request.method());
+    tracing::trace!("{} {path} from the member with key {key}", request.method());
     let StateMachine { inbox, store, peers, .. } = &local.machine;
     match (request.method().clone(), path) {
         (Method::POST, APPEND) => {
@@ -124,7 +124,7 @@ async fn respond(
             let done = admit::revoke(local, &name).await;
             if done.is_ok() {
                 tracing::info!(
-                    "an administrator on this host put the server {name} out of the cluster",
+                    "an administrator on this host removed server {name} from the cluster",
                 );
             }
             json(&done.map_err(|error| error.to_string()))
@@ -142,7 +142,7 @@ async fn respond(
         (Method::POST, STATUS) => json(&local.own_status()),
         (Method::POST, FORGET_NODE) => {
             let node: String = authorized.json(request).await?;
-            // Before the server serves, nobody listens.
+            // No receiver exists until the server is serving.
             let _ = local.forgotten_nodes.send(node);
             json(&())
         }
@@ -158,8 +158,8 @@ async fn respond(
         }
         (Method::POST, FORWARD) => {
             let Propose { proposal } = authorized.json(request).await?;
-            // The leader takes what this member forwards for its own: so this member must know the
-            // newest members before it accepts a change from one.
+            // The leader attributes a forwarded change to this member. So this member must know the latest membership
+            // before it accepts the change.
             local.catch_up().await.map_err(unavailable)?;
             authorized.check()?;
             json(&submit::submit_forwarded(local, proposal).await.map_err(unavailable)?)
@@ -171,7 +171,7 @@ async fn respond(
             json(&())
         }
         (Method::POST, LEAD) if local.stale_log.is_suspect() => Err(unavailable(STALE_LOG)),
-        // A leader would have to be elected again.
+        // A new election would needlessly depose this leader.
         (Method::POST, LEAD) if local.is_leader() => json(&()),
         (Method::POST, LEAD) => json(&local.leadership.candidacy.stand_now().await),
         (Method::POST, ANNOUNCE) => {
@@ -190,11 +190,11 @@ async fn respond(
         (Method::GET, _) if path.starts_with(PACKS) => {
             transfer::send_pack(inbox, &path[PACKS.len()..])
         }
-        _ => Err((StatusCode::NOT_FOUND, "members do not answer this".into())),
+        _ => Err((StatusCode::NOT_FOUND, "unknown member request".into())),
     }
 }
 
-/// The port on which the requesting member listens, if the request says so.
+/// The port that the requesting member advertises.
 fn port_of(request: &Request<Incoming>) -> Option<u16> {
     let port = request.headers().get(PORT)?.to_str().ok()?.parse().ok()?;
     Some(port).filter(|port| *port != 0)
@@ -209,7 +209,7 @@ fn json(answer: &impl Serialize) -> Result<Response<MemberBody>, ErrorResponse> 
     Ok(Response::new(body::bytes(content)))
 }
 
-/// The answer for a failure that may pass.
+/// The response to a temporary failure.
 pub fn unavailable(error: impl Display) -> ErrorResponse {
     (StatusCode::SERVICE_UNAVAILABLE, error.to_string())
 }

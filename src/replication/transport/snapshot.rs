@@ -1,4 +1,4 @@
-//! Snapshots from the leader, for a member that lacks entries which the leader has purged.
+//! Receives snapshots from the leader, for a member that needs entries that the leader has purged.
 
 use ecconfigd_repository::Error;
 use ecconfigd_state::SubclusterState;
@@ -9,18 +9,18 @@ use crate::member::Member;
 use crate::raft::MemberInfo;
 use crate::state_machine::state::SNAPSHOT_VERSION;
 
-/// Fetches the objects that a snapshot names from the leader that sends it, and hands the snapshot
-/// to openraft. Returns this member's vote, as openraft answers.
+/// Fetches a snapshot's objects from the leader that sent it, and passes the snapshot to openraft. Returns this
+/// member's vote.
 ///
-/// No reference moves here: only openraft knows whether the snapshot is newer than this member's
-/// state, and its leader may have been deposed while the objects were fetched.
+/// No reference moves here: only openraft knows whether the snapshot is newer than this member's state, and the
+/// leader may have been deposed during the fetch.
 pub(super) async fn receive_snapshot(
     local: &Member,
     sent: SnapshotSent,
 ) -> Result<Vote<u64>, String> {
     let SnapshotSent { vote, meta, manifest } = sent;
     if manifest.version > SNAPSHOT_VERSION {
-        let text = "the leader runs a newer ecconfigd, whose snapshots this one cannot read: upgrade this server";
+        let text = "cannot read the leader's snapshot because the leader runs a newer ecconfigd; upgrade this server";
         tracing::error!("{text}");
         return Err(text.into());
     }
@@ -30,11 +30,11 @@ pub(super) async fn receive_snapshot(
         return Ok(own_vote);
     }
     let leader = meta.last_membership.membership().get_node(&vote.leader_id().node_id);
-    let leader = leader.cloned().ok_or("the leader is no member")?;
+    let leader = leader.cloned().ok_or("the leader is not in the snapshot's membership")?;
     for subcluster in &manifest.state.subcluster_states() {
         fetch_snapshot_objects(local, &leader, subcluster).await.map_err(|error| {
             let text = format!(
-                "the objects of subcluster {} could not be fetched from {}: {error}; it is tried again",
+                "cannot fetch the objects of subcluster {} from {}; retrying: {error}",
                 subcluster.name, leader.name,
             );
             tracing::warn!(subcluster = subcluster.name, "{text}");

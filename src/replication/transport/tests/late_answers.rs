@@ -1,5 +1,4 @@
-//! Tests with a member whose answers are late because its disk is slow, or missing because its network
-//! is cut.
+//! A member that responds late because its disk is slow, or not at all because the network is down.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -21,7 +20,7 @@ use tokio_rustls::TlsAcceptor;
 use crate::raft::MemberInfo;
 use crate::transport::link::{PeerError, PeerLink, SUSPECT_AFTER};
 
-/// Less time than a slow disk takes.
+/// Shorter than a write to a slow disk.
 const SHORT: Duration = Duration::from_millis(10);
 const LONG: Duration = Duration::from_secs(60);
 
@@ -85,7 +84,7 @@ async fn answer(request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Inf
 }
 
 #[tokio::test]
-async fn a_connection_outlives_an_answer_that_is_late() {
+async fn connection_survives_a_single_timeout() {
     let other = Other::start().await;
     other.asked("/soon", LONG).await.unwrap();
     assert!(matches!(other.asked("/never", SHORT).await, Err(PeerError::TooLate(_))));
@@ -94,7 +93,7 @@ async fn a_connection_outlives_an_answer_that_is_late() {
 }
 
 #[tokio::test]
-async fn a_connection_over_which_nothing_comes_back_is_made_again() {
+async fn silent_connection_is_replaced() {
     let other = Other::start().await;
     other.asked("/soon", LONG).await.unwrap();
     assert!(matches!(
