@@ -1,6 +1,5 @@
-//! The checksum of an entry in the database: an entry that has been damaged on the disk is neither applied
-//! nor sent to other members. The checksum is the last member of the entry's JSON. Programs that do not
-//! know it ignore it, and entries that they have written have none.
+//! Checksums of the entries in the database, so that a corrupt entry is neither applied nor replicated. The checksum is
+//! the last field of the entry's JSON. Older versions ignore it, and their entries have none.
 
 use std::io;
 
@@ -11,7 +10,7 @@ const END: &[u8] = b"\"}";
 const DIGITS: usize = 8;
 const LENGTH: usize = BEGIN.len() + DIGITS + END.len();
 
-/// An entry with its checksum.
+/// Returns the entry with its checksum appended.
 pub(super) fn add(entry: &[u8]) -> Vec<u8> {
     let Some(open) = entry.strip_suffix(b"}") else { return entry.to_vec() };
     let sum = format!("{:08x}", crc32(open));
@@ -28,7 +27,7 @@ pub(super) fn check(entry: &[u8]) -> io::Result<()> {
     let written = end.strip_prefix(BEGIN).and_then(|end| end.strip_suffix(END));
     match written {
         Some(written) if written != format!("{:08x}", crc32(open)).as_bytes() => {
-            Err(io::Error::new(io::ErrorKind::InvalidData, "an entry is not what was written"))
+            Err(io::Error::new(io::ErrorKind::InvalidData, "entry checksum mismatch"))
         }
         _ => Ok(()),
     }
@@ -39,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_entry_that_has_changed_is_known_by_its_checksum() {
+    fn checksum_detects_a_changed_entry() {
         let sealed = add(br#"{"log_id":1,"payload":"some"}"#);
         check(&sealed).unwrap();
         let read: serde_json::Value = serde_json::from_slice(&sealed).unwrap();
@@ -52,7 +51,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_of_earlier_programs_have_none() {
+    fn entry_without_a_checksum_is_accepted() {
         check(br#"{"log_id":1,"payload":"some"}"#).unwrap();
         check(b"7").unwrap();
     }

@@ -1,5 +1,5 @@
-//! The entries that are committed and wait to be applied. openraft hands them to the state machine in the portions in
-//! which they were committed, however many of these wait.
+//! The committed entries that are waiting to be applied. openraft passes them to the state machine in the batches in
+//! which they were committed, even if several batches are waiting.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,9 +12,9 @@ use tokio::time::timeout;
 use super::entry_cache::EntryCache;
 use crate::raft::Types;
 
-/// With more entries than these waiting to be applied, a new one would have to wait in any case.
+/// With a longer backlog, a new entry would have to wait anyway.
 const BACKLOG: u64 = 3;
-/// Time limit for holding a new entry back.
+/// The longest that a new entry is delayed.
 const MAX_HOLD: Duration = Duration::from_millis(50);
 
 /// A view of the newest entries of the log.
@@ -29,14 +29,14 @@ impl CommittedEntries {
         Self { cache, drained: Arc::default() }
     }
 
-    /// Up to `count` committed entries from this index on; none if they are not in memory.
+    /// Up to `count` committed entries starting at this index; empty if they are not cached.
     pub(crate) fn starting_at(&self, index: u64, count: u64) -> Vec<Entry<Types>> {
         let cache = self.cache.lock();
         cache.get(&(index..(index + count).min(cache.committed + 1))).unwrap_or_default()
     }
 
-    /// Holds a new entry back while others wait behind the index `applied`. All that are held then go on together, and
-    /// share their writes and messages.
+    /// Delays a new entry while a backlog exists after the index `applied`. The delayed entries then proceed together
+    /// and share their disk writes and messages.
     pub(crate) async fn wait_for_backlog(&self, applied: u64) {
         let drained = self.drained.notified();
         if self.has_backlog(applied) {
@@ -44,7 +44,7 @@ impl CommittedEntries {
         }
     }
 
-    /// Notes that the entry of this index has been applied.
+    /// Releases the delayed entries once the backlog has drained.
     pub(crate) fn note_applied(&self, index: u64) {
         if !self.has_backlog(index) {
             self.drained.notify_waiters();
@@ -63,9 +63,9 @@ mod tests {
 
     use super::*;
 
-    /// The runtime does not get to its timers in this test, so the time limit ends no wait.
+    /// The runtime never polls its timers in this test, so the timeout cannot fire.
     #[tokio::test]
-    async fn a_new_entry_is_held_back_only_while_many_wait_to_be_applied() {
+    async fn new_entry_is_delayed_only_during_a_backlog() {
         let (entries, context) =
             (CommittedEntries::default(), &mut Context::from_waker(Waker::noop()));
         entries.cache.lock().committed = BACKLOG + 2;

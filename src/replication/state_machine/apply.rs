@@ -1,5 +1,5 @@
-//! Carries out the effects of a command in the repositories. [`ecconfigd_state::apply`] alone decides what comes of
-//! it; what fails for a reason of this host is retried until it succeeds. Only a server without other members gives up.
+//! Performs the effects of a command in the repositories. Only [`ecconfigd_state::apply`] decides the outcome. A local
+//! failure is retried until it succeeds, except that a server without other members may give up.
 
 use std::time::Duration;
 
@@ -15,27 +15,26 @@ use tokio::time::{Instant, sleep};
 use super::machine::StateMachine;
 use crate::proposal::entry::{CommandResult, Proposal};
 
-/// Time between two attempts to apply an entry.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Delays between checks of a repository to which an entry cannot be applied.
 const CHECK_BACKOFF: Backoff = Backoff::new(RETRY_INTERVAL, Duration::from_secs(32));
 
-/// The circumstances in which an effect is carried out.
+/// The context in which an effect is performed.
 #[derive(Clone, Copy)]
 struct Attempt {
     /// See [`Proposal::ticket`].
     ticket: u64,
-    /// This entry, and later ones, may have been carried out before this server was started.
+    /// This entry and later ones may have been applied before the server restarted.
     is_replay: bool,
-    /// A failure ends the command and goes to its client: no other member has it, and nothing of it has been written.
+    /// A failure may abort the command and go to its client: no other member exists, and nothing has been written yet.
     may_abort: bool,
-    /// The command has no other effect, so its client need not wait for more.
+    /// The command has no other effect, so its client can get the response early.
     is_only_effect: bool,
 }
 
 impl StateMachine {
-    /// Applies the entry with this index to `state`, a copy of the present state. That one stays in force meanwhile:
-    /// a repair sets a repository back to it.
+    /// Applies the entry at this index to `state`, a copy of the current state. The current state stays in force
+    /// meanwhile, and a repair resets a repository to it.
     pub(super) async fn apply_entry(
         &self,
         state: &mut State,
@@ -54,7 +53,7 @@ impl StateMachine {
             let result = self.result_of_unapplied(proposal, outcome, attempt).await;
             return result.unwrap_or_else(|given_up| given_up);
         }
-        // Readers must not see one repository changed while the pack for another is on its way.
+        // Readers must not see one repository changed while the pack for another is still being fetched.
         for change in proposal.command.subcluster_changes().iter().skip(1) {
             self.fetch_pack(proposal, change).await;
         }
@@ -63,7 +62,7 @@ impl StateMachine {
             match self.carry_out(effect, proposal, attempt).await {
                 Ok(done) => applied.extend(done),
                 Err(result) if attempt.may_abort => return result,
-                // This repository is gone or beyond repair. The others may have the change already.
+                // This repository is missing or beyond repair, but the others may already have the change.
                 Err(result) => given_up = Some(result),
             }
             attempt.may_abort = false;
@@ -77,8 +76,8 @@ impl StateMachine {
         result
     }
 
-    /// What to answer for a command that has changed nothing. One that was submitted again because its response was
-    /// lost has succeeded, even if others have followed it, which only the history in the repositories can tell.
+    /// The result of a command that changed nothing. A command that was resubmitted after a lost response has
+    /// succeeded even if other commits followed it, which only the repository's history can show.
     async fn result_of_unapplied(
         &self,
         proposal: &Proposal,
@@ -88,7 +87,7 @@ impl StateMachine {
         let changes = proposal.command.subcluster_changes();
         match outcome {
             Outcome::Applied | Outcome::AlreadyApplied(Rejection::StaleRollouts(_)) => {}
-            // A single server loses no response, so somebody else has made the same change.
+            // A single server never loses a response, so another client made the same change.
             Outcome::AlreadyApplied(rejection) if self.is_alone() => {
                 return Ok(CommandResult::Rejected(rejection));
             }
@@ -112,7 +111,7 @@ impl StateMachine {
         Ok(CommandResult::Applied(task::spawn_blocking(heads).await.unwrap_or_default()))
     }
 
-    /// Returns what has come of a change of a repository. The error is the result of a command that is given up.
+    /// Returns the result of a repository change. The error is the result of an abandoned command.
     async fn carry_out(
         &self,
         effect: Effect,
@@ -133,7 +132,7 @@ impl StateMachine {
             }
             Effect::ReportDropped(notification) => {
                 tracing::error!(
-                    "{} is not told of the event {}: too many notifications wait",
+                    "dropped the notification to {} about event {}: too many notifications are pending",
                     notification.receiver,
                     notification.event.id
                 );
@@ -142,8 +141,8 @@ impl StateMachine {
         }
     }
 
-    /// Runs blocking work until it succeeds. In between, the repository of `subcluster` is repaired and the pack of
-    /// `needs_pack` is fetched. The error is the result of a command that is given up.
+    /// Runs blocking work until it succeeds. Between attempts it repairs the repository of `subcluster` and fetches
+    /// the pack of `needs_pack`. The error is the result of an abandoned command.
     async fn retry<T: Send + 'static>(
         &self,
         subcluster: Option<&str>,
@@ -159,13 +158,12 @@ impl StateMachine {
             }
             let (this, work) = (self.clone(), work.clone());
             let done = task::spawn_blocking(move || work(&this)).await;
-            // A repair cannot help then. It would also take back what readers have seen: after a restart, the
-            // references may be ahead of the state.
+            // A repair cannot fix a full disk. It would also undo what readers have seen, because after a restart
+            // the references may be ahead of the state.
             let is_disk_full = matches!(done, Ok(Err(Error::DiskFull | Error::DiskReadOnly)));
             let mut error = match done {
                 Ok(Ok(done)) => break Ok(done),
-                // Somebody has removed the repository, and no other member has a copy: the other subclusters do
-                // not wait for it.
+                // The repository was removed and no other member has a copy. Do not block the other subclusters.
                 Ok(Err(Error::NoSubcluster(name))) if self.is_alone() => {
                     break Err(CommandResult::Rejected(Rejection::NoSubcluster(name)));
                 }
@@ -184,11 +182,12 @@ impl StateMachine {
                 match self.repair(name).await {
                     Ok(()) if retries.is_first() => continue,
                     Ok(()) => {}
-                    // An administrator must restore it, and the other subclusters do not wait for that.
+                    // An administrator must restore it. Do not block the other subclusters meanwhile.
                     Err(other) if self.is_alone() && other.is_broken() => {
                         tracing::error!(
                             subcluster = name,
-                            "the last changes of subcluster {name} are in this server's log, but not in its repository, which is damaged: {}",
+                            "cannot replay the latest changes of subcluster {name} from the replication log \
+                             because its repository is damaged: {}",
                             chain(&other),
                         );
                         self.store.reopen(name);
@@ -212,12 +211,12 @@ impl StateMachine {
         result
     }
 
-    /// Whether this server is the only member: no other one can send it what it lacks.
+    /// Whether this server is the only member, so that no other can supply missing data.
     fn is_alone(&self) -> bool {
         self.peers.others(&self.state.members()).next().is_none()
     }
 
-    /// Fails only for reasons of this host. Blocks.
+    /// Fails only for local reasons. Blocks.
     fn change_repository(
         &self,
         change: &SubclusterChange,
@@ -228,9 +227,9 @@ impl StateMachine {
         if is_replay && let Operation::Move(transaction) = &change.change {
             // Later entries may have been applied here already.
             self.store.set_overrides(name, &self.state.now().overrides_of(name))?;
-            // Members of a cluster check all their packs at each start. Here the error leads to the repair.
+            // Cluster members check all packs at startup. On a single server, this error triggers the repair.
             if self.store.prepare_replay(name, &transaction.updates)? && self.is_alone() {
-                return Err(Error::Corrupt("a pack was not written to its end".into()));
+                return Err(Error::Corrupt("a pack is incomplete".into()));
             }
         }
         let quarantine = match (change.pack(), inline) {
@@ -249,21 +248,21 @@ impl StateMachine {
                 self.pending.resolve(ticket, Ok(CommandResult::Applied(vec![applied])));
             }
         };
-        // An error that prevents this is met again below. A server that stands alone answers only when its
-        // repository has the change, because people look for it there.
+        // An error here occurs again below. A standalone server responds only once its repository has the change,
+        // because administrators inspect that repository directly.
         if !self.is_alone()
             && let Ok(Some(applied)) = self.store.publish_early(change, quarantine)
         {
             respond(applied);
         }
         let applied = match self.store.apply(change, quarantine) {
-            // This server was stopped between applying the change and recording that.
+            // This server stopped after applying the change but before recording that it had.
             Err(Error::Stale { .. }) if self.is_in_history(change)? => {
                 already_applied(&self.store, change)
             }
-            // For example, somebody has just moved the reference by hand, and the client must fetch that first.
+            // For example, the reference was just moved manually, and the client must fetch first.
             Err(error) if may_abort => return Err(error),
-            // The log is right and the disk follows it.
+            // The log is authoritative.
             Err(Error::Stale { .. }) => {
                 if !is_replay {
                     log_manual_change(name);
@@ -271,7 +270,7 @@ impl StateMachine {
                 self.reset_refs(name)?;
                 self.store.apply(change, quarantine)?
             }
-            // The log has no such subcluster: the directory is of a later moment, or somebody put it there.
+            // The state has no such subcluster: the directory is from a later entry, or was added manually.
             Err(Error::Exists(_)) => self.recreate(change, quarantine)?,
             applied => applied?,
         };
@@ -279,8 +278,8 @@ impl StateMachine {
         Ok(applied)
     }
 
-    /// Creates a subcluster again that was created and changed since. If it was damaged before this server had
-    /// recorded that there is one, a new repository takes its place, and later entries bring the rest.
+    /// Replays the creation of a subcluster whose repository already exists. If the repository was damaged before the
+    /// creation was checkpointed, it is replaced, and later entries restore its content.
     fn recreate(
         &self,
         change: &SubclusterChange,
@@ -297,14 +296,13 @@ impl StateMachine {
         }
     }
 
-    /// Whether the new values of a change are in the history already.
+    /// Whether the history already contains the new values of a change.
     fn is_in_history(&self, change: &SubclusterChange) -> Result<bool, Error> {
         let Operation::Move(transaction) = &change.change else { return Ok(false) };
         self.store.get(&change.subcluster)?.has_applied(&transaction.updates)
     }
 
-    /// Whether readers of a subcluster see something else than the replicated state, apart from the change
-    /// that is being applied.
+    /// Whether readers of a subcluster see anything other than the replicated state and the change being applied.
     pub(crate) fn differs_from_log(&self, name: &str) -> bool {
         let Ok(subcluster) = self.store.get(name) else { return true };
         let (overrides, state) = (&subcluster.snapshot().overrides, self.state.now());
@@ -323,8 +321,8 @@ impl StateMachine {
     }
 }
 
-/// When a repository is checked for damage while an entry cannot be applied: at once, and then less and
-/// less often, because the check reads all of it.
+/// Schedules checks for damage while an entry cannot be applied: immediately, then with backoff, because a check
+/// reads the entire repository.
 #[derive(Default)]
 struct RetrySchedule {
     count: u32,
@@ -347,7 +345,7 @@ impl RetrySchedule {
     }
 }
 
-/// An error with its causes.
+/// Formats an error with its direct cause.
 pub(crate) fn chain(error: &Error) -> String {
     let cause = std::error::Error::source(error).map(|cause| format!(": {cause}"));
     format!("{error}{}", cause.unwrap_or_default())
@@ -356,11 +354,12 @@ pub(crate) fn chain(error: &Error) -> String {
 pub(crate) fn log_manual_change(name: &str) {
     tracing::error!(
         subcluster = name,
-        "somebody has written into the repository of subcluster {name} on this server, past the cluster: its references are set back to what the cluster has; commit with git push or eccfg",
+        "repository of subcluster {name} was modified outside the cluster; resetting its references to the \
+         cluster's state; make changes only with eccfg or `git push`",
     );
 }
 
-/// The result of a change that had been applied before. Blocks.
+/// The result of a change that was already applied. Blocks.
 fn already_applied(store: &Store, change: &SubclusterChange) -> Applied {
     let head = change.transaction().and_then(RefTransaction::boot).and_then(|update| {
         let revision = store.get(&change.subcluster).ok()?.revision_of(update.new)?;

@@ -1,8 +1,8 @@
-//! The state machine as openraft calls it.
+//! openraft's state machine interface.
 //!
-//! Entries are applied to the repositories without waiting for the disk, since the log has them. A
-//! checkpoint syncs the repositories and then writes down how far they have come. After a restart the
-//! entries since the last checkpoint are applied again, which changes nothing where they were not lost.
+//! Entries are applied to the repositories without fsync, because they are durable in the log. A checkpoint syncs the
+//! repositories and then records the applied index. After a restart, the entries since the last checkpoint are
+//! replayed, which has no effect on changes that survived.
 
 use std::io;
 use std::sync::Arc;
@@ -33,10 +33,10 @@ use crate::proposal::turns::MemberTurns;
 use crate::raft::{LogId, MemberInfo, Membership, StorageError, Types};
 use crate::transport::Peers;
 
-/// How long after a change the next checkpoint is made. Changes that come meanwhile are in it, too.
+/// The delay between a change and the next checkpoint, which also covers the changes made in between.
 static DELAY: Tunable = Tunable::new("CHECKPOINT_DELAY", Duration::from_secs(1));
-/// Entries that may be applied after a checkpoint before the next one holds up others. Fewer than the
-/// log keeps behind a snapshot.
+/// After this many entries without a checkpoint, applying waits for one. It must be less than the number of entries
+/// that the log retains after a snapshot.
 const MAX_UNSAVED: u64 = 500;
 
 /// The parts of this server that entries change.
@@ -51,10 +51,9 @@ pub(crate) struct StateMachine {
     pub(crate) turns: Arc<MemberTurns>,
     pub(crate) leader_append: Arc<LeaderAppend>,
     pub(crate) committed: CommittedEntries,
-    /// Held while an entry is made and written down, and while a repository is compared with what was
-    /// written down.
+    /// Held while an entry is applied, and while a repository is compared with the state.
     pub(crate) apply_lock: Arc<Mutex<()>>,
-    /// Whether there is a snapshot to be told of.
+    /// Whether to report a snapshot to openraft.
     pub(crate) has_snapshot: bool,
 }
 
@@ -81,25 +80,25 @@ impl StateMachine {
         }
     }
 
-    /// Makes checkpoints for as long as the server runs.
     pub(crate) async fn checkpoint_loop(self) {
         loop {
             self.state.advanced().await;
             sleep(DELAY.get()).await;
             if let Err(error) = self.checkpoint().await {
                 tracing::error!(
-                    "the disk does not take what has been changed: {error}; this server ends with the next change, and applies everything again from its log when it is started",
+                    "checkpoint failed: {error}; check the disk; this server will exit on the next change \
+                     and replay its log when it restarts",
                 );
                 return;
             }
         }
     }
 
-    /// Syncs the repositories, and writes down that all entries so far have been applied to them.
+    /// Syncs the repositories, and records that all entries so far have been applied to them.
     ///
     /// # Errors
-    /// If the disk fails, at this or an earlier checkpoint. The server must be restarted then: what was
-    /// written may be lost, though it can still be read.
+    /// If this or an earlier sync failed. The server must then be restarted: written data may be lost even though it
+    /// is still readable.
     pub(crate) async fn checkpoint(&self) -> io::Result<()> {
         let (state, store) = (self.state.clone(), self.store.clone());
         let saved = move || state.save(|| store.sync().map_err(io::Error::other));
@@ -116,7 +115,7 @@ impl StateMachine {
         Snapshot { meta, snapshot: Box::new(SnapshotManifest { version: SNAPSHOT_VERSION, state }) }
     }
 
-    /// Brings this server to where a snapshot is. Its objects are here already. Blocks.
+    /// Installs a snapshot whose objects have already been fetched. Blocks.
     fn install(&self, meta: SnapshotMeta<u64, MemberInfo>, state: State) -> io::Result<()> {
         for SubclusterState { name, refs, overrides } in &state.subcluster_states() {
             let restored = repair::restore(&self.store, name, refs, overrides).or_else(|_| {
@@ -125,7 +124,7 @@ impl StateMachine {
             });
             restored.map_err(io::Error::other)?;
         }
-        // Those that were deleted since this server last followed the log.
+        // These were deleted while this server was behind.
         for name in self.state.now().subcluster_names().filter(|it| !state.has_subcluster(it)) {
             self.store.remove(name).map_err(io::Error::other)?;
         }
@@ -154,8 +153,8 @@ impl RaftStateMachine<Types> for StateMachine {
             let _lock = self.apply_lock.lock().await;
             let mut state = (*self.state.now()).clone();
             state.applied = Some(log_id);
-            // Earlier entries cannot be applied again without the repository, and this one must not find
-            // a later subcluster of the same name. So no others are applied again together with it.
+            // Earlier entries cannot be replayed without the repository, and a replayed deletion must not hit a later
+            // subcluster of the same name. So a deletion gets a checkpoint before and after it.
             let mut removes = false;
             let mut result = CommandResult::Applied(Vec::new());
             match payload {
@@ -175,7 +174,7 @@ impl RaftStateMachine<Types> for StateMachine {
                     }
                 }
             }
-            // What this host could not do, and nobody else will, must not be done after a restart.
+            // An abandoned command must not take effect when the log is replayed.
             let has_failed = result == CommandResult::Failed;
             let changes_accounts = self.state.advance(state).map_err(write_error)?;
             self.committed.note_applied(log_id.index);
@@ -190,7 +189,7 @@ impl RaftStateMachine<Types> for StateMachine {
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
-        // Now, and not when it is built: then more entries may have been applied.
+        // Capture it now, because more entries may be applied before the builder runs.
         self.has_snapshot = true;
         SnapshotBuilder(self.snapshot())
     }
@@ -218,7 +217,7 @@ impl RaftStateMachine<Types> for StateMachine {
     }
 }
 
-/// A snapshot that has been taken.
+/// Holds a snapshot that has already been captured.
 pub(crate) struct SnapshotBuilder(Snapshot<Types>);
 
 impl RaftSnapshotBuilder<Types> for SnapshotBuilder {

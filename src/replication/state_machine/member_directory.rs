@@ -1,5 +1,5 @@
-//! Whom this member can ask: the members by its own log, or those that others have told it of while its
-//! log does not say, or no longer says, who they are.
+//! The members that this server can contact: those in its log or, while its log is empty or outdated, those that other
+//! members have reported.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -7,17 +7,17 @@ use std::time::Instant;
 use super::state_store::StateStore;
 use crate::raft::{LogId, MemberInfo, Membership};
 
-/// Members that this server has been told of.
+/// A member list received from other members.
 #[derive(Debug, Default)]
 pub(super) struct AnnouncedMembers {
     members: Vec<MemberInfo>,
-    /// For a member: until when they count, and the newest membership in its own log, with which they
-    /// count. A server that is not a member yet believes whoever has told it last.
+    /// On a member: when the list expires, and the local membership for which it is valid. A server that is not a
+    /// member yet trusts the latest list indefinitely.
     until: Option<(Instant, Option<LogId>)>,
 }
 
 impl StateStore {
-    /// All members that can be asked for something, as far as this server knows.
+    /// All members that this server can contact.
     pub(crate) fn members(&self) -> Vec<MemberInfo> {
         let state = self.now.load();
         let mut known: Vec<MemberInfo> =
@@ -30,14 +30,12 @@ impl StateStore {
         known
     }
 
-    /// Takes up who the members are, told by one of them to this server, which is not a member yet: any of
-    /// them may lead by now and send it the log.
+    /// Stores a member list while this server is joining. Any of these members may be the leader and send it the log.
     pub(crate) fn learn_members(&self, members: Vec<MemberInfo>) {
         self.announced.store(Arc::new(AnnouncedMembers { members, until: None }));
     }
 
-    /// Takes up who the members are, told by members to this one. It counts until `end`, and while `newest`
-    /// is the newest membership in this member's log.
+    /// Stores a member list that is valid until `end`, and only while `newest` is the newest local membership.
     pub(crate) fn learn_members_until(
         &self,
         end: Instant,
@@ -48,8 +46,7 @@ impl StateStore {
         self.announced.store(Arc::new(AnnouncedMembers { members, until }));
     }
 
-    /// The member with this key of which this server was told, while `newest` is the newest membership in
-    /// its log.
+    /// Looks up a key in the received member list, if that is still valid for the local membership `newest`.
     pub(crate) fn learned_member(&self, key: &str, newest: &Membership) -> Option<MemberInfo> {
         let announced = self.announced.load();
         let counts = match announced.until {
@@ -59,7 +56,7 @@ impl StateStore {
         announced.members.iter().find(|member| counts && member.key == key).cloned()
     }
 
-    /// Whether this server is a member, as far as it has applied the log.
+    /// Whether this server is in the applied membership.
     pub(crate) fn is_member(&self) -> bool {
         is_in(self.id, &self.now.load().membership)
     }

@@ -1,9 +1,8 @@
-//! What the entries of the log do on this member.
+//! Applies log entries on this member.
 //!
-//! [`StateMachine`] is what openraft calls (`machine`): it applies entries in the order of the log, makes checkpoints,
-//! and builds and installs snapshots. `ecconfigd_state` decides what comes of a command; `apply` and `packs` carry
-//! out its effects in the repositories. [`StateStore`] keeps the state in memory, and writes the rows that entries
-//! change to the log's database.
+//! [`StateMachine`] implements openraft's interface (`machine`): it applies entries in order, writes checkpoints, and
+//! builds and installs snapshots. `ecconfigd_state` decides the outcome of a command, and `apply` and `packs` perform
+//! its effects in the repositories. [`StateStore`] holds the state in memory and writes changed rows to the database.
 
 pub(super) mod apply;
 pub(super) mod machine;

@@ -1,5 +1,5 @@
-//! The packs of an entry. A large one must be here before the entry is applied. If several commits to a subcluster
-//! wait to be applied, its repository gets one file for all their small packs; their references still move one by one.
+//! The packs of an entry. A large pack must be fetched before its entry is applied. If several commits to a subcluster
+//! are waiting, their small packs are written as one file, but their references still move one at a time.
 
 use std::time::Duration;
 
@@ -13,13 +13,12 @@ use tokio::time::sleep;
 use super::machine::StateMachine;
 use crate::proposal::entry::Proposal;
 
-/// How soon the others are asked again.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// Maximum number of entries that are looked at for a batch.
+/// How many entries to look ahead for a batch.
 const MAX_ENTRIES: u64 = 64;
 
 impl StateMachine {
-    /// Waits until the pack of one of an entry's changes is here.
+    /// Waits until the pack of one of an entry's changes is available locally.
     pub(super) async fn fetch_pack(&self, proposal: &Proposal, change: &SubclusterChange) {
         let (Some(pack), None) = (change.pack(), proposal.inline_pack(change)) else { return };
         let mut is_logged = false;
@@ -30,7 +29,8 @@ impl StateMachine {
             if !std::mem::replace(&mut is_logged, true) {
                 tracing::warn!(
                     subcluster = change.subcluster,
-                    "no member that can be reached has the objects of the newest change of {}: it is made here as soon as one is back",
+                    "cannot apply the latest change to subcluster {}: no reachable member has its objects; \
+                     retrying; to see which members are down, run `ecconfigd members`",
                     change.subcluster,
                 );
             }
@@ -38,11 +38,11 @@ impl StateMachine {
         }
     }
 
-    /// Has the pack of a change fetched again if it is damaged: it would be published again after each repair.
+    /// Deletes a damaged pack so that it is fetched again. Otherwise it would be republished after every repair.
     pub(super) async fn discard_damaged_pack(&self, change: &SubclusterChange) {
         let Some(pack) = change.pack().map(str::to_owned) else { return };
         let inbox = self.inbox.clone();
-        // If this fails, so does the entry, which is logged and leads here again.
+        // If this fails, the entry fails too, which is logged and retried.
         let _ = task::spawn_blocking(move || inbox.remove_if_damaged(&pack)).await;
     }
 
@@ -57,19 +57,19 @@ impl StateMachine {
         task::spawn_blocking(has).await.unwrap_or(false)
     }
 
-    /// Publishes this pack, of the entry that is being applied, together with those that follow. Blocks.
+    /// Publishes the current entry's pack together with the packs of the following entries. Blocks.
     pub(super) fn publish_batch(&self, name: &str, pack: &str) {
         let Some(Ok(subcluster)) = self.store.get_if_open(name) else { return };
         if !subcluster.is_batched(pack)
             && let packs @ [_, _, ..] = &self.next_packs(name)[..]
         {
-            // Each entry meets an error again when it publishes its own pack.
+            // An error here occurs again when each entry publishes its own pack.
             let _ = subcluster.publish_batch(packs);
         }
     }
 
-    /// The packs of the next commits to a subcluster, without those that the log rejects. They end before any other
-    /// kind of entry: a later pack may need the objects of a large one, or be for a new repository of the same name.
+    /// The packs of the next commits to a subcluster, except rejected commits. The batch ends at any other kind of
+    /// entry, because a later pack may depend on a large pack, or belong to a new repository with the same name.
     fn next_packs(&self, name: &str) -> Vec<InlinePack> {
         let now = self.state.now();
         let (mut state, mut packs) = (State::clone(&now), Vec::new());

@@ -1,4 +1,4 @@
-//! The replicated state together with what openraft keeps beside it, and its snapshots.
+//! The replicated state with openraft's metadata, and its snapshots.
 
 use std::io;
 use std::ops::Deref;
@@ -9,12 +9,12 @@ use serde::{Deserialize, Serialize};
 use crate::log::{APPLIED, Database, Row};
 use crate::raft::{LogId, Membership};
 
-/// Table and key of the row that says who the members are.
+/// The table and key of the membership row.
 const MEMBERSHIP: (&str, &str) = ("state", "membership");
 /// The version of [`SnapshotManifest`].
 pub(crate) const SNAPSHOT_VERSION: u32 = 3;
 
-/// The state at one entry of the log.
+/// The state as of one log entry.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct AppliedState {
     /// The last entry that was applied.
@@ -24,8 +24,8 @@ pub(crate) struct AppliedState {
     pub(crate) state: State,
 }
 
-/// A snapshot as it is sent. openraft sends the members beside it, and the objects of the repositories are fetched
-/// before it is installed.
+/// A snapshot on the wire. openraft sends the membership separately, and the git objects are fetched before the
+/// snapshot is installed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SnapshotManifest {
     pub(crate) version: u32,
@@ -41,17 +41,17 @@ impl Deref for AppliedState {
 }
 
 impl From<State> for AppliedState {
-    /// The state with which a log begins.
+    /// The initial state of a log.
     fn from(state: State) -> Self {
         Self { state, ..Self::default() }
     }
 }
 
 impl AppliedState {
-    /// The state as it was written. Blocks.
+    /// Blocks.
     ///
     /// # Errors
-    /// If a row has another form than this program knows.
+    /// If this version cannot deserialize a row.
     pub(crate) fn load(database: &Database) -> io::Result<Self> {
         Ok(Self {
             applied: database.row(APPLIED)?.flatten(),
@@ -60,7 +60,7 @@ impl AppliedState {
         })
     }
 
-    /// The rows in which this state differs from the one before, from which it has been made.
+    /// The rows that differ from `before`, from which this state was derived.
     pub(super) fn take_changed(&mut self, before: &Self) -> io::Result<Vec<Row>> {
         let mut rows = vec![Row::new(APPLIED.0, APPLIED.1, Some(&self.applied))?];
         if self.membership != before.membership {

@@ -16,44 +16,42 @@ use super::state::AppliedState;
 use crate::log::{Database, Row, fact};
 use crate::raft::{LogId, MemberInfo, Types};
 
-/// The fact that holds the names in the original's password file.
+/// The metadata key for the names in the original's password file.
 const OLD_NAMES: &str = "old-names";
 
-/// The state, whom it is told to, and what belongs to this member alone.
+/// The replicated state, its watchers, and related state that is local to this member.
 pub(crate) struct StateStore {
     database: Arc<Database>,
     pub(super) now: ArcSwap<AppliedState>,
-    /// The number of this member.
+    /// This member's log ID.
     pub(super) id: u64,
     pub(super) announced: ArcSwap<AnnouncedMembers>,
     members_changed: watch::Sender<()>,
-    /// The index of the last entry that was in the log when this server was started.
     pub(crate) last_index_at_start: u64,
     stuck: AtomicBool,
     /// Rows that entries have changed since the last checkpoint.
     unsaved: Mutex<BTreeMap<(String, String), Row>>,
-    /// Held while rows are written: older ones must not come to the disk after newer ones.
+    /// Held while writing rows, so that older rows cannot overwrite newer ones.
     saving: Mutex<()>,
-    /// The index of the last entry whose effects are on the disk.
+    /// The index of the last entry whose effects are durable.
     saved_index: AtomicU64,
-    /// Whether the disk has failed to take what was written to the repositories.
+    /// Whether syncing the repositories has ever failed.
     unsyncable: AtomicBool,
     /// Notified when an entry has been applied.
     advanced: Notify,
     accounts_changed: watch::Sender<()>,
     node_keys_changed: watch::Sender<()>,
-    /// See [`ecconfigd_accounts::OfCluster`].
+    /// See [`ecconfigd_accounts::ClusterAccounts`].
     old_names: ArcSwap<BTreeSet<String>>,
-    /// Has an entry that could not be applied be retried at once.
+    /// Triggers an immediate retry of an entry that could not be applied.
     pub(crate) retry_now: Notify,
 }
 
 impl StateStore {
-    /// Reads the state. `announced` are the members of which this server was told when it was admitted.
-    /// Blocks.
+    /// Loads the state. `announced` is the member list that this server received on admission. Blocks.
     ///
     /// # Errors
-    /// If the database holds something that this program cannot read.
+    /// If this version cannot deserialize the database's content.
     pub(crate) fn open(
         database: Arc<Database>,
         id: u64,
@@ -93,23 +91,21 @@ impl StateStore {
         }
     }
 
-    /// The store as it is after a restart that has found this state, and a log up to this index.
+    /// Simulates a restart that finds this state and a log up to this index.
     #[cfg(test)]
     pub(crate) fn restarted(&self, state: Arc<AppliedState>, last_index_at_start: u64) -> Self {
         Self::with(self.database.clone(), self.id, state, last_index_at_start)
     }
 
-    /// The newest state.
     pub(crate) fn now(&self) -> Arc<AppliedState> {
         self.now.load_full()
     }
 
-    /// Replaces the state by what an entry has made of it. Returns whether accounts have changed. The rows
-    /// that the entry has changed are written by the next [`Self::save`]: a server that is killed before
-    /// applies the entry again, which changes nothing.
+    /// Publishes the state after an entry. Returns whether accounts have changed. The next [`Self::save`] writes the
+    /// changed rows; after a crash before that, the entry is replayed.
     ///
     /// # Errors
-    /// If a row has no form in JSON.
+    /// If a row cannot be serialized.
     pub(super) fn advance(&self, mut state: AppliedState) -> io::Result<bool> {
         let before = self.now();
         let rows = state.take_changed(&before)?;
@@ -119,7 +115,7 @@ impl StateStore {
         let changes_members = changes(State::ADMISSIONS) || state.membership != before.membership;
         let mut unsaved = self.unsaved.lock();
         unsaved.extend(rows.into_iter().map(|row| ((row.table.clone(), row.key.clone()), row)));
-        self.show(state, changes_accounts, changes_members);
+        self.publish(state, changes_accounts, changes_members);
         drop(unsaved);
         if changes_node_keys {
             self.node_keys_changed.send_replace(());
@@ -133,18 +129,16 @@ impl StateStore {
         self.advanced.notified().await;
     }
 
-    /// The number of entries that a restart would have to apply again.
+    /// The number of entries that a restart would replay.
     pub(super) fn unsaved_entries(&self) -> u64 {
         let applied = self.now.load().applied.map_or(0, |id| id.index);
         applied.saturating_sub(self.saved_index.load(Ordering::Relaxed))
     }
 
-    /// Writes the rows that entries have changed, after `sync` has brought the effects of these entries
-    /// beside the state to the disk. Blocks.
+    /// Calls `sync` to make the effects of the applied entries durable, and then writes the changed rows. Blocks.
     ///
     /// # Errors
-    /// If `sync` fails, now or at an earlier call: a second attempt would succeed although something is
-    /// lost (fsync(2)).
+    /// If `sync` fails, or has failed before: a second attempt would succeed even though data was lost (fsync(2)).
     pub(super) fn save(&self, sync: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
         let _one_at_a_time = self.saving.lock();
         self.must_be_synced()?;
@@ -162,15 +156,16 @@ impl StateStore {
         Ok(())
     }
 
-    /// Fails if the disk has failed to take what was written to the repositories.
     pub(super) fn must_be_synced(&self) -> io::Result<()> {
         match self.unsyncable.load(Ordering::Relaxed) {
             false => Ok(()),
-            true => Err(io::Error::other("the disk has lost what was written to a repository")),
+            true => Err(io::Error::other(
+                "an earlier fsync of a repository failed, so written data may be lost",
+            )),
         }
     }
 
-    /// Makes sure that the log has room for another entry. Blocks.
+    /// Ensures that the log has disk space for another entry. Blocks.
     ///
     /// # Errors
     /// If the disk is full.
@@ -178,33 +173,32 @@ impl StateStore {
         self.database.reserve_space()
     }
 
-    /// Whether the disk has room for another change. Blocks.
+    /// Whether the disk has space for another change. Blocks.
     pub(crate) fn has_space(&self) -> bool {
         self.database.has_space()
     }
 
-    /// Replaces the state by one that is not made from it, such as that of a snapshot, and writes all of it.
-    /// Blocks.
+    /// Replaces the state with an unrelated one, such as a snapshot's, and writes all of it. Blocks.
     ///
     /// # Errors
-    /// If a row has no form in JSON.
+    /// If a row cannot be serialized.
     pub(crate) fn put(&self, mut state: AppliedState) -> io::Result<()> {
         let _one_at_a_time = self.saving.lock();
         let before = self.now();
         state.state.supersede(before.state.clone());
-        // What entries have changed before is replaced, too.
+        // The unsaved rows are superseded too.
         self.unsaved.lock().clear();
         self.database.put(&state.take_changed(&before)?);
         self.saved_index.store(state.applied.map_or(0, |id| id.index), Ordering::Relaxed);
         let changes_accounts = state.accounts != before.accounts;
         let changes_members =
             state.membership != before.membership || state.admissions != before.admissions;
-        self.show(state, changes_accounts, changes_members);
+        self.publish(state, changes_accounts, changes_members);
         self.node_keys_changed.send_replace(());
         Ok(())
     }
 
-    fn show(&self, state: AppliedState, changes_accounts: bool, changes_members: bool) {
+    fn publish(&self, state: AppliedState, changes_accounts: bool, changes_members: bool) {
         self.now.store(Arc::new(state));
         if changes_accounts {
             self.accounts_changed.send_replace(());
@@ -214,42 +208,38 @@ impl StateStore {
         }
     }
 
-    /// Returns why the log cannot be used before the server is started again, once that is so.
+    /// Waits for a failure of the log that only a restart can repair, and returns its cause.
     pub(crate) async fn log_failed(&self) -> String {
         self.database.failed().await
     }
 
-    /// Tells those who watch that the members, or those who were admitted, have changed.
     pub(crate) fn notify_members_changed(&self) {
         self.members_changed.send_replace(());
     }
 
-    /// Notified when the members, or those who were admitted, have changed.
+    /// Notified when the membership or the admissions change.
     pub(crate) fn members_changed(&self) -> watch::Receiver<()> {
         self.members_changed.subscribe()
     }
 
-    /// Notified when accounts have changed.
     pub(crate) fn watch_accounts(&self) -> watch::Receiver<()> {
         self.accounts_changed.subscribe()
     }
 
-    /// Notified when keys of nodes have changed.
     pub(crate) fn watch_node_keys(&self) -> watch::Receiver<()> {
         self.node_keys_changed.subscribe()
     }
 
-    /// See [`ecconfigd_accounts::OfCluster`].
+    /// See [`ecconfigd_accounts::ClusterAccounts`].
     pub(crate) fn old_names(&self) -> BTreeSet<String> {
         (**self.old_names.load()).clone()
     }
 
-    /// Records the names that were in the original's password file when this server became a member
-    /// (`in_file` counts the first time only), without those that have been accounts of the cluster since.
-    /// Blocks.
+    /// Records the names that were in the original's password file when this server became a member, minus any that
+    /// have been cluster accounts since. `in_file` is used only the first time. Blocks.
     ///
     /// # Errors
-    /// If the database holds something that this program cannot read.
+    /// If the stored names cannot be deserialized.
     pub(crate) fn store_old_names(&self, in_file: BTreeSet<String>) -> io::Result<()> {
         let known: Option<BTreeSet<String>> = self.database.get(OLD_NAMES)?;
         let mut names = known.clone().unwrap_or(in_file);
@@ -261,8 +251,7 @@ impl StateStore {
         Ok(())
     }
 
-    /// The entries of the log that have not been applied here. Those at its end may never be committed.
-    /// Blocks.
+    /// The log entries that have not been applied here. The last ones may never be committed. Blocks.
     ///
     /// # Errors
     /// `InvalidData` if an entry is damaged.
@@ -271,13 +260,12 @@ impl StateStore {
         self.database.entries(applied + 1..)
     }
 
-    /// Whether an entry may have been applied before this server was started, although the state does not
-    /// say so.
+    /// Whether an entry may have been applied before the restart without being checkpointed.
     pub(super) fn may_be_applied(&self, entry: &LogId) -> bool {
         entry.index <= self.last_index_at_start
     }
 
-    /// Whether an entry cannot be applied, for a reason of this host's.
+    /// Whether an entry cannot be applied because of a local problem.
     pub(crate) fn is_stuck(&self) -> bool {
         self.stuck.load(Ordering::Relaxed)
     }
@@ -320,7 +308,7 @@ mod tests {
         Command::ChangeAccount(AccountChange { name: name.into(), from, account })
     }
 
-    /// Entries that change each table, some of them back.
+    /// Commands that change each table and undo some of the changes.
     fn commands() -> Vec<Command> {
         let admitted = |key: &str| Command::AdmitMember { name: "m2".into(), key: key.into() };
         vec![
@@ -371,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn after_each_checkpoint_the_disk_has_the_state_that_memory_has() {
+    fn checkpoint_writes_the_in_memory_state() {
         let dir = tempfile::tempdir().unwrap();
         let database = Arc::new(Database::open(&dir.path().join("log")).unwrap());
         let store = StateStore::open(database.clone(), 1, Vec::new()).unwrap();
@@ -386,20 +374,20 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_that_comes_during_a_checkpoint_is_what_the_disk_has_in_the_end() {
+    fn snapshot_installed_during_a_checkpoint_wins() {
         let dir = tempfile::tempdir().unwrap();
         let database = Arc::new(Database::open(&dir.path().join("log")).unwrap());
         let store = Arc::new(StateStore::open(database.clone(), 1, Vec::new()).unwrap());
         commands().iter().for_each(|command| advance(&store, command));
-        let (other, (tell, installed)) = (store.clone(), std::sync::mpsc::channel());
+        let (other, (sender, installed)) = (store.clone(), std::sync::mpsc::channel());
         let install = move || {
             other.put(AppliedState::default()).unwrap();
-            let _ = tell.send(());
+            let _ = sender.send(());
         };
         let mut installing = None;
         let sync = || {
             installing = Some(std::thread::spawn(install));
-            // It must wait for the checkpoint, so nothing comes.
+            // The installation must wait for the checkpoint, so this times out.
             let _ = installed.recv_timeout(std::time::Duration::from_millis(200));
             Ok(())
         };
@@ -409,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_that_replaces_another_leaves_nothing_of_it() {
+    fn replacing_the_state_leaves_no_old_rows() {
         let dir = tempfile::tempdir().unwrap();
         let database = Arc::new(Database::open(&dir.path().join("log")).unwrap());
         let store = StateStore::open(database.clone(), 1, Vec::new()).unwrap();
@@ -426,7 +414,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_writes_the_rows_that_it_changes_and_no_others() {
+    fn entry_writes_only_the_rows_that_it_changes() {
         let dir = tempfile::tempdir().unwrap();
         let database = Arc::new(Database::open(&dir.path().join("log")).unwrap());
         let store = StateStore::open(database, 1, Vec::new()).unwrap();

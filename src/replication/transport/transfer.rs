@@ -1,4 +1,4 @@
-//! The answering side of transfers: packs and objects of repositories.
+//! The server side of pack and object transfers.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -14,16 +14,14 @@ use super::body;
 use super::server::{ErrorResponse, unavailable};
 use super::wire::{MemberBody, MissingObjects};
 
-/// Stores a pack of a change that is about to be proposed. When the member gets the answer, the pack is
-/// on this disk.
+/// Stores the pack of a change that is about to be proposed. The pack is on disk before the response is sent.
 pub async fn receive_pack(
     inbox: &Arc<Inbox>,
     spool_dir: &Path,
     pack: &str,
     request: Request<Incoming>,
 ) -> Result<Response<MemberBody>, ErrorResponse> {
-    let bad =
-        || (StatusCode::BAD_REQUEST, "the request does not say how much was pushed".to_owned());
+    let bad = || (StatusCode::BAD_REQUEST, "the request has no object count or length".to_owned());
     let query = request.uri().query().unwrap_or_default();
     let number = |name: &str| {
         let mut pairs = query.split('&').filter_map(|pair| pair.split_once('='));
@@ -36,14 +34,13 @@ pub async fn receive_pack(
     let work = move |input: &mut dyn io::BufRead| inbox.receive(&pushed, input);
     let emptied = body::spool_and_read(request.into_body(), spool_dir, work).await;
     let emptied = emptied.map_err(unavailable)?;
-    // Removing the emptied directory takes a while, for which the member need not wait.
+    // Removing the empty directory is slow, and the member need not wait for it.
     task::spawn_blocking(|| drop(emptied));
     Ok(Response::new(body::empty()))
 }
 
-/// Sends a stored pack.
 pub fn send_pack(inbox: &Inbox, pack: &str) -> Result<Response<MemberBody>, ErrorResponse> {
-    let missing = || (StatusCode::NOT_FOUND, format!("there is no pack {pack}"));
+    let missing = || (StatusCode::NOT_FOUND, format!("pack {pack} does not exist"));
     let (pushed, file) = inbox.open_pack(pack).ok_or_else(missing)?;
     let mut response = Response::new(body::file(file));
     response.headers_mut().insert("objects", pushed.objects.into());
@@ -51,7 +48,7 @@ pub fn send_pack(inbox: &Inbox, pack: &str) -> Result<Response<MemberBody>, Erro
     Ok(response)
 }
 
-/// Sends the objects of a repository that a member lacks.
+/// Sends the objects that a member is missing.
 pub async fn send_objects(
     store: &Store,
     spool_dir: &Path,

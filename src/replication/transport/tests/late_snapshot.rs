@@ -1,4 +1,4 @@
-//! Tests with a snapshot that comes after this member has moved on: it sets no reader back.
+//! A snapshot that arrives after this member has moved on must not roll readers back.
 
 use std::fs;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::tests::openraft_suite::Builder;
 use crate::transport::snapshot;
 use crate::transport::wire::SnapshotSent;
 
-/// Makes the subcluster `default`, without any reference.
+/// Creates the subcluster `default` without any references.
 fn create_default(store: &Store) {
     let none = RefTransaction::default();
     let author = Author { who: "admin".into(), from: "localhost".into(), when: 0 };
@@ -42,7 +42,7 @@ fn boot(store: &Store) -> Id {
 }
 
 #[test]
-fn a_snapshot_of_a_deposed_leader_is_refused_before_anything_is_fetched() {
+fn snapshot_from_a_deposed_leader_is_rejected_before_fetching() {
     let dir = tempfile::tempdir().unwrap();
     let layout = Layout::new(dir.path());
     fs::create_dir_all(layout.repositories()).unwrap();
@@ -69,7 +69,7 @@ fn a_snapshot_of_a_deposed_leader_is_refused_before_anything_is_fetched() {
         bootstrap::initialize(&member).await.unwrap();
         let mut builder = member.machine.clone().get_snapshot_builder().await;
         let Snapshot { meta, snapshot } = builder.build_snapshot().await.unwrap();
-        // The log has led further since, and the repository has been damaged.
+        // The log has advanced since, and the repository has been damaged.
         set_boot(&store, second);
         repair::take_offline(&store, "default").unwrap();
         let vote = Vote::new_committed(0, member.id);

@@ -1,4 +1,4 @@
-//! Members that answer late.
+//! Delayed responses and snapshots.
 
 mod late_answers;
 mod late_snapshot;
