@@ -1,4 +1,4 @@
-//! The log of this member and the state that its entries have led to, on disk.
+//! Durable storage for this member's log and state.
 
 use std::ops::{Bound, RangeBounds};
 use std::path::{Path, PathBuf};
@@ -20,32 +20,31 @@ use super::tables::{self, FACTS, Row};
 use super::{checksum, last_entry, open, replay};
 use crate::raft::LogId;
 
-/// The fact that says what this member is.
+/// The metadata key of this member's identity.
 pub(crate) const IDENTITY: &str = "identity";
-/// The fact that says for whom this member has voted.
+/// The metadata key of this member's vote.
 pub(super) const VOTE: &str = "vote";
-/// The facts without which this would be another member: they are in every record of the journal.
+/// The metadata that defines this member. Every WAL record repeats it.
 pub(super) const MEMBER_FACTS: [&str; 2] = [IDENTITY, VOTE];
-/// How long to wait before a write that the disk has refused is retried.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// One redb file, and the journal beside it. A write is on the disk in both when it returns. A write
-/// that the disk refuses is retried until it succeeds: openraft would never go on after a failure, and
-/// a full disk has room again some time. All functions block.
+/// A redb file and its write-ahead log (WAL). A write is durable in both when it returns. A failed write is retried
+/// until it succeeds, because openraft never recovers from a storage error and a full disk is eventually cleaned up.
+/// All methods block.
 pub(crate) struct Database {
     path: PathBuf,
-    /// None while the file could not be opened again after a failure.
+    /// `None` while the file cannot be reopened after a failure.
     open: RwLock<Option<redb::Database>>,
     /// Held during a write.
     writer: Mutex<LogWriter>,
-    /// The number of the last write that is on the disk.
+    /// The sequence number of the last durable write.
     written: AtomicU64,
     reserve: Arc<SpaceReserve>,
-    /// Why this log cannot be used before the server is started again.
+    /// The cause of a failure that only a restart can repair.
     failure: watch::Sender<Option<String>>,
 }
 
-/// What the next write follows.
+/// The state that the next write continues from.
 struct LogWriter {
     journal: Journal,
     number: u64,
@@ -53,27 +52,26 @@ struct LogWriter {
     member_facts: Vec<NamedValue>,
 }
 
-/// A value that belongs to the log itself, to be written.
+/// Creates a row of the log's own metadata.
 ///
 /// # Errors
-/// If the value has no form in JSON.
+/// If the value cannot be serialized.
 pub(crate) fn fact(name: &str, value: &impl Serialize) -> io::Result<Row> {
     Row::new(FACTS, name, Some(value))
 }
 
-/// What a write does to the entries.
+/// How a write changes the entries.
 #[derive(Clone, Copy)]
 pub(super) enum LogChange<'a> {
-    /// Nothing.
     None,
-    /// Appends entries: indexes, and entries in JSON.
+    /// Appends entries, given as index and JSON.
     Append(&'a [(u64, Vec<u8>)]),
-    /// Removes the entries from the first index to the second, both included.
+    /// Removes an inclusive range of indexes.
     Remove(u64, u64),
 }
 
 impl Database {
-    /// Opens the file or makes it.
+    /// Opens or creates the file.
     ///
     /// # Errors
     /// `InvalidData` if the file is damaged.
@@ -81,7 +79,7 @@ impl Database {
         open::open(path)
     }
 
-    /// A database from a file that has been opened and what its journal holds.
+    /// Wraps an open redb file. `found` is the content of its WAL.
     pub(super) fn new(
         path: &Path,
         open: redb::Database,
@@ -96,7 +94,7 @@ impl Database {
         let number = found.records.last().map_or(0, |record| record.number).max(number);
         let last = last_entry::of_database(&open).map_err(io::Error::other)?;
         let reserve = Arc::new(SpaceReserve::beside(path));
-        // A log that exists already goes on with the room that it has.
+        // An existing log can continue with the space that it already has.
         let _ = reserve.fill();
         let journal = Journal::start(path, found, reserve.clone())?;
         let this = Self {
@@ -107,12 +105,12 @@ impl Database {
             reserve,
             failure: watch::Sender::default(),
         };
-        // From the start the journal has a record that says how far this member has come.
+        // Ensure that the WAL always has a record of this member's position.
         this.put(&[]);
         Ok(this)
     }
 
-    /// Makes sure that there is room for what is accepted next.
+    /// Ensures that disk space is reserved for the next change.
     ///
     /// # Errors
     /// If the disk is full.
@@ -120,7 +118,7 @@ impl Database {
         self.reserve.fill()
     }
 
-    /// Whether the disk has room for what is accepted next. A reserve that was given up is filled again.
+    /// Whether the disk has space for the next change. Refills a released reserve.
     pub(crate) fn has_space(&self) -> bool {
         self.reserve.fill().is_ok() && self.reserve.has_room_beside()
     }
@@ -130,10 +128,10 @@ impl Database {
         &self.path
     }
 
-    /// The value of a fact.
+    /// Reads a metadata value.
     ///
     /// # Errors
-    /// If the value has another form than `T`.
+    /// If the value cannot be deserialized as `T`.
     pub(crate) fn get<T: DeserializeOwned>(&self, name: &str) -> io::Result<Option<T>> {
         self.row((FACTS, name))
     }
@@ -141,7 +139,7 @@ impl Database {
     /// The value of the row with this table and key.
     ///
     /// # Errors
-    /// If the value has another form than `T`.
+    /// If the value cannot be deserialized as `T`.
     pub(crate) fn row<T: DeserializeOwned>(
         &self,
         (table, key): (&str, &str),
@@ -160,8 +158,8 @@ impl Database {
         self.write(LogChange::None, rows, Box::new(|| ()));
     }
 
-    /// Appends entries: indexes, and entries in JSON. `on_durable` is called as soon as the journal has
-    /// them, which is enough to find them again after a loss of power.
+    /// Appends entries, given as index and JSON. `on_durable` is called as soon as they are in the WAL, which is
+    /// enough to survive a power failure.
     pub(super) fn append(
         &self,
         entries: &[(u64, Vec<u8>)],
@@ -205,7 +203,7 @@ impl Database {
         self.retry(tables::last).map(|(_, entry)| self.parse(&entry)).transpose()
     }
 
-    /// Returns when the file has what is known to be durable: the journal may have had it first.
+    /// Waits until the redb file has every durable entry. The WAL may have received it first.
     fn finish_write(&self) {
         drop(self.writer.lock());
     }
@@ -214,7 +212,7 @@ impl Database {
         let read = checksum::check(entry).and_then(|()| Ok(serde_json::from_slice(entry)?));
         read.map_err(|error| {
             let path = self.path.display();
-            io::Error::new(error.kind(), format!("the cluster's log in {path} is damaged: {error}"))
+            io::Error::new(error.kind(), format!("replication log {path} is damaged: {error}"))
         })
     }
 
@@ -233,17 +231,17 @@ impl Database {
         self.write(LogChange::Remove(from, to), rows, Box::new(|| ()));
     }
 
-    /// Returns why this log cannot be used before the server is started again, once that is so.
+    /// Waits for a failure that only a restart can repair, and returns its cause.
     pub(crate) async fn failed(&self) -> String {
         let mut failure = self.failure.subscribe();
         match failure.wait_for(Option::is_some).await {
             Ok(cause) => cause.clone().unwrap_or_default(),
-            // The sender lives as long as this.
+            // The sender lives as long as `self`.
             Err(_) => std::future::pending().await,
         }
     }
 
-    /// Says that this log cannot be used before the server is started again. The first cause counts.
+    /// Reports a failure that only a restart can repair. The first cause is kept.
     pub(super) fn fail(&self, cause: String) {
         self.failure.send_if_modified(|failure| {
             let is_first = failure.is_none();
@@ -268,7 +266,8 @@ impl Database {
             }
             if !std::mem::replace(&mut is_logged, true) {
                 tracing::error!(
-                    "the cluster's log in {} cannot be used, and this server takes no part until it can: {error}; is the disk full?",
+                    "cannot access replication log {}: {error}; this server cannot take part in the cluster \
+                     until this is fixed; retrying; check whether the disk is full",
                     self.path.display(),
                 );
             }
@@ -277,14 +276,14 @@ impl Database {
         }
     }
 
-    /// Opens the file again: after a failure redb refuses all work on the open one. What damage has taken
-    /// from it only a start can bring back, from the journal or from the other members.
+    /// Reopens the file, because redb rejects all operations after a failure. Data lost to damage can only be
+    /// recovered by a restart, from the WAL or from other members.
     fn reopen(&self) {
         let mut open = self.open.write();
         *open = None;
         let reopen = || open::reopen(&self.path, self.written.load(Ordering::Relaxed));
         let mut reopened = reopen();
-        // Opening writes too, and the check for free space may just have filled the reserve again.
+        // Opening also writes, and the check for free space may have just refilled the reserve.
         if reopened.as_ref().is_err_and(is_disk_full) && self.reserve.release() {
             reopened = reopen();
         }
@@ -303,7 +302,7 @@ pub(super) fn is_disk_full(error: &Error) -> bool {
 }
 
 impl LogWriter {
-    /// Hands a write to the journal, and returns its number.
+    /// Queues a write in the WAL, and returns its sequence number.
     fn begin(&mut self, change: LogChange<'_>, rows: &[Row], on_durable: OnDurable) -> u64 {
         self.number += 1;
         self.last = self.last.max(last_entry::of_write(change, rows));
@@ -324,19 +323,19 @@ mod tests {
     use super::*;
 
     impl Database {
-        /// Nobody else writes while what this returns is there.
+        /// Blocks all writes while the returned guard exists.
         pub(crate) fn keep_from_writing(&self) -> impl Drop {
             self.writer.lock()
         }
 
-        /// Has whoever writes next panic, as after a panic of the journal's thread.
+        /// Makes the next write panic, as it would after a panic of the WAL thread.
         pub(crate) fn end_journal(&self) {
             self.writer.lock().journal = Journal::ended();
         }
     }
 
     #[test]
-    fn an_entry_that_has_changed_is_never_read() {
+    fn corrupt_entry_is_never_returned() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
         let database = Database::open(&path).unwrap();
@@ -355,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_are_replaced_and_removed_one_by_one() {
+    fn rows_are_replaced_and_removed_individually() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
         let row = |key, value: Option<u8>| Row::new("some", key, value.as_ref()).unwrap();
@@ -372,7 +371,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_log_that_is_damaged_while_it_is_used_says_so() {
+    async fn damage_at_runtime_is_reported_as_a_failure() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
         let database = Database::open(&path).unwrap();
@@ -383,12 +382,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_log_that_cannot_be_opened_for_a_moment_has_not_failed() {
+    async fn temporarily_locked_file_is_not_a_failure() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
         let database = Database::open(&path).unwrap();
         *database.open.write() = None;
-        // Another process has it, such as one that makes a backup.
+        // Another process, such as a backup, has it open.
         let other = tables::open(&path).unwrap();
         database.reopen();
         assert!(database.failure.borrow().is_none());

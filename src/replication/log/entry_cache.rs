@@ -1,5 +1,4 @@
-//! The newest entries of the log, in memory: right after an entry has been written it is read again for
-//! each other member, and to be applied here.
+//! Caches the newest log entries. Each is read right after it is written: once per member, and once to apply it.
 
 use std::collections::VecDeque;
 use std::ops::{Bound, RangeBounds};
@@ -8,10 +7,9 @@ use openraft::Entry;
 
 use crate::raft::Types;
 
-/// Maximum number of cached entries.
 const MAX_CACHED_ENTRIES: usize = 256;
 
-/// Entries that follow each other without a gap, up to the last one of the log.
+/// A contiguous suffix of the log.
 #[derive(Default)]
 pub(super) struct EntryCache {
     entries: VecDeque<Entry<Types>>,
@@ -20,24 +18,23 @@ pub(super) struct EntryCache {
 }
 
 impl EntryCache {
-    /// Adds entries that have been appended to the log.
     pub(super) fn append(&mut self, entries: Vec<Entry<Types>>) {
         self.entries.extend(entries);
         let excess = self.entries.len().saturating_sub(MAX_CACHED_ENTRIES);
         self.entries.drain(..excess);
     }
 
-    /// Removes the entries from this index on, as the log has.
+    /// Removes the entries at and after this index.
     pub(super) fn truncate(&mut self, from: u64) {
         self.entries.retain(|entry| entry.log_id.index < from);
     }
 
-    /// Removes the entries up to this index, as the log has.
+    /// Removes the entries up to and including this index.
     pub(super) fn purge(&mut self, to: u64) {
         self.entries.retain(|entry| entry.log_id.index > to);
     }
 
-    /// The entries of a range; none if the cache lacks some of them.
+    /// The entries in a range; `None` unless all of them are cached.
     pub(super) fn get(&self, range: &impl RangeBounds<u64>) -> Option<Vec<Entry<Types>>> {
         let start = match range.start_bound() {
             Bound::Included(&start) => start,
@@ -70,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_here_as_a_whole_is_found_and_nothing_else() {
+    fn only_fully_cached_ranges_are_returned() {
         let mut recent = EntryCache::default();
         assert_eq!(get(&recent, 0..), None);
         recent.append(entries(10..13));
@@ -88,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn no_more_than_so_many_are_kept() {
+    fn cache_size_is_limited() {
         let mut recent = EntryCache::default();
         recent.append(entries(1..=1000));
         assert_eq!(recent.entries.len(), MAX_CACHED_ENTRIES);

@@ -1,4 +1,4 @@
-//! Telling a file from its copies.
+//! Distinguishes a file from its copies.
 
 use std::fs;
 use std::io;
@@ -8,17 +8,16 @@ use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 
-/// Inode and time of creation of a file, which a copy of it does not share.
+/// The inode and creation time of a file, which a copy does not share.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct FileIdentity {
     inode: u64,
-    /// None where the file system does not record it.
+    /// `None` if the file system does not record it.
     #[serde(rename = "made")]
     created: Option<SystemTime>,
 }
 
 impl FileIdentity {
-    /// The identity of the file at this path.
     pub(crate) fn of(path: &Path) -> io::Result<Self> {
         let file = fs::metadata(path)?;
         Ok(Self { inode: file.ino(), created: file.created().ok() })

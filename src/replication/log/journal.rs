@@ -1,8 +1,9 @@
-//! A journal of the newest writes to the log, in two plain files beside it. A write goes to the database
-//! and to one of these files at the same time. The journal is the quicker one: what it has is durable. The
-//! next write begins when both have this one, so what one of them loses the other has, and a damaged
-//! database is told from one whose last write was interrupted. When one file is full, the other is
-//! overwritten: all that it holds is in the database.
+//! The write-ahead log (WAL): the newest writes, in two plain files next to the database (`journal-1`, `journal-2`).
+//!
+//! A write goes to the database and the WAL in parallel, and is durable once the WAL, which is faster, has it. The next
+//! write starts only when both have finished. So either can restore what the other loses, and a damaged database can be
+//! distinguished from an interrupted last write. When one file is full, the other is overwritten, because the database
+//! already has all of its records.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
@@ -19,28 +20,25 @@ use super::journal_record::{Record, SECTOR};
 use super::space_reserve::SpaceReserve;
 use crate::raft::LogId;
 
-/// Bytes of each file from the start: a write within that length does not change the length, which would
-/// have to be written too.
+/// The preallocated size of each file. Writes within it do not change the file size, which would cost another write.
 const FILE_LENGTH: u64 = 256 << 10;
-/// How long to wait before a write that the disk has refused is retried.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// The paths of the two files, beside the log.
 pub(crate) fn paths(log: &Path) -> [PathBuf; 2] {
     [1, 2].map(|number| log.with_file_name(format!("journal-{number}")))
 }
 
-/// What the files hold when the log is opened.
+/// The content of the WAL at startup.
 #[derive(Default)]
 pub(crate) struct JournalContent {
-    /// The records that are intact, in the order in which they were written.
+    /// The intact records, in write order.
     pub(super) records: Vec<Record>,
-    /// Whether records are damaged or missing. One that was being written when the power failed does not
-    /// count, unless it was the first in its file.
+    /// Whether records are damaged or missing. A record torn by a power failure does not count, unless it was the
+    /// first in its file.
     pub(super) is_damaged: bool,
-    /// Whether all records were written to these files, and not to files of which these are copies.
+    /// Whether these are the original files rather than copies.
     pub(super) is_own: bool,
-    /// Where the next record belongs: the number of the file, and the offset in it.
+    /// The file index and offset for the next record.
     end: (usize, u64),
 }
 
@@ -48,13 +46,13 @@ impl JournalContent {
     /// Reads both files. Blocks.
     ///
     /// # Errors
-    /// If a file is there and cannot be read.
+    /// If a file exists but cannot be read.
     pub(crate) fn read(log: &Path) -> io::Result<Self> {
         let mut found = Self { is_own: true, ..Self::default() };
         let mut missing = 0;
         for (number, path) in paths(log).into_iter().enumerate() {
             match fs::read(&path) {
-                Ok(content) => found.take(number, &FileIdentity::of(&path)?, &content),
+                Ok(content) => found.scan_file(number, &FileIdentity::of(&path)?, &content),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => missing += 1,
                 Err(error) => return Err(error),
             }
@@ -65,7 +63,7 @@ impl JournalContent {
         Ok(found)
     }
 
-    fn take(&mut self, file: usize, identity: &FileIdentity, content: &[u8]) {
+    fn scan_file(&mut self, file: usize, identity: &FileIdentity, content: &[u8]) {
         let (mut first, mut at) = (None, 0);
         while at < content.len() {
             let Some((record, length)) = Record::read(&content[at..]) else {
@@ -85,30 +83,30 @@ impl JournalContent {
         self.is_damaged |= !begins || (content.len() as u64) < FILE_LENGTH;
     }
 
-    /// Whether there are records, and they are of the log beside which they lie.
+    /// Whether records exist and belong to the adjacent database.
     pub(crate) fn is_valid(&self) -> bool {
         self.is_own && !self.records.is_empty()
     }
 
-    /// The last entry that the log has ever had, as far as the records tell.
+    /// The last entry that the log has ever had, according to the records.
     pub(super) fn last(&self) -> Option<LogId> {
         self.records.iter().filter_map(|record| record.last).max()
     }
 }
 
-/// Called by the thread of the journal when a record is on the disk. Must not block.
+/// Called on the WAL thread when a record is durable. Must not block.
 pub(super) type OnDurable = Box<dyn FnOnce() + Send>;
 
-/// The thread that writes records.
+/// A handle to the thread that writes records.
 pub(super) struct Journal {
     queue: mpsc::Sender<(Record, OnDurable)>,
-    /// The numbers of the records that are on the disk.
+    /// The sequence numbers of durable records.
     done: mpsc::Receiver<u64>,
 }
 
 impl Journal {
-    /// Opens the files or makes them, and starts the thread that writes, which ends with what this returns.
-    /// The files are emptied unless all that was found in them is intact and of this log.
+    /// Opens or creates the files and starts the writer thread, which exits when the handle is dropped. The files are
+    /// truncated unless their content is intact and belongs to this log.
     pub(super) fn start(
         log: &Path,
         found: &JournalContent,
@@ -124,15 +122,15 @@ impl Journal {
         let (current, at) = if is_kept { found.end } else { (0, 0) };
         let mut files = JournalFiles { files, paths, identities, current, at, reserve };
         let (queue, records) = mpsc::channel::<(Record, OnDurable)>();
-        let (tell, done) = mpsc::channel();
-        thread::Builder::new().name("journal".into()).spawn(supervisor::finite_thread(
+        let (durable, done) = mpsc::channel();
+        thread::Builder::new().name("wal".into()).spawn(supervisor::finite_thread(
             "write-ahead log",
             move || {
                 for (record, on_durable) in records {
                     let number = record.number;
                     files.write(record);
                     on_durable();
-                    if tell.send(number).is_err() {
+                    if durable.send(number).is_err() {
                         return;
                     }
                 }
@@ -141,20 +139,20 @@ impl Journal {
         Ok(Self { queue, done })
     }
 
-    /// One whose thread has ended.
+    /// A handle whose thread has exited.
     #[cfg(test)]
     pub(super) fn ended() -> Self {
         Self { queue: mpsc::channel().0, done: mpsc::channel().1 }
     }
 
-    /// Has a record written while the caller does something else.
+    /// Queues a record without waiting for it to be written.
     pub(super) fn begin(&self, record: Record, on_durable: OnDurable) {
-        self.queue.send((record, on_durable)).expect("the thread is there for as long as this");
+        self.queue.send((record, on_durable)).expect("the WAL thread outlives its handle");
     }
 
-    /// Returns when the record of this number, which must have been begun, is on the disk.
+    /// Waits until the queued record with this sequence number is durable.
     pub(super) fn wait(&self, number: u64) {
-        while self.done.recv().expect("the thread is there for as long as this") != number {}
+        while self.done.recv().expect("the WAL thread outlives its handle") != number {}
     }
 }
 
@@ -171,12 +169,11 @@ fn open(path: &Path, is_kept: bool) -> io::Result<File> {
     Ok(file)
 }
 
-/// The files of a [`Journal`].
 struct JournalFiles {
     files: [File; 2],
     paths: [PathBuf; 2],
     identities: [FileIdentity; 2],
-    /// The number of the file that is written to.
+    /// The index of the active file.
     current: usize,
     /// The offset of the next record.
     at: u64,
@@ -197,7 +194,8 @@ impl JournalFiles {
             }
             if !std::mem::replace(&mut is_logged, true) {
                 tracing::error!(
-                    "{} cannot be written, and this server takes no part until it can: {error}; is the disk full?",
+                    "cannot write to write-ahead log {}: {error}; this server cannot take part in the \
+                     cluster until this is fixed; retrying; check whether the disk is full",
                     self.paths[self.current].display(),
                 );
             }

@@ -1,5 +1,5 @@
-//! One write to the log as the journal keeps it: in whole sectors and with a checksum, so that a record is
-//! found and known to be intact whatever has become of those before it.
+//! One WAL record. Records are sector-aligned and checksummed, so each can be found and verified even if earlier ones
+//! are damaged.
 
 use std::io;
 
@@ -11,42 +11,41 @@ use super::file_identity::FileIdentity;
 use super::tables::{FACTS, Row};
 use crate::raft::LogId;
 
-/// Bytes that a disk writes as a whole or not at all.
+/// The unit that a disk writes atomically, in bytes.
 pub(super) const SECTOR: usize = 512;
 /// The first bytes of a record.
 const MAGIC: &[u8; 8] = b"ecclog1\n";
-/// Bytes of the magic, the checksum, and the lengths of the head and of the whole record.
+/// The size of the magic, the checksum, the header length and the record length.
 const PREFIX: usize = 20;
 
-/// What a write has done, and what must be known of its member if all else is lost.
+/// One write, plus the metadata needed to identify this member if everything else is lost.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Record {
-    /// The number of the write, which the database has too.
+    /// The sequence number of the write, which the database also stores.
     pub(super) number: u64,
-    /// The identity of the journal file that the record was written to.
+    /// The identity of the WAL file that the record was written to.
     #[serde(rename = "place")]
     pub(super) file: FileIdentity,
     /// The last entry that this log has ever had.
     pub(super) last: Option<LogId>,
-    /// The first and the last index of the entries that the write has removed.
+    /// The inclusive range of indexes that the write removed.
     removed: Option<(u64, u64)>,
-    /// Index and length of the entries that the write has appended. Their content follows the head.
+    /// The index and length of each appended entry. Their content follows the header.
     entries: Vec<(u64, usize)>,
-    /// Name and length of the facts that were written. Their values follow.
+    /// The key and length of each metadata value written. The values follow the entries.
     facts: Vec<(String, usize)>,
-    /// Name and length of the facts without which this would be another member.
+    /// The key and length of each metadata value that defines this member.
     #[serde(rename = "standing")]
     member_facts: Vec<(String, usize)>,
-    /// Table, key and length of the other rows that were written; no length for those that were removed.
-    /// Programs before the state's tables pass over them. They may: the state goes on from the last entry
-    /// that it says it has applied, which is one of these rows.
+    /// The table, key and length of every other row written; no length for a deletion. Versions without state tables
+    /// skip these rows. That is safe, because the state resumes from its applied index, which is one of them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     rows: Vec<(String, String, Option<usize>)>,
     #[serde(skip)]
     content: Vec<u8>,
 }
 
-/// The name of a fact and its value in JSON.
+/// A metadata key and its JSON value.
 pub(super) type NamedValue = (String, Vec<u8>);
 
 impl Record {
@@ -82,8 +81,7 @@ impl Record {
         Self { number, file, last, removed, entries, facts, rows, member_facts, content }
     }
 
-    /// The change of the entries, the rows that were written with it, and the facts without which this
-    /// would be another member.
+    /// The change to the entries, the rows written with it, and the metadata that defines this member.
     pub(super) fn parts(&self) -> (RecordedChange, Vec<Row>, Vec<NamedValue>) {
         let mut rest = self.content.as_slice();
         let mut take = |length: &usize| {
@@ -107,7 +105,7 @@ impl Record {
         (RecordedChange { removed: self.removed, entries }, rows, member_facts)
     }
 
-    /// The record as it is written.
+    /// Encodes the record, padded to a multiple of the sector size.
     pub(super) fn bytes(&self) -> io::Result<Vec<u8>> {
         let head = serde_json::to_vec(self)?;
         let length = PREFIX + head.len() + self.content.len();
@@ -126,7 +124,7 @@ impl Record {
         Ok(bytes)
     }
 
-    /// The record at the beginning of these bytes, if it is intact, and its length in the file.
+    /// Decodes the record at the start of `bytes`, if it is intact. Also returns its padded length.
     pub(super) fn read(bytes: &[u8]) -> Option<(Self, usize)> {
         let rest = bytes.strip_prefix(MAGIC)?;
         let number = |at: usize| Some(u32::from_le_bytes(*rest.get(at..)?.first_chunk()?));
@@ -142,7 +140,7 @@ impl Record {
     }
 }
 
-/// A [`LogChange`] that has been read from a record.
+/// An owned [`LogChange`], read from a record.
 pub(super) struct RecordedChange {
     pub(super) removed: Option<(u64, u64)>,
     pub(super) entries: Vec<(u64, Vec<u8>)>,
@@ -185,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read() {
+    fn record_round_trips() {
         let bytes = record().bytes().unwrap();
         assert_eq!(bytes.len() % SECTOR, 0);
         let (read, length) = Record::read(&bytes).unwrap();
@@ -198,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn no_bit_of_it_can_change_unnoticed() {
+    fn every_bit_flip_and_truncation_is_detected() {
         let bytes = record().bytes().unwrap();
         let length = u32::from_le_bytes(bytes[16..20].try_into().unwrap()) as usize;
         for bit in 0..length * 8 {

@@ -1,4 +1,4 @@
-//! The id of the last entry that a log has ever had, as far as its content tells.
+//! Determines the ID of the last entry that a log has ever had.
 
 use redb::{Database, Error};
 use serde::Deserialize;
@@ -8,18 +8,18 @@ use super::store::PURGED;
 use super::tables::{self, FACTS, Row};
 use crate::raft::LogId;
 
-/// The fact that holds the id of the last entry that this log has lost.
+/// The metadata key for the ID of the last entry that this log has lost.
 pub(crate) const LOST: &str = "lost";
-/// Table and key of the row that holds the id of the last entry that the state machine has applied.
+/// The table and key of the row with the ID of the last applied entry.
 pub(crate) const APPLIED: (&str, &str) = ("state", "applied");
 
-/// What an entry begins with.
+/// The only field of an entry that is needed here.
 #[derive(Deserialize)]
 struct EntryId {
     log_id: LogId,
 }
 
-/// The last entry that a write tells of.
+/// The last entry that a write refers to.
 pub(super) fn of_write(change: LogChange<'_>, rows: &[Row]) -> Option<LogId> {
     let last = match change {
         LogChange::Append(entries) => entries.last().and_then(|(_, entry)| of_entry(entry)),
@@ -29,13 +29,13 @@ pub(super) fn of_write(change: LogChange<'_>, rows: &[Row]) -> Option<LogId> {
     rows.iter().map(of_row).fold(last, Option::max)
 }
 
-/// The last entry that a database tells of.
+/// The last entry that a database refers to.
 pub(super) fn of_database(database: &Database) -> Result<Option<LogId>, Error> {
     let last = tables::last(database)?.and_then(|(_, entry)| of_entry(&entry));
     let rows = [(FACTS, PURGED), (FACTS, LOST)];
-    let told =
+    let known =
         rows.into_iter().try_fold(last, |last, row| Ok::<_, Error>(last.max(at(database, row)?)));
-    Ok(told?.max(applied(database)?))
+    Ok(known?.max(applied(database)?))
 }
 
 /// The last entry that the state machine has applied.

@@ -1,10 +1,8 @@
-//! The thread that appends entries to the log on this disk. A leader's own entries are sent to the other
-//! members while it writes them (10.2.1 of Ongaro's dissertation, "Writing to the leader's disk in
-//! parallel").
+//! The thread that appends entries to the local log. A leader replicates its own entries while it is still writing them
+//! (section 10.2.1 of Ongaro's dissertation, "Writing to the leader's disk in parallel").
 //!
-//! openraft counts those entries as written by the leader at once. So nothing that rests on an entry that
-//! still waits for the disk may become visible: it is not applied here, nor reported to other members as
-//! committed.
+//! openraft immediately counts those entries as durable on the leader. So nothing that depends on an unwritten entry
+//! may become visible: the entry is neither applied here nor reported to other members as committed.
 
 use std::sync::Arc;
 use std::{io, thread};
@@ -14,21 +12,20 @@ use tokio::sync::{mpsc, watch};
 
 use super::database::Database;
 
-/// Maximum number of entries that wait for the disk.
 pub(super) const MAX_QUEUED_ENTRIES: usize = 32;
 
-/// The index of an entry, and the entry in JSON.
+/// The index and JSON of an entry.
 pub(super) type EncodedEntry = (u64, Vec<u8>);
 
-/// The entries on their way to the disk.
+/// The queue of entries that are not durable yet.
 pub(crate) struct LeaderAppend {
     queue: mpsc::Sender<Vec<EncodedEntry>>,
-    /// The index of the first entry that is not durable yet, and the one after the last.
+    /// The half-open range of indexes that are not durable yet.
     range: watch::Sender<Option<(u64, u64)>>,
 }
 
 impl LeaderAppend {
-    /// Starts the thread that writes the entries. It ends with what this returns.
+    /// Starts the writer thread, which exits when the returned handle is dropped.
     pub(crate) fn start(database: Arc<Database>) -> io::Result<Arc<Self>> {
         let (queue, entries) = mpsc::channel(MAX_QUEUED_ENTRIES);
         let this = Arc::new(Self { queue, range: watch::Sender::new(None) });
@@ -43,8 +40,7 @@ impl LeaderAppend {
         Ok(this)
     }
 
-    /// Queues entries, which follow each other and those before. Waits for the disk when too many are
-    /// queued.
+    /// Queues entries that continue the log without a gap. Waits for the disk if the queue is full.
     pub(super) async fn write(&self, entries: Vec<EncodedEntry>) -> io::Result<()> {
         let (Some(&(first, _)), Some(&(last, _))) = (entries.first(), entries.last()) else {
             return Ok(());
@@ -54,12 +50,15 @@ impl LeaderAppend {
             self.wait_all().await;
         }
         self.range.send_modify(|range| *range = Some((range.map_or(first, |(from, _)| from), end)));
-        self.queue.send(entries).await.map_err(|_| io::Error::other("nobody writes the log"))
+        self.queue
+            .send(entries)
+            .await
+            .map_err(|_| io::Error::other("the log writer thread has exited"))
     }
 
-    /// Returns when the entry of this index is on the disk, if it is in the log.
+    /// Waits until the entry at this index is durable, if it is in the log.
     pub(crate) async fn written(&self, index: u64) {
-        // The sender lives as long as this.
+        // The sender lives as long as `self`.
         let _ = self
             .range
             .subscribe()
@@ -67,13 +66,12 @@ impl LeaderAppend {
             .await;
     }
 
-    /// Whether the entry of this index is on the disk, if it is in the log.
+    /// Whether the entry at this index is durable, if it is in the log.
     pub(crate) fn is_written(&self, index: u64) -> bool {
         self.range.borrow().is_none_or(|(from, _)| from > index)
     }
 
-    /// Returns when all entries are on the disk that are queued now. Later ones do not count, for there
-    /// may always be more.
+    /// Waits until the currently queued entries are durable. It ignores later ones, because the queue may never empty.
     pub(super) async fn wait_all(&self) {
         let range = *self.range.borrow();
         if let Some((_, end)) = range {
@@ -82,13 +80,13 @@ impl LeaderAppend {
     }
 }
 
-/// Has the server end when the thread that writes has panicked: others would wait for it for ever.
+/// Makes the server exit if the writer thread panics. Otherwise callers would wait for it forever.
 struct FailOnPanic<'a>(&'a Database);
 
 impl Drop for FailOnPanic<'_> {
     fn drop(&mut self) {
         if thread::panicking() {
-            self.0.fail("the thread that writes it has panicked".into());
+            self.0.fail("the log writer thread panicked".into());
         }
     }
 }
@@ -119,7 +117,7 @@ mod tests {
 
     use super::*;
 
-    /// Whether it is so without any waiting.
+    /// Whether the future completes without waiting.
     async fn at_once(future: impl Future<Output = ()>) -> bool {
         timeout(Duration::ZERO, future).await.is_ok()
     }
@@ -129,7 +127,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn what_waits_for_the_disk_is_not_written_and_what_was_before_is() {
+    async fn queued_entries_are_not_reported_as_written() {
         let dir = tempfile::tempdir().unwrap();
         let database = Arc::new(Database::open(&dir.path().join("log")).unwrap());
         let leader_append = LeaderAppend::start(database.clone()).unwrap();
@@ -148,7 +146,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nobody_waits_for_what_comes_later() {
+    async fn wait_all_ignores_entries_queued_later() {
         let dir = tempfile::tempdir().unwrap();
         let database = Arc::new(Database::open(&dir.path().join("log")).unwrap());
         let leader_append = LeaderAppend::start(database).unwrap();
@@ -163,7 +161,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn no_more_than_so_many_wait_for_the_disk() {
+    async fn write_waits_when_the_queue_is_full() {
         let dir = tempfile::tempdir().unwrap();
         let database = Arc::new(Database::open(&dir.path().join("log")).unwrap());
         let leader_append = LeaderAppend::start(database.clone()).unwrap();
@@ -180,7 +178,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn the_log_has_failed_when_the_thread_that_writes_it_has_panicked() {
+    async fn writer_panic_fails_the_log() {
         let dir = tempfile::tempdir().unwrap();
         let database = Arc::new(Database::open(&dir.path().join("log")).unwrap());
         let leader_append = LeaderAppend::start(database.clone()).unwrap();

@@ -1,10 +1,8 @@
-//! The log of this member on disk: the entries that openraft appends, the vote, and the rows of the
-//! state machine.
+//! Local storage for the raft log: the entries, the vote, and the rows of the state machine.
 //!
-//! [`LogStore`] is what openraft calls. Below it, [`Database`] is one redb file (`tables`) and a journal
-//! of its newest writes beside it (`journal`, `journal_record`). Each write goes to both at the same time,
-//! so that `open` can replay what the database has lost. [`LeaderAppend`] lets a leader send entries to
-//! the other members while its own disk writes them.
+//! [`LogStore`] implements openraft's interface. Below it, [`Database`] is a redb file (`tables`) with a write-ahead
+//! log (`wal`, `wal_record`). Each write goes to both in parallel, so that `open` can replay what the database has
+//! lost. [`LeaderAppend`] lets a leader replicate entries while it is still writing them.
 
 pub(super) mod checksum;
 mod committed;

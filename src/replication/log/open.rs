@@ -1,5 +1,5 @@
-//! Opening the log at the start of the server. What the database has lost is taken from the journal
-//! beside it; what neither has is fetched from the other members, if there are any.
+//! Opens the log at startup. Writes that the database has lost are replayed from the WAL. Anything missing from both is
+//! fetched from the other members, if there are any.
 
 use std::path::Path;
 use std::{fs, io};
@@ -13,24 +13,24 @@ use super::replay::{number, record_loss, replay};
 use super::space_reserve::SpaceReserve;
 use super::tables;
 
-/// What becomes of a log that is damaged beyond what its journal can repair.
+/// What to do with a log that its WAL cannot repair.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum IfDamaged {
-    /// Other members have it: it is renamed, and an empty one begins that knows how far this one had come.
+    /// Other members have a copy: move the log aside, and create an empty one that remembers its position.
     BeginAgain,
-    /// Nobody else has it.
+    /// No other copy exists.
     Fail,
 }
 
-/// What is found where the log should be.
+/// The state of the database file.
 enum LogFile {
     Intact(redb::Database),
-    /// Why it cannot be used, as the end of a sentence.
+    /// The problem, as a predicate such as "is empty".
     Damaged(String),
     Missing,
 }
 
-/// Opens the log or makes it.
+/// Opens or creates the log.
 ///
 /// # Errors
 /// `InvalidData` if it is damaged.
@@ -38,7 +38,7 @@ pub(crate) fn open(path: &Path) -> io::Result<Database> {
     open_or(path, IfDamaged::Fail)
 }
 
-/// Opens the log or makes it.
+/// Opens or creates the log.
 ///
 /// # Errors
 /// `InvalidData` if it is damaged and no other member has it.
@@ -74,24 +74,24 @@ fn try_open(path: &Path, if_damaged: IfDamaged) -> io::Result<Database> {
     }
 }
 
-/// Opens the file of a running log again. `written` is the number of its last write.
+/// Reopens the file of a running log. `written` is the sequence number of its last write.
 ///
 /// # Errors
-/// `Error::Corrupted` if that write is neither in the file nor in the journal.
+/// `Error::Corrupted` if that write is in neither the file nor the WAL.
 pub(super) fn reopen(path: &Path, written: u64) -> Result<redb::Database, Error> {
     let database = tables::open(path)?;
     let found = JournalContent::read(path).map_err(Error::Io)?;
     replay(&database, &found.records)?;
     match number(&database)? {
         number if number >= written => Ok(database),
-        _ => Err(Error::Corrupted("what was written is not there any more".into())),
+        _ => Err(Error::Corrupted("acknowledged writes are missing".into())),
     }
 }
 
 fn inspect(path: &Path, found: &JournalContent) -> io::Result<LogFile> {
     let is_used = found.is_valid();
     match fs::metadata(path) {
-        // A server that was stopped just after it had created the file leaves an empty one.
+        // A server that stopped right after creating the file leaves it empty.
         Ok(file) if file.len() == 0 && !is_used => return Ok(LogFile::Missing),
         Ok(file) if file.len() == 0 => return Ok(LogFile::Damaged("is empty".into())),
         Ok(_) => {}
@@ -99,7 +99,7 @@ fn inspect(path: &Path, found: &JournalContent) -> io::Result<LogFile> {
             return Ok(LogFile::Missing);
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            return Ok(LogFile::Damaged("is not there any more".into()));
+            return Ok(LogFile::Damaged("is missing".into()));
         }
         Err(error) => return Err(error),
     }
@@ -110,7 +110,7 @@ fn inspect(path: &Path, found: &JournalContent) -> io::Result<LogFile> {
     }
 }
 
-/// Whether an error tells of damage, rather than of a full disk or of another process that has the file.
+/// Whether an error indicates damage, rather than a full disk or a lock held by another process.
 pub(super) fn is_damage(error: &Error) -> bool {
     match error {
         Error::Io(error) => {
@@ -125,14 +125,14 @@ pub(super) fn is_damage(error: &Error) -> bool {
 fn warn_of_damaged_journal(path: &Path, found: &JournalContent) {
     if found.is_damaged {
         tracing::warn!(
-            "the journal of the cluster's log in {} is damaged, or was being written when the power failed; it is made anew from the log, which is whole",
+            "the write-ahead log of {} is damaged or was interrupted by a power failure; recreating it, \
+             since the replication log itself is intact",
             path.display(),
         );
     }
 }
 
-/// Writes to the database what only the journal has, and records how far the log went if some of it is in
-/// neither.
+/// Replays the WAL into the database. If writes are missing from both, records how far the log used to go.
 fn replay_journal(
     path: &Path,
     database: &redb::Database,
@@ -140,20 +140,21 @@ fn replay_journal(
 ) -> io::Result<()> {
     let before = number(database).map_err(io::Error::other)?;
     if before == 0 && !found.is_own {
-        // A log has just begun beside the copy of another log's journal.
+        // This is a new log next to a copy of another log's WAL.
         return Ok(());
     }
     let replayed = replay(database, &found.records).map_err(io::Error::other)?;
     if replayed > 0 {
         tracing::info!(
-            "the last {replayed} writes to the cluster's log in {} were in its journal only, and have been made again",
+            "replayed {replayed} writes from the write-ahead log into {}",
             path.display(),
         );
     }
     let Some(newest) = found.records.last().filter(|_| found.is_own) else { return Ok(()) };
     if number(database).map_err(io::Error::other)? < newest.number {
         tracing::error!(
-            "the cluster's log in {} is older than what this server has acknowledged: it takes part in no election until the others have given it what it lacks",
+            "replication log {} is missing entries that this server acknowledged; it will not vote until it \
+             has received them from the other members",
             path.display(),
         );
         record_loss(database, newest, found.last())?;
@@ -161,24 +162,25 @@ fn replay_journal(
     Ok(())
 }
 
-/// Renames a damaged log and begins an empty one. That knows what this member is, for whom it has voted
-/// and how far it had come, if the journal tells; otherwise it is that of another member, which has never
-/// voted.
+/// Moves a damaged log aside and creates an empty one. If the WAL is usable, the new log keeps this member's identity,
+/// vote and last position. Otherwise it belongs to a new member that has never voted.
 fn start_over(path: &Path, found: &JournalContent, why: &str) -> io::Result<Database> {
     let aside = rename_aside(path, "damaged")?;
-    let kept = aside.map(|aside| format!(" and is kept in {}", aside.display()));
+    let kept = aside.map(|aside| format!(" and was moved to {}", aside.display()));
     let kept = kept.unwrap_or_default();
     let database = create(path)?;
     if let Some(newest) = found.records.last().filter(|_| found.is_own) {
         tracing::error!(
-            "the cluster's log in {} {why}{kept}: this server takes part in no election until the others have given it everything again",
+            "replication log {} {why}{kept}; this server will not vote until it has received the log from \
+             the other members",
             path.display(),
         );
         record_loss(&database, newest, found.last())?;
         return Database::new(path, database, found);
     }
     tracing::error!(
-        "the cluster's log in {} {why}{kept}, and nothing in its journal is of use: this server comes to the others as one that has lost its disk, and votes when they have given it everything again",
+        "replication log {} {why}{kept}, and its write-ahead log is unusable; this server will rejoin with \
+         an empty log and vote once it has caught up",
         path.display(),
     );
     for path in journal::paths(path) {
@@ -187,7 +189,7 @@ fn start_over(path: &Path, found: &JournalContent, why: &str) -> io::Result<Data
     Database::new(path, database, &JournalContent::default())
 }
 
-/// Renames the files of a log. Another one begins when it is opened again.
+/// Moves the files of a log aside, so that the next open creates a new log.
 ///
 /// # Errors
 /// If a file cannot be renamed.
@@ -234,7 +236,7 @@ mod tests {
         Vote::new(4, 2)
     }
 
-    /// A log with some entries, each written by itself, that is not in use.
+    /// A closed log with several entries, each from a separate write.
     fn log() -> (TempDir, PathBuf) {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
@@ -244,7 +246,7 @@ mod tests {
         (dir, path)
     }
 
-    /// What the log and its journal hold, to be put back where it was.
+    /// The content of a log and its WAL, which can be restored in place.
     struct Held(Vec<(PathBuf, Vec<u8>)>);
 
     impl Held {
@@ -263,7 +265,7 @@ mod tests {
         entries.iter().map(|entry| entry.log_id.index).collect()
     }
 
-    /// Everything is there, or it is known what is not.
+    /// Asserts that the log is complete or has recorded its loss. Returns whether it is complete.
     fn assert_nothing_is_lost_in_silence(path: &Path, what: &str) -> bool {
         let database = open_or(path, IfDamaged::BeginAgain).unwrap();
         assert_eq!(database.get(IDENTITY).unwrap(), Some("me".to_owned()), "{what}");
@@ -281,7 +283,7 @@ mod tests {
         fs::write(path, content).unwrap();
     }
 
-    /// The pages in which something is.
+    /// The offsets of the pages that are not all zeros.
     fn used_pages(path: &Path) -> Vec<usize> {
         let content = fs::read(path).unwrap();
         let pages = content.chunks(PAGE).enumerate();
@@ -289,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn no_damage_to_a_page_of_the_log_loses_anything_in_silence() {
+    fn damaged_page_causes_no_silent_loss() {
         let (_dir, path) = log();
         let (held, pages) = (Held::of(&path), used_pages(&path));
         assert!(pages.len() > 4, "{pages:?}");
@@ -309,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn no_bit_of_the_header_loses_anything_in_silence() {
+    fn damaged_header_causes_no_silent_loss() {
         let (_dir, path) = log();
         let held = Held::of(&path);
         for at in 0..320 {
@@ -320,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_is_cut_off_or_gone_loses_nothing_in_silence() {
+    fn truncated_or_missing_file_causes_no_silent_loss() {
         let (_dir, path) = log();
         let held = Held::of(&path);
         let length = fs::metadata(&path).unwrap().len();
@@ -334,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_an_ending_process_still_has_open_is_waited_for() {
+    fn open_waits_for_an_exiting_process_to_release_the_file() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
         let ending = tables::open(&path).unwrap();
@@ -347,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_is_older_than_its_journal_is_brought_up_to_it_or_known() {
+    fn outdated_database_is_replayed_or_its_loss_is_recorded() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
         drop(open(&path).unwrap());
@@ -357,19 +359,19 @@ mod tests {
         (1..=ENTRIES).for_each(|index| database.append(&[entry(index)], || ()));
         drop(database);
         fs::write(&path, &old).unwrap();
-        assert!(assert_nothing_is_lost_in_silence(&path, "all is in the journal"));
+        assert!(assert_nothing_is_lost_in_silence(&path, "the WAL has every write"));
 
         let database = open(&path).unwrap();
-        // The value is so large that the journal does not go back to the beginning.
-        let much = fact("much", &"x".repeat(1 << 20)).unwrap();
-        (0..3).for_each(|_| database.put(std::slice::from_ref(&much)));
+        // The value is large enough to push the earliest writes out of the WAL.
+        let large = fact("large", &"x".repeat(1 << 20)).unwrap();
+        (0..3).for_each(|_| database.put(std::slice::from_ref(&large)));
         drop(database);
         fs::write(&path, &old).unwrap();
-        assert!(!assert_nothing_is_lost_in_silence(&path, "some is in the journal"));
+        assert!(!assert_nothing_is_lost_in_silence(&path, "the WAL has only recent writes"));
     }
 
     #[test]
-    fn a_damaged_journal_is_made_anew_from_a_whole_log() {
+    fn damaged_wal_is_recreated_from_an_intact_database() {
         let (_dir, path) = log();
         let held = Held::of(&path);
         let [first, second] = journal::paths(&path);
@@ -397,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_of_an_earlier_program_gets_a_journal() {
+    fn missing_wal_is_created() {
         let (_dir, path) = log();
         journal::paths(&path).iter().for_each(|path| fs::remove_file(path).unwrap());
         let database = open(&path).unwrap();
@@ -407,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_log_that_nobody_else_has_is_not_replaced() {
+    fn damaged_log_without_another_copy_is_not_replaced() {
         let (_dir, path) = log();
         fs::write(&path, "damaged").unwrap();
         let error = open_or(&path, IfDamaged::Fail).err().unwrap();
@@ -415,9 +417,9 @@ mod tests {
         assert_eq!(fs::read(&path).unwrap(), b"damaged");
     }
 
-    /// A backup was put back, and its log removed, as the manual says.
+    /// A backup was restored and its log removed, as the manual instructs.
     #[test]
-    fn the_journal_of_a_copy_tells_nothing_of_a_log_that_begins() {
+    fn copied_wal_is_not_replayed_into_a_new_log() {
         let (_dir, path) = log();
         let elsewhere = tempfile::tempdir().unwrap();
         let copy = elsewhere.path().join("log");
@@ -437,7 +439,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_are_kept_that_the_state_has_not_made_when_their_removal_is_made_again() {
+    fn replayed_purge_keeps_unapplied_entries() {
         let (_dir, path) = log();
         let before = fs::read(&path).unwrap();
         let database = open(&path).unwrap();
@@ -450,7 +452,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_taken_back_is_not_there_again() {
+    fn truncated_entries_do_not_reappear_after_replay() {
         let (_dir, path) = log();
         let before = fs::read(&path).unwrap();
         let database = open(&path).unwrap();

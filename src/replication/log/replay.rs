@@ -1,4 +1,4 @@
-//! Bringing a database up to its journal: what only the journal has is written to the database again.
+//! Replays WAL records that are missing from the database.
 
 use std::io;
 
@@ -12,22 +12,22 @@ use super::store::PURGED;
 use super::tables::{self, FACTS, Row};
 use crate::raft::LogId;
 
-/// The fact that says how many writes the database has had: the number of the last [`Record`].
+/// The metadata key for the sequence number of the last [`Record`] in the database.
 const WRITTEN: &str = "written";
 
-/// The row that says which write is the last.
+/// The row that records the sequence number of a write.
 pub(super) fn written(number: u64) -> Row {
     let value = Some(number.to_string().into_bytes());
     Row { table: FACTS.to_owned(), key: WRITTEN.to_owned(), value }
 }
 
-/// The number of the last write that a database has had; 0 if that was before there was a journal.
+/// The sequence number of the database's last write; 0 if it predates the WAL.
 pub(super) fn number(database: &Database) -> Result<u64, Error> {
     let number = tables::row(database, FACTS, WRITTEN)?;
     Ok(number.and_then(|number| serde_json::from_slice(&number).ok()).unwrap_or_default())
 }
 
-/// Writes the records that follow the last write of the database, and returns their number.
+/// Replays the records that follow the database's last write, and returns how many it replayed.
 pub(super) fn replay(database: &Database, records: &[Record]) -> Result<usize, Error> {
     let mut count = 0;
     for record in records {
@@ -41,7 +41,7 @@ pub(super) fn replay(database: &Database, records: &[Record]) -> Result<usize, E
     Ok(count)
 }
 
-/// Returns false if the record's entries do not follow those that are there.
+/// Returns false if the record's entries do not continue the log.
 fn replay_record(database: &Database, record: &Record) -> Result<bool, Error> {
     let (recorded, mut rows, _) = record.parts();
     let mut change = recorded.change();
@@ -51,7 +51,7 @@ fn replay_record(database: &Database, record: &Record) -> Result<bool, Error> {
         {
             return Ok(false);
         }
-        // The state here may be older than the one after which the entries were removed: it needs them.
+        // The stored state may be older than the state that allowed the purge, and then still needs the entries.
         LogChange::Remove(0, to)
             if last_entry::applied(database)?.is_none_or(|applied| applied.index < to) =>
         {
@@ -65,7 +65,7 @@ fn replay_record(database: &Database, record: &Record) -> Result<bool, Error> {
     Ok(true)
 }
 
-/// The index of the entry that comes next; none if it may be any.
+/// The index of the next entry; `None` if any index is acceptable.
 fn next(database: &Database) -> Result<Option<u64>, Error> {
     if let Some((last, _)) = tables::last(database)? {
         return Ok(Some(last + 1));
@@ -75,8 +75,7 @@ fn next(database: &Database) -> Result<Option<u64>, Error> {
     Ok(purged.map(|purged| purged.index + 1))
 }
 
-/// Writes the end of a log that has been lost, and what is known of the member: `newest` is the newest
-/// record of its journal.
+/// Records the last lost entry, and restores the member's identity and vote from the `newest` WAL record.
 pub(super) fn record_loss(
     database: &Database,
     newest: &Record,

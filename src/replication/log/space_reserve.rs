@@ -1,6 +1,5 @@
-//! Room on the disk that is kept for the log. openraft cannot go on after a write that has failed, so
-//! what has been accepted must always fit: changes are refused while the reserve is not there, and a
-//! write that meets a full disk gives it up.
+//! Disk space reserved for the log. openraft cannot continue after a failed write, so every accepted change must fit.
+//! Changes are rejected while the reserve is missing, and a write that hits a full disk releases it.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -9,31 +8,31 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use nix::sys::statvfs::statvfs;
 
-/// Bytes that are kept: several of the largest entries, with the pages that each of them changes.
+/// In bytes: enough for several of the largest entries and the pages that they change.
 const SIZE: u64 = 1 << 20;
 
-/// A file of zeros beside the log.
+/// A file of zeros next to the log.
 pub(super) struct SpaceReserve {
     path: PathBuf,
-    /// Whether all of it is there.
+    /// Whether the file has its full size.
     is_there: AtomicBool,
-    /// Whether it has been given up since it was filled last.
+    /// Whether it has been released since it was last refilled.
     is_released: AtomicBool,
 }
 
 impl SpaceReserve {
-    /// The reserve of a log, as it was left.
+    /// Opens the reserve of a log without changing it.
     pub(super) fn beside(log: &Path) -> Self {
         let path = log.with_file_name("reserve");
         let is_there = fs::metadata(&path).is_ok_and(|file| file.len() == SIZE);
         Self { path, is_there: is_there.into(), is_released: AtomicBool::default() }
     }
 
-    /// Fills the reserve if it is not there. Blocks.
+    /// Fills the reserve if necessary. Blocks.
     ///
     /// # Errors
-    /// If the disk has no room for it. What there was is in the reserve then, and in nobody else's way: a
-    /// full disk stays full until somebody makes room.
+    /// If the disk is too full. The reserve keeps whatever space it got, so the disk stays full until an
+    /// administrator frees space.
     pub(super) fn fill(&self) -> io::Result<()> {
         if self.is_there.load(Ordering::Relaxed) {
             return Ok(());
@@ -44,16 +43,16 @@ impl SpaceReserve {
         filled.map(drop)
     }
 
-    /// Whether the disk has room beside the reserve: repositories are on it, too.
+    /// Whether the disk has free space beyond the reserve, which the repositories need.
     pub(super) fn has_room_beside(&self) -> bool {
         let disk = self.path.parent().and_then(|dir| statvfs(dir).ok());
-        // A disk that cannot be asked is met by the next write.
+        // If the query fails, the next write will report the problem.
         disk.is_none_or(|disk| {
             disk.blocks_available() > 0 && (disk.files() == 0 || disk.files_available() > 0)
         })
     }
 
-    /// Gives the room to the log. Returns whether there was any.
+    /// Frees the reserved space for the log. Returns whether there was any.
     pub(super) fn release(&self) -> bool {
         self.is_there.store(false, Ordering::Relaxed);
         self.is_released.store(true, Ordering::Relaxed);
@@ -61,10 +60,10 @@ impl SpaceReserve {
         has_some && fs::remove_file(&self.path).is_ok()
     }
 
-    /// After a write: takes back what the log has left of the reserve, if it has been given up.
+    /// After a write, reclaims whatever is left of a released reserve.
     pub(super) fn refill(&self) {
         if self.is_released.swap(false, Ordering::Relaxed) {
-            // Changes are refused until it is there again.
+            // If this fails, changes are rejected until the reserve is full again.
             let _ = self.fill();
         }
     }
@@ -75,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_given_up_can_be_filled_again_and_is_known_after_a_restart() {
+    fn reserve_survives_a_restart_and_can_be_refilled() {
         let dir = tempfile::tempdir().unwrap();
         let log = dir.path().join("log");
         let reserve = SpaceReserve::beside(&log);
