@@ -1,4 +1,4 @@
-//! The log of this member, as openraft keeps one.
+//! openraft's log storage interface.
 
 use std::collections::HashSet;
 use std::fmt::Debug;
@@ -21,19 +21,18 @@ use super::entry_cache::EntryCache;
 use super::leader_append::{EncodedEntry, LeaderAppend, MAX_QUEUED_ENTRIES};
 use crate::raft::{LogId, StorageError, Types};
 
-/// The fact that holds the id of the last entry that has been purged.
+/// The metadata key for the ID of the last purged entry.
 pub(super) const PURGED: &str = "purged";
-/// Maximum number of bytes of packs in the entries that are sent at a time.
+/// The maximum total size of the inline packs in one append request.
 const MAX_SENT_PACK_BYTES: usize = 64 << 10;
 
-/// The entries, the vote, and how far they are committed.
+/// The entries, the vote, and the commit index.
 #[derive(Clone)]
 pub(crate) struct LogStore {
     database: Arc<Database>,
     cache: Arc<Mutex<EntryCache>>,
-    /// What a leader has not written yet.
     pub(crate) leader_append: Arc<LeaderAppend>,
-    /// This member's number, and the vote it has written down.
+    /// This member's log ID.
     id: u64,
     vote: Arc<Mutex<Option<Vote<u64>>>>,
     /// The large packs of the entries.
@@ -41,19 +40,18 @@ pub(crate) struct LogStore {
 }
 
 impl LogStore {
-    /// The log of the member `id`. Packs in `inbox` are kept for as long as the entries that name
-    /// them.
+    /// Packs in `inbox` are retained as long as any entry refers to them.
     pub(crate) fn new(id: u64, database: Arc<Database>, inbox: Arc<Inbox>) -> io::Result<Self> {
         let leader_append = LeaderAppend::start(database.clone())?;
         Ok(Self { database, cache: Arc::default(), leader_append, id, vote: Arc::default(), inbox })
     }
 
-    /// The entries that wait to be applied.
+    /// The entries that are waiting to be applied.
     pub(crate) fn committed(&self) -> CommittedEntries {
         CommittedEntries::new(self.cache.clone())
     }
 
-    /// Whether this member leads and these are its own: it alone makes entries of its term.
+    /// Whether this member is the leader and created these entries. Only the leader creates entries in its term.
     fn are_own_new_entries(&self, entries: &[Entry<Types>]) -> bool {
         let vote = *self.vote.lock();
         let Some(leader) = vote.filter(Vote::is_committed).map(|vote| vote.leader_id) else {
@@ -71,7 +69,7 @@ impl LogStore {
         verb: ErrorVerb,
         work: impl FnOnce(&Self) -> io::Result<T> + Send + 'static,
     ) -> Result<T, StorageError> {
-        // In the order in which it was asked for.
+        // Preserve the order of operations.
         self.leader_append.wait_all().await;
         let this = self.clone();
         let done = task::spawn_blocking(move || work(&this)).await.map_err(io::Error::other);
@@ -92,8 +90,8 @@ impl RaftLogReader<Types> for LogStore {
             .await
     }
 
-    /// As many of a range as go over a slow line between two words of the leader, but at least one:
-    /// openraft gives up what takes longer, and then sends the same again.
+    /// Limits a batch to what a slow link can carry between two heartbeats, but returns at least one entry. openraft
+    /// cancels a slower request and then resends the same batch.
     async fn limited_get_log_entries(
         &mut self,
         start: u64,
@@ -137,8 +135,8 @@ impl RaftLogStorage<Types> for LogStore {
         Ok(())
     }
 
-    /// A leader that was stopped does not lead on, as openraft would have it: the others may have
-    /// been sent entries that it has not written, and it would make others with the same numbers.
+    /// Keeps a restarted leader from resuming its term, which openraft would allow. It may have replicated entries
+    /// that it never wrote, and would create different entries with the same IDs.
     async fn read_vote(&mut self) -> Result<Option<Vote<u64>>, StorageError> {
         let read = |this: &Self| this.database.get::<Vote<u64>>(VOTE);
         let vote = self.blocking(ErrorSubject::Vote, ErrorVerb::Read, read).await?;
@@ -148,7 +146,7 @@ impl RaftLogStorage<Types> for LogStore {
         }))
     }
 
-    /// In memory only: after a restart, the leader tells it again.
+    /// In memory only: after a restart, the leader reports it again.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), StorageError> {
         self.cache.lock().committed = committed.map_or(0, |id| id.index);
         Ok(())
@@ -190,7 +188,7 @@ impl RaftLogStorage<Types> for LogStore {
         self.blocking(ErrorSubject::Log(log_id), ErrorVerb::Delete, move |this| {
             this.cache.lock().purge(log_id.index);
             let purged: Vec<Entry<Types>> = match this.inbox.is_empty() {
-                // All commits would wait while thousands of entries are read for nothing.
+                // Avoid blocking all commits while thousands of entries are read needlessly.
                 true => Vec::new(),
                 false => this.database.entries(..=log_id.index)?,
             };
@@ -198,11 +196,11 @@ impl RaftLogStorage<Types> for LogStore {
             if packs(&purged).is_empty() {
                 return Ok(());
             }
-            // The same may have been pushed again.
+            // The same pack may have been pushed again.
             let state: Vec<Entry<Types>> = this.database.entries(..)?;
             let named = packs(&state);
             let unnamed: HashSet<&str> = packs(&purged).difference(&named).copied().collect();
-            // A pack that stays takes room, no more.
+            // A leftover pack only wastes space.
             let _ = this.inbox.remove_unreferenced(|pack| unnamed.contains(pack));
             Ok(())
         })
@@ -210,7 +208,6 @@ impl RaftLogStorage<Types> for LogStore {
     }
 }
 
-/// The end of the log.
 pub(crate) fn last_log_id(database: &Database) -> io::Result<Option<LogId>> {
     let last: Option<Entry<Types>> = database.last()?;
     match last {
@@ -219,7 +216,7 @@ pub(crate) fn last_log_id(database: &Database) -> io::Result<Option<LogId>> {
     }
 }
 
-/// Bytes of the packs in an entry.
+/// The total size of an entry's inline packs.
 fn carried(entry: &Entry<Types>) -> usize {
     match &entry.payload {
         EntryPayload::Normal(proposal) => proposal.packs.values().map(InlinePack::bytes).sum(),
@@ -227,13 +224,12 @@ fn carried(entry: &Entry<Types>) -> usize {
     }
 }
 
-/// Entries as they are written down.
 fn encode(entries: &[Entry<Types>]) -> io::Result<Vec<EncodedEntry>> {
     let written = |entry: &Entry<Types>| Ok((entry.log_id.index, serde_json::to_vec(entry)?));
     entries.iter().map(written).collect()
 }
 
-/// The packs that entries name and do not bring with them.
+/// The packs that these entries refer to but do not contain.
 pub(crate) fn packs(entries: &[Entry<Types>]) -> HashSet<&str> {
     let packs = entries.iter().filter_map(|entry| match &entry.payload {
         EntryPayload::Normal(proposal) => Some(proposal.large_packs()),
@@ -262,7 +258,7 @@ mod tests {
     use crate::tests::openraft_suite::Builder;
     use crate::transport::NetworkFactory;
 
-    /// Enough for whatever waits for nobody.
+    /// Long enough for any operation that is not blocked.
     const SOON: Duration = Duration::from_millis(100);
     const PACK: &str = "0123456789abcdef0123456789abcdef01234567";
 
@@ -277,7 +273,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_leader_that_was_stopped_does_not_lead_on() {
+    async fn restarted_leader_does_not_resume_its_term() {
         let (_dir, mut log, _machine) = Builder.build().await.unwrap();
         for (id, stays) in [(log.id, false), (log.id + 1, true)] {
             log.save_vote(&Vote::new_committed(7, id)).await.unwrap();
@@ -287,9 +283,8 @@ mod tests {
         }
     }
 
-    /// The others' disks are those that count until its own one has them.
     #[tokio::test(flavor = "multi_thread")]
-    async fn only_a_leaders_own_entries_are_written_while_others_get_them() {
+    async fn only_a_leaders_own_entries_are_replicated_before_they_are_durable() {
         let (_dir, mut log, _machine) = Builder.build().await.unwrap();
         let id = log.id;
         for (vote, is_own) in [
@@ -313,7 +308,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn what_a_leader_has_not_written_is_not_made_here() {
+    async fn unwritten_entry_is_not_applied() {
         let (_dir, mut log, mut machine) = Builder.build().await.unwrap();
         log.save_vote(&Vote::new_committed(1, log.id)).await.unwrap();
         let database = log.database.clone();
@@ -321,17 +316,17 @@ mod tests {
         let entry = Entry { log_id: log_id(1), payload: EntryPayload::Blank };
         log.blocking_append([entry.clone()]).await.unwrap();
         let state = machine.state.clone();
-        let made = machine.apply([entry]);
-        tokio::pin!(made);
-        assert!(timeout(SOON, &mut made).await.is_err());
+        let applying = machine.apply([entry]);
+        tokio::pin!(applying);
+        assert!(timeout(SOON, &mut applying).await.is_err());
         assert_eq!(state.now().applied, None);
         drop(slow);
-        made.await.unwrap();
+        applying.await.unwrap();
         assert_eq!(state.now().applied, Some(log_id(1)));
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn what_a_leader_has_not_written_is_not_told_as_decided() {
+    async fn unwritten_entry_is_not_reported_as_committed() {
         let (_dir, mut log, machine) = Builder.build().await.unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
@@ -345,28 +340,29 @@ mod tests {
         let database = log.database.clone();
         let slow = database.keep_from_writing();
         log.blocking_append([push_of_the_pack(1)]).await.unwrap();
-        let request = |decided| AppendEntriesRequest {
+        let request = |committed| AppendEntriesRequest {
             vote,
             prev_log_id: None,
             entries: Vec::new(),
-            leader_commit: decided,
+            leader_commit: committed,
         };
         let option = || RPCOption::new(Duration::from_secs(60));
-        // Nothing comes of it but a connection.
+        // The peer only accepts the connection and closes it.
         let hung_up = async || drop(listener.accept().await.unwrap());
-        let (told, ()) = tokio::join!(to_other.append_entries(request(None), option()), hung_up());
-        told.unwrap_err();
-        let told = to_other.append_entries(request(Some(log_id(1))), option());
-        tokio::pin!(told);
-        assert!(timeout(SOON, &mut told).await.is_err());
+        let (result, ()) =
+            tokio::join!(to_other.append_entries(request(None), option()), hung_up());
+        result.unwrap_err();
+        let result = to_other.append_entries(request(Some(log_id(1))), option());
+        tokio::pin!(result);
+        assert!(timeout(SOON, &mut result).await.is_err());
         assert!(timeout(SOON, listener.accept()).await.is_err());
         drop(slow);
-        let (told, ()) = tokio::join!(told, hung_up());
-        told.unwrap_err();
+        let (result, ()) = tokio::join!(result, hung_up());
+        result.unwrap_err();
     }
 
     #[tokio::test]
-    async fn no_more_is_sent_at_a_time_than_goes_over_a_slow_line() {
+    async fn append_request_size_is_limited() {
         let (_dir, mut log, _machine) = Builder.build().await.unwrap();
         let fat = |index| {
             let mut entry = push_of_the_pack(index);
@@ -384,7 +380,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_pack_stays_until_the_last_entry_that_names_it_is_purged() {
+    async fn pack_is_retained_until_its_last_entry_is_purged() {
         let (dir, mut log, machine) = Builder.build().await.unwrap();
         let inbox = dir.path().join("repo/.inbox");
         for ending in ["idx", "pack"] {

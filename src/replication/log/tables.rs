@@ -1,4 +1,4 @@
-//! The tables of the log's database: entries by index, and named tables of rows by key.
+//! The database tables: entries by index, and named tables of rows by key.
 
 use std::ops::RangeBounds;
 use std::path::Path;
@@ -16,22 +16,20 @@ use super::database::LogChange;
 
 /// Entries by index, as JSON with a checksum.
 const LOG: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("log");
-/// The table of single values that belong to the log itself, such as the vote.
+/// The table of the log's own metadata, such as the vote.
 pub(super) const FACTS: &str = "facts";
 
-/// How long to wait for another process that has the file open. It can only be a server that is ending, for
-/// whoever opens the log has locked the server's directory.
+/// How long to wait for another process to close the file. That can only be an exiting server, because opening the
+/// log requires the lock on the server's directory.
 const HANDOVER_TIME: Duration = Duration::from_secs(10);
-/// Time between two attempts to open the file.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
-/// Memory for pages of the file. With redb's own 1 GiB all of the log would stay in memory.
+/// With redb's default of 1 GiB, the entire log would stay in memory.
 const CACHE_BYTES: usize = 2 << 20;
 
-/// Opens the file or makes it. All of it is read and compared with its checksums.
+/// Opens or creates the file, and verifies all of its checksums.
 ///
 /// # Errors
-/// `Error::Corrupted` if the file is damaged, unless the state before the last write is whole: redb then
-/// takes that one for the last.
+/// `Error::Corrupted` if the file is damaged. If only the last write is damaged, redb silently rolls it back.
 pub(super) fn open(path: &Path) -> Result<Database, Error> {
     let database = open_when_free(path)?;
     let write = database.begin_write()?;
@@ -62,7 +60,7 @@ fn rows_of(table: &str) -> TableDefinition<'_, &'static str, &'static [u8]> {
     TableDefinition::new(table)
 }
 
-/// Checks that the entries follow each other without a gap and have the checksums they were written with.
+/// Checks that the entries are contiguous and match their checksums.
 fn check(database: &Database) -> Result<(), Error> {
     let log = database.begin_read()?.open_table(LOG)?;
     let mut next = None;
@@ -71,13 +69,13 @@ fn check(database: &Database) -> Result<(), Error> {
         let index = index.value();
         let follows = next.replace(index + 1).is_none_or(|next| next == index);
         if !follows || checksum::check(entry.value()).is_err() {
-            return Err(Error::Corrupted(format!("entry {index} is not what was written")));
+            return Err(Error::Corrupted(format!("entry {index} is corrupt or out of sequence")));
         }
     }
     Ok(())
 }
 
-/// Changes the entries and writes rows in one transaction. Of several rows with one key the last counts.
+/// Changes the entries and writes rows in one transaction. If rows share a key, the last one wins.
 pub(super) fn write(database: &Database, change: LogChange<'_>, rows: &[Row]) -> Result<(), Error> {
     let write = database.begin_write()?;
     let mut log = write.open_table(LOG)?;
@@ -103,7 +101,6 @@ pub(super) fn write(database: &Database, change: LogChange<'_>, rows: &[Row]) ->
     Ok(write.commit()?)
 }
 
-/// The value of a row.
 pub(super) fn row(database: &Database, table: &str, key: &str) -> Result<Option<Vec<u8>>, Error> {
     match database.begin_read()?.open_table(rows_of(table)) {
         Ok(rows) => Ok(rows.get(key)?.map(|value| value.value().to_vec())),
@@ -112,7 +109,7 @@ pub(super) fn row(database: &Database, table: &str, key: &str) -> Result<Option<
     }
 }
 
-/// All rows of a table: keys and values.
+/// The keys and values of all rows of a table.
 pub(super) fn rows(database: &Database, table: &str) -> Result<Vec<(String, Vec<u8>)>, Error> {
     let rows = match database.begin_read()?.open_table(rows_of(table)) {
         Ok(rows) => rows,
@@ -136,13 +133,13 @@ pub(super) fn entries(
     entries.map(|entry| Ok(entry?.1.value().to_vec())).collect()
 }
 
-/// The last entry, and its index.
+/// The index and JSON of the last entry.
 pub(super) fn last(database: &Database) -> Result<Option<(u64, Vec<u8>)>, Error> {
     let log = database.begin_read()?.open_table(LOG)?;
     Ok(log.last()?.map(|(index, entry)| (index.value(), entry.value().to_vec())))
 }
 
-/// Replaces an entry without adding a checksum, as damage would.
+/// Replaces an entry without adding a checksum, to simulate damage.
 #[cfg(test)]
 pub(super) fn put_as_it_is(database: &Database, index: u64, entry: &[u8]) {
     let write = database.begin_write().unwrap();

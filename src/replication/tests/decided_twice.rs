@@ -1,5 +1,4 @@
-//! Changes that come twice: in the log, as the answer to whoever proposed them was lost, or out of it,
-//! as the server was killed before it had written down that they were made.
+//! Commands that are applied twice: resubmitted after a lost response, or replayed after a crash.
 
 use ecconfigd_accounts::{self as accounts, AccountChange, Role};
 use ecconfigd_fleet::rollout::{Rollouts, Target};
@@ -20,7 +19,7 @@ use crate::state_machine::machine::StateMachine;
 
 const BOOT: &str = "refs/heads/boot";
 
-/// What comes of these changes of `default`, one after the other.
+/// Applies these operations to `default`, and returns their results.
 pub(crate) async fn outcomes(
     machine: &mut StateMachine,
     changes: &[repository::Operation],
@@ -28,7 +27,7 @@ pub(crate) async fn outcomes(
     decide(machine, changes.iter().map(|change| command("default", change.clone()))).await
 }
 
-/// A change of a subcluster through the member `m0`.
+/// A change to a subcluster, submitted by `m0`.
 pub(crate) fn command(subcluster: &str, change: repository::Operation) -> Command {
     let author = Author { who: "admin".into(), from: "localhost".into(), when: 0 };
     let change = repository::SubclusterChange { subcluster: subcluster.into(), change, author };
@@ -42,7 +41,6 @@ fn stale() -> CommandResult {
     })
 }
 
-/// What comes of these changes, one after the other.
 pub(super) async fn decide(
     machine: &mut StateMachine,
     changes: impl Iterator<Item = Command>,
@@ -59,7 +57,7 @@ pub(crate) fn moves(old: Id, new: Id) -> repository::Operation {
     repository::Operation::Move(RefTransaction { updates, ..Default::default() })
 }
 
-/// Four commits, one upon the other, that no reference names yet.
+/// A chain of four unreferenced commits.
 pub(crate) fn commits(store: &Store) -> [Id; 4] {
     let repository = Repository::open(store.dir().join("default")).unwrap();
     let tree = repository.treebuilder(None).unwrap().write().unwrap();
@@ -76,7 +74,7 @@ pub(crate) fn commits(store: &Store) -> [Id; 4] {
 }
 
 #[tokio::test]
-async fn a_change_that_is_decided_again_after_others_is_not_refused() {
+async fn resubmitted_change_succeeds_after_later_commits() {
     let (_dir, _log, mut machine) = Builder.build().await.unwrap();
     let none = RefTransaction::default();
     outcomes(&mut machine, &[repository::Operation::Create(none)]).await;
@@ -91,7 +89,7 @@ async fn a_change_that_is_decided_again_after_others_is_not_refused() {
 }
 
 #[tokio::test]
-async fn a_change_that_is_decided_again_after_others_takes_nothing_back() {
+async fn resubmitted_change_does_not_undo_later_commits() {
     let (_dir, _log, mut machine) = Builder.build().await.unwrap();
     let none = RefTransaction::default();
     outcomes(&mut machine, &[repository::Operation::Create(none)]).await;
@@ -106,7 +104,7 @@ async fn a_change_that_is_decided_again_after_others_takes_nothing_back() {
 }
 
 #[tokio::test]
-async fn of_two_servers_that_decide_about_a_rollout_at_once_the_second_is_told() {
+async fn second_of_two_concurrent_rollout_updates_is_rejected() {
     let (_dir, _log, mut machine) = Builder.build().await.unwrap();
     let none = RefTransaction::default();
     let decides = |attempt| {
@@ -116,13 +114,13 @@ async fn of_two_servers_that_decide_about_a_rollout_at_once_the_second_is_told()
     let log = [repository::Operation::Create(none.clone()), decides(1), decides(2), decides(1)];
     let outcomes = outcomes(&mut machine, &log).await;
     assert_eq!(outcomes[2], CommandResult::Rejected(Rejection::StaleRollouts("default".into())));
-    assert!(matches!(outcomes[3], CommandResult::Applied(_)), "its answer was lost");
+    assert!(matches!(outcomes[3], CommandResult::Applied(_)), "a retry succeeds");
     let here = machine.store.get("default").unwrap().snapshot();
     assert_eq!(here.overrides.rollouts.as_ref().unwrap().stable.unwrap().revision, 1);
 }
 
 #[tokio::test]
-async fn a_change_upon_an_old_revision_is_refused() {
+async fn change_based_on_an_old_revision_is_rejected() {
     let (_dir, _log, mut machine) = Builder.build().await.unwrap();
     let none = RefTransaction::default();
     outcomes(&mut machine, &[repository::Operation::Create(none)]).await;
@@ -133,7 +131,7 @@ async fn a_change_upon_an_old_revision_is_refused() {
 }
 
 #[tokio::test]
-async fn a_password_that_is_decided_again_after_another_one_does_not_come_back() {
+async fn resubmitted_password_change_does_not_undo_a_later_one() {
     let (_dir, _log, mut machine) = Builder.build().await.unwrap();
     let account = |salt: &str| {
         let hash = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
@@ -156,8 +154,8 @@ async fn a_password_that_is_decided_again_after_another_one_does_not_come_back()
     assert_eq!(machine.state.now().accounts.get("jane").cloned(), newer);
 }
 
-/// What comes of the last `again` of these changes before a restart that has forgotten them, and after
-/// it; and where the repository stands both times.
+/// Applies the changes, simulates a restart, and replays the last `again` of them. Returns their results and the
+/// state of the repository, both before and after the restart.
 async fn made_again(
     machine: &mut StateMachine,
     changes: &[repository::Operation],
@@ -178,41 +176,41 @@ async fn made_again(
 }
 
 fn without_was_so(outcomes: &[CommandResult]) -> Vec<CommandResult> {
-    let forget = |outcome: &CommandResult| match outcome {
+    let normalize = |outcome: &CommandResult| match outcome {
         CommandResult::Applied(applied) => CommandResult::Applied(
             applied.iter().map(|it| Applied { unchanged: false, ..*it }).collect(),
         ),
         other => other.clone(),
     };
-    outcomes.iter().map(forget).collect()
+    outcomes.iter().map(normalize).collect()
 }
 
 #[tokio::test]
-async fn what_was_made_before_an_order_is_made_again_after_it() {
+async fn replay_gives_the_same_results_despite_later_overrides() {
     use repository::Operation::{BeginConflict, EndConflict, Pin, Resume};
     let (pin, resume) = (Pin { node: "m1".into() }, Resume { node: "m1".into() });
-    for (order, end) in [(pin, resume), (BeginConflict, EndConflict)] {
+    for (start, end) in [(pin, resume), (BeginConflict, EndConflict)] {
         let (_dir, _log, mut machine) = Builder.build().await.unwrap();
         let none = RefTransaction::default();
         outcomes(&mut machine, &[repository::Operation::Create(none)]).await;
         let [first, second, third, _] = commits(&machine.store);
         let (made, refused) = (moves(first, second), moves(second, third));
-        let log = [moves(Id::ZERO, first), made, order.clone(), refused.clone()];
+        let log = [moves(Id::ZERO, first), made, start.clone(), refused.clone()];
         let [before, after] = made_again(&mut machine, &log, 3).await;
         assert!(matches!(before.0[..], [CommandResult::Applied(_), _, CommandResult::Rejected(_)]));
-        assert_eq!(without_was_so(&before.0), without_was_so(&after.0), "{order:?}");
-        assert_eq!((before.1, before.2), (after.1, after.2), "{order:?}");
+        assert_eq!(without_was_so(&before.0), without_was_so(&after.0), "{start:?}");
+        assert_eq!((before.1, before.2), (after.1, after.2), "{start:?}");
 
-        // What was refused then is refused again, although nothing hinders it any more.
+        // The replay rejects the change again, even though the override has since been lifted.
         let [before, after] = made_again(&mut machine, &[refused, end], 2).await;
         assert!(matches!(before.0[..], [CommandResult::Rejected(_), _]));
-        assert_eq!(without_was_so(&before.0), without_was_so(&after.0), "{order:?}");
-        assert_eq!((before.1, before.2), (after.1, after.2), "{order:?}");
+        assert_eq!(without_was_so(&before.0), without_was_so(&after.0), "{start:?}");
+        assert_eq!((before.1, before.2), (after.1, after.2), "{start:?}");
     }
 }
 
 #[tokio::test]
-async fn what_is_made_again_where_somebody_has_removed_the_repository_holds_nobody_up() {
+async fn replay_into_a_removed_repository_does_not_block() {
     let (_dir, _log, mut machine) = Builder.build().await.unwrap();
     let none = RefTransaction::default();
     outcomes(&mut machine, &[repository::Operation::Create(none)]).await;

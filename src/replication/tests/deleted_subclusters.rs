@@ -1,4 +1,4 @@
-//! Subclusters that were deleted while a member did not follow the log.
+//! Subclusters that were deleted while a member was behind.
 
 use ecconfigd_repository::SubclusterName;
 use ecconfigd_state::{Command, Operation, RefTransaction};
@@ -14,7 +14,7 @@ fn create(name: &str) -> Command {
 }
 
 #[tokio::test]
-async fn a_snapshot_takes_out_of_service_what_it_does_not_have() {
+async fn snapshot_removes_subclusters_that_it_does_not_contain() {
     let (_dir, _log, mut leader) = Builder.build().await.unwrap();
     decide(&mut leader, [create("east")].into_iter()).await;
     let mut builder = leader.get_snapshot_builder().await;
@@ -22,7 +22,7 @@ async fn a_snapshot_takes_out_of_service_what_it_does_not_have() {
 
     let (_dir, _log, mut machine) = Builder.build().await.unwrap();
     decide(&mut machine, [create("east"), create("west")].into_iter()).await;
-    // The log knows nothing of this one.
+    // This repository is not in the log.
     git2::Repository::init_bare(machine.store.dir().join("own")).unwrap();
     machine.store.rescan().unwrap();
     machine.install_snapshot(&meta, snapshot).await.unwrap();
@@ -31,9 +31,9 @@ async fn a_snapshot_takes_out_of_service_what_it_does_not_have() {
     assert!(machine.store.open_removed(&SubclusterName::new("west").unwrap()).is_ok());
 }
 
-/// The server was killed before it had recorded that there is such a subcluster.
+/// The server was killed before the creation was checkpointed.
 #[tokio::test]
-async fn one_that_was_damaged_right_after_it_was_made_is_made_again() {
+async fn subcluster_damaged_right_after_its_creation_is_recreated() {
     let (_dir, _log, mut machine) = Builder.build().await.unwrap();
     let before = machine.state.now();
     decide(&mut machine, [create("west")].into_iter()).await;

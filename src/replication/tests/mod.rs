@@ -1,4 +1,4 @@
-//! Tests of several parts together.
+//! Tests that span several modules.
 
 pub(super) mod decided_twice;
 mod deleted_subclusters;

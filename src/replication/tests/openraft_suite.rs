@@ -1,4 +1,4 @@
-//! openraft's own suite for stores.
+//! openraft's storage test suite.
 
 use std::sync::Arc;
 
@@ -37,6 +37,6 @@ impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for Builder {
 }
 
 #[test]
-fn the_store_passes_the_suite_of_openraft() {
+fn store_passes_the_openraft_suite() {
     Suite::test_all(Builder).unwrap();
 }

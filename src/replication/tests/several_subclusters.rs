@@ -98,7 +98,7 @@ impl Server {
         Repository::open_bare(self.store.dir().join(subcluster)).unwrap()
     }
 
-    /// A commit upon `boot` with this content in the list of members or, outside `global`, in another file.
+    /// A commit on `boot` that writes `content` to the member list in `global`, or to a data file elsewhere.
     fn commit(&self, subcluster: &str, content: &[u8]) -> (SubclusterChange, Quarantine) {
         let repository = self.repository(subcluster);
         let odb = repository.odb().unwrap();
@@ -151,7 +151,7 @@ fn too_large_for_an_entry() -> Vec<u8> {
 }
 
 #[test]
-fn both_move_or_neither() {
+fn both_repositories_change_or_neither() {
     let root = tempfile::tempdir().unwrap();
     let server = Server::first(root.path());
     let outdated = server.commit("west", b"outdated");
@@ -163,7 +163,7 @@ fn both_move_or_neither() {
     assert!(matches!(rejected, Err(Error::Stale { .. })), "{rejected:?}");
     assert_eq!(server.contents(), before);
 
-    // A standalone server reports an error of its host as long as nothing has been written.
+    // A standalone server reports a local error as long as nothing has been written.
     let lock = server.lock("global");
     let failed = server.propose(&BOTH.map(|it| server.commit(it, b"#3")));
     assert!(matches!(failed, Err(Error::Locked(_))), "{failed:?}");
@@ -173,7 +173,7 @@ fn both_move_or_neither() {
 }
 
 #[test]
-fn a_server_that_ends_between_the_repositories_completes_the_command_at_its_next_start() {
+fn command_interrupted_between_repositories_completes_after_a_restart() {
     let root = tempfile::tempdir().unwrap();
     let server = Server::first(root.path());
     let large = too_large_for_an_entry();
@@ -194,7 +194,7 @@ fn a_server_that_ends_between_the_repositories_completes_the_command_at_its_next
 }
 
 #[test]
-fn another_member_gets_both_packs() {
+fn other_member_receives_both_packs() {
     let roots = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
     let [a, b] = listeners.each_ref().map(|it| it.local_addr().unwrap());

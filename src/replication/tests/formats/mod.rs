@@ -42,7 +42,7 @@ fn final_state() -> State {
 }
 
 #[test]
-fn entries_are_read_and_written_the_same() {
+fn entries_round_trip() {
     ENTRIES_V2.lines().for_each(|line| assert_eq!(rewritten::<Proposal>(line), line));
     let kinds: HashSet<_> =
         entries(ENTRIES_V2).iter().map(|it| discriminant(&it.command)).collect();
@@ -57,7 +57,7 @@ fn entries_of_version_4_are_converted() {
 }
 
 #[test]
-fn entries_name_the_pack_that_they_bring() {
+fn entries_refer_to_their_packs() {
     const PACK: &str = "0123456789abcdef0123456789abcdef01234567";
     let entries = entries(ENTRIES_V1);
     assert_eq!(entries.iter().flat_map(Proposal::large_packs).collect::<Vec<_>>(), [PACK]);
@@ -65,14 +65,14 @@ fn entries_name_the_pack_that_they_bring() {
 }
 
 #[test]
-fn a_snapshot_is_read_and_written_the_same() {
+fn snapshot_round_trips() {
     let snapshot = SnapshotManifest { version: SNAPSHOT_VERSION, state: final_state() };
     assert_eq!(serde_json::to_string_pretty(&snapshot).unwrap(), SNAPSHOT_V3.trim_end());
     assert_eq!(serde_json::from_str::<SnapshotManifest>(SNAPSHOT_V3).unwrap(), snapshot);
 }
 
 #[test]
-fn rows_are_read_and_written_the_same() {
+fn rows_round_trip() {
     let rows = final_state().take_changed_rows().unwrap().into_iter().filter_map(|row| {
         Some(format!("{} {} {}\n", row.table, row.key, String::from_utf8(row.value?).unwrap()))
     });
@@ -87,7 +87,7 @@ fn rows_are_read_and_written_the_same() {
 }
 
 #[test]
-fn member_messages_are_read_and_written_the_same() {
+fn member_messages_round_trip() {
     type Raft<T> = Result<T, RaftError<u64>>;
     for line in MESSAGES_V2.lines() {
         let [path, direction, json] = line.splitn(3, ' ').collect::<Vec<_>>().try_into().unwrap();
@@ -106,7 +106,7 @@ fn member_messages_are_read_and_written_the_same() {
             (LOG_POSITION, "response") => rewritten::<LogPosition>,
             (READ, "response") => rewritten::<ReadIndex>,
             (OBJECTS, "request") => rewritten::<MissingObjects>,
-            _ => panic!("members do not know {path} any more"),
+            _ => panic!("{path} is no longer a member request"),
         };
         assert_eq!(rewritten(json), json);
     }
