@@ -6,7 +6,7 @@ use crate::fixture::{eventually, run_with_input, succeeds};
 use crate::machines::Machines;
 
 #[test]
-fn a_password_that_is_set_on_one_member_is_good_at_all() {
+fn password_set_on_one_member_works_on_all() {
     let machines = Machines::cluster(3);
     let server = machines.all[1].running();
     succeeds(
@@ -23,7 +23,7 @@ fn a_password_that_is_set_on_one_member_is_good_at_all() {
 }
 
 #[test]
-fn a_password_that_is_set_while_a_member_is_down_is_told_when_it_is_back() {
+fn password_set_on_a_stopped_member_is_replicated_when_it_starts() {
     let mut machines = Machines::cluster(3);
     machines.stop(2);
     let mut command = crate::fixture::ecconfigd();
@@ -40,7 +40,7 @@ fn a_password_that_is_set_while_a_member_is_down_is_told_when_it_is_back() {
 }
 
 #[test]
-fn an_account_that_is_deleted_on_one_member_is_gone_at_all() {
+fn account_deleted_on_one_member_is_deleted_on_all() {
     let machines = Machines::cluster(3);
     let knows = |number: usize| {
         let curl = machines.all[number].running().curl_anonymous("/config/");
@@ -51,12 +51,12 @@ fn an_account_that_is_deleted_on_one_member_is_gone_at_all() {
     (0..3).for_each(|number| eventually("the account is known", || knows(number)));
     let third = machines.all[2].running();
     succeeds(third.ecconfigd(&["users", "--delete", "jane"], ""));
-    (0..3).for_each(|number| eventually("the account is gone", || !knows(number)));
+    (0..3).for_each(|number| eventually("the account is deleted", || !knows(number)));
 }
 
-/// Both files that `passwd` writes are noticed at once, so that the member is notified only once.
+/// The member sees both files that `passwd` writes at the same time, so it is notified only once.
 #[test]
-fn the_first_change_on_the_member_that_has_founded_the_cluster_reaches_the_others() {
+fn first_account_change_on_the_founding_member_is_replicated() {
     let machines = Machines::cluster(2);
     let (founder, other) = (machines.all[0].running(), machines.all[1].running());
     let old = format!("ecuser:{}", founder.password("ecuser"));
@@ -65,6 +65,6 @@ fn the_first_change_on_the_member_that_has_founded_the_cluster_reaches_the_other
     founder.signal(Signal::SIGSTOP);
     succeeds(founder.ecconfigd(&["passwd", "--force", "ecuser"], "another\n"));
     founder.signal(Signal::SIGCONT);
-    eventually("the old password is refused", || status(&old) == 401);
+    eventually("the old password is rejected", || status(&old) == 401);
     assert_eq!(status("ecuser:another"), 200);
 }

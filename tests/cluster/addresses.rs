@@ -5,15 +5,15 @@ use serde_json::Value;
 use crate::fixture::{eventually, fails, succeeds, text};
 use crate::machines::Machines;
 
-/// Waits until the cluster takes a commit through this member.
+/// Waits until the cluster accepts a commit through this member.
 #[track_caller]
 fn assert_takes_commits(machines: &Machines, number: usize) {
-    eventually("a commit is taken", || {
+    eventually("a commit is accepted", || {
         machines.push(number, "default", "some.conf", "x\n").status.success()
     });
 }
 
-/// Where each member is reached, as one of them says.
+/// The port of each member, as one member reports it.
 fn ports(machines: &Machines, number: usize) -> Vec<u16> {
     let reply = machines.curl(number, "/members").send().json();
     let port = |member: &Value| {
@@ -23,13 +23,13 @@ fn ports(machines: &Machines, number: usize) -> Vec<u16> {
     reply["members"].as_array().unwrap().iter().map(port).collect()
 }
 
-/// The ports of the list, in the order of the machines.
+/// The listed ports, in machine order.
 fn listed(places: &[(String, u16)]) -> Vec<u16> {
     places.iter().map(|(_, port)| *port).collect()
 }
 
 #[test]
-fn a_list_with_two_wrong_addresses_costs_nothing_and_is_mended_by_another_commit() {
+fn list_with_two_wrong_addresses_is_harmless_and_can_be_corrected() {
     let mut machines = Machines::cluster(3);
     let leader = machines.leader();
     let good = machines.places(&[0, 1, 2]);
@@ -40,25 +40,25 @@ fn a_list_with_two_wrong_addresses_costs_nothing_and_is_mended_by_another_commit
     succeeds(machines.ask_to_list(leader, &bad));
     let server = machines.all[leader].running();
     for (name, port) in bad.iter().filter(|place| !good.contains(place)) {
-        server.wait_for_log(&format!("{name} does not answer at 127.0.0.1:{port}"));
+        server.wait_for_log(&format!("cannot reach {name} at 127.0.0.1:{port}"));
     }
     assert_eq!(ports(&machines, leader), listed(&good));
     let said = text(&machines.ecconfigd(leader, &["members"]));
-    assert_eq!(said.matches("LISTED AT").count(), 2, "{said}");
+    assert_eq!(said.matches("at its listed address").count(), 2, "{said}");
     assert_takes_commits(&machines, leader);
 
     (0..3).for_each(|number| machines.kill(number));
     (0..3).for_each(|number| machines.start(number));
     assert_takes_commits(&machines, (leader + 1) % 3);
     succeeds(machines.ask_to_list((leader + 1) % 3, &good));
-    eventually("nothing is said of addresses any more", || {
-        !text(&machines.ecconfigd(0, &["members"])).contains("LISTED AT")
+    eventually("no address is reported as unconfirmed", || {
+        !text(&machines.ecconfigd(0, &["members"])).contains("at its listed address")
     });
     assert_eq!(ports(&machines, 0), listed(&good));
 }
 
 #[test]
-fn members_that_all_move_to_where_they_are_listed_find_each_other() {
+fn members_find_each_other_after_all_move_to_their_listed_addresses() {
     let mut machines = Machines::cluster(3);
     let mut places = machines.places(&[0, 1, 2]);
     for place in &mut places {
@@ -75,11 +75,11 @@ fn members_that_all_move_to_where_they_are_listed_find_each_other() {
         machines.start(number);
     }
     assert_takes_commits(&machines, 1);
-    eventually("the new addresses are the members'", || ports(&machines, 1) == listed(&places));
+    eventually("the members have the new addresses", || ports(&machines, 1) == listed(&places));
 }
 
 #[test]
-fn a_member_that_moves_back_to_where_it_was_is_found_while_the_list_has_it_elsewhere() {
+fn member_is_found_at_its_previous_address() {
     let mut machines = Machines::cluster(3);
     let old = machines.places(&[0, 1, 2]);
     let mut places = old.clone();
@@ -90,12 +90,12 @@ fn a_member_that_moves_back_to_where_it_was_is_found_while_the_list_has_it_elsew
     machines.kill(moves);
     machines.move_to(moves, places[moves].1);
     machines.start(moves);
-    eventually("it is reached there", || ports(&machines, through) == listed(&places));
+    eventually("the new address is in use", || ports(&machines, through) == listed(&places));
 
     machines.kill(moves);
     machines.move_to(moves, old[moves].1);
     machines.start(moves);
-    eventually("it answers", || {
+    eventually("all members respond", || {
         machines.curl(through, "/members").send().json()["members"]
             .as_array()
             .unwrap()
@@ -104,9 +104,9 @@ fn a_member_that_moves_back_to_where_it_was_is_found_while_the_list_has_it_elsew
     });
 }
 
-/// It reaches the others, who do not know yet where it is, and may lead them.
+/// It can reach the others and become their leader before they know its new address.
 #[test]
-fn a_member_that_moves_before_it_is_listed_there_is_found_where_it_has_come_from() {
+fn member_that_moves_before_it_is_listed_is_found_at_its_source_address() {
     let mut machines = Machines::cluster(3);
     let moves = machines.leader();
     machines.kill(moves);
@@ -115,19 +115,19 @@ fn a_member_that_moves_before_it_is_listed_there_is_found_where_it_has_come_from
     machines.start(moves);
     let (one, other) = ((moves + 1) % 3, (moves + 2) % 3);
     let body = format!(r#"{{"node":"{}"}}"#, machines.all[moves].name);
-    eventually("it leads", || {
+    eventually("the moved member is the leader", || {
         machines.curl(one, "/subclusters/default/override").json("DELETE", &body);
         machines.leader() == moves
     });
     machines.kill(other);
     assert_takes_commits(&machines, one);
     let places = machines.places(&[0, 1, 2]);
-    eventually("it is listed", || machines.ask_to_list(one, &places).status.success());
-    eventually("it is reached there", || ports(&machines, one) == listed(&places));
+    eventually("the new list is accepted", || machines.ask_to_list(one, &places).status.success());
+    eventually("the new address is in use", || ports(&machines, one) == listed(&places));
 }
 
 #[test]
-fn members_that_have_moved_elsewhere_than_listed_are_found_where_an_administrator_says() {
+fn moved_members_are_found_at_an_address_from_an_administrator() {
     let mut machines = Machines::cluster(3);
     (0..3).for_each(|number| machines.kill(number));
     for number in 0..3 {
@@ -137,27 +137,29 @@ fn members_that_have_moved_elsewhere_than_listed_are_found_where_an_administrato
     }
     let places = machines.places(&[0, 1, 2]);
     let said = fails(machines.push(0, "default", "some.conf", "too early\n"));
-    assert!(said.contains("fewer than half"), "{said}");
+    assert!(said.contains("no quorum"), "{said}");
     let wrong = format!("m1=127.0.0.1:{}", places[2].1);
     let said = fails(machines.ecconfigd(0, &["members", "--at", &wrong]));
-    assert!(said.contains("m1 does not answer at"), "{said}");
+    assert!(said.contains("cannot reach m1 at"), "{said}");
     let at = format!("m1=127.0.0.1:{}", places[1].1);
     let said = succeeds(machines.ecconfigd(0, &["members", "--at", &at]));
     assert!(said.contains("m1 answers at"), "{said}");
-    eventually("the right list is taken", || machines.ask_to_list(0, &places).status.success());
-    eventually("the new addresses are the members'", || ports(&machines, 0) == listed(&places));
+    eventually("the correct list is accepted", || {
+        machines.ask_to_list(0, &places).status.success()
+    });
+    eventually("the members have the new addresses", || ports(&machines, 0) == listed(&places));
     (0..3).for_each(|number| assert_takes_commits(&machines, number));
 }
 
 #[test]
-fn a_list_of_one_that_is_away_takes_nobody_his_vote() {
+fn listing_only_an_unreachable_member_demotes_no_voter() {
     let mut machines = Machines::cluster(3);
     let leader = machines.leader();
     let away = (leader + 1) % 3;
     machines.kill(away);
     let good = machines.places(&[0, 1, 2]);
     succeeds(machines.ask_to_list(leader, &machines.places(&[away])));
-    machines.all[leader].running().wait_for_log("of the 1 that would vote");
+    machines.all[leader].running().wait_for_log("only 0 of the 1 voters");
     assert_takes_commits(&machines, leader);
     succeeds(machines.ask_to_list(leader, &good));
     machines.start(away);
@@ -165,7 +167,7 @@ fn a_list_of_one_that_is_away_takes_nobody_his_vote() {
 }
 
 #[test]
-fn a_list_with_two_mistyped_names_is_mended_by_another_commit() {
+fn list_with_two_mistyped_names_can_be_corrected() {
     let machines = Machines::cluster(3);
     let good = machines.places(&[0, 1, 2]);
     let mut bad = good.clone();
@@ -173,24 +175,22 @@ fn a_list_with_two_mistyped_names_is_mended_by_another_commit() {
     bad[2].0 = "n2".into();
     succeeds(machines.ask_to_list(0, &bad));
     machines.wait_for_members([0]);
-    eventually("the right list is taken", || machines.ask_to_list(0, &good).status.success());
+    eventually("the correct list is accepted", || machines.ask_to_list(0, &good).status.success());
     machines.wait_for_members(0..3);
     assert_takes_commits(&machines, 2);
 }
 
 #[test]
-fn a_server_that_joins_where_it_is_not_listed_waits_for_the_right_address() {
+fn server_listed_at_a_wrong_address_joins_after_the_correction() {
     let mut machines = Machines::alone(2);
     let good = machines.places(&[0, 1]);
     let mut bad = good.clone();
     bad[1].1 = machines.new_port();
     succeeds(machines.ask_to_list(0, &bad));
     machines.join(1);
-    machines.all[0]
-        .running()
-        .wait_for_log(&format!("m1 does not answer at 127.0.0.1:{}", bad[1].1));
+    machines.all[0].running().wait_for_log(&format!("cannot reach m1 at 127.0.0.1:{}", bad[1].1));
     let said = text(&machines.ecconfigd(0, &["members"]));
-    assert!(said.contains("has not answered at"), "{said}");
+    assert!(said.contains("m1: admitted, but no response at its listed address"), "{said}");
     assert_takes_commits(&machines, 0);
     succeeds(machines.ask_to_list(0, &good));
     machines.wait_for_members([0, 1]);

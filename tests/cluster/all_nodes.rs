@@ -1,4 +1,4 @@
-//! `GET /nodes` tells what nodes have reported to any member.
+//! `GET /nodes` includes the node reports of all members.
 
 use std::time::{Duration, Instant};
 
@@ -9,7 +9,7 @@ use crate::fixture::eventually;
 use crate::machines::Machines;
 
 #[test]
-fn each_member_tells_what_all_have_been_told_and_who_is_away() {
+fn each_member_lists_all_nodes_and_the_unreachable_members() {
     let mut machines = Machines::cluster(3);
     let first = machines.git(0).clone_of("default").rev("HEAD");
     for number in 0..3 {
@@ -20,19 +20,19 @@ fn each_member_tells_what_all_have_been_told_and_who_is_away() {
         assert_eq!(names(&reply.json()), ["mta0", "mta1", "mta2"], "at {number}");
         assert_eq!(reply.header("x-silent-members"), None);
         let local = machines.curl(number, "/nodes?local").send().json();
-        assert_eq!(names(&local), [format!("mta{number}")], "at {number} alone");
+        assert_eq!(names(&local), [format!("mta{number}")], "local to {number}");
     }
     machines.kill(2);
     let reply = machines.curl(0, "/nodes").send();
     assert_eq!(names(&reply.json()), ["mta0", "mta1"]);
     assert_eq!(reply.header("x-silent-members"), Some("m2"));
-    // Its node asks another member from now on.
+    // Its node fails over to another member.
     report(&machines, 1, &format!("node=mta2&commit={first}"));
     assert_eq!(names(&machines.curl(0, "/nodes").send().json()), ["mta0", "mta1", "mta2"]);
 }
 
 #[test]
-fn a_member_that_hangs_is_not_waited_for_longer_than_a_second() {
+fn query_to_a_hung_member_times_out_after_a_second() {
     let machines = Machines::cluster(2);
     machines.all[1].running().signal(Signal::SIGSTOP);
     let begun = Instant::now();
@@ -41,13 +41,13 @@ fn a_member_that_hangs_is_not_waited_for_longer_than_a_second() {
     machines.all[1].running().signal(Signal::SIGCONT);
     assert_eq!(reply.header("x-silent-members"), Some("m1"));
     assert!(time < Duration::from_secs(3), "{time:?}");
-    eventually("it answers again", || {
+    eventually("the member responds again", || {
         machines.curl(0, "/nodes").send().header("x-silent-members").is_none()
     });
 }
 
 #[test]
-fn what_a_node_has_said_last_counts_wherever_that_was() {
+fn latest_report_wins_regardless_of_the_member() {
     let machines = Machines::cluster(2);
     let clone = machines.git(0).clone_of("default");
     let first = clone.rev("HEAD");
@@ -56,16 +56,16 @@ fn what_a_node_has_said_last_counts_wherever_that_was() {
     for (member, commit) in [(0, &first), (1, &second), (0, &first), (1, &second)] {
         report(&machines, member, &format!("node=mta&instance=7&commit={commit}"));
         for asked in 0..2 {
-            let told = machines.curl(asked, "/nodes").send().json();
-            assert_eq!(told.as_array().unwrap().len(), 1, "{told}");
-            assert_eq!(told[0]["commit"], json!(commit), "at {asked}");
+            let nodes = machines.curl(asked, "/nodes").send().json();
+            assert_eq!(nodes.as_array().unwrap().len(), 1, "{nodes}");
+            assert_eq!(nodes[0]["commit"], json!(commit), "at {asked}");
         }
     }
 }
 
-fn report(machines: &Machines, member: usize, what: &str) {
-    let question = machines.curl(member, &format!("/subclusters?name=default&{what}"));
-    assert_eq!(question.method("POST").status, 200);
+fn report(machines: &Machines, member: usize, query: &str) {
+    let request = machines.curl(member, &format!("/subclusters?name=default&{query}"));
+    assert_eq!(request.method("POST").status, 200);
 }
 
 fn names(nodes: &Value) -> Vec<&str> {
@@ -73,7 +73,7 @@ fn names(nodes: &Value) -> Vec<&str> {
 }
 
 #[test]
-fn the_times_of_a_revision_are_those_of_all_nodes() {
+fn delivery_times_cover_the_nodes_of_all_members() {
     let machines = Machines::cluster(2);
     let clone = machines.git(0).clone_of("default");
     let first = clone.rev("HEAD");

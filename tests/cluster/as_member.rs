@@ -1,4 +1,4 @@
-//! Somebody who has the key of a server and speaks as members do.
+//! A client that uses a server's key and speaks the member protocol.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -18,17 +18,15 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
-/// What a server has answered by then or never does.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A connection.
 pub struct AsMember {
     runtime: Runtime,
     sender: SendRequest<Full<Bytes>>,
 }
 
 impl AsMember {
-    /// Connects to `address` with the key that lies below `root`.
+    /// Connects to `address` with the key of the server under `root`.
     pub fn connect(root: &Path, address: SocketAddr, other_root: &Path) -> Result<Self, String> {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let pair = Pair::load(&Layout::new(root).certificates()).unwrap();
@@ -39,8 +37,8 @@ impl AsMember {
             let name = ServerName::try_from("member").unwrap();
             let stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await;
             let stream = TokioIo::new(stream.map_err(|e| e.to_string())?);
-            let made = http2::handshake(TokioExecutor::new(), stream).await;
-            let (sender, connection) = made.map_err(|e| e.to_string())?;
+            let handshake = http2::handshake(TokioExecutor::new(), stream).await;
+            let (sender, connection) = handshake.map_err(|e| e.to_string())?;
             tokio::spawn(connection);
             Ok::<_, String>(sender)
         };
@@ -48,21 +46,21 @@ impl AsMember {
         Ok(Self { runtime, sender })
     }
 
-    /// The status and the text of the answer, or why there is none.
-    pub fn ask(&mut self, path: &str, question: &str) -> Result<(u16, String), String> {
-        let body = Full::new(Bytes::from(question.to_owned()));
+    /// Returns the status and body of the response.
+    pub fn request(&mut self, path: &str, body: &str) -> Result<(u16, String), String> {
+        let body = Full::new(Bytes::from(body.to_owned()));
         let url = format!("https://member{path}");
         let request = Request::builder().method(Method::POST).uri(url).body(body).unwrap();
-        let answered = async {
-            let answer = self.sender.send_request(request).await.map_err(|e| format!("{e:?}"))?;
-            let status = answer.status().as_u16();
-            let body = answer.into_body().collect().await.map_err(|e| e.to_string())?.to_bytes();
+        let exchange = async {
+            let response = self.sender.send_request(request).await.map_err(|e| format!("{e:?}"))?;
+            let status = response.status().as_u16();
+            let body = response.into_body().collect().await.map_err(|e| e.to_string())?.to_bytes();
             Ok((status, String::from_utf8_lossy(&body).into_owned()))
         };
-        self.runtime.block_on(async { timeout(TIMEOUT, answered).await.unwrap() })
+        self.runtime.block_on(async { timeout(TIMEOUT, exchange).await.unwrap() })
     }
 
-    /// Whether the other side has ended the connection.
+    /// Whether the server has closed the connection.
     pub fn is_closed(&self) -> bool {
         self.sender.is_closed()
     }

@@ -1,14 +1,14 @@
-//! A large push, and the leader that takes it.
+//! The effect of a large push on the leader.
 
 use crate::fixture::succeeds;
 use crate::machines::Machines;
 
-/// As large as a push that is not unusual: a database of addresses, say.
+/// Large but realistic, such as an address database.
 const SIZE: usize = 60 << 20;
 
 #[test]
 #[ignore = "long: run by .ci/extended"]
-fn a_large_push_does_not_cost_the_leader_its_place() {
+fn large_push_causes_no_election() {
     let machines = Machines::cluster(3);
     let leader = machines.leader();
     let clone = machines.git(machines.follower()).clone_of("default");

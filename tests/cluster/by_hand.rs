@@ -1,4 +1,4 @@
-//! What somebody writes into a member's repository, past the cluster.
+//! Manual changes to a member's repository that bypass the cluster.
 
 use nix::sys::signal::Signal;
 
@@ -6,7 +6,7 @@ use crate::fixture::{eventually, succeeds};
 use crate::machines::Machines;
 
 #[test]
-fn what_somebody_writes_into_a_members_repository_is_set_back_by_a_reload() {
+fn reload_reverts_a_manual_change() {
     let machines = Machines::cluster(3);
     succeeds(machines.push(0, "default", "some.conf", "x\n"));
     machines.read(2, "default/boot/some.conf");
@@ -14,13 +14,13 @@ fn what_somebody_writes_into_a_members_repository_is_set_back_by_a_reload() {
     member.bare("default", &["update-ref", "refs/heads/boot", "boot~1"]);
     member.bare("default", &["update-ref", "refs/heads/mine", "boot"]);
     member.signal(Signal::SIGHUP);
-    member.wait_for_log("somebody has written into the repository of subcluster default");
-    eventually("it is set back", || machines.read(2, "default/boot/some.conf") == "x\n");
+    member.wait_for_log("repository of subcluster default was modified outside the cluster");
+    eventually("the change is reverted", || machines.read(2, "default/boot/some.conf") == "x\n");
     machines.assert_same("default");
 }
 
 #[test]
-fn a_commit_is_made_on_a_member_whose_repository_somebody_has_changed() {
+fn commit_is_applied_over_a_manual_change() {
     let machines = Machines::cluster(3);
     succeeds(machines.push(0, "default", "some.conf", "x\n"));
     machines.read(2, "default/boot/some.conf");

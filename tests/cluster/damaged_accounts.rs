@@ -1,4 +1,4 @@
-//! One member's file of accounts is damaged: nobody loses his password for that, there or elsewhere.
+//! A damaged accounts file on one member loses no password on any member.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,9 +12,8 @@ fn file(machines: &Machines, number: usize) -> PathBuf {
 
 type Damage = fn(&Path);
 
-/// What may happen to the file.
 const DAMAGE: &[(&str, Damage)] = &[
-    ("gone", |file| fs::remove_file(file).unwrap()),
+    ("missing", |file| fs::remove_file(file).unwrap()),
     ("empty", |file| fs::write(file, "").unwrap()),
     ("zeroed", |file| fs::write(file, [0; 4096]).unwrap()),
     ("no text", |file| fs::write(file, b"admin:\xff\xfe").unwrap()),
@@ -40,7 +39,7 @@ fn assert_all_let_in(machines: &Machines, what: &str) {
 }
 
 #[test]
-fn a_file_that_was_damaged_while_its_member_was_down_is_written_again() {
+fn file_damaged_while_the_member_is_down_is_rewritten() {
     let mut machines = Machines::cluster_with(2, Options::real_accounts);
     let good = fs::read(file(&machines, 1)).unwrap();
     for (what, damage) in DAMAGE {
@@ -50,16 +49,16 @@ fn a_file_that_was_damaged_while_its_member_was_down_is_written_again() {
         assert_all_let_in(&machines, what);
         eventually(what, || fs::read(file(&machines, 1)).is_ok_and(|now| now == good));
     }
-    machines.all[1].running().wait_for_log_times("with the accounts of the cluster", DAMAGE.len());
-    let told = machines.all[1].log();
-    assert_eq!(told.matches("with the accounts of the cluster").count(), DAMAGE.len(), "{told}");
-    // Had anybody been told of it, these would be others.
+    machines.all[1].running().wait_for_log_times("with the cluster's accounts", DAMAGE.len());
+    let log = machines.all[1].log();
+    assert_eq!(log.matches("with the cluster's accounts").count(), DAMAGE.len(), "{log}");
+    // This file would differ if the damage had been replicated.
     assert_eq!(fs::read(file(&machines, 0)).unwrap(), good);
     assert_all_let_in(&machines, "at the end");
 }
 
 #[test]
-fn a_file_that_is_damaged_while_its_member_runs_is_written_again_and_nobody_is_turned_away() {
+fn file_damaged_at_runtime_is_rewritten_without_rejecting_logins() {
     let machines = Machines::cluster_with(2, Options::real_accounts);
     let good = fs::read(file(&machines, 1)).unwrap();
     for (what, damage) in DAMAGE {
@@ -70,9 +69,8 @@ fn a_file_that_is_damaged_while_its_member_runs_is_written_again_and_nobody_is_t
     }
 }
 
-/// Whose password was changed since has the new one.
 #[test]
-fn an_old_copy_of_the_file_brings_no_old_password_back() {
+fn old_copy_of_the_file_restores_no_old_password() {
     let mut machines = Machines::cluster_with(2, Options::real_accounts);
     let passwd = |machines: &Machines, password: &str| {
         let server = machines.all[0].running();
@@ -84,35 +82,35 @@ fn an_old_copy_of_the_file_brings_no_old_password_back() {
         server.curl_anonymous("/config/").args(["--user", &user]).send().status == 200
     };
     passwd(&machines, "first");
-    eventually("it is known", || lets_in(&machines, 1, "first"));
+    eventually("the first password works", || lets_in(&machines, 1, "first"));
     let old = fs::read(file(&machines, 1)).unwrap();
     passwd(&machines, "second");
-    eventually("it is known", || lets_in(&machines, 1, "second"));
+    eventually("the second password works", || lets_in(&machines, 1, "second"));
     machines.stop(1);
     fs::write(file(&machines, 1), &old).unwrap();
     machines.start(1);
-    machines.all[1].running().wait_for_log("an old copy, and has been written again");
+    machines.all[1].running().wait_for_log("an old copy; rewriting it");
     for number in 0..2 {
         assert!(!lets_in(&machines, number, "first") && lets_in(&machines, number, "second"));
     }
 }
 
 #[test]
-fn no_accounts_are_made_where_there_is_a_log() {
+fn member_does_not_create_initial_accounts() {
     let mut machines = Machines::cluster_with(2, Options::real_accounts);
     machines.stop(1);
     for name in ["accounts", "initial-passwords"] {
         fs::remove_file(file(&machines, 1).with_file_name(name)).unwrap();
     }
     machines.start(1);
-    assert_all_let_in(&machines, "at once");
-    // But when it stood alone.
+    assert_all_let_in(&machines, "right after startup");
+    // The only match is from when it was standalone.
     assert_eq!(machines.all[1].log().matches("the account admin has been made").count(), 1);
     assert!(!file(&machines, 1).with_file_name("initial-passwords").exists());
 }
 
 #[test]
-fn a_password_that_is_set_on_a_member_that_is_down_and_damaged_is_refused_with_advice() {
+fn passwd_on_a_stopped_member_with_a_damaged_file_fails_with_advice() {
     let mut machines = Machines::cluster_with(2, Options::real_accounts);
     machines.stop(1);
     fs::write(file(&machines, 1), "").unwrap();
@@ -126,11 +124,11 @@ fn a_password_that_is_set_on_a_member_that_is_down_and_damaged_is_refused_with_a
     let said = String::from_utf8_lossy(&refused.stderr).into_owned();
     assert!(said.contains("nothing was changed: start ecconfigd"), "{said}");
     machines.start(1);
-    assert_all_let_in(&machines, "after it");
+    assert_all_let_in(&machines, "after the restart");
 }
 
 #[test]
-fn of_two_passwords_the_one_stays_that_the_cluster_has_had_first() {
+fn first_committed_password_wins() {
     let mut machines = Machines::cluster_with(3, Options::real_accounts);
     machines.stop(2);
     let mut command = crate::fixture::ecconfigd();
@@ -146,15 +144,15 @@ fn of_two_passwords_the_one_stays_that_the_cluster_has_had_first() {
         let server = machines.all[number].running();
         server.curl_anonymous("/config/").args(["--user", "jane:first"]).send().status == 200
     };
-    eventually("it is known", || lets_in(&machines, 1));
+    eventually("the password works on member 1", || lets_in(&machines, 1));
     machines.start(2);
-    machines.all[2].running().wait_for_log("has been changed on another one too");
-    eventually("it is known there", || lets_in(&machines, 2));
+    machines.all[2].running().wait_for_log("because another member changed it first");
+    eventually("the password works on member 2", || lets_in(&machines, 2));
     assert!(lets_in(&machines, 0));
 }
 
 #[test]
-fn a_survivor_that_goes_on_alone_has_the_accounts_of_the_cluster() {
+fn recovered_server_has_the_accounts_of_the_cluster() {
     let mut machines = Machines::cluster_with(2, Options::real_accounts);
     machines.stop(0);
     machines.stop(1);
@@ -178,7 +176,7 @@ fn lets_in(machines: &Machines, number: usize, user: &str) -> bool {
 }
 
 #[test]
-fn a_password_file_of_the_original_makes_accounts_of_a_cluster_only_if_it_was_there_before() {
+fn htdigest_accounts_are_accepted_only_if_they_predate_the_cluster() {
     let mut machines = Machines::alone(2);
     let old = |machines: &Machines, number: usize| {
         machines.all[number].root().join("var/ecconfigd/repo/svn-auth.htdigest")
@@ -187,12 +185,12 @@ fn a_password_file_of_the_original_makes_accounts_of_a_cluster_only_if_it_was_th
     machines.list(&[0, 1]);
     machines.join(1);
     machines.wait_for_members(0..2);
-    assert!(lets_in(&machines, 0, "jane:old"), "who was in it may come");
-    eventually("and is known to all", || lets_in(&machines, 1, "jane:old"));
+    assert!(lets_in(&machines, 0, "jane:old"), "an existing htdigest account can log in");
+    eventually("the account is replicated", || lets_in(&machines, 1, "jane:old"));
 
-    // Who has been deleted does not come back, and nobody comes whom the cluster has never known.
+    // A deleted account does not return, and names added to the file later are ignored.
     succeeds(machines.all[1].running().ecconfigd(&["users", "--delete", "jane"], ""));
-    eventually("she is gone", || !lets_in(&machines, 0, "jane:old"));
+    eventually("the account is deleted", || !lets_in(&machines, 0, "jane:old"));
     fs::write(old(&machines, 1), old_line("eve", "new") + &old_line("admin", "new")).unwrap();
     let lines = old_line("eve", "new") + &old_line("jane", "old") + &old_line("joe", "old");
     fs::write(old(&machines, 0), lines).unwrap();

@@ -1,4 +1,4 @@
-//! A member whose log is damaged while it is down neither loses what was acknowledged nor stays away.
+//! A member whose log is damaged while it is down rejoins without losing acknowledged changes.
 
 use std::fs::{self, OpenOptions};
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ fn file(machines: &Machines, number: usize, name: &str) -> PathBuf {
     machines.all[number].root().join("var/ecconfigd/cluster").join(name)
 }
 
-/// Changes what is in a file, in its place.
+/// Modifies a file in place.
 fn change(path: &Path, change: impl Fn(&mut Vec<u8>)) {
     let mut content = fs::read(path).unwrap();
     change(&mut content);
@@ -28,7 +28,7 @@ fn zero_the_first_page(log: &Path) {
 #[track_caller]
 fn all_have(machines: &Machines, content: &str) {
     for number in 0..machines.all.len() {
-        eventually("all have what was acknowledged", || {
+        eventually("every member has the acknowledged change", || {
             let path = "/config/default/boot/some.conf?consistent";
             let reply = machines.curl(number, path).send();
             reply.status == 200 && reply.text() == content
@@ -38,8 +38,8 @@ fn all_have(machines: &Machines, content: &str) {
 }
 
 #[test]
-fn a_bit_of_what_a_follower_wrote_last_loses_nothing() {
-    // Without checkpoints: one that followed the entry would be the last write instead.
+fn bit_flip_in_a_followers_last_write_loses_nothing() {
+    // Disable checkpoints, or one could follow the entry and be the last write instead.
     let mut machines = Machines::cluster_with(3, || Options {
         environment: vec![timeout("CHECKPOINT_DELAY", Duration::from_secs(3600))],
         ..Options::default()
@@ -52,8 +52,8 @@ fn a_bit_of_what_a_follower_wrote_last_loses_nothing() {
     let before = fs::read(&log).unwrap();
     let commit = machines.git(leader).clone_of("default").push_file("some.conf", "acknowledged\n");
     let entry = |content: &[u8]| find(content, &before, commit.trim().as_bytes());
-    // The follower answers as soon as its journal has the entry.
-    eventually("the database has it", || entry(&fs::read(&log).unwrap()).is_some());
+    // The follower responds as soon as the entry is in its WAL.
+    eventually("the database has the entry", || entry(&fs::read(&log).unwrap()).is_some());
     machines.kill(other);
     machines.kill(leader);
     change(&log, |content| {
@@ -61,7 +61,7 @@ fn a_bit_of_what_a_follower_wrote_last_loses_nothing() {
         content[at] ^= 1;
     });
     machines.start(other);
-    machines.all[other].running().wait_for_log("have been made again");
+    machines.all[other].running().wait_for_log("writes from the write-ahead log");
     machines.start(third);
     machines.catch_up(other);
     succeeds(machines.push(other, "default", "other.conf", "after\n"));
@@ -69,14 +69,14 @@ fn a_bit_of_what_a_follower_wrote_last_loses_nothing() {
     all_have(&machines, "acknowledged\n");
 }
 
-/// Where something stands that was not there before.
+/// The offset of an occurrence of `wanted` that `before` does not have.
 fn find(content: &[u8], before: &[u8], wanted: &[u8]) -> Option<usize> {
     let mut found = content.windows(wanted.len()).enumerate().filter(|(_, text)| *text == wanted);
     found.find(|(at, text)| before.get(*at..*at + text.len()) != Some(*text)).map(|(at, _)| at)
 }
 
 #[test]
-fn a_member_whose_log_is_damaged_is_filled_by_the_others_and_goes_on_as_the_same() {
+fn member_with_a_damaged_log_catches_up_and_keeps_its_identity() {
     let mut machines = Machines::cluster(3);
     succeeds(machines.push(0, "default", "some.conf", "acknowledged\n"));
     let damages: [&dyn Fn(&Path); 4] = [
@@ -90,8 +90,8 @@ fn a_member_whose_log_is_damaged_is_filled_by_the_others_and_goes_on_as_the_same
         machines.kill(member);
         damage(&file(&machines, member, "log"));
         machines.start(member);
-        eventually("it has been filled", || {
-            machines.all[member].log().matches("this server votes").count() == number + 1
+        eventually("the member has caught up", || {
+            machines.all[member].log().matches("this server can vote again").count() == number + 1
         });
         machines.wait_for_members(0..3);
         succeeds(machines.push(member, "default", "other.conf", &format!("{number}\n")));
@@ -100,7 +100,7 @@ fn a_member_whose_log_is_damaged_is_filled_by_the_others_and_goes_on_as_the_same
 }
 
 #[test]
-fn a_member_that_has_lost_all_of_its_log_comes_as_another_one() {
+fn member_that_lost_its_log_and_wal_rejoins_as_a_new_member() {
     let mut machines = Machines::cluster(3);
     succeeds(machines.push(0, "default", "some.conf", "acknowledged\n"));
     let member = machines.follower();
@@ -112,14 +112,14 @@ fn a_member_that_has_lost_all_of_its_log_comes_as_another_one() {
         .iter()
         .for_each(|name| change(&file(&machines, member, name), |content| content.fill(7)));
     machines.start(member);
-    machines.all[member].running().wait_for_log("is kept in");
+    machines.all[member].running().wait_for_log("and was moved to");
     machines.wait_for_members(0..3);
     all_have(&machines, "acknowledged\n");
     succeeds(machines.push(member, "default", "other.conf", "after\n"));
 }
 
 #[test]
-fn one_of_two_whose_log_is_damaged_is_filled_by_the_other() {
+fn damaged_log_is_restored_in_a_cluster_of_two() {
     for leads in [false, true] {
         let mut machines = Machines::cluster(2);
         succeeds(machines.push(0, "default", "some.conf", "acknowledged\n"));
@@ -127,13 +127,13 @@ fn one_of_two_whose_log_is_damaged_is_filled_by_the_other() {
         machines.kill(member);
         zero_the_first_page(&file(&machines, member, "log"));
         machines.start(member);
-        machines.all[member].running().wait_for_log("this server votes");
+        machines.all[member].running().wait_for_log("this server can vote again");
         all_have(&machines, "acknowledged\n");
     }
 }
 
 #[test]
-fn a_member_that_has_lost_its_log_elects_nobody_who_has_less() {
+fn member_that_lost_its_log_does_not_vote_for_an_outdated_candidate() {
     let mut machines = Machines::cluster(3);
     let leader = machines.leader();
     let (other, third) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -144,15 +144,15 @@ fn a_member_that_has_lost_its_log_elects_nobody_who_has_less() {
     zero_the_first_page(&file(&machines, other, "log"));
     machines.start(other);
     machines.start(third);
-    // Nothing of the cluster is there to be served.
+    // Neither running member has the acknowledged change.
     let said = fails(machines.push(third, "default", "some.conf", "something else\n"));
-    assert!(said.contains("fewer than half"), "{said}");
+    assert!(said.contains("no quorum"), "{said}");
     machines.start(leader);
     all_have(&machines, "acknowledged\n");
 }
 
 #[test]
-fn a_server_that_alone_has_its_damaged_log_says_what_to_do_and_keeps_it() {
+fn only_copy_of_a_damaged_log_is_preserved_and_the_error_gives_advice() {
     let mut machines = Machines::alone(2);
     machines.list(&[0, 1]);
     succeeds(machines.push(0, "default", "some.conf", "acknowledged\n"));
@@ -162,7 +162,7 @@ fn a_server_that_alone_has_its_damaged_log_says_what_to_do_and_keeps_it() {
     zero_the_first_page(&log);
     let damaged = fs::read(&log).unwrap();
     let said = fails(machines.ecconfigd(0, &[]));
-    assert!(said.contains("no other server is known that has it"), "{said}");
+    assert!(said.contains("no other member has a copy"), "{said}");
     assert!(said.contains("ecconfigd recover --force-new-cluster"), "{said}");
     assert_eq!(fs::read(&log).unwrap(), damaged);
     let said = succeeds(machines.ecconfigd(0, &["recover", "--force-new-cluster"]));
@@ -173,21 +173,23 @@ fn a_server_that_alone_has_its_damaged_log_says_what_to_do_and_keeps_it() {
 }
 
 #[test]
-fn a_damaged_journal_is_made_anew() {
+fn damaged_wal_is_recreated() {
     let mut machines = Machines::cluster(3);
     let member = machines.follower();
     machines.kill(member);
     let journal = file(&machines, member, "journal-1");
     OpenOptions::new().write(true).open(journal).unwrap().set_len(700).unwrap();
     machines.start(member);
-    machines.all[member].running().wait_for_log("it is made anew from the log, which is whole");
+    machines.all[member]
+        .running()
+        .wait_for_log("recreating it, since the replication log itself is intact");
     succeeds(machines.push(member, "default", "some.conf", "after\n"));
     all_have(&machines, "after\n");
 }
 
-/// It would take itself for a server that stands alone, and lose what it acknowledges when it joins again.
+/// Otherwise it would start standalone, and lose the changes that it acknowledges when it rejoins.
 #[test]
-fn one_that_has_lost_all_of_its_cluster_directory_is_a_member_still() {
+fn member_that_lost_its_cluster_directory_remains_a_member() {
     let mut machines = Machines::cluster(3);
     let number = machines.follower();
     machines.stop(number);
@@ -195,13 +197,13 @@ fn one_that_has_lost_all_of_its_cluster_directory_is_a_member_still() {
     fs::remove_dir_all(state.join("cluster")).unwrap();
     machines.start(number);
     machines.all[number].running().wait_for_log("comes to the other members");
-    eventually("it answers", || {
+    eventually("the member serves requests", || {
         machines.curl(number, "/config/default/boot/").send().status == 200
     });
     let said = fails(machines.push(number, "default", "some.conf", "too early\n"));
-    assert!(said.contains("takes no changes yet"), "{said}");
+    assert!(said.contains("is not accepting changes yet"), "{said}");
     succeeds(machines.push(machines.leader(), "default", "some.conf", "since\n"));
-    eventually("it has what was committed since", || {
+    eventually("the member has the new commit", || {
         machines.curl(number, "/config/default/boot/some.conf").send().text() == "since\n"
     });
     machines.assert_same("default");

@@ -1,4 +1,4 @@
-//! A member's repository is damaged: it is fixed with what the others have.
+//! A member's damaged repository is repaired from the other members.
 
 use std::fs;
 use std::io::{Seek, SeekFrom, Write};
@@ -12,16 +12,15 @@ use crate::machines::Machines;
 
 type Damage = fn(&Path);
 
-/// What may happen to a repository.
 const DAMAGE: &[(&str, Damage)] = &[
     ("boot is empty", |repository| fs::write(repository.join("refs/heads/boot"), "").unwrap()),
-    ("boot has another digit", |repository| {
+    ("boot has a wrong digit", |repository| {
         let boot = repository.join("refs/heads/boot");
         let id = fs::read_to_string(&boot).unwrap();
         let digit = if &id[5..6] == "0" { "1" } else { "0" };
         fs::write(&boot, [&id[..5], digit, &id[6..]].concat()).unwrap();
     }),
-    ("boot is gone", |repository| fs::remove_file(repository.join("refs/heads/boot")).unwrap()),
+    ("boot is missing", |repository| fs::remove_file(repository.join("refs/heads/boot")).unwrap()),
     ("boot is zeros", |repository| {
         fs::write(repository.join("refs/heads/boot"), [0; 41]).unwrap();
     }),
@@ -29,37 +28,37 @@ const DAMAGE: &[(&str, Damage)] = &[
         let text = "# pack-refs with: peeled\ngarbage\n";
         fs::write(repository.join("packed-refs"), text).unwrap();
     }),
-    ("the header of packed-refs has another bit", |repository| {
+    ("the header of packed-refs has a flipped bit", |repository| {
         let text = "# pac+-refs with: peeled fully-peeled sorted \n";
         fs::write(repository.join("packed-refs"), text).unwrap();
     }),
-    ("HEAD is gone", |repository| fs::remove_file(repository.join("HEAD")).unwrap()),
+    ("HEAD is missing", |repository| fs::remove_file(repository.join("HEAD")).unwrap()),
     ("HEAD is empty", |repository| fs::write(repository.join("HEAD"), "").unwrap()),
-    ("config is gone", |repository| fs::remove_file(repository.join("config")).unwrap()),
+    ("config is missing", |repository| fs::remove_file(repository.join("config")).unwrap()),
     ("config is zeros", |repository| fs::write(repository.join("config"), [0; 99]).unwrap()),
-    ("refs is gone", |repository| remove(&repository.join("refs"))),
-    ("the orders are garbage", |repository| {
+    ("refs is missing", |repository| remove(&repository.join("refs"))),
+    ("the overrides are garbage", |repository| {
         fs::write(repository.join("ecconfigd-orders.json"), "{").unwrap();
     }),
-    ("the note of a change is garbage", |repository| {
+    ("the intent record is garbage", |repository| {
         fs::write(repository.join("ecconfigd-entry.json"), "{").unwrap();
     }),
-    ("a pack is gone", |repository| fs::remove_file(newest(repository, "pack")).unwrap()),
-    ("an index is gone", |repository| fs::remove_file(newest(repository, "idx")).unwrap()),
-    ("a pack has another bit", |repository| flip(&newest(repository, "pack"))),
-    ("an index has another bit", |repository| flip(&newest(repository, "idx"))),
-    ("a pack is cut off", |repository| {
+    ("a pack is missing", |repository| fs::remove_file(newest(repository, "pack")).unwrap()),
+    ("an index is missing", |repository| fs::remove_file(newest(repository, "idx")).unwrap()),
+    ("a pack has a flipped bit", |repository| flip(&newest(repository, "pack"))),
+    ("an index has a flipped bit", |repository| flip(&newest(repository, "idx"))),
+    ("a pack is truncated", |repository| {
         let pack = newest(repository, "pack");
         let content = fs::read(&pack).unwrap();
         write(&pack, &content[..content.len() / 2]);
     }),
-    ("the packs are gone", |repository| {
+    ("the packs are missing", |repository| {
         remove(&repository.join("objects/pack"));
     }),
-    ("the objects are gone", |repository| {
+    ("the objects are missing", |repository| {
         remove(&repository.join("objects"));
     }),
-    ("all is gone", |repository| remove(repository)),
+    ("the repository is missing", |repository| remove(repository)),
 ];
 
 fn repository(machines: &Machines, number: usize) -> PathBuf {
@@ -80,14 +79,14 @@ fn flip(file: &Path) {
     write(file, &content);
 }
 
-/// At one moment: a server that runs may be writing there.
+/// Atomic, because a running server may be writing there.
 fn remove(dir: &Path) {
     let away = dir.with_added_extension("away");
     fs::rename(dir, &away).unwrap();
     fs::remove_dir_all(away).unwrap();
 }
 
-/// Another file of that name: this one may have other names.
+/// Replaces the file instead of modifying it, because it may have other hard links.
 fn write(file: &Path, content: &[u8]) {
     fs::remove_file(file).unwrap();
     fs::write(file, content).unwrap();
@@ -97,14 +96,14 @@ fn write(file: &Path, content: &[u8]) {
 fn has(machines: &Machines, number: usize, content: &str, what: &str) {
     eventually(what, || {
         let reply = machines.curl(number, "/config/default/boot/some.conf").send();
-        // Nothing else at any moment, but for a while nothing.
+        // The member may be briefly unavailable, but must never return another error.
         assert!(reply.status == 503 || reply.status == 200, "{what}: {reply:?}");
         reply.status == 200 && reply.text() == content
     });
 }
 
 #[test]
-fn a_repository_that_was_damaged_while_its_member_was_down_is_mended_at_the_start() {
+fn repository_damaged_while_the_member_is_down_is_repaired_at_startup() {
     let mut machines = Machines::cluster(2);
     succeeds(machines.push(0, "default", "some.conf", "x\n"));
     machines.read(1, "default/boot/some.conf");
@@ -118,7 +117,7 @@ fn a_repository_that_was_damaged_while_its_member_was_down_is_mended_at_the_star
     machines.assert_same("default");
 }
 
-/// git's word.
+/// According to `git fsck`.
 fn is_damaged(machines: &Machines, number: usize) -> bool {
     let mut git = std::process::Command::new("git");
     git.args(["-c", "safe.directory=*", "-C"]).arg(repository(machines, number));
@@ -127,7 +126,7 @@ fn is_damaged(machines: &Machines, number: usize) -> bool {
 }
 
 #[test]
-fn a_change_is_made_on_a_repository_that_has_been_damaged_while_its_member_runs() {
+fn change_is_applied_to_a_repository_damaged_at_runtime() {
     let machines = Machines::cluster(3);
     succeeds(machines.push(0, "default", "some.conf", "first\n"));
     let follower = machines.follower();
@@ -141,7 +140,7 @@ fn a_change_is_made_on_a_repository_that_has_been_damaged_while_its_member_runs(
             let path = "/config/default/boot/some.conf?consistent";
             machines.curl(follower, path).send().text() == content
         });
-        // What did not stand in the way of the change is found by a reload.
+        // A reload finds damage that did not block the change.
         let (member, reloaded) =
             (machines.all[follower].running(), "repositories have been read again");
         let before = member.log().matches(reloaded).count();
@@ -153,25 +152,25 @@ fn a_change_is_made_on_a_repository_that_has_been_damaged_while_its_member_runs(
 }
 
 #[test]
-fn a_reload_mends_packs_that_rot_and_says_so() {
+fn reload_repairs_a_corrupt_pack_and_logs_it() {
     let machines = Machines::cluster(2);
     succeeds(machines.push(0, "default", "some.conf", "x\n"));
     machines.read(1, "default/boot/some.conf");
     flip(&newest(&repository(&machines, 1), "pack"));
     let member = machines.all[1].running();
     member.signal(Signal::SIGHUP);
-    member.wait_for_log("and has been repaired with what m0 has");
+    member.wait_for_log("and has been repaired with objects from m0");
     assert!(member.log().contains("was damaged (objects/pack/pack-"), "{}", member.log());
     assert!(repository(&machines, 1).join("ecconfigd-damaged").is_dir());
-    has(&machines, 1, "x\n", "it is fixed");
+    has(&machines, 1, "x\n", "the repository is repaired");
     machines.assert_same("default");
 }
 
-/// Whoever reads it meets it first.
+/// A client's read is the first to hit the damage.
 #[test]
-fn a_file_whose_bits_rot_is_never_served_and_is_there_again_soon() {
+fn corrupt_file_is_never_served_and_is_repaired() {
     let machines = Machines::cluster(2);
-    // It does not get smaller, so that the middle of its pack is it.
+    // Incompressible enough that the middle of the pack is inside this file.
     let letters: Vec<u8> =
         (0..300_000).map(|_| b'a' + (getrandom::u32().unwrap() % 26) as u8).collect();
     let content = String::from_utf8(letters).unwrap();
@@ -180,7 +179,7 @@ fn a_file_whose_bits_rot_is_never_served_and_is_there_again_soon() {
     let commit = machines.all[0].running().bare("default", &["rev-parse", "boot"]);
     let path = format!("/config/default/boot/big.conf?r={}", commit.trim());
     machines.curl(1, "/subclusters?consistent").send();
-    // In place, as a disk does.
+    // In place, like real bit rot.
     let pack = newest(&repository(&machines, 1), "pack");
     let middle = fs::metadata(&pack).unwrap().len() / 2;
     fs::set_permissions(&pack, fs::Permissions::from_mode(0o600)).unwrap();
@@ -190,8 +189,8 @@ fn a_file_whose_bits_rot_is_never_served_and_is_there_again_soon() {
     let reply = machines.curl(1, &path).send();
     assert_eq!(reply.status, 503, "{:?}", reply.headers);
     assert!(reply.header("retry-after").is_some(), "{:?}", reply.headers);
-    machines.all[1].running().wait_for_log("and has been repaired with what m0 has");
-    eventually("it is there again", || {
+    machines.all[1].running().wait_for_log("and has been repaired with objects from m0");
+    eventually("the file is served again", || {
         let reply = machines.curl(1, &path).send();
         assert!(reply.status == 503 || reply.text() == content);
         reply.status == 200

@@ -1,5 +1,4 @@
-//! What is acknowledged is in the logs of a majority, and what readers of a member see need not be in
-//! its repository yet.
+//! Acknowledged changes are in the logs of a quorum, and may be visible before they reach a member's repository.
 
 use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions};
@@ -11,7 +10,7 @@ use crate::fixture::{eventually, succeeds};
 use crate::machines::Machines;
 
 #[test]
-fn a_commit_through_a_member_whose_repository_cannot_be_written_is_acknowledged_and_stays_shown() {
+fn commit_through_a_member_with_a_locked_repository_is_acknowledged_and_visible() {
     let machines = Machines::cluster(3);
     let stuck = machines.follower();
     let lock = repository(&machines, stuck).join("refs/heads/boot.lock");
@@ -19,7 +18,7 @@ fn a_commit_through_a_member_whose_repository_cannot_be_written_is_acknowledged_
     succeeds(machines.push(stuck, "default", "some.conf", "decided\n"));
     let shown = || machines.curl(stuck, "/config/default/boot/some.conf").send();
     assert_eq!(shown().text(), "decided\n");
-    // The repository still has what was before, and is compared with the log.
+    // The repository still has the old content when the reload compares it with the log.
     let member = machines.all[stuck].running();
     member.signal(Signal::SIGHUP);
     member.wait_for_log("repositories have been read again");
@@ -30,10 +29,9 @@ fn a_commit_through_a_member_whose_repository_cannot_be_written_is_acknowledged_
     machines.assert_same("default");
 }
 
-/// The names of the newest pack's files are on its disk, but not their content, and the reference has
-/// not moved.
+/// The newest pack's files exist but their content was lost, and the reference has not moved.
 #[test]
-fn a_member_that_lost_its_power_makes_the_last_commit_again() {
+fn member_replays_the_last_commit_after_a_power_failure() {
     let mut machines = Machines::cluster(3);
     let member = machines.follower();
     succeeds(machines.push(member, "default", "some.conf", "before\n"));
@@ -50,7 +48,7 @@ fn a_member_that_lost_its_power_makes_the_last_commit_again() {
     let reference = repository(&machines, member).join("refs/heads/boot");
     fs::write(reference, boot).unwrap();
     machines.start(member);
-    eventually("it is made again", || {
+    eventually("the commit is replayed", || {
         let reply = machines.curl(member, "/config/default/boot/some.conf").send();
         reply.status == 200 && reply.text() == "after\n"
     });
@@ -58,13 +56,13 @@ fn a_member_that_lost_its_power_makes_the_last_commit_again() {
 }
 
 #[test]
-fn commits_that_wait_to_be_applied_become_one_pack_and_outlast_its_loss() {
+fn backlog_is_written_as_one_pack_and_survives_its_loss() {
     let mut machines = Machines::cluster(3);
     let (member, leader) = (machines.follower(), machines.leader());
     let clone = machines.git(leader).clone_of("default");
     let lock = repository(&machines, member).join("refs/heads/boot.lock");
     fs::write(&lock, "").unwrap();
-    clone.push_file("first", "holds the others up");
+    clone.push_file("first", "blocks the later commits");
     machines.all[member].running().wait_for_log("cannot apply a committed entry");
     let before = packs(&machines, member);
     for number in 0..8 {
@@ -76,18 +74,18 @@ fn commits_that_wait_to_be_applied_become_one_pack_and_outlast_its_loss() {
     machines.kill(member);
 
     let new: Vec<PathBuf> = packs(&machines, member).difference(&before).cloned().collect();
-    // The member may have heard of the last commits only after the lock was gone.
+    // The member may have received the last commits only after the lock was removed.
     assert!((2..=8).contains(&new.len()), "{new:?}");
     new.iter().for_each(|file| tear(file));
     machines.start(member);
-    eventually("it has them again", || {
+    eventually("the commits are restored", || {
         machines.curl(member, "/config/default/boot/number?consistent").send().text() == "1"
     });
     machines.assert_same("default");
 }
 
 #[test]
-fn a_large_pack_that_is_damaged_before_it_is_applied_is_fetched_again() {
+fn large_pack_damaged_before_it_is_applied_is_fetched_again() {
     let mut machines = Machines::cluster(3);
     let (member, leader) = (machines.follower(), machines.leader());
     let clone = machines.git(leader).clone_of("default");
@@ -102,7 +100,7 @@ fn a_large_pack_that_is_damaged_before_it_is_applied_is_fetched_again() {
     assert!(!torn.is_empty());
     torn.iter().for_each(|file| tear(file));
     machines.start(member);
-    eventually("it has the file", || {
+    eventually("the member has the file", || {
         machines.curl(member, "/config/default/boot/large?consistent").send().status == 200
     });
     machines.assert_same("default");
@@ -117,7 +115,7 @@ fn packs(machines: &Machines, member: usize) -> BTreeSet<PathBuf> {
     files.map(|file| file.unwrap().path()).collect()
 }
 
-/// The length is there and the content is not.
+/// Simulates a torn write: the file keeps its length but loses its content.
 fn tear(file: &Path) {
     let length = fs::metadata(file).unwrap().len();
     fs::set_permissions(file, std::os::unix::fs::PermissionsExt::from_mode(0o640)).unwrap();

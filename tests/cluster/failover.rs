@@ -1,4 +1,4 @@
-//! Nodes learn the members of the cluster, and use another one while theirs is down.
+//! Nodes learn the members of the cluster, and fail over when their member is down.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,11 +7,11 @@ use std::process::{Child, Command, Stdio};
 use crate::fixture::{Options, Server, eventually, fails, succeeds, text};
 use crate::machines::Machines;
 
-/// eccfg below a root, which may be that of a member.
+/// eccfg under a root directory, which may be a member's.
 struct Node(PathBuf);
 
 impl Node {
-    /// Trusts the first member and no other.
+    /// Trusts only the first member.
     fn bootstrap(machines: &Machines, root: &Path, name: &str) -> Self {
         let (node, server) = (Self(root.to_owned()), machines.all[0].running());
         let fingerprint = ecconfigd_tls::fingerprint(&server.state("apache")).unwrap().to_string();
@@ -21,7 +21,7 @@ impl Node {
         node
     }
 
-    /// The same, until the bootstrap alone has brought the list: a member sends none during an election.
+    /// Retries until the bootstrap itself delivers the member list, which a member does not send during an election.
     fn bootstrap_in_cluster(machines: &Machines, dir: &Path) -> Self {
         let (mut names, mut node) = ((0..).map(|number| format!("node{number}")), None);
         eventually("a new node knows the members", || {
@@ -72,10 +72,10 @@ fn key(machines: &Machines, number: usize) -> String {
 }
 
 #[test]
-fn members_and_nodes_fail_over_without_being_told_of_the_other_members() {
+fn members_and_nodes_fail_over_without_manual_configuration() {
     let mut machines = Machines::alone(3);
     let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
-    // These two exist before the cluster, and nobody runs a command on them afterwards.
+    // These two predate the cluster, and no command is run on them afterwards.
     let member = Node::bootstrap(&machines, machines.all[0].root(), "m0");
     let watcher = Node::bootstrap(&machines, dirs[0].path(), "watcher");
     let _watch = Watch(watcher.eccfg(&["watch"]).stdout(Stdio::null()).spawn().unwrap());
@@ -108,7 +108,7 @@ fn members_and_nodes_fail_over_without_being_told_of_the_other_members() {
 }
 
 #[test]
-fn a_removed_member_is_neither_trusted_nor_tried() {
+fn removed_member_is_neither_trusted_nor_contacted() {
     let mut machines = Machines::cluster(3);
     let dir = tempfile::tempdir().unwrap();
     let node = Node::bootstrap_in_cluster(&machines, dir.path());
@@ -142,7 +142,7 @@ fn eccfg_trust_revokes_the_key_that_it_replaces() {
     let fingerprint = ecconfigd_tls::fingerprint(&replacement.state("apache")).unwrap().to_string();
     succeeds(node.eccfg(&["trust", "--fingerprint", &fingerprint, &address]).output().unwrap());
     replacement.kill();
-    // Now it plays the thief of the old key.
+    // The old server now stands in for an attacker with the old key.
     machines.start(0);
     assert_eq!(node.pull().status.code(), Some(5));
 }

@@ -1,7 +1,6 @@
-//! Real nodes that follow three members, and what may go wrong with them: none stays on a revision that its mail server
-//! did not confirm.
+//! Real nodes in a cluster of three members: no node stays on a revision that its mail server did not confirm.
 //!
-//! `ECCONFIGD_TEST_NODES` sets how many nodes there are.
+//! `ECCONFIGD_TEST_NODES` sets the number of nodes.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -16,8 +15,8 @@ use crate::machines::Machines;
 const ECCFG: &str = env!("CARGO_BIN_EXE_eccfg");
 const NODES: u64 = 6;
 
-/// A node with something like a mail server. A reload takes `a.conf`, unless that says `refused`; the server is sick
-/// if that says so, and hangs if that says so.
+/// A node with a fake mail server. A reload loads `a.conf` unless it contains `refused`. The health check fails if it
+/// contains `sick`, and hangs if it contains `hangs`.
 struct Node {
     dir: TempDir,
     name: String,
@@ -34,7 +33,7 @@ impl Node {
             let certificate = machines.all[member].server.as_ref().unwrap().certificate();
             tls::fingerprint(certificate.parent().unwrap()).unwrap().to_string()
         };
-        // Each begins with another member, and learns of the others.
+        // The nodes bootstrap from different members, and learn about the others.
         let first = number % 3;
         let mut bootstrap = node.eccfg();
         bootstrap.args([
@@ -72,7 +71,7 @@ impl Node {
         self.dir.path().join("opt/msys/ecelerity/etc")
     }
 
-    /// What its mail server runs with.
+    /// The configuration that its mail server has loaded.
     fn runs(&self) -> PathBuf {
         self.dir.path().join("runs")
     }
@@ -137,27 +136,29 @@ fn no_node_stays_on_a_revision_that_its_mail_server_did_not_confirm() {
     for (number, sabotage) in ["refused", "sick", "hangs"].into_iter().enumerate() {
         let (good, bad) = (format!("good {number}\n"), format!("{sabotage}\n"));
         push(&machines, number, &good);
-        eventually("all nodes have the good one", || all_at(&nodes, &good));
+        eventually("all nodes have the good revision", || all_at(&nodes, &good));
         push(&machines, number, &bad);
         let have_gone_back = |nodes: &[Node]| {
             let refusals = |node: &Node| node.log().matches("this node has gone back").count();
             nodes.iter().all(|node| refusals(node) > number)
         };
-        eventually("all nodes have gone back", || have_gone_back(&nodes));
+        eventually("all nodes have reverted", || have_gone_back(&nodes));
         assert!(all_at(&nodes, &good), "{sabotage}");
     }
 
-    // The member that some of them follow goes away while their mail servers are asked, and others are killed.
+    // During the health checks, kill a member that some nodes poll, and restart half of the nodes.
     push(&machines, 1, "good at last\n");
-    eventually("all nodes have it", || all_at(&nodes, "good at last\n"));
+    eventually("all nodes have the good revision", || all_at(&nodes, "good at last\n"));
     push(&machines, 1, "sick at last\n");
-    eventually("some nodes try it", || nodes.iter().any(|node| node.is_at("sick at last\n")));
+    eventually("some nodes try the bad revision", || {
+        nodes.iter().any(|node| node.is_at("sick at last\n"))
+    });
     machines.kill(1);
     for node in nodes.iter_mut().step_by(2) {
         node.kill();
         node.start();
     }
-    eventually("all nodes are back", || all_at(&nodes, "good at last\n"));
-    push(&machines, 0, "mended\n");
-    eventually("all nodes have the next one", || all_at(&nodes, "mended\n"));
+    eventually("all nodes have reverted", || all_at(&nodes, "good at last\n"));
+    push(&machines, 0, "fixed\n");
+    eventually("all nodes have the fix", || all_at(&nodes, "fixed\n"));
 }

@@ -1,4 +1,4 @@
-//! A member that serves and never votes. tests/history has it behind a slow line.
+//! Read replicas, which serve clients but never vote. tests/history tests them over a slow link.
 
 use crate::fixture::{eventually, fails, succeeds};
 use crate::machines::Machines;
@@ -8,41 +8,41 @@ fn is_learner(machines: &Machines, name: &str) -> bool {
 }
 
 #[test]
-fn it_hands_changes_on_is_not_needed_for_them_and_serves_while_it_is_cut_off() {
+fn read_replica_forwards_changes_is_not_in_the_quorum_and_serves_while_partitioned() {
     let mut machines = Machines::alone(2);
     machines.list(&[0, 1]);
     succeeds(machines.ask_to_join(1));
     machines.stop(1);
     machines.start_with(1, &["--follow-only"]);
-    let says = |machines: &Machines, text: &str| {
+    let wait_for_readyz = |machines: &Machines, text: &str| {
         eventually(text, || {
             let reply = machines.curl(1, "/readyz").send();
             reply.status == 200 && format!("{}.", reply.text().trim()).starts_with(text)
         })
     };
-    says(&machines, "ok.");
+    wait_for_readyz(&machines, "ok.");
     machines.catch_up(1);
     succeeds(machines.push(1, "default", "some.conf", "far\n"));
     machines.kill(0);
-    says(&machines, "ok, but behind since 20");
+    wait_for_readyz(&machines, "ok, but behind since 20");
     assert_eq!(machines.git(1).clone_of("default").read("some.conf"), "far\n");
     assert!(
         fails(machines.push(1, "default", "other.conf", "cut off\n"))
             .contains("nothing was changed")
     );
     machines.start(0);
-    says(&machines, "ok.");
+    wait_for_readyz(&machines, "ok.");
     machines.kill(1);
     succeeds(machines.push(0, "default", "some.conf", "near\n"));
-    assert!(is_learner(&machines, "m1") && !machines.all[0].log().contains("vote now"));
+    assert!(is_learner(&machines, "m1") && !machines.all[0].log().contains("voters are now"));
 }
 
 #[test]
-fn a_voter_gives_its_vote_up_and_gets_it_back() {
+fn voter_can_become_a_read_replica_and_a_voter_again() {
     let mut machines = Machines::cluster(3);
     machines.stop(2);
     machines.start_with(2, &["--follow-only"]);
-    eventually("it has no vote", || is_learner(&machines, "m2"));
+    eventually("m2 is a learner", || is_learner(&machines, "m2"));
     machines.stop(2);
     machines.start(2);
     machines.wait_for_members(0..3);

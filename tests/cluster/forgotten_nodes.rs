@@ -4,7 +4,7 @@ use crate::fixture::eventually;
 use crate::machines::Machines;
 
 #[test]
-fn a_node_is_forgotten_by_all_members() {
+fn node_is_removed_from_all_members() {
     let machines = Machines::cluster(2);
     let known = |number| machines.curl(number, "/nodes").send().text().contains("\"mta1\"");
     for number in 0..2 {
@@ -15,5 +15,5 @@ fn a_node_is_forgotten_by_all_members() {
     let reply = machines.curl(0, "/nodes/mta1").args(["--request", "DELETE"]).send();
     assert_eq!(reply.text().trim(), "{\"known\":true,\"missed\":[]}");
     assert!(!known(0));
-    eventually("the other member has forgotten it, too", || !known(1));
+    eventually("the other member has removed the node too", || !known(1));
 }

@@ -1,4 +1,4 @@
-//! Servers that join a cluster, or leave it.
+//! Servers that join or leave a cluster.
 
 use std::fs;
 
@@ -6,7 +6,7 @@ use crate::fixture::{checked_json, eventually, fails, succeeds};
 use crate::machines::Machines;
 
 #[test]
-fn a_server_that_joins_gets_what_the_others_have_and_keeps_what_it_had_aside() {
+fn joining_server_receives_the_repositories_and_moves_its_own_aside() {
     let mut machines = Machines::alone(2);
     machines.list(&[0, 1]);
     succeeds(machines.push(0, "default", "some.conf", "the first one's\n"));
@@ -15,10 +15,10 @@ fn a_server_that_joins_gets_what_the_others_have_and_keeps_what_it_had_aside() {
     assert_eq!(machines.read(1, "default/boot/some.conf"), "the first one's\n");
     let root = machines.all[1].root();
     assert!(root.join("var/ecconfigd/repo.before-joining-1/default").is_dir());
-    assert!(!machines.all[1].log().contains("this server waits"));
-    machines.all[0].running().wait_for_log("this server is the MASTER of 2 members now");
-    machines.all[1].running().wait_for_log("this server is a SLAVE of m0 now, of 2 members");
-    machines.all[1].running().wait_for_log(" of the member with the key ");
+    assert!(!machines.all[1].log().contains("waiting to join the cluster; check"));
+    machines.all[0].running().wait_for_log("this server is now the leader (2 members)");
+    machines.all[1].running().wait_for_log("this server is now a follower of m0 (2 members)");
+    machines.all[1].running().wait_for_log(" from the member with key ");
     machines.assert_same("default");
     machines.assert_same("global");
     let listed = machines.all[0].running().ecconfigd(&["members", "--format", "json"], "");
@@ -27,11 +27,11 @@ fn a_server_that_joins_gets_what_the_others_have_and_keeps_what_it_had_aside() {
 }
 
 #[test]
-fn one_that_is_not_listed_waits_and_serves_nothing() {
+fn unlisted_server_waits_and_serves_nothing() {
     let mut machines = Machines::alone(2);
     machines.list(&[0]);
     machines.join(1);
-    machines.all[1].running().wait_for_log("this server waits to become a member of the cluster");
+    machines.all[1].running().wait_for_log("waiting to join the cluster; check");
     let reply = machines.all[1].running().curl_anonymous("/config/").send();
     assert_eq!(reply.status, 503, "{reply:?}");
     assert!(reply.text().contains("has been admitted to a cluster"), "{reply:?}");
@@ -40,7 +40,7 @@ fn one_that_is_not_listed_waits_and_serves_nothing() {
 }
 
 #[test]
-fn one_that_is_no_longer_listed_is_a_member_no_more() {
+fn unlisted_member_is_removed_and_can_be_listed_again() {
     let machines = Machines::cluster(4);
     machines.list(&[0, 1, 2]);
     machines.wait_for_members([0, 1, 2]);
@@ -49,7 +49,7 @@ fn one_that_is_no_longer_listed_is_a_member_no_more() {
 }
 
 #[test]
-fn a_member_that_has_lost_its_disk_gets_everything_again() {
+fn member_that_lost_its_disk_catches_up() {
     let mut machines = Machines::cluster(3);
     succeeds(machines.push(0, "default", "some.conf", "x\n"));
     machines.kill(2);
@@ -59,7 +59,7 @@ fn a_member_that_has_lost_its_disk_gets_everything_again() {
     succeeds(machines.push(0, "default", "some.conf", "y\n"));
     machines.start(2);
     machines.wait_for_members([0, 1, 2]);
-    eventually("it has everything", || {
+    eventually("the member has caught up", || {
         let reply = machines.curl(2, "/config/default/boot/some.conf?consistent").send();
         reply.status == 200 && reply.text() == "y\n"
     });
@@ -67,7 +67,7 @@ fn a_member_that_has_lost_its_disk_gets_everything_again() {
 }
 
 #[test]
-fn a_member_that_has_lost_its_disk_and_is_started_twice_while_nobody_can_fill_it_is_filled_later() {
+fn member_that_lost_its_disk_catches_up_after_two_starts_without_peers() {
     let mut machines = Machines::cluster(3);
     succeeds(machines.push(0, "default", "some.conf", "x\n"));
     (0..3).for_each(|number| machines.kill(number));
@@ -81,30 +81,29 @@ fn a_member_that_has_lost_its_disk_and_is_started_twice_while_nobody_can_fill_it
     machines.start(2);
     machines.start(0);
     machines.start(1);
-    eventually("it has everything", || {
+    eventually("the member has caught up", || {
         let reply = machines.curl(2, "/config/default/boot/some.conf").send();
         reply.status == 200 && reply.text() == "x\n"
     });
 }
 
-/// Whoever leads fills a member that has lost its disk, though it was admitted when there was another
-/// leader and fewer members.
+/// The member was admitted under another leader, before the current leader had joined.
 #[test]
-fn a_member_that_has_lost_its_disk_is_filled_by_one_that_it_never_heard_of() {
+fn member_that_lost_its_disk_catches_up_from_an_unknown_leader() {
     let mut machines = Machines::cluster(3);
     let body = r#"{"node":"m2"}"#;
     for method in ["PUT", "DELETE"] {
         let reply = machines.curl(0, "/subclusters/default/override").json(method, body);
         assert_eq!(reply.status, 200, "{method}");
     }
-    eventually("the member leads that came last", || machines.leader() == 2);
+    eventually("the newest member is the leader", || machines.leader() == 2);
     machines.kill(1);
     let state = machines.all[1].root().join("var/ecconfigd");
     fs::remove_dir_all(state.join("repo")).unwrap();
     fs::remove_file(state.join("cluster/log")).unwrap();
     machines.start(1);
     machines.wait_for_members([0, 1, 2]);
-    eventually("it has everything", || {
+    eventually("the member has caught up", || {
         machines.curl(1, "/config/default/boot/?consistent").send().status == 200
     });
     assert_eq!(machines.leader(), 2);
@@ -112,18 +111,18 @@ fn a_member_that_has_lost_its_disk_is_filled_by_one_that_it_never_heard_of() {
 }
 
 #[test]
-fn one_that_is_a_member_and_well_does_not_join_again() {
+fn healthy_member_does_not_join_again() {
     let machines = Machines::cluster(2);
     let said = fails(machines.ask_to_join(1));
     assert!(said.contains("m1 is a member of that cluster and answers"), "{said}");
 }
 
 #[test]
-fn the_first_member_gets_everything_again_too_when_it_has_lost_its_disk() {
+fn founding_member_that_lost_its_disk_catches_up() {
     let mut machines = Machines::cluster(3);
     succeeds(machines.push(0, "default", "some.conf", "x\n"));
     let state = machines.all[0].root().join("var/ecconfigd");
-    eventually("it knows the others", || {
+    eventually("the member list is saved", || {
         let known = fs::read_to_string(state.join("cluster/introduction")).unwrap_or_default();
         ["m0", "m1", "m2"].iter().all(|name| known.contains(name))
     });
@@ -131,7 +130,7 @@ fn the_first_member_gets_everything_again_too_when_it_has_lost_its_disk() {
     fs::remove_dir_all(state.join("repo")).unwrap();
     fs::remove_file(state.join("cluster/log")).unwrap();
     machines.start(0);
-    eventually("it has everything", || {
+    eventually("the member has caught up", || {
         let reply = machines.curl(0, "/config/default/boot/some.conf?consistent").send();
         reply.status == 200 && reply.text() == "x\n"
     });

@@ -1,4 +1,4 @@
-//! A member that joins while clients are at work.
+//! A member that joins under load.
 
 use std::fmt::Write;
 use std::time::{Duration, Instant};
@@ -7,16 +7,16 @@ use crate::fixture::{eventually, run_with_input, scaled, succeeds};
 use crate::load::Load;
 use crate::machines::Machines;
 
-/// Files among which the changes are spread.
+/// The changes are spread over this many files.
 const FILES: usize = 100;
 const SUBCLUSTERS: [&str; 3] = ["default", "north", "south"];
-/// Acknowledged before it joins and when it has become a member.
+/// Commits to wait for before and after the join.
 const COMMITS: usize = 20;
-/// Ten times as long as a change of leaders may take, and there is none.
+/// Ten times the duration of a leader change, although none is expected.
 const FAR_TOO_LONG: Duration = Duration::from_secs(30);
 
 #[test]
-fn a_member_that_comes_late_is_filled_while_clients_commit_and_read() {
+fn new_member_catches_up_while_clients_commit_and_read() {
     let mut machines = Machines::alone(4);
     let revisions = scaled(500, 10_000);
     make_history(&machines, revisions);
@@ -33,7 +33,7 @@ fn a_member_that_comes_late_is_filled_while_clients_commit_and_read() {
     let from = Instant::now();
     machines.join(3);
     machines.wait_for_members(0..4);
-    eventually("it has everything", || {
+    eventually("the new member has caught up", || {
         machines.curl(3, "/config/default/boot/?consistent").send().status == 200
     });
     let to = Instant::now();
@@ -42,10 +42,7 @@ fn a_member_that_comes_late_is_filled_while_clients_commit_and_read() {
     let meanwhile = done.between(from, to);
     let pause = done.longest_pause((from, to), |_| true);
     println!("{done}");
-    println!(
-        "joined within {:?}, {meanwhile} commits meanwhile, none for {pause:?} at the most",
-        to - from
-    );
+    println!("joined in {:?}, {meanwhile} commits meanwhile, longest pause {pause:?}", to - from);
     assert!(meanwhile > 0);
     assert!(pause < FAR_TOO_LONG, "{pause:?}");
     done.assert_nothing_lost(&machines);
@@ -54,7 +51,7 @@ fn a_member_that_comes_late_is_filled_while_clients_commit_and_read() {
     assert!(revision > revisions, "{revision}");
 }
 
-/// Many revisions of `default`, pushed at once.
+/// Adds many revisions to `default` in one push.
 fn make_history(machines: &Machines, revisions: usize) {
     let clone = machines.git(0).clone_of("default");
     let mut stream = String::new();

@@ -1,4 +1,4 @@
-//! What came of the load.
+//! The results of a load test.
 
 use std::fmt;
 use std::time::{Duration, Instant};
@@ -12,17 +12,16 @@ use crate::machines::Machines;
 #[derive(Clone, Copy)]
 pub(super) struct Commit {
     pub(super) when: Instant,
-    /// By the order in which the load was given the members.
+    /// The member's index in the list that the load was started with.
     pub(super) through: usize,
 }
 
-/// All that was done.
 pub struct Done {
     commits: Vec<Commit>,
     reads: usize,
     refusals: Vec<String>,
     faults: Vec<String>,
-    /// What each subcluster's file must hold.
+    /// The expected content of each subcluster's file.
     contents: Vec<(String, String)>,
 }
 
@@ -39,7 +38,7 @@ impl Done {
         }
     }
 
-    /// Each acknowledged commit is at every member, and no read has failed or gone back.
+    /// Asserts that every member has every acknowledged commit, and that no read failed or went backward.
     #[track_caller]
     pub fn assert_nothing_lost(&self, machines: &Machines) {
         assert!(self.faults.is_empty(), "{:#?}", self.faults);
@@ -52,13 +51,12 @@ impl Done {
         }
     }
 
-    /// How many were acknowledged between these moments.
+    /// The number of commits acknowledged in this interval.
     pub fn between(&self, from: Instant, to: Instant) -> usize {
         self.commits.iter().filter(|commit| (from..to).contains(&commit.when)).count()
     }
 
-    /// The longest time without an acknowledged commit around these moments, through members that
-    /// count.
+    /// The longest gap between commits that overlaps this interval, counting only members that `counts` accepts.
     pub fn longest_pause(
         &self,
         (from, to): (Instant, Instant),
@@ -74,6 +72,6 @@ impl Done {
 impl fmt::Display for Done {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (commits, reads, refusals) = (self.commits.len(), self.reads, self.refusals.len());
-        write!(f, "{commits} commits, {refusals} times refused or unanswered, {reads} reads")
+        write!(f, "{commits} commits, {refusals} failed attempts, {reads} reads")
     }
 }
