@@ -1,4 +1,4 @@
-//! A cluster, each of whose members has a root and a port of its own.
+//! A test cluster, in which each member has its own root directory and port.
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, TcpListener};
@@ -17,29 +17,29 @@ const ECCFG: &str = env!("CARGO_BIN_EXE_eccfg");
 /// The servers, by number.
 pub struct Machines {
     pub all: Vec<Machine>,
-    /// The administrator's password, everywhere.
+    /// The administrator's password on all members.
     pub password: String,
 }
 
-/// One of them, running or not.
+/// One server, running or stopped.
 pub struct Machine {
     pub name: String,
     port: u16,
     /// The options of each start, apart from the address.
     base: fn() -> Options,
     pub server: Option<Server>,
-    /// The one that has ended.
+    /// The server while it is stopped.
     away: Option<Server>,
 }
 
 impl Machines {
-    /// A cluster of so many members, all of whom vote that can.
+    /// Starts a cluster of `count` members, and waits until its voters are final.
     #[track_caller]
     pub fn cluster(count: usize) -> Self {
         Self::cluster_with(count, Options::default)
     }
 
-    /// The same with other options for every member.
+    /// Like [`Self::cluster`], with custom options for every member.
     #[track_caller]
     pub fn cluster_with(count: usize, base: fn() -> Options) -> Self {
         let mut machines = Self::alone_with(count, base);
@@ -48,19 +48,18 @@ impl Machines {
             machines.join(number);
         }
         machines.wait_for_members(0..count);
-        // The list of members shows a change of the voters before it is committed.
+        // The member list shows a change of voters before it is committed.
         let voters = machines.members().iter().filter(|member| member["role"] != "learner").count();
-        eventually("the voters are decided", || {
+        eventually("the voters are committed", || {
             let log: String = machines.all.iter().map(Machine::log).collect();
-            let mut told =
-                log.lines().filter_map(|line| line.split_once("these members vote now: "));
-            voters == 1 || told.any(|(_, names)| names.split(", ").count() == voters)
+            let mut changes = log.lines().filter_map(|line| line.split_once("voters are now: "));
+            voters == 1 || changes.any(|(_, names)| names.split(", ").count() == voters)
         });
         (0..count).for_each(|number| machines.catch_up(number));
         machines
     }
 
-    /// Servers that each stand alone; of the first one's password the others will know.
+    /// Starts standalone servers. Those that join will get the first server's password.
     pub fn alone(count: usize) -> Self {
         Self::alone_with(count, Options::default)
     }
@@ -72,45 +71,44 @@ impl Machines {
         Self { all, password }
     }
 
-    /// One more, which stands alone.
+    /// Adds a standalone server.
     pub fn add(&mut self, name: &str) {
         self.all.push(Machine::new(name.to_owned(), Options::default));
     }
 
-    /// Puts these into `global/msgc_server.conf`.
+    /// Lists these servers in `global/msgc_server.conf`.
     #[track_caller]
     pub fn list(&self, members: &[usize]) {
         succeeds(self.ask_to_list(self.any(), &self.places(members)));
     }
 
-    /// These with their addresses.
+    /// The names and ports of these servers.
     pub fn places(&self, members: &[usize]) -> Vec<(String, u16)> {
         let place = |&number: &usize| (self.all[number].name.clone(), self.all[number].port);
         members.iter().map(place).collect()
     }
 
-    /// Puts these names and ports into `global/msgc_server.conf`, through this member.
+    /// Pushes a `global/msgc_server.conf` with these names and ports through a member.
     pub fn ask_to_list(&self, through: usize, places: &[(String, u16)]) -> Output {
         let lines = places.iter().map(|(name, port)| format!("{name} = \"127.0.0.1:{port}\"\n"));
         let content = format!("msgc_server {{\npeers = [\n{}]\n}}\n", lines.collect::<String>());
         let clone = self.git(through).clone_of("global");
         clone.write("msgc_server.conf", &content);
-        clone.commit("who the members are");
+        clone.commit("Update the member list");
         clone.git(&["push"])
     }
 
-    /// A port at which nobody is, for a machine that runs no more to move to.
+    /// An unused port that a stopped machine can move to.
     pub fn new_port(&self) -> u16 {
         free_port()
     }
 
-    /// Gives a machine that does not run another port.
+    /// Changes the port of a stopped machine.
     pub fn move_to(&mut self, number: usize, port: u16) {
         self.all[number].port = port;
     }
 
-    /// Lets a server into the cluster of the first one, as its administrator does, and starts it
-    /// again.
+    /// Joins a server to the first server's cluster and restarts it, as an administrator would.
     #[track_caller]
     pub fn join(&mut self, number: usize) {
         succeeds(self.ask_to_join(number));
@@ -133,7 +131,7 @@ impl Machines {
         joined.unwrap()
     }
 
-    /// One that runs.
+    /// Any running server.
     fn any(&self) -> usize {
         self.all.iter().position(|machine| machine.server.is_some()).unwrap()
     }
@@ -169,7 +167,7 @@ impl Machines {
         clone.git(&["push"])
     }
 
-    /// A file as this member has it when it has seen all that was acknowledged.
+    /// Reads a file from this member with a linearizable read.
     #[track_caller]
     pub fn read(&self, number: usize, path: &str) -> String {
         let reply = self.curl(number, &format!("/config/{path}?consistent")).send();
@@ -177,13 +175,13 @@ impl Machines {
         String::from_utf8(reply.body).unwrap()
     }
 
-    /// What a running member says of all.
+    /// The member list, as any running member reports it.
     pub fn members(&self) -> Vec<Value> {
         let reply = self.get(self.any(), "/members").unwrap();
         reply.json()["members"].as_array().cloned().unwrap_or_default()
     }
 
-    /// Waits until these are the members, one leads, and as many vote as should.
+    /// Waits until exactly these servers are members, with a leader and the expected number of voters.
     #[track_caller]
     pub fn wait_for_members(&self, wanted: impl IntoIterator<Item = usize>) {
         let wanted: BTreeSet<String> =
@@ -192,7 +190,7 @@ impl Machines {
             few @ 1..=2 => few,
             many => many - (many + 1) % 2,
         };
-        eventually("the members are as they should be", || {
+        eventually("the membership is as expected", || {
             let members = self.members();
             let names = members.iter().map(|member| member["name"].as_str().unwrap().to_owned());
             let votes = |member: &&Value| member["role"] != "learner";
@@ -202,11 +200,11 @@ impl Machines {
         });
     }
 
-    /// The member that leads, once one does.
+    /// Waits for a running leader and returns it.
     #[track_caller]
     pub fn leader(&self) -> usize {
         let mut leader = None;
-        eventually("one leads that runs", || {
+        eventually("a running member is the leader", || {
             let members = self.members();
             let found = members.iter().find(|member| member["role"] == "leader");
             leader = found.and_then(|found| {
@@ -218,20 +216,20 @@ impl Machines {
         leader.unwrap()
     }
 
-    /// One that does not lead.
+    /// Any member other than the leader.
     pub fn follower(&self) -> usize {
         let leader = self.leader();
         (0..self.all.len()).find(|number| *number != leader).unwrap()
     }
 
-    /// As if its power had failed.
+    /// Sends SIGKILL.
     pub fn kill(&mut self, number: usize) {
         let machine = &mut self.all[number];
         machine.server.as_mut().unwrap().kill();
         machine.put_away();
     }
 
-    /// SIGTERM, and the end.
+    /// Sends SIGTERM and waits for a clean exit.
     #[track_caller]
     pub fn stop(&mut self, number: usize) {
         let machine = &mut self.all[number];
@@ -240,17 +238,16 @@ impl Machines {
         machine.put_away();
     }
 
-    /// Starts it again.
     pub fn start(&mut self, number: usize) {
         self.all[number].start(&[]);
     }
 
-    /// The same with further arguments.
+    /// Starts a stopped server with additional arguments.
     pub fn start_with(&mut self, number: usize, arguments: &[&str]) {
         self.all[number].start(arguments);
     }
 
-    /// Every member has the same history of a subcluster, and it is sound.
+    /// Asserts that every member has the same valid history of a subcluster.
     #[track_caller]
     pub fn assert_same(&self, subcluster: &str) {
         let mut refs = BTreeSet::new();
@@ -275,7 +272,7 @@ impl Machines {
     /// Waits until this member has applied all that was acknowledged.
     #[track_caller]
     pub fn catch_up(&self, number: usize) {
-        eventually("it has caught up", || {
+        eventually("the member has caught up", || {
             self.get(number, "/members?consistent").is_some_and(|reply| reply.status == 200)
         });
     }
@@ -294,27 +291,33 @@ impl Machine {
     }
 
     fn start(&mut self, arguments: &[&str]) {
-        let server = self.away.take().expect("this member does not run");
+        let server = self.away.take().expect("the member is stopped");
         let mut options = options(self.port, self.base);
         options.arguments.extend(arguments.iter().map(|&argument| argument.to_owned()));
         self.server = Some(server.start_again(options));
     }
 
-    /// Where its files are.
     pub fn root(&self) -> &Path {
         &self.server.as_ref().or(self.away.as_ref()).unwrap().root
     }
 
-    /// All that it has logged, in each of its lives.
+    /// Its log output across all restarts.
     pub fn log(&self) -> String {
         self.server.as_ref().or(self.away.as_ref()).unwrap().log()
     }
 
-    /// It must run.
+    /// Panics if the server is stopped.
     #[track_caller]
     pub fn running(&self) -> &Server {
-        self.server.as_ref().expect("this member runs")
+        self.server.as_ref().expect("the member is running")
     }
+}
+
+/// The cells of one column in the output of `ecconfigd members`.
+pub fn column<'a>(table: &'a str, name: &str) -> Vec<&'a str> {
+    let mut rows = table.lines().take_while(|line| !line.is_empty()).map(str::split_whitespace);
+    let index = rows.next().and_then(|mut header| header.position(|cell| cell == name));
+    rows.filter_map(|mut row| row.nth(index?)).collect()
 }
 
 fn options(port: u16, base: fn() -> Options) -> Options {
@@ -322,11 +325,11 @@ fn options(port: u16, base: fn() -> Options) -> Options {
     Options { arguments, ..base() }
 }
 
-/// One that no connection gets for its own end: those begin at 32768.
+/// An unused port below the ephemeral range, which starts at 32768.
 fn free_port() -> u16 {
     loop {
         let port = 10_000 + (getrandom::u32().unwrap() % 22_000) as u16;
-        // The port of a member that is stopped is free, too.
+        // A stopped member's port looks free too.
         static GIVEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
         if GIVEN.lock().unwrap().insert(port)
             && TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok()

@@ -1,7 +1,7 @@
-//! Several servers that make up a cluster: the real binaries, on one machine.
+//! Clusters of several servers, using the real binaries on one machine.
 
 #[path = "../server/fixture/mod.rs"]
-#[allow(dead_code, unused_imports, reason = "it is the server's tests' own")]
+#[allow(dead_code, unused_imports, reason = "shared with the server tests")]
 mod fixture;
 
 mod accounts;

@@ -1,5 +1,5 @@
-//! How long `GET /nodes` takes where there are many nodes. `cargo test --release --test cluster many_nodes --
-//! --ignored --nocapture` prints the figures that count.
+//! The latency of `GET /nodes` with many nodes. For meaningful figures, run
+//! `cargo test --release --test cluster many_nodes -- --ignored --nocapture`.
 
 use std::fs;
 use std::time::{Duration, Instant, UNIX_EPOCH};
@@ -10,16 +10,16 @@ use crate::fixture::eventually;
 use crate::machines::Machines;
 
 const NODES: usize = 3000;
-/// What administrators are promised. Debug builds are some twenty times slower.
+/// The documented limit. Debug builds are about twenty times slower.
 const LIMIT: Duration = Duration::from_millis(if cfg!(debug_assertions) { 4000 } else { 100 });
 
 #[test]
 #[ignore = "long: run by .ci/extended"]
-fn three_thousand_nodes_are_listed_while_one_looks() {
+fn three_thousand_nodes_are_listed_within_the_limit() {
     let mut machines = Machines::cluster(3);
     let clone = machines.git(0).clone_of("default");
     let commits = [clone.rev("HEAD"), clone.push_file("a.conf", "a\n")];
-    // Each node has asked every member before.
+    // Every node has reported to every member.
     for member in 0..3 {
         machines.stop(member);
         let reports = (0..NODES).map(|node| report(node, member, &commits[(node + member) % 2]));
@@ -32,8 +32,8 @@ fn three_thousand_nodes_are_listed_while_one_looks() {
         .map(|round| {
             let begun = Instant::now();
             let mut reply = None;
-            // A member that takes a second counts as silent. Asking again adds to the time.
-            eventually("all members answer", || {
+            // A member that takes a second counts as unreachable. Retries are included in the time.
+            eventually("all members respond", || {
                 let reply = reply.insert(machines.curl(round % 3, "/nodes").send());
                 reply.header("x-silent-members").is_none()
             });

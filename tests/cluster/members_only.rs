@@ -1,4 +1,4 @@
-//! What members ask each other is open to nobody else.
+//! Only members may use the member protocol.
 
 use std::io::Read;
 use std::net::TcpStream;
@@ -11,7 +11,7 @@ use rustls::{ClientConnection, StreamOwned};
 use crate::machines::Machines;
 
 #[test]
-fn whoever_shows_no_key_of_a_member_does_not_come_in() {
+fn client_without_a_certificate_is_rejected() {
     let machines = Machines::cluster(2);
     let mut config = trust_any_for_inspection().unwrap();
     config.alpn_protocols = vec![MEMBER_PROTOCOL.to_vec()];
@@ -23,7 +23,7 @@ fn whoever_shows_no_key_of_a_member_does_not_come_in() {
 }
 
 #[test]
-fn a_password_does_not_open_what_members_ask_each_other() {
+fn password_gives_no_access_to_member_requests() {
     let machines = Machines::cluster(2);
     for path in
         ["/v2/append", "/v2/vote", "/v2/propose", "/packs/0", "/objects", "/v2/announce", "/lead"]
@@ -33,7 +33,7 @@ fn a_password_does_not_open_what_members_ask_each_other() {
 }
 
 #[test]
-fn only_an_administrator_lets_servers_in() {
+fn only_an_administrator_can_admit_servers() {
     let machines = Machines::alone(1);
     let server = machines.all[0].running();
     let body = r#"{"name":"m1","key":"sha256//AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA="}"#;

@@ -1,4 +1,4 @@
-//! The keys of nodes, at all members.
+//! Node keys are the same on all members.
 
 use std::process::{Command, Stdio};
 
@@ -9,7 +9,7 @@ use crate::machines::Machines;
 
 const ECCFG: &str = env!("CARGO_BIN_EXE_eccfg");
 
-/// A node that speaks by itself with the member of its `cluster.boot`.
+/// A node that connects to the member named in its `cluster.boot`.
 struct Node(TempDir);
 
 impl Node {
@@ -20,7 +20,7 @@ impl Node {
         command
     }
 
-    /// Whether it is let in at this member, by its key alone.
+    /// Whether this member authenticates the node by its key.
     fn is_known(&self, machines: &Machines, number: usize) -> bool {
         let server = machines.all[number].running().address;
         let boot = format!("cluster_name=default\nnode_name=mta1\nrepo={server}\n");
@@ -33,7 +33,7 @@ impl Node {
 }
 
 #[test]
-fn a_key_is_registered_and_revoked_at_one_member_and_holds_at_all() {
+fn key_registration_and_revocation_take_effect_on_all_members() {
     let mut machines = Machines::cluster(3);
     let node = Node(tempfile::tempdir().unwrap());
     let server = machines.all[0].running();

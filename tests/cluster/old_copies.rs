@@ -11,7 +11,7 @@ fn state(machines: &Machines, number: usize) -> PathBuf {
     machines.all[number].root().join("var/ecconfigd")
 }
 
-/// A copy of all that a member has, beside it. It must not be running.
+/// Copies the state directory of a stopped member.
 fn copy(machines: &Machines, number: usize) -> PathBuf {
     let (from, to) = (state(machines, number), state(machines, number).with_extension("copy"));
     succeeds(Command::new("cp").arg("-a").args([&from, &to]).output().unwrap());
@@ -24,7 +24,7 @@ fn put_back(machines: &Machines, number: usize, copy: &PathBuf) {
 }
 
 #[test]
-fn a_backup_that_is_put_back_takes_no_part_in_losing_what_it_lacks() {
+fn restored_copy_cannot_cause_the_loss_of_acknowledged_changes() {
     let mut machines = Machines::cluster(3);
     let leader = machines.leader();
     let (other, third) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -43,22 +43,22 @@ fn a_backup_that_is_put_back_takes_no_part_in_losing_what_it_lacks() {
     machines.start(leader);
     machines.start(third);
     let said = fails(machines.push(third, "default", "some.conf", "something else\n"));
-    assert!(said.contains("fewer than half"), "{said}");
-    assert!(machines.all[leader].log().contains("may be an old one"));
+    assert!(said.contains("no quorum"), "{said}");
+    assert!(machines.all[leader].log().contains("is a copy and may be out of date"));
     machines.start(other);
     for number in 0..3 {
-        eventually("all have what was acknowledged", || {
+        eventually("every member has the acknowledged change", || {
             let path = "/config/default/boot/some.conf?consistent";
             let reply = machines.curl(number, path).send();
             reply.status == 200 && reply.text() == "acknowledged\n"
         });
     }
-    machines.all[leader].running().wait_for_log("this server votes");
+    machines.all[leader].running().wait_for_log("this server can vote again");
     machines.assert_same("default");
 }
 
 #[test]
-fn servers_that_are_all_moved_to_other_disks_go_on_when_all_are_there() {
+fn cluster_resumes_after_all_members_move_to_new_disks() {
     let mut machines = Machines::cluster(3);
     succeeds(machines.push(0, "default", "some.conf", "moved\n"));
     for number in 0..3 {
@@ -67,7 +67,7 @@ fn servers_that_are_all_moved_to_other_disks_go_on_when_all_are_there() {
         put_back(&machines, number, &moved);
     }
     (0..3).for_each(|number| machines.start(number));
-    eventually("commits are taken again", || {
+    eventually("commits are accepted again", || {
         machines.push(1, "default", "other.conf", "after\n").status.success()
     });
     assert_eq!(machines.read(2, "default/boot/some.conf"), "moved\n");

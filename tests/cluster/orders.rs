@@ -1,10 +1,10 @@
-//! CONFLICT and overrides hold on all members.
+//! CONFLICT and overrides apply on all members.
 
 use crate::fixture::{eventually, fails, succeeds};
 use crate::machines::Machines;
 
 #[test]
-fn a_conflict_holds_at_every_member_and_for_one_subcluster_alone() {
+fn conflict_applies_on_every_member_to_one_subcluster_only() {
     let machines = Machines::cluster(3);
     assert_eq!(machines.curl(1, "/subclusters/default/conflict").method("PUT").status, 200);
     machines.curl(2, "/subclusters?consistent").send();
@@ -19,7 +19,7 @@ fn a_conflict_holds_at_every_member_and_for_one_subcluster_alone() {
 }
 
 #[test]
-fn with_an_override_commits_go_through_that_member_or_not_at_all() {
+fn pinned_subcluster_accepts_commits_only_through_its_member() {
     let mut machines = Machines::cluster(3);
     let pinned = machines.follower();
     let name = machines.all[pinned].name.clone();
@@ -33,20 +33,20 @@ fn with_an_override_commits_go_through_that_member_or_not_at_all() {
 
     machines.kill(pinned);
     let said = fails(machines.push(other, "default", "some.conf", "not through it\n"));
-    assert!(said.contains(&format!("accepted through {name} only")), "{said}");
+    assert!(said.contains(&format!("is pinned to {name}, which is unreachable")), "{said}");
     succeeds(machines.push(other, "global", "some.conf", "another subcluster\n"));
 
     machines.start(pinned);
-    eventually("it is back", || {
+    eventually("the pinned member accepts commits again", || {
         machines.push(other, "default", "some.conf", "it is back\n").status.success()
     });
     let reply = machines.curl(other, "/subclusters/default/override").json("DELETE", &body);
     assert_eq!(reply.status, 200);
-    eventually("it leads for the moment", || machines.leader() == pinned);
+    eventually("the named member is the leader", || machines.leader() == pinned);
 }
 
 #[test]
-fn a_conflict_ends_when_every_member_has_what_the_log_says() {
+fn conflict_is_resolved_only_when_every_member_matches_the_log() {
     let mut machines = Machines::cluster(3);
     succeeds(machines.push(0, "default", "some.conf", "x\n"));
     machines.read(2, "default/boot/some.conf");
@@ -57,14 +57,14 @@ fn a_conflict_ends_when_every_member_has_what_the_log_says() {
     assert_eq!(reply.status, 409, "{reply:?}");
     assert!(reply.text().contains("stays in CONFLICT") && reply.text().contains("m1"), "{reply:?}");
     machines.start(1);
-    eventually("all of them agree", || {
+    eventually("the conflict is resolved", || {
         machines.curl(0, "/subclusters/default/conflict").method("DELETE").status == 200
     });
     machines.assert_same("default");
 }
 
 #[test]
-fn the_slaves_are_those_that_answer_and_not_the_master() {
+fn followers_are_the_reachable_members_except_the_leader() {
     let mut machines = Machines::cluster(3);
     let slaves = |machines: &Machines, asked: usize| {
         let reply = machines.curl(asked, "/subclusters/default/followers").send().json();

@@ -1,4 +1,4 @@
-//! Who pushed the revisions of others is the same at every member.
+//! Every member records the same pusher for a revision.
 
 use serde_json::json;
 
@@ -6,7 +6,7 @@ use crate::fixture::eventually;
 use crate::machines::Machines;
 
 #[test]
-fn a_member_that_came_later_and_one_that_was_restarted_say_the_same() {
+fn new_and_restarted_members_report_the_same_pushers() {
     let mut machines = Machines::alone(3);
     let first = machines.git(0).clone_of("default").push_file("a.conf", "before the cluster\n");
     machines.list(&[0, 1]);
@@ -23,7 +23,7 @@ fn a_member_that_came_later_and_one_that_was_restarted_say_the_same() {
     let expected = json!({ first: "admin", second: "admin", third: "admin" });
     let all_say_so = |machines: &Machines| {
         for number in 0..3 {
-            eventually("it says who pushed them", || {
+            eventually("the member reports the pushers", || {
                 let reply = machines.curl(number, &path).send();
                 reply.status == 200 && reply.json()["pushed_by"] == expected
             });

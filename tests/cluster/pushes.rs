@@ -1,10 +1,10 @@
-//! Changes through one member come to all.
+//! Changes through one member reach all members.
 
 use crate::fixture::{fails, succeeds};
 use crate::machines::Machines;
 
 #[test]
-fn a_commit_through_any_member_is_at_all_of_them() {
+fn commit_through_any_member_reaches_all() {
     let machines = Machines::cluster(3);
     for number in 0..3 {
         let content = format!("through {number}\n");
@@ -17,7 +17,7 @@ fn a_commit_through_any_member_is_at_all_of_them() {
 }
 
 #[test]
-fn of_two_commits_upon_the_same_revision_at_different_members_one_is_refused() {
+fn second_commit_on_the_same_revision_is_rejected() {
     let machines = Machines::cluster(3);
     let clones: Vec<_> = (0..2).map(|n| machines.git(n).clone_of("default")).collect();
     for (number, clone) in clones.iter().enumerate() {
@@ -32,7 +32,7 @@ fn of_two_commits_upon_the_same_revision_at_different_members_one_is_refused() {
 }
 
 #[test]
-fn a_subcluster_that_is_made_is_made_everywhere() {
+fn new_subcluster_is_created_on_every_member() {
     let machines = Machines::cluster(3);
     assert_eq!(machines.curl(1, "/subclusters/west").method("PUT").status, 201);
     machines.catch_up(2);

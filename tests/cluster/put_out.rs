@@ -1,4 +1,4 @@
-//! Members that were taken out of the cluster.
+//! Members that were removed from the cluster.
 
 use std::path::PathBuf;
 
@@ -6,7 +6,7 @@ use crate::as_member::AsMember;
 use crate::fixture::{eventually, fails, succeeds, text};
 use crate::machines::Machines;
 
-/// What members ask each other, with something that each would take.
+/// The paths of member requests, each with a plausible body.
 const ASKED: [(&str, &str); 12] = [
     ("/standing", "null"),
     ("/members", "null"),
@@ -37,7 +37,7 @@ fn connect_with(key: &std::path::Path, machines: &Machines, to: usize) -> Result
     AsMember::connect(key, machines.all[to].running().address, &root(machines, to))
 }
 
-/// The server `to` answers nothing to the key of `number`, and does nothing for it.
+/// Asserts that the server `to` rejects every request with the key of `number`.
 #[track_caller]
 fn assert_is_out(machines: &Machines, number: usize, to: usize) {
     assert_opens_nothing(&root(machines, number), machines, to);
@@ -45,8 +45,8 @@ fn assert_is_out(machines: &Machines, number: usize, to: usize) {
 
 #[track_caller]
 fn assert_opens_nothing(key: &std::path::Path, machines: &Machines, to: usize) {
-    for (path, question) in ASKED {
-        let answer = connect_with(key, machines, to).and_then(|mut it| it.ask(path, question));
+    for (path, body) in ASKED {
+        let answer = connect_with(key, machines, to).and_then(|mut it| it.request(path, body));
         assert!(
             !matches!(&answer, Ok((status, _)) if *status != 403),
             "{path} at {to}: {answer:?}"
@@ -57,22 +57,22 @@ fn assert_opens_nothing(key: &std::path::Path, machines: &Machines, to: usize) {
 }
 
 #[test]
-fn a_member_taken_out_of_the_list_is_nobody_at_once_and_after_restarts() {
+fn unlisted_member_is_rejected_immediately_and_after_restarts() {
     let mut machines = Machines::cluster(3);
     let mut open: Vec<AsMember> = (0..2).map(|to| connect(&machines, 2, to).unwrap()).collect();
     for connection in &mut open {
-        assert_eq!(connection.ask("/standing", "null").unwrap().0, 200);
+        assert_eq!(connection.request("/standing", "null").unwrap().0, 200);
     }
     machines.list(&[0, 1]);
     machines.wait_for_members([0, 1]);
     eventually("open connections are closed", || open.iter().all(AsMember::is_closed));
     (0..2).for_each(|to| assert_is_out(&machines, 2, to));
 
-    // Somebody let it in, so it may tell that it is there.
-    let (status, members) = connect(&machines, 2, 0).unwrap().ask("/v2/announce", "7").unwrap();
+    // It is still admitted, so it may announce itself.
+    let (status, members) = connect(&machines, 2, 0).unwrap().request("/v2/announce", "7").unwrap();
     assert_eq!(status, 200, "{members}");
     let said = text(&machines.ecconfigd(0, &["members"]));
-    assert!(said.contains("m2 ") && said.contains("ADMITTED, NO MEMBER"), "{said}");
+    assert!(said.contains("m2: admitted, but not listed"), "{said}");
 
     for number in [0, 1] {
         machines.stop(number);
@@ -82,12 +82,12 @@ fn a_member_taken_out_of_the_list_is_nobody_at_once_and_after_restarts() {
     machines.leader();
     (0..2).for_each(|to| assert_is_out(&machines, 2, to));
     let server = machines.all[2].running();
-    server.wait_for_log("this server is no member of the cluster any more");
+    server.wait_for_log("this server was removed from the cluster");
 }
 
-/// Who comes now has nothing but a snapshot of how it came that they are no members.
+/// The new member learns of the removal only through a snapshot.
 #[test]
-fn a_member_that_comes_later_does_not_know_those_that_have_left_before() {
+fn new_member_rejects_previously_removed_members() {
     let mut machines = Machines::alone(4);
     machines.list(&[0, 1, 2]);
     (1..3).for_each(|number| machines.join(number));
@@ -97,19 +97,19 @@ fn a_member_that_comes_later_does_not_know_those_that_have_left_before() {
     machines.list(&[0, 1, 3]);
     machines.join(3);
     machines.wait_for_members([0, 1, 3]);
-    eventually("it has the membership", || {
+    eventually("the new member has the membership", || {
         machines.curl(3, "/members?consistent").send().status == 200
     });
     assert_is_out(&machines, 2, 3);
     succeeds(machines.push(3, "default", "some.conf", "x\n"));
 }
 
-/// The others were introduced to it when they joined.
+/// The other members were introduced to it when they joined.
 #[test]
-fn the_member_that_led_and_let_the_others_in_is_nobody_when_it_is_taken_out() {
+fn founding_leader_is_rejected_after_its_removal() {
     let mut machines = Machines::cluster(3);
     machines.list(&[1, 2]);
-    eventually("it is no member", || {
+    eventually("m0 is removed", || {
         let reply = machines.curl(1, "/members").send();
         let members = reply.json()["members"].as_array().cloned().unwrap_or_default();
         members.len() == 2 && members.iter().any(|member| member["role"] == "leader")
@@ -120,17 +120,17 @@ fn the_member_that_led_and_let_the_others_in_is_nobody_when_it_is_taken_out() {
         machines.start(number);
         assert_is_out(&machines, 0, number);
     }
-    eventually("commits are taken", || {
+    eventually("commits are accepted", || {
         machines.push(1, "default", "some.conf", "x\n").status.success()
     });
 }
 
 #[test]
-fn one_that_was_let_in_and_is_not_listed_may_only_announce_itself() {
+fn admitted_but_unlisted_server_may_only_announce_itself() {
     let mut machines = Machines::alone(2);
     machines.list(&[0]);
     machines.join(1);
-    machines.all[1].running().wait_for_log("this server waits to become a member of the cluster");
+    machines.all[1].running().wait_for_log("waiting to join the cluster; check");
     assert_is_out(&machines, 1, 0);
     let reply = machines.curl(0, "/members").send().json();
     assert_eq!(reply["admitted"][0]["name"], "m1", "{reply}");
@@ -139,7 +139,7 @@ fn one_that_was_let_in_and_is_not_listed_may_only_announce_itself() {
 }
 
 #[test]
-fn an_administrator_ends_an_admission() {
+fn administrator_can_revoke_an_admission() {
     let mut machines = Machines::alone(2);
     machines.list(&[0]);
     machines.join(1);
@@ -148,7 +148,7 @@ fn an_administrator_ends_an_admission() {
     assert_eq!(machines.curl(0, "/members/m7").method("DELETE").status, 404);
     assert_eq!(machines.curl(0, "/members/m0").method("DELETE").status, 409);
     assert_eq!(machines.curl(0, "/members/m1").method("DELETE").status, 200);
-    let refused = connect(&machines, 1, 0).and_then(|mut it| it.ask("/v2/announce", "7"));
+    let refused = connect(&machines, 1, 0).and_then(|mut it| it.request("/v2/announce", "7"));
     assert!(refused.is_err(), "{refused:?}");
     assert_eq!(machines.curl(0, "/members").send().json()["admitted"].as_array().unwrap().len(), 0);
     machines.list(&[0, 1]);
@@ -157,22 +157,22 @@ fn an_administrator_ends_an_admission() {
 }
 
 #[test]
-fn a_member_is_put_out_by_a_command_though_it_is_listed() {
+fn listed_member_can_be_removed_by_command() {
     let mut machines = Machines::cluster(3);
     let said = fails(machines.ecconfigd(0, &["members", "--put-out", "m7"]));
-    assert!(said.contains("no server m7 has been admitted to this cluster"), "{said}");
+    assert!(said.contains("server m7 has not been admitted to this cluster"), "{said}");
     let said = succeeds(machines.ecconfigd(1, &["members", "--put-out", "m2"]));
     assert!(said.contains("m2 is put out of the cluster"), "{said}");
     machines.wait_for_members([0, 1]);
     (0..2).for_each(|to| assert_is_out(&machines, 2, to));
-    let refused = connect(&machines, 2, 1).and_then(|mut it| it.ask("/v2/announce", "7"));
+    let refused = connect(&machines, 2, 1).and_then(|mut it| it.request("/v2/announce", "7"));
     assert!(refused.is_err(), "{refused:?}");
     machines.join(2);
     machines.wait_for_members(0..3);
 }
 
 #[test]
-fn a_member_that_joins_with_a_new_key_has_the_old_one_no_more() {
+fn rejoining_with_a_new_key_revokes_the_old_key() {
     let mut machines = Machines::cluster(3);
     machines.stop(2);
     let certificates = root(&machines, 2).join("var/ecconfigd/apache");
@@ -186,15 +186,15 @@ fn a_member_that_joins_with_a_new_key_has_the_old_one_no_more() {
     machines.join(2);
     (0..2).for_each(|to| assert_opens_nothing(stolen.path(), &machines, to));
     machines.wait_for_members(0..3);
-    eventually("it has everything", || {
+    eventually("the member has caught up", || {
         machines.curl(2, "/config/default/boot/?consistent").send().status == 200
     });
     assert_opens_nothing(stolen.path(), &machines, 2);
 }
 
-/// It was away while the members changed so far that it has never heard of the one that leads now.
+/// The current leader joined while this member was down.
 #[test]
-fn a_member_that_comes_back_hears_a_leader_that_it_did_not_know() {
+fn returning_member_accepts_an_unknown_leader() {
     let mut machines = Machines::alone(4);
     machines.list(&[0, 1, 2]);
     (1..3).for_each(|number| machines.join(number));
@@ -204,7 +204,7 @@ fn a_member_that_comes_back_hears_a_leader_that_it_did_not_know() {
     machines.join(3);
     machines.wait_for_members(0..4);
     machines.list(&[1, 2, 3]);
-    eventually("the first one is no member", || {
+    eventually("m0 is removed", || {
         let reply = machines.curl(1, "/members").send();
         reply.json()["members"].as_array().is_some_and(|members| members.len() == 3)
     });
@@ -214,33 +214,33 @@ fn a_member_that_comes_back_hears_a_leader_that_it_did_not_know() {
         let reply = machines.curl(1, "/subclusters/default/override").json(method, body);
         assert_eq!(reply.status, 200, "{method}");
     }
-    eventually("the newcomer leads", || machines.leader() == 3);
+    eventually("the new member is the leader", || machines.leader() == 3);
     succeeds(machines.push(3, "default", "some.conf", "while it was away\n"));
     machines.start(2);
-    eventually("it has caught up", || {
+    eventually("the returning member has caught up", || {
         let reply = machines.curl(2, "/config/default/boot/some.conf?consistent").send();
         reply.status == 200 && reply.text() == "while it was away\n"
     });
     machines.kill(1);
-    eventually("it votes", || {
+    eventually("the returning member votes", || {
         machines.push(3, "default", "some.conf", "with it\n").status.success()
     });
     assert_is_out(&machines, 0, 2);
 }
 
 #[test]
-fn a_second_machine_with_the_name_of_a_member_that_is_well_is_not_let_in() {
+fn second_machine_with_a_running_members_name_is_not_admitted() {
     let mut machines = Machines::cluster(3);
     machines.add("m1");
     let said = fails(machines.ask_to_join(3));
-    assert!(said.contains("m1 is a member of this cluster and answers"), "{said}");
+    assert!(said.contains("member m1 is already running at"), "{said}");
     succeeds(machines.push(1, "default", "some.conf", "the first one\n"));
     machines.kill(2);
-    eventually("one may be away", || {
+    eventually("the cluster tolerates one failure", || {
         machines.push(1, "default", "some.conf", "goes on\n").status.success()
     });
     machines.start(2);
-    eventually("it is back", || {
+    eventually("all members respond", || {
         let members = machines.members();
         members.len() == 3 && members.iter().all(|member| !member["standing"].is_null())
     });

@@ -1,24 +1,26 @@
-//! A survivor that goes on alone, and those that come back to it.
+//! Recovering a surviving member as a standalone server, and rejoining it.
 
 use std::fs;
 
 use crate::fixture::{eventually, fails, succeeds, text};
-use crate::machines::Machines;
+use crate::machines::{Machines, column};
 
 #[test]
-fn the_members_are_listed_with_how_far_they_have_come() {
+fn members_command_shows_the_status_of_each_member() {
     let mut machines = Machines::cluster(3);
     let said = machines.ecconfigd(1, &["members"]);
     assert_eq!(said.status.code(), Some(0), "{}", text(&said));
-    assert_eq!(text(&said).lines().filter(|line| line.contains(" behind")).count(), 3);
+    assert!(
+        column(&text(&said), "BEHIND").iter().map(|it| it.parse::<u64>().is_ok()).eq([true; 3])
+    );
     machines.kill(2);
     let said = machines.ecconfigd(1, &["members"]);
     assert_eq!(said.status.code(), Some(1), "{}", text(&said));
-    assert!(text(&said).contains("DOES NOT ANSWER"), "{}", text(&said));
+    assert_eq!(column(&text(&said), "STATUS")[2], "unreachable", "{}", text(&said));
 }
 
 #[test]
-fn a_survivor_goes_on_alone_when_an_administrator_says_so() {
+fn survivor_becomes_standalone_with_force_new_cluster() {
     let mut machines = Machines::cluster(3);
     succeeds(machines.push(0, "default", "some.conf", "kept\n"));
     machines.read(0, "default/boot/some.conf");
@@ -34,7 +36,7 @@ fn a_survivor_goes_on_alone_when_an_administrator_says_so() {
 }
 
 #[test]
-fn one_of_the_old_cluster_that_comes_back_joins_the_survivor() {
+fn member_of_the_old_cluster_can_join_the_survivor() {
     let mut machines = Machines::cluster(3);
     (0..3).for_each(|number| machines.kill(number));
     succeeds(machines.ecconfigd(0, &["recover", "--force-new-cluster"]));
@@ -46,9 +48,9 @@ fn one_of_the_old_cluster_that_comes_back_joins_the_survivor() {
     assert_eq!(machines.read(1, "default/boot/some.conf"), "alone\n");
 }
 
-/// It is in the log of the survivor, which could not write it into its repository.
+/// The survivor has the entries in its log, but could not apply them to its repository.
 #[test]
-fn what_the_survivor_has_in_its_log_alone_is_kept() {
+fn recovery_applies_entries_that_are_only_in_the_log() {
     let mut machines = Machines::cluster(3);
     let survivor = machines.follower();
     let state = machines.all[survivor].root().join("var/ecconfigd");
@@ -58,12 +60,11 @@ fn what_the_survivor_has_in_its_log_alone_is_kept() {
     for value in ["one\n", "two\n", "acknowledged\n"] {
         succeeds(machines.push(leader, "default", "some.conf", value));
     }
-    // It has the entries when it answers how far its log goes.
+    // It has the entries once it reports the same log index as the others.
     eventually("the survivor has the log", || {
         let said = text(&machines.ecconfigd(survivor, &["members"]));
-        let logs = said.lines().filter_map(|line| line.split("log at ").nth(1));
-        let logs: Vec<&str> = logs.filter_map(|rest| rest.split(',').next()).collect();
-        logs.len() == 3 && logs.iter().all(|log| *log == logs[0])
+        let logs = column(&said, "LOG");
+        logs.len() == 3 && logs.iter().all(|log| *log != "-" && *log == logs[0])
     });
     (0..3).for_each(|number| machines.kill(number));
     fs::remove_file(lock).unwrap();

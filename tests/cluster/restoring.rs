@@ -1,4 +1,4 @@
-//! Backups of members, put back in both forms.
+//! Restoring a member's backup, as a member or as a new cluster.
 
 use std::fs;
 use std::path::PathBuf;
@@ -16,14 +16,14 @@ fn backup(machines: &Machines, number: usize) -> String {
     file
 }
 
-/// Its disk is lost, and another one mounted.
+/// Replaces its disk with an empty one.
 fn lose(machines: &mut Machines, number: usize) {
     machines.kill(number);
     fs::remove_dir_all(state(machines, number)).unwrap();
 }
 
 #[test]
-fn a_member_that_lost_its_disk_is_one_again_with_what_the_others_have() {
+fn restored_member_rejoins_and_catches_up() {
     let mut machines = Machines::cluster(3);
     succeeds(machines.push(0, "default", "some.conf", "before\n"));
     let lost = machines.follower();
@@ -39,28 +39,28 @@ fn a_member_that_lost_its_disk_is_one_again_with_what_the_others_have() {
     assert!(said.contains("cannot be used with"), "{said}");
     succeeds(machines.ecconfigd(lost, &["restore", "--member", &file]));
     machines.start(lost);
-    // The others have put its new number in the place of the old one.
+    // Wait until the others have replaced its old log ID with the new one.
     machines.all[lost].server.as_mut().unwrap().wait_for(" 3 members");
-    eventually("it is filled", || {
+    eventually("the member has caught up", || {
         let reply = machines.curl(lost, "/config/default/boot/some.conf?consistent").send();
         reply.status == 200 && reply.text() == "after\n"
     });
-    // It counts: with it the others can spare another one.
+    // It is a voter again, so the cluster tolerates another failure.
     machines.kill(other);
     eventually("a commit is acknowledged by two", || {
         machines.push(lost, "default", "other.conf", "by two\n").status.success()
     });
     machines.start(other);
-    eventually("it has what the two have", || {
+    eventually("the restarted member has caught up", || {
         let reply = machines.curl(other, "/config/default/boot/other.conf?consistent").send();
         reply.status == 200
     });
     machines.assert_same("default");
 }
 
-/// Its old number has promised what the new one knows nothing of.
+/// Its old log ID has cast votes that the restored member knows nothing about.
 #[test]
-fn a_member_that_is_restored_has_another_number() {
+fn restored_member_gets_a_new_log() {
     let mut machines = Machines::cluster(3);
     let lost = machines.follower();
     let file = backup(&machines, lost);
@@ -75,7 +75,7 @@ fn a_member_that_is_restored_has_another_number() {
 }
 
 #[test]
-fn a_backup_of_one_member_makes_no_other_one_of_the_same_key() {
+fn backup_of_one_member_cannot_be_restored_as_another() {
     let mut machines = Machines::cluster(3);
     let file = backup(&machines, 1);
     lose(&mut machines, 2);
@@ -86,7 +86,7 @@ fn a_backup_of_one_member_makes_no_other_one_of_the_same_key() {
 }
 
 #[test]
-fn a_cluster_that_is_lost_as_a_whole_begins_anew_from_a_backup() {
+fn lost_cluster_is_rebuilt_from_a_backup() {
     let mut machines = Machines::cluster(3);
     succeeds(machines.push(0, "default", "some.conf", "kept\n"));
     machines.read(1, "default/boot/some.conf");
@@ -106,9 +106,9 @@ fn a_cluster_that_is_lost_as_a_whole_begins_anew_from_a_backup() {
     machines.assert_same("default");
 }
 
-/// A copy that was made file by file while changes came in.
+/// The copy was made file by file while changes were being committed.
 #[test]
-fn a_torn_copy_of_a_member_gets_what_it_lacks_from_the_others() {
+fn torn_copy_of_a_member_is_repaired_from_the_others() {
     let mut machines = Machines::cluster(3);
     let torn = machines.follower();
     let other = (torn + 1) % 3;
@@ -125,11 +125,11 @@ fn a_torn_copy_of_a_member_gets_what_it_lacks_from_the_others() {
     later.iter().for_each(|path| fs::remove_file(path).unwrap());
     machines.start(torn);
     assert!(machines.all[torn].log().contains("subcluster default lacks its newest revisions"));
-    eventually("it has what the others have", || {
+    eventually("the member has caught up", || {
         let reply = machines.curl(torn, "/config/default/boot/some.conf").send();
         reply.status == 200 && reply.text() == "after\n"
     });
     machines.assert_same("default");
     let log = machines.all[torn].log();
-    assert!(!log.contains("somebody has written") && !log.contains("ERROR"), "{log}");
+    assert!(!log.contains("modified outside the cluster") && !log.contains("ERROR"), "{log}");
 }

@@ -1,4 +1,4 @@
-//! All members are restarted in turn while clients are at work.
+//! Rolling restarts under load.
 
 use std::time::{Duration, Instant};
 
@@ -7,17 +7,17 @@ use crate::load::{Done, Load};
 use crate::machines::Machines;
 
 const SUBCLUSTERS: [&str; 4] = ["default", "north", "south", "west"];
-/// Ten times what a change of leaders may take.
+/// Ten times the duration of a leader change.
 const FAR_TOO_LONG: Duration = Duration::from_secs(30);
 
 #[test]
-fn all_of_three_members_are_restarted_in_turn_while_clients_commit_and_read() {
+fn rolling_restart_of_three_members_under_load() {
     restart_all_of(3);
 }
 
 #[test]
 #[ignore = "long: run by .ci/extended"]
-fn all_of_five_members_are_restarted_in_turn_while_clients_commit_and_read() {
+fn rolling_restart_of_five_members_under_load() {
     restart_all_of(5);
 }
 
@@ -40,12 +40,12 @@ fn restart_all_of(count: usize) {
     let done = load.end();
     println!("{done}");
     for restart in &restarts {
-        restart.tell(&done);
+        restart.report(&done);
     }
     done.assert_nothing_lost(&machines);
 }
 
-/// A member that has been stopped and started.
+/// The timing of one member's restart.
 struct Restart {
     number: usize,
     led: bool,
@@ -55,7 +55,7 @@ struct Restart {
 }
 
 impl Restart {
-    /// Each leader hands over, and nobody else leads when another member is restarted.
+    /// Asserts that a leader transfers leadership, and that restarting a follower causes no election.
     #[track_caller]
     fn of(machines: &mut Machines, load: &Load, number: usize, leader: usize) -> Self {
         let from = Instant::now();
@@ -66,7 +66,7 @@ impl Restart {
             stopped
         });
         let other = (number + 1) % machines.all.len();
-        eventually("all members answer", || {
+        eventually("all members respond", || {
             machines.ecconfigd(other, &["members"]).status.success()
         });
         let to = Instant::now();
@@ -80,13 +80,13 @@ impl Restart {
     }
 
     #[track_caller]
-    fn tell(&self, done: &Done) {
+    fn report(&self, done: &Done) {
         let Self { number, led, from, stopped, to } = *self;
         let pause = done.longest_pause((from, to), |through| through != number);
         println!(
-            "member {number}, which {}: stopped within {:?}, back after {:?}, {} commits meanwhile, \
-             none for {pause:?} at the most through the others",
-            if led { "led" } else { "did not lead" },
+            "member {number} ({}): stopped in {:?}, back after {:?}, {} commits meanwhile, longest pause \
+             through the others {pause:?}",
+            if led { "leader" } else { "follower" },
             stopped - from,
             to - from,
             done.between(from, to),
@@ -95,9 +95,9 @@ impl Restart {
     }
 }
 
-/// To whom a leader has handed over.
+/// The member that a leader last transferred leadership to.
 #[track_caller]
 fn told_to_lead(log: &str) -> String {
-    let told = log.lines().rev().find_map(|line| line.strip_suffix(" leads the cluster now"));
-    told.expect(log).rsplit(' ').next().unwrap().to_owned()
+    let last = log.lines().rev().find_map(|line| line.split_once("transferred leadership to "));
+    last.expect(log).1.to_owned()
 }

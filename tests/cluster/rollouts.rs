@@ -1,11 +1,11 @@
-//! Revisions go out in waves although members fail.
+//! Rollouts continue when members fail.
 
 use crate::fixture::{eventually, succeeds};
 use crate::machines::Machines;
 
 const NODES: usize = 8;
 
-/// A node that does as it is told, and refuses one commit.
+/// A simulated node that installs every commit except one.
 struct Node {
     name: String,
     has: String,
@@ -13,7 +13,7 @@ struct Node {
 }
 
 impl Node {
-    /// Asks a member what to run, and reports what it runs.
+    /// Reports its current commit to a member, and installs the commit in the response.
     fn ask(&mut self, machines: &Machines, member: usize) {
         let Self { name, has, refuses } = self;
         let mut query = format!("name=default&node={name}&commit={has}&rollouts={name}&reload=ok");
@@ -29,7 +29,7 @@ impl Node {
     }
 }
 
-/// Three members with a policy, and nodes that have the present revision.
+/// Three members with a rollout policy, and nodes on the current revision.
 fn site(rollout: &str) -> (Machines, Vec<Node>) {
     let machines = Machines::cluster(3);
     let settings = format!(
@@ -44,7 +44,7 @@ fn site(rollout: &str) -> (Machines, Vec<Node>) {
 }
 
 #[test]
-fn a_rollout_goes_on_when_the_leader_is_gone() {
+fn rollout_continues_after_losing_the_leader() {
     let (mut machines, mut nodes) = site("bake = 0 at_once = 1");
     succeeds(machines.push(0, "default", "default/a.conf", "# a\n"));
     let new = machines.git(0).clone_of("default").rev("HEAD");
@@ -63,13 +63,13 @@ fn a_rollout_goes_on_when_the_leader_is_gone() {
     let leader = machines.leader();
     machines.kill(leader);
     let others: Vec<usize> = (0..3).filter(|member| *member != leader).collect();
-    eventually("all nodes have it", || {
+    eventually("all nodes have the revision", || {
         ask(&mut nodes, &machines, &others);
         count(&nodes) == NODES
     });
     let state = || machines.curl(others[0], "/subclusters/default/rollout").send().json();
-    eventually("it is over", || {
-        // A node says that it has a revision when it asks next.
+    eventually("the rollout is complete", || {
+        // A node reports a revision with its next poll.
         ask(&mut nodes, &machines, &others);
         state()["state"] == "complete"
     });
@@ -80,12 +80,12 @@ fn a_rollout_goes_on_when_the_leader_is_gone() {
 }
 
 #[test]
-fn a_wave_is_not_over_because_a_member_is_away_that_its_nodes_asked() {
+fn wave_does_not_complete_because_its_nodes_reports_are_unreachable() {
     let (mut machines, mut nodes) = site("bake = 3600");
     let member = machines.follower();
     succeeds(machines.push(member, "default", "default/a.conf", "# a\n"));
     let new = machines.git(member).clone_of("default").rev("HEAD");
-    eventually("the first wave has it", || {
+    eventually("the first wave has the revision", || {
         nodes.iter_mut().for_each(|node| node.ask(&machines, member));
         nodes[0].has == new
     });
@@ -93,7 +93,7 @@ fn a_wave_is_not_over_because_a_member_is_away_that_its_nodes_asked() {
     machines.kill(member);
     let other = machines.leader();
     let state = || machines.curl(other, "/subclusters/default/rollout").send().json();
-    // One node of eight asks again. That it has confirmed the revision says nothing of the others.
+    // Only one of the eight nodes polls again. Its confirmation says nothing about the others.
     for _ in 0..5 {
         nodes[0].ask(&machines, other);
         assert_eq!(
@@ -104,19 +104,23 @@ fn a_wave_is_not_over_because_a_member_is_away_that_its_nodes_asked() {
 }
 
 #[test]
-fn no_member_tells_a_node_of_a_revision_that_has_failed() {
+fn no_member_offers_a_failed_revision_to_a_node() {
     let (machines, mut nodes) = site("bake = 0");
     let old = nodes[0].has.clone();
     succeeds(machines.push(1, "default", "default/a.conf", "# a\n"));
     let new = machines.git(1).clone_of("default").rev("HEAD");
     nodes[0].refuses = Some(new.clone());
     let state = |member| machines.curl(member, "/subclusters/default/rollout").send().json();
-    eventually("it stops", || {
+    eventually("the rollout stops", || {
         nodes.iter_mut().enumerate().for_each(|(number, node)| node.ask(&machines, number % 3));
         (0..3).all(|member| state(member)["state"] == "stopped")
     });
     assert_eq!(state(2)["reason"], "mta0: line 1");
     nodes.iter_mut().enumerate().for_each(|(number, node)| node.ask(&machines, (number + 1) % 3));
     assert!(nodes.iter().all(|node| node.has == old));
-    assert_eq!(machines.git(2).clone_of("default").rev("HEAD"), new, "people see it");
+    assert_eq!(
+        machines.git(2).clone_of("default").rev("HEAD"),
+        new,
+        "administrators still see the revision"
+    );
 }

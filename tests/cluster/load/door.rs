@@ -1,4 +1,4 @@
-//! Where a member is found, also while it is away.
+//! A member's address and credentials, which stay valid while it restarts.
 
 use std::io::{Error, Result};
 use std::net::{SocketAddr, TcpStream};
@@ -16,7 +16,7 @@ pub(super) struct Door {
     address: SocketAddr,
     certificate: PathBuf,
     authorization: String,
-    /// How often it went and came: an odd number while it is away.
+    /// Incremented at each stop and start, so it is odd while the member is down.
     turns: AtomicUsize,
 }
 
@@ -48,12 +48,12 @@ impl Door {
     }
 }
 
-/// A client's connection, kept for as long as it is to the same member.
+/// A client's persistent connection to one member.
 #[derive(Default)]
 pub(super) struct Connection(Option<Raw>);
 
 impl Connection {
-    /// Sends a request, and fails if there is no answer.
+    /// Fails if the member does not respond.
     pub(super) fn ask(&mut self, door: &Door, line: &str, body: &[u8]) -> Result<Reply> {
         let mut raw = match self.0.take() {
             Some(raw) => raw,
@@ -68,7 +68,7 @@ impl Connection {
              content-type: application/x-git-receive-pack-request\r\ncontent-length: {length}\r\n\r\n"
         );
         raw.try_send([head.as_bytes(), body].concat())?;
-        let reply = raw.reply().ok_or_else(|| Error::other("the connection has ended"))?;
+        let reply = raw.reply().ok_or_else(|| Error::other("the connection was closed"))?;
         if reply.header("connection") != Some("close") {
             self.0 = Some(raw);
         }

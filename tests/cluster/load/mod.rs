@@ -1,4 +1,4 @@
-//! Clients that commit and read without pause while something is done to a cluster.
+//! Clients that commit and read continuously while a test changes the cluster.
 
 mod done;
 mod door;
@@ -17,21 +17,20 @@ use reader::Reader;
 use crate::fixture::eventually;
 use crate::machines::Machines;
 
-/// What is committed to, and read.
+/// The file that the clients write and read.
 const FILE: &str = "load.conf";
 
-/// One client for each subcluster commits, one for each member reads.
+/// One writer per subcluster, and one reader per member.
 pub struct Load {
     shared: Arc<Shared>,
     pushers: Vec<JoinHandle<Pusher>>,
     readers: Vec<JoinHandle<Reader>>,
 }
 
-/// What all clients know.
 struct Shared {
     doors: Vec<Door>,
     subclusters: Vec<String>,
-    /// How many have been acknowledged.
+    /// The number of acknowledged commits.
     commits: AtomicUsize,
     is_over: AtomicBool,
 }
@@ -43,7 +42,7 @@ impl Shared {
 }
 
 impl Load {
-    /// Through these members. Each subcluster is its client's own until the end.
+    /// Starts clients against these members. Nothing else may commit to the subclusters until the load stops.
     #[track_caller]
     pub fn through(machines: &Machines, members: &[usize], subclusters: &[&str]) -> Self {
         let shared = Arc::new(Shared {
@@ -63,19 +62,18 @@ impl Load {
         Self { shared, pushers, readers }
     }
 
-    /// Waits until so many more commits have been acknowledged.
+    /// Waits until `count` more commits have been acknowledged.
     #[track_caller]
     pub fn wait_for_commits(&self, count: usize) {
         let enough = self.shared.commits.load(Ordering::SeqCst) + count;
-        eventually("commits go on", || self.shared.commits.load(Ordering::SeqCst) >= enough);
+        eventually("commits continue", || self.shared.commits.load(Ordering::SeqCst) >= enough);
     }
 
-    /// Does something to a member, during which clients may find it away.
+    /// Runs `work`, during which clients tolerate this member being down.
     pub fn without<T>(&self, member: usize, work: impl FnOnce() -> T) -> T {
         self.shared.doors[member].closed_while(work)
     }
 
-    /// Ends it.
     #[track_caller]
     pub fn end(self) -> Done {
         self.shared.is_over.store(true, Ordering::SeqCst);

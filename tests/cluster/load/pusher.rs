@@ -1,4 +1,4 @@
-//! One who commits.
+//! A client that commits.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -14,10 +14,10 @@ use crate::fixture::post::push_body;
 use crate::fixture::{Clone, TIMEOUT};
 
 const BOOT: &str = "refs/heads/boot";
-/// A member that has refused is not asked again sooner.
+/// The delay after a failed push.
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// Commits a line more, again and again; goes to another member when one is away or refuses.
+/// Repeatedly commits one more line, and fails over when a member is down or rejects the push.
 pub(super) struct Pusher {
     shared: Arc<Shared>,
     clone: Clone,
@@ -27,11 +27,11 @@ pub(super) struct Pusher {
     connection: Connection,
     pub(super) content: String,
     pub(super) commits: Vec<Commit>,
-    /// What was said instead of an acknowledgement.
+    /// The errors of failed attempts.
     pub(super) refusals: Vec<String>,
 }
 
-/// A commit, its parent, and the objects that it brings.
+/// A commit, its parent, and its new objects.
 struct Push {
     old: Oid,
     new: Oid,
@@ -66,16 +66,16 @@ impl Pusher {
         self
     }
 
-    /// Pushes the same commit until a member says that it has been made.
+    /// Pushes the same commit until a member acknowledges it.
     fn acknowledged(&mut self, push: &Push) -> Commit {
         let began = Instant::now();
         loop {
             match self.push(push) {
                 Ok(()) => return Commit { when: Instant::now(), through: self.at },
-                Err(said) => self.refusals.push(format!("member {}: {said}", self.at)),
+                Err(error) => self.refusals.push(format!("member {}: {error}", self.at)),
             }
             let refusals = &self.refusals;
-            assert!(began.elapsed() < TIMEOUT, "nobody takes a commit: {refusals:?}");
+            assert!(began.elapsed() < TIMEOUT, "no member accepts the commit: {refusals:?}");
             self.go_to((self.at + 1) % self.shared.doors.len());
             sleep(PAUSE);
         }
@@ -105,7 +105,7 @@ impl Pusher {
     }
 }
 
-/// Commits the file with this content upon what is there.
+/// Commits this content on top of `boot`.
 fn commit(repository: &Repository, content: &str) -> Result<Push, git2::Error> {
     let parent = repository.find_reference(BOOT)?.peel_to_commit()?;
     let blob = repository.blob(content.as_bytes())?;
@@ -113,7 +113,7 @@ fn commit(repository: &Repository, content: &str) -> Result<Push, git2::Error> {
     tree.insert(FILE, blob, 0o100_644)?;
     let tree = tree.write()?;
     let (who, content) = (Signature::now("Jane", "jane@example.com")?, repository.find_tree(tree)?);
-    let new = repository.commit(Some(BOOT), &who, &who, "A line more", &content, &[&parent])?;
+    let new = repository.commit(Some(BOOT), &who, &who, "Add a line", &content, &[&parent])?;
     let mut pack = repository.packbuilder()?;
     for object in [new, tree, blob] {
         pack.insert_object(object, None)?;

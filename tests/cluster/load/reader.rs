@@ -1,4 +1,4 @@
-//! One who reads.
+//! A client that reads.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -9,15 +9,15 @@ use super::door::Connection;
 use super::{FILE, Shared};
 use crate::fixture::scaled;
 
-/// Reads the files that are committed to, again and again, at one member.
+/// Repeatedly reads the committed files from one member.
 pub(super) struct Reader {
     shared: Arc<Shared>,
     door: usize,
     connection: Connection,
-    /// Lines that each file had.
+    /// The last line count of each subcluster's file.
     lines: HashMap<String, usize>,
     pub(super) reads: usize,
-    /// What should not have been.
+    /// Failed reads, and reads that went backward.
     pub(super) faults: Vec<String>,
 }
 
@@ -38,9 +38,9 @@ impl Reader {
             let turns = self.turns();
             match self.read(subcluster) {
                 Ok(lines) => self.compare(subcluster, lines),
-                // It was away, or went meanwhile.
+                // The member was down during the read.
                 Err(_) if turns % 2 == 1 || turns != self.turns() => {}
-                Err(said) => self.faults.push(format!("member {}: {said}", self.door)),
+                Err(error) => self.faults.push(format!("member {}: {error}", self.door)),
             }
         }
         self
@@ -50,7 +50,7 @@ impl Reader {
         self.shared.doors[self.door].turns()
     }
 
-    /// How many lines the file has.
+    /// Returns the number of lines in the file.
     fn read(&mut self, subcluster: &str) -> Result<usize, String> {
         let line = format!("GET /config/{subcluster}/boot/{FILE}");
         let reply = self.connection.ask(&self.shared.doors[self.door], &line, &[]);
@@ -62,7 +62,7 @@ impl Reader {
         }
     }
 
-    /// What has been read once is there for ever.
+    /// Checks that reads are monotonic.
     fn compare(&mut self, subcluster: &str, lines: usize) {
         self.reads += 1;
         let before = self.lines.insert(subcluster.to_owned(), lines).unwrap_or_default();
