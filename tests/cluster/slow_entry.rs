@@ -1,4 +1,4 @@
-//! An entry that takes long to apply delays those behind it, and none of them is lost.
+//! An entry that is slow to apply delays later entries, but none is lost.
 
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -11,7 +11,7 @@ use nix::unistd::mkfifo;
 use crate::fixture::{Clone, eventually, succeeds};
 use crate::machines::Machines;
 
-/// A push that one member does not finish applying: the log of its reference is a pipe, which blocks who opens it.
+/// A push that one member cannot finish applying: its reflog is a FIFO, so opening it blocks.
 struct SlowPush {
     pipe: PathBuf,
     client: Child,
@@ -22,7 +22,7 @@ impl SlowPush {
     fn begin(machines: &Machines, member: usize, subcluster: &str) -> Self {
         let clone = machines.git(member).clone_of(subcluster);
         clone.write("slow.conf", "# slow\n");
-        let commit = clone.commit("Take long");
+        let commit = clone.commit("Add a slow commit");
         let repository = machines.all[member].running().repository(subcluster);
         let pipe = repository.join("logs/refs/heads/boot");
         fs::create_dir_all(pipe.parent().unwrap()).unwrap();
@@ -30,21 +30,21 @@ impl SlowPush {
         mkfifo(&pipe, Mode::S_IRWXU).unwrap();
         let mut push = machines.git(member).command(&clone.path);
         let client = push.args(["push", "--quiet"]).stderr(Stdio::null()).spawn().unwrap();
-        eventually("the member has begun with it", || {
+        eventually("the member has started applying the push", || {
             fs::read_to_string(repository.join("refs/heads/boot"))
                 .is_ok_and(|id| id.trim() == commit)
         });
         Self { pipe, client, _clone: clone }
     }
 
-    /// Lets the member go on with it.
+    /// Unblocks the member.
     fn release(&self) {
         if let Ok(_other_end) = File::options().read(true).write(true).open(&self.pipe) {
             fs::remove_file(&self.pipe).unwrap();
         }
     }
 
-    /// Returns whether the client has succeeded.
+    /// Returns whether the push succeeded.
     fn end(mut self) -> bool {
         self.release();
         self.client.wait().unwrap().success()
@@ -61,7 +61,7 @@ fn commit(machines: &Machines, member: usize, subcluster: &str, content: &str) {
     succeeds(machines.push(member, subcluster, "quick.conf", content));
 }
 
-/// The file as a member has it now, without waiting for anything.
+/// The file as a member currently serves it, without a linearizable read.
 fn seen(machines: &Machines, member: usize, subcluster: &str) -> Option<String> {
     let reply = machines.curl(member, &format!("/config/{subcluster}/boot/quick.conf")).send();
     assert!(matches!(reply.status, 200 | 404), "{reply:?}");
@@ -69,7 +69,7 @@ fn seen(machines: &Machines, member: usize, subcluster: &str) -> Option<String> 
 }
 
 #[test]
-fn it_is_applied_after_a_kill() {
+fn slow_entry_is_applied_after_a_kill() {
     let mut machines = with_west(Machines::alone(1));
     commit(&machines, 0, "west", "# one\n");
     let reply = machines.curl(0, "/config/west/boot/").send().text();
@@ -81,11 +81,11 @@ fn it_is_applied_after_a_kill() {
     assert_eq!(seen(&machines, 0, "west").unwrap(), "# one\n");
     assert_eq!(machines.read(0, "default/boot/slow.conf"), "# slow\n");
     commit(&machines, 0, "west", "# two\n");
-    assert!(!machines.all[0].log().contains("by hand"), "{}", machines.all[0].log());
+    assert!(!machines.all[0].log().contains("manually"), "{}", machines.all[0].log());
 }
 
 #[test]
-fn later_commits_wait_for_it_on_that_member_only() {
+fn slow_entry_delays_later_commits_only_on_that_member() {
     let machines = with_west(Machines::cluster(3));
     let (leader, follower) = (machines.leader(), machines.follower());
     let slow = SlowPush::begin(&machines, follower, "default");
@@ -111,7 +111,7 @@ fn later_commits_wait_for_it_on_that_member_only() {
 }
 
 #[test]
-fn a_check_of_the_repositories_does_not_revert_it() {
+fn repository_check_does_not_revert_a_slow_entry() {
     let machines = with_west(Machines::cluster(3));
     let follower = machines.follower();
     let server = machines.all[follower].running();
@@ -122,14 +122,14 @@ fn a_check_of_the_repositories_does_not_revert_it() {
     assert!(slow.end());
     ["default", "west"].iter().for_each(|name| machines.assert_same(name));
     assert_eq!(seen(&machines, follower, "default").unwrap(), "# one\n");
-    assert!(!server.log().contains("past the cluster"), "{}", server.log());
+    assert!(!server.log().contains("modified outside the cluster"), "{}", server.log());
 }
 
 #[test]
-fn an_applied_commit_stays_when_a_member_is_restarted_and_reloaded_without_the_others() {
+fn applied_commit_survives_a_restart_and_reload_without_a_quorum() {
     let mut machines = with_west(Machines::cluster(3));
     let follower = machines.follower();
-    // The stop writes the state to the disk, with the new subcluster in it.
+    // Stopping checkpoints the state, including the new subcluster.
     machines.stop(follower);
     machines.start(follower);
     machines.catch_up(follower);

@@ -1,14 +1,12 @@
-//! What a server says of itself and of the cluster is so: in its status line, at `/readyz`, in its metrics, and
-//! in the lists of members.
+//! A server reports its health accurately: in its status line, at `/readyz`, in metrics, and in the member list.
 
 use std::process::Command;
 
 use nix::sys::signal::Signal;
 
 use crate::fixture::{eventually, fails, succeeds, text};
-use crate::machines::Machines;
+use crate::machines::{Machines, column};
 
-/// What monitoring is told.
 fn ready(machines: &Machines, number: usize) -> (u16, String) {
     let reply = machines.curl(number, "/readyz").send();
     (reply.status, reply.text())
@@ -24,8 +22,8 @@ fn metric(machines: &Machines, number: usize, name: &str) -> Vec<f64> {
 
 #[track_caller]
 fn becomes_ready(machines: &Machines, number: usize) {
-    eventually("it is ready", || ready(machines, number) == (200, "ok\n".into()));
-    eventually("the metrics say so", || {
+    eventually("the member is ready", || ready(machines, number) == (200, "ok\n".into()));
+    eventually("the metrics agree", || {
         ["ready", "has_leader"].iter().all(|name| metric(machines, number, name) == [1.0])
     });
 }
@@ -39,12 +37,12 @@ fn becomes_unready(machines: &Machines, number: usize, word: &str) {
 }
 
 #[test]
-fn a_member_that_was_removed_says_so_and_answers_nobody_until_it_is_listed_again() {
+fn removed_member_reports_it_and_serves_nothing_until_it_is_listed_again() {
     let mut machines = Machines::cluster(3);
     becomes_ready(&machines, 2);
     machines.list(&[0, 1]);
     becomes_unready(&machines, 2, "removed");
-    machines.all[2].server.as_mut().unwrap().wait_for("NO MEMBER of the cluster any more");
+    machines.all[2].server.as_mut().unwrap().wait_for("REMOVED from the cluster");
     let reply = machines.curl(2, "/config/default/boot/").send();
     assert_eq!(reply.status, 503, "{reply:?}");
     assert!(reply.text().contains("is no member of the cluster any more"), "{reply:?}");
@@ -62,7 +60,7 @@ fn a_member_that_was_removed_says_so_and_answers_nobody_until_it_is_listed_again
 }
 
 #[test]
-fn a_member_without_a_leader_says_so_and_answers_soon() {
+fn member_without_a_leader_reports_it_and_fails_commits_quickly() {
     let machines = Machines::cluster(3);
     let alone = machines.follower();
     let others: Vec<usize> = (0..3).filter(|number| *number != alone).collect();
@@ -81,7 +79,7 @@ fn a_member_without_a_leader_says_so_and_answers_soon() {
 }
 
 #[test]
-fn the_status_line_has_the_newest_revision_on_every_member() {
+fn status_line_shows_the_newest_revision_on_every_member() {
     let mut machines = Machines::cluster(3);
     for revision in 2..5 {
         succeeds(machines.push(0, "default", "some.conf", &format!("{revision}\n")));
@@ -93,7 +91,7 @@ fn the_status_line_has_the_newest_revision_on_every_member() {
 }
 
 #[test]
-fn members_are_behind_by_what_the_others_have() {
+fn lag_is_measured_against_the_other_members() {
     let machines = Machines::cluster(3);
     let away = machines.follower();
     machines.read(away, "default/boot/");
@@ -103,23 +101,23 @@ fn members_are_behind_by_what_the_others_have() {
         succeeds(machines.push(through, "default", "some.conf", content));
     }
     let said = text(&machines.ecconfigd(through, &["members"]));
-    assert!(said.contains("DOES NOT ANSWER"), "{said}");
-    eventually("the metrics say so", || {
+    assert_eq!(column(&said, "STATUS")[away], "unreachable", "{said}");
+    eventually("the metrics agree", || {
         metric(&machines, through, "member_up").iter().filter(|up| **up == 0.0).count() == 1
     });
     machines.all[away].running().signal(Signal::SIGCONT);
-    eventually("nobody is behind", || {
+    eventually("no member is behind", || {
         let listed = machines.ecconfigd(through, &["members"]);
-        listed.status.success() && text(&listed).matches(", 0 behind").count() == 3
+        listed.status.success() && column(&text(&listed), "BEHIND") == ["0"; 3]
     });
-    eventually("the metrics say so", || {
+    eventually("the metrics agree", || {
         metric(&machines, through, "member_behind_entries") == [0.0; 3]
     });
 }
 
-/// These begin no election, by which other members find out that their leader is gone.
+/// These members start no elections, which is how other members notice that the leader is down.
 #[test]
-fn a_member_without_a_vote_or_with_a_copied_log_says_that_it_hears_no_leader() {
+fn learner_and_member_with_a_copied_log_report_no_leader() {
     let mut machines = Machines::cluster(4);
     let members = machines.members();
     let learner = &members.iter().find(|member| member["role"] == "learner").unwrap()["name"];
@@ -133,15 +131,14 @@ fn a_member_without_a_vote_or_with_a_copied_log_says_that_it_hears_no_leader() {
     std::fs::copy(&log, log.with_extension("copy")).unwrap();
     std::fs::rename(log.with_extension("copy"), &log).unwrap();
     machines.start(copied);
-    machines.all[copied].running().wait_for_log("is a copy of the one that was written");
+    machines.all[copied].running().wait_for_log("is a copy and may be out of date");
     becomes_unready(&machines, copied, "no-leader");
     becomes_unready(&machines, learner, "no-leader");
 }
 
-/// Its disk is put back as it was before it lost the log and got another one: the others know it by the new
-/// one.
+/// The restored disk has the member's old log, but the others know the member by the ID of its new log.
 #[test]
-fn a_member_with_a_disk_from_before_its_last_joining_is_one_again_by_itself() {
+fn member_restored_to_its_previous_log_rejoins_automatically() {
     let mut machines = Machines::cluster(3);
     let back = machines.follower();
     let state = machines.all[back].root().join("var/ecconfigd");
@@ -162,7 +159,7 @@ fn a_member_with_a_disk_from_before_its_last_joining_is_one_again_by_itself() {
     machines.wait_for_members(0..3);
     becomes_ready(&machines, back);
     succeeds(machines.push(back, "default", "some.conf", "with the new log\n"));
-    eventually("the old log is no member", || machines.members().len() == 3);
+    eventually("the old log ID is removed", || machines.members().len() == 3);
 
     machines.stop(back);
     std::fs::remove_dir_all(&state).unwrap();
@@ -175,7 +172,7 @@ fn a_member_with_a_disk_from_before_its_last_joining_is_one_again_by_itself() {
 }
 
 #[test]
-fn who_changed_an_account_or_the_members_is_known_on_every_member() {
+fn account_and_membership_changes_are_audited_on_every_member() {
     let machines = Machines::cluster(2);
     let mut passwd = crate::fixture::ecconfigd();
     passwd.arg("--root").arg(machines.all[0].root());
@@ -184,7 +181,7 @@ fn who_changed_an_account_or_the_members_is_known_on_every_member() {
     let what = "set the password of the account evil and made it administrator from ";
     machines.all[0].running().wait_for_log(what);
     for number in 0..2 {
-        eventually("it is listed", || {
+        eventually("both changes are in the audit log", || {
             let said = text(&machines.ecconfigd(number, &["audit"]));
             said.contains(what) && said.contains("admin let the server m1 with the key ")
         });

@@ -1,4 +1,4 @@
-//! Members that are told to stop.
+//! Graceful shutdown of members.
 
 use std::thread;
 
@@ -8,11 +8,11 @@ use crate::fixture::{fails, succeeds};
 use crate::machines::Machines;
 
 #[test]
-fn a_leader_that_is_told_to_stop_hands_over_before_it_ends() {
+fn leader_transfers_leadership_before_it_exits() {
     let mut machines = Machines::cluster(3);
     let leader = machines.leader();
     machines.stop(leader);
-    assert!(machines.all[leader].log().contains("leads the cluster now"));
+    assert!(machines.all[leader].log().contains("transferred leadership to "));
     let next = machines.leader();
     assert_ne!(next, leader);
     succeeds(machines.push(next, "default", "some.conf", "x\n"));
@@ -21,7 +21,7 @@ fn a_leader_that_is_told_to_stop_hands_over_before_it_ends() {
 }
 
 #[test]
-fn each_may_be_restarted_in_turn_and_every_commit_is_kept() {
+fn rolling_restart_loses_no_commit() {
     let mut machines = Machines::cluster(3);
     for number in 0..3 {
         machines.stop(number);
@@ -36,12 +36,12 @@ fn each_may_be_restarted_in_turn_and_every_commit_is_kept() {
 }
 
 #[test]
-fn a_server_that_stops_does_not_wait_long_for_others_that_are_silent() {
+fn shutdown_does_not_wait_long_for_unresponsive_members() {
     let mut machines = Machines::cluster(3);
     let leader = machines.leader();
     let clone = machines.git(leader).clone_of("default");
     clone.write("some.conf", "x\n");
-    clone.commit("nobody answers");
+    clone.commit("Commit without a quorum");
     let silent: Vec<usize> = (0..3).filter(|number| *number != leader).collect();
     silent.iter().for_each(|number| machines.all[*number].running().signal(Signal::SIGSTOP));
     let commit = clone.rev("HEAD");
@@ -50,5 +50,5 @@ fn a_server_that_stops_does_not_wait_long_for_others_that_are_silent() {
     machines.stop(leader);
     let said = fails(pushing.join().unwrap());
     silent.iter().for_each(|number| machines.all[*number].running().signal(Signal::SIGCONT));
-    assert!(said.contains("this server stops"), "{said}");
+    assert!(said.contains("this server is shutting down"), "{said}");
 }

@@ -10,7 +10,7 @@ use crate::fixture::{eventually, succeeds};
 use crate::machines::Machines;
 
 #[test]
-fn a_leader_that_cannot_make_what_is_decided_holds_nobody_up() {
+fn stuck_leader_does_not_block_the_cluster() {
     let machines = Machines::cluster(3);
     let stuck = machines.leader();
     let repository = machines.all[stuck].root().join("var/ecconfigd/repo/default");
@@ -18,18 +18,18 @@ fn a_leader_that_cannot_make_what_is_decided_holds_nobody_up() {
     fs::write(&lock, "").unwrap();
     let other = machines.follower();
     succeeds(machines.push(other, "default", "some.conf", "decided\n"));
-    eventually("another one leads", || machines.leader() != stuck);
+    eventually("another member is the leader", || machines.leader() != stuck);
     succeeds(machines.push(other, "default", "some.conf", "decided without it\n"));
 
     fs::remove_file(lock).unwrap();
-    eventually("it has caught up", || {
+    eventually("the member has caught up", || {
         let reply = machines.curl(stuck, "/config/default/boot/some.conf").send();
         reply.text() == "decided without it\n"
     });
     machines.assert_same("default");
 }
 
-/// A follower with a change that cannot be made, as somebody holds a lock.
+/// A follower that cannot apply a change because of a lock file.
 fn stuck_follower(machines: &Machines) -> (usize, PathBuf) {
     let stuck = machines.follower();
     let repository = machines.all[stuck].root().join("var/ecconfigd/repo/default");
@@ -41,15 +41,15 @@ fn stuck_follower(machines: &Machines) -> (usize, PathBuf) {
 }
 
 #[test]
-fn one_that_is_stuck_and_has_been_told_to_reload_stops_as_soon_as_any() {
+fn stuck_member_stops_promptly_during_a_reload() {
     let mut machines = Machines::cluster(3);
     let (stuck, lock) = stuck_follower(&machines);
     let server = machines.all[stuck].running();
     server.signal(Signal::SIGHUP);
     server.wait_for_log("reloading because of SIGHUP");
-    let asked = Instant::now();
+    let started = Instant::now();
     machines.stop(stuck);
-    assert!(asked.elapsed() < Duration::from_secs(15), "{:?}", asked.elapsed());
+    assert!(started.elapsed() < Duration::from_secs(15), "{:?}", started.elapsed());
     fs::remove_file(lock).unwrap();
     machines.start(stuck);
     assert_eq!(machines.read(stuck, "default/boot/some.conf"), "decided\n");
@@ -57,7 +57,7 @@ fn one_that_is_stuck_and_has_been_told_to_reload_stops_as_soon_as_any() {
 }
 
 #[test]
-fn one_that_is_stuck_ends_a_reload() {
+fn stuck_member_completes_a_reload() {
     let machines = Machines::cluster(3);
     let (stuck, lock) = stuck_follower(&machines);
     let server = machines.all[stuck].running();
@@ -68,9 +68,9 @@ fn one_that_is_stuck_ends_a_reload() {
     machines.assert_same("default");
 }
 
-/// Nobody has it but the one that is down.
+/// Only the stopped member has the objects.
 #[test]
-fn objects_that_no_other_member_can_give_are_asked_for_until_one_is_back() {
+fn missing_objects_are_requested_until_a_member_returns() {
     let mut machines = Machines::cluster(2);
     succeeds(machines.push(0, "default", "some.conf", "x\n"));
     machines.read(1, "default/boot/some.conf");
@@ -80,10 +80,10 @@ fn objects_that_no_other_member_can_give_are_asked_for_until_one_is_back() {
     fs::remove_dir_all(state.join("repo/default")).unwrap();
     machines.start(1);
     let member = machines.all[1].running();
-    member.wait_for_log("no other member could give them");
-    member.wait_for_log("start the others, or put the files");
+    member.wait_for_log("cannot fetch the missing objects of subcluster default");
+    member.wait_for_log("start the other members, or restore");
     machines.start(0);
-    eventually("it is repaired", || {
+    eventually("the repository is repaired", || {
         machines.curl(1, "/config/default/boot/some.conf?consistent").send().status == 200
     });
     assert_eq!(machines.read(1, "default/boot/some.conf"), "x\n");

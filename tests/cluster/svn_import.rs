@@ -1,11 +1,11 @@
-//! An import from Subversion is an entry of the log.
+//! An import from Subversion is replicated as a log entry.
 
 use crate::fixture::{Svn, fails, succeeds};
 use crate::machines::Machines;
 
 #[test]
 #[ignore = "needs Subversion"]
-fn what_is_imported_at_one_member_comes_to_all() {
+fn import_on_one_member_reaches_all() {
     let mut machines = Machines::cluster(3);
     let svn = Svn::new("default", "head -c 100k /dev/urandom >boot/big; ci");
     machines.stop(2);

@@ -1,9 +1,8 @@
-//! A member that only votes.
+//! Witnesses, which vote but serve no clients.
 
 use crate::fixture::{eventually, fails, succeeds};
-use crate::machines::Machines;
+use crate::machines::{Machines, column};
 
-/// Two that serve and a third that votes only.
 fn two_and_a_vote() -> Machines {
     let mut machines = Machines::cluster(3);
     machines.stop(2);
@@ -12,36 +11,36 @@ fn two_and_a_vote() -> Machines {
 }
 
 #[test]
-fn one_of_two_servers_and_a_vote_may_fail() {
+fn two_servers_and_a_witness_tolerate_one_failure() {
     let mut machines = two_and_a_vote();
     succeeds(machines.push(1, "default", "some.conf", "before\n"));
     machines.kill(0);
-    eventually("commits are taken again", || {
+    eventually("commits are accepted again", || {
         machines.push(1, "default", "other.conf", "after\n").status.success()
     });
     assert_eq!(machines.read(1, "default/boot/some.conf"), "before\n");
 }
 
 #[test]
-fn what_one_server_and_a_vote_have_acknowledged_outlives_that_server() {
+fn change_acknowledged_by_a_server_and_the_witness_survives_that_server() {
     let mut machines = two_and_a_vote();
     machines.kill(0);
-    eventually("commits are taken", || {
+    eventually("commits are accepted", || {
         machines.push(1, "default", "some.conf", "acknowledged\n").status.success()
     });
     machines.kill(1);
     machines.start(0);
-    eventually("the other one has it", || {
+    eventually("the other server has the change", || {
         let reply = machines.curl(0, "/config/default/boot/some.conf?consistent").send();
         reply.status == 200 && reply.text() == "acknowledged\n"
     });
-    eventually("who serves leads", || {
+    eventually("the witness has transferred leadership", || {
         machines.members().iter().any(|m| m["name"] == "m0" && m["role"] == "leader")
     });
 }
 
 #[test]
-fn a_server_that_votes_only_serves_nobody_and_says_so() {
+fn witness_serves_no_clients_and_reports_its_role() {
     let machines = two_and_a_vote();
     for path in ["/config/default/boot/cluster.conf", "/config/", "/subclusters"] {
         let reply = machines.curl(2, path).send();
@@ -54,7 +53,6 @@ fn a_server_that_votes_only_serves_nobody_and_says_so() {
     assert_eq!(machines.curl(2, "/livez").send().status, 200);
     let listed = machines.ecconfigd(0, &["members"]);
     let listed = String::from_utf8(listed.stdout).unwrap();
-    let line = listed.lines().find(|line| line.starts_with("m2 ")).unwrap();
-    assert!(line.ends_with("serves nobody"), "{listed}");
-    assert!(machines.all[2].log().contains("serves nobody"));
+    assert_eq!(column(&listed, "ROLE")[2], "witness", "{listed}");
+    assert!(machines.all[2].log().contains(", witness"));
 }
