@@ -5,19 +5,18 @@ use git2::Commit;
 
 use crate::{Author, BOOT, Error, Subcluster};
 
-/// Maximum number of characters of an author's name that are shown.
+/// Maximum length of a displayed author name, in characters.
 const MAX_NAME: usize = 100;
-/// The message of each line that this server writes into the log of a reference.
+/// The message of every reflog entry that this server writes.
 const PUSH: &str = "push";
 
-/// The name of a commit's author, as it can be shown in a line.
+/// A commit's author name, truncated and without control characters.
 pub(crate) fn author_name(commit: &Commit<'_>) -> String {
     let name = commit.author();
     let name = String::from_utf8_lossy(name.name_bytes());
     name.chars().take(MAX_NAME).map(|c| if c.is_control() { ' ' } else { c }).collect()
 }
 
-/// Whether an author has the name of this account.
 pub(crate) fn is_of_account(author: &str, account: &str) -> bool {
     author.eq_ignore_ascii_case(account)
 }
@@ -30,8 +29,8 @@ pub fn author_of(subcluster: &Subcluster, commit: Id) -> Result<String, Error> {
     subcluster.read(|repository| Ok(author_name(&repository.find_commit(commit.into())?)))
 }
 
-/// Which accounts have pushed revisions of other authors, according to the log of the live
-/// configuration: the newest `count` revisions are looked at. Blocks.
+/// Searches the reflog of `boot` for revisions that were pushed by an account other than their author, among the newest
+/// `count`. Returns each commit with that account. Blocks.
 ///
 /// # Errors
 /// If the repository cannot be read.
@@ -43,7 +42,7 @@ pub fn logged_pushers(subcluster: &Subcluster, count: usize) -> Result<Vec<(Id, 
         for line in repository.reflog(BOOT)?.iter() {
             let who = line.committer();
             let (account, address) = (who.name().unwrap_or(""), who.email().unwrap_or(""));
-            // Others write into the log, too: whoever changes the repository by hand, and repairs.
+            // Manual updates and repairs also write to the reflog.
             let is_push = address.strip_prefix(account).is_some_and(|it| it.starts_with('@'))
                 && line.message().ok().flatten() == Some(PUSH)
                 && account != Author::SERVER;

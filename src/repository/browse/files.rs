@@ -1,4 +1,4 @@
-//! What is at a path in a revision.
+//! Reads a path at a revision, for display.
 
 use ecconfigd_git::protocol::Id;
 use git2::{ErrorCode, ObjectType, Oid, Repository, TreeEntry};
@@ -6,21 +6,21 @@ use git2::{ErrorCode, ObjectType, Oid, Repository, TreeEntry};
 use super::revision::commit_of;
 use crate::{Error, Subcluster};
 
-/// Maximum number of bytes of a file whose lines are shown.
+/// Maximum size of a file that is displayed as text, in bytes.
 pub const MAX_TEXT: usize = 4 << 20;
-/// Maximum number of its lines: each takes memory when two files are compared.
+/// Maximum number of lines in such a file, because a diff needs memory for each.
 const MAX_LINES: usize = 200_000;
 
-/// What is at a path.
+/// The content at a path.
 #[derive(Debug, PartialEq, Eq)]
 pub enum BrowsedPath {
-    /// Nothing.
+    /// The path does not exist.
     Missing,
-    /// A file with this text, in which bytes that are not UTF-8 are replaced.
+    /// A text file, with invalid UTF-8 replaced.
     Text(String),
-    /// A file that is binary or too large: its object and its size in bytes.
+    /// The blob ID and size of a file that is binary or too large.
     Opaque(Id, usize),
-    /// A directory with these names, of which those of directories end in a slash.
+    /// The entries of a directory. Subdirectory names end with a slash.
     Directory(Vec<String>),
 }
 
@@ -51,10 +51,10 @@ impl BrowsedPath {
     }
 }
 
-/// What is at a path in a revision. The empty path is the top directory. Blocks.
+/// Reads a path at a revision. The empty path is the root. Blocks.
 ///
 /// # Errors
-/// [`Error::NotFound`] if there is no such revision.
+/// [`Error::NotFound`] if the revision does not exist.
 pub fn content(subcluster: &Subcluster, revision: u64, path: &str) -> Result<BrowsedPath, Error> {
     subcluster.read(|repository| match object_at(subcluster, repository, revision, path)? {
         Some(id) => BrowsedPath::read(repository, id),
@@ -68,7 +68,7 @@ pub(super) fn object_at(
     revision: u64,
     path: &str,
 ) -> Result<Option<Oid>, Error> {
-    // libgit2 fails for such a path, which would look like damage.
+    // libgit2 fails on such a path, which would be mistaken for corruption.
     if revision == 0
         || path.contains('\0')
         || path.split('/').any(|name| matches!(name, "." | ".."))

@@ -1,4 +1,4 @@
-//! The revisions that have changed a file, and each of its lines.
+//! File history and blame.
 
 use std::time::{Duration, Instant};
 
@@ -7,14 +7,14 @@ use git2::{DiffOptions, Patch};
 use super::files::{content, object_at};
 use crate::{Error, Subcluster};
 
-/// After so much work, what has been found is shown, with the way to the rest.
+/// After this long, a search returns partial results.
 pub(super) const TIME_LIMIT: Duration = Duration::from_secs(1);
 
-/// Up to `count` revisions that have changed a path, from `newest` backwards, and the revision at which to go on;
-/// that is 0 at the end. Blocks.
+/// Returns up to `count` revisions that changed a path, from `newest` backward, and the revision to continue from, or 0
+/// at the end. Blocks.
 ///
 /// # Errors
-/// [`Error::NotFound`] if there is no such revision.
+/// [`Error::NotFound`] if the revision does not exist.
 pub fn history(
     subcluster: &Subcluster,
     newest: u64,
@@ -34,15 +34,15 @@ pub fn history(
     })
 }
 
-/// For each line of a file the revision that has changed it last; none if that is too far back. Blocks.
+/// The revision that last changed each line of a file, or `None` if the time limit was reached first. Blocks.
 ///
 /// # Errors
-/// [`Error::NotFound`] if there is no such revision.
+/// [`Error::NotFound`] if the revision does not exist.
 pub fn blame(subcluster: &Subcluster, newest: u64, path: &str) -> Result<Vec<Option<u64>>, Error> {
     let (begun, mut next) = (Instant::now(), newest);
     let mut file = content(subcluster, newest, path)?;
     let mut blamed = vec![None; file.text().lines().count()];
-    // For each line of the version that is looked at, which line of the newest one it has become.
+    // Maps each line of the current version to its line in the newest version.
     let mut lines: Vec<Option<usize>> = (0..blamed.len()).map(Some).collect();
     while blamed.contains(&None) && begun.elapsed() < TIME_LIMIT {
         let Some(revision) = history(subcluster, next, path, 1)?.0.pop() else { break };
@@ -53,7 +53,7 @@ pub fn blame(subcluster: &Subcluster, newest: u64, path: &str) -> Result<Vec<Opt
     Ok(blamed)
 }
 
-/// Takes what is known of the lines of `new` back to those of `old`, and tells which ones were added.
+/// Translates the line mapping from `new` to `old`, and calls `added` for each line that `new` added.
 fn undo(
     old: &str,
     new: &str,
@@ -72,7 +72,7 @@ fn undo(
     for number in 0..patch.num_hunks() {
         let (hunk, _) = patch.hunk(number)?;
         let count = hunk.new_lines() as usize;
-        // A hunk without new lines names the line before it.
+        // In a hunk that only deletes, the start is the preceding line.
         let start = hunk.new_start() as usize - count.min(1);
         before.extend(&lines[done..start]);
         before.extend((0..hunk.old_lines()).map(|_| None));
@@ -89,7 +89,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn each_line_is_either_added_or_found_again(old in "[ab\n]{0,30}", new in "[ab\n]{0,30}") {
+        fn every_line_is_either_added_or_mapped(old in "[ab\n]{0,30}", new in "[ab\n]{0,30}") {
             let new_lines: Vec<&str> = new.lines().collect();
             let (lines, mut added) = (Vec::from_iter((0..new_lines.len()).map(Some)), 0);
             let before = undo(&old, &new, &lines, |_| added += 1).unwrap();

@@ -1,5 +1,5 @@
-//! The revisions of the live configuration by their numbers, for people who look at them. Everything here is bounded,
-//! however large a repository is. Revision 0 is the one before the first, without files.
+//! Reads revisions of the live configuration by number, for display. Every operation is bounded, regardless of the
+//! repository's size. Revision 0 is the empty state before the first revision.
 
 pub(crate) mod authors;
 mod files;

@@ -1,4 +1,4 @@
-//! Who has made a revision, when and why, and what it changes.
+//! A revision's metadata and diff.
 
 use ecconfigd_git::commit_signature::CommitSignature;
 use ecconfigd_git::protocol::Id;
@@ -8,35 +8,35 @@ use crate::browse::authors::author_name;
 use crate::push_rules::changed_between;
 use crate::{Error, Subcluster};
 
-/// Maximum number of bytes of a message that are shown.
+/// Maximum length of a displayed commit message, in bytes.
 const MAX_MESSAGE: usize = 8 << 10;
 
-/// What the commit of a revision says.
+/// The commit metadata of a revision.
 #[derive(Clone, Debug)]
 pub struct RevisionFacts {
-    /// Its number.
+    /// The revision number.
     pub number: u64,
-    /// Its commit.
+    /// The commit ID.
     pub commit: Id,
-    /// The name of its author.
+    /// The author's name.
     pub author: String,
-    /// When it was committed, in seconds since 1970.
+    /// The commit time, as a Unix timestamp.
     pub time: i64,
-    /// The beginning of its message.
+    /// The commit message, truncated.
     pub message: String,
 }
 
 impl RevisionFacts {
-    /// The beginning of the first line of the message.
+    /// The first line of the message, truncated.
     pub fn subject(&self) -> String {
         self.message.lines().next().unwrap_or_default().chars().take(200).collect()
     }
 }
 
-/// The facts of a revision. Blocks.
+/// Reads a revision's metadata. Blocks.
 ///
 /// # Errors
-/// [`Error::NotFound`] if there is none with this number.
+/// [`Error::NotFound`] if the revision does not exist.
 pub fn facts(subcluster: &Subcluster, number: u64) -> Result<RevisionFacts, Error> {
     let id = commit_of(subcluster, number)?;
     subcluster.read(|repository| {
@@ -58,7 +58,7 @@ pub fn facts(subcluster: &Subcluster, number: u64) -> Result<RevisionFacts, Erro
     })
 }
 
-/// What the signature of a commit proves. Blocks.
+/// Verifies a commit's signature. Blocks.
 ///
 /// # Errors
 /// If the repository cannot be opened.
@@ -75,7 +75,7 @@ pub fn changed_files(subcluster: &Subcluster, from: u64, to: u64) -> Result<Vec<
     subcluster.read(|repository| changed_between(repository, from, to))
 }
 
-/// The patch from one revision to another, and whether nothing is left out of it. Blocks.
+/// The diff between two revisions, and whether it is complete. Blocks.
 ///
 /// # Errors
 /// As [`facts`].
@@ -85,19 +85,19 @@ pub fn patch_between(subcluster: &Subcluster, from: u64, to: u64) -> Result<(Str
 }
 
 pub(crate) fn commit_of(subcluster: &Subcluster, number: u64) -> Result<Oid, Error> {
-    subcluster
-        .revision_commit(number)
-        .ok_or_else(|| Error::NotFound(format!("{} has no revision {number}", subcluster.name())))
+    subcluster.revision_commit(number).ok_or_else(|| {
+        Error::NotFound(format!("subcluster {} has no revision {number}", subcluster.name()))
+    })
 }
 
 fn commit_or_zero(subcluster: &Subcluster, number: u64) -> Result<Oid, Error> {
     if number == 0 { Ok(Oid::ZERO_SHA1) } else { commit_of(subcluster, number) }
 }
 
-/// Maximum number of bytes of a patch, and of a file whose lines are compared.
+/// Maximum size of a patch, and of a file that is diffed as text, in bytes.
 const MAX_PATCH: usize = 1 << 20;
 
-/// The patch from `base`, which may be zero, to a commit, and whether nothing is left out of it.
+/// The diff from `base`, which may be zero, to `commit`, and whether it is complete.
 pub(crate) fn patch(
     repository: &Repository,
     base: Oid,

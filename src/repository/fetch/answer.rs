@@ -1,4 +1,4 @@
-//! Answering one request of a fetch.
+//! Serves one fetch request.
 
 use std::collections::HashSet;
 use std::io::Write;
@@ -14,23 +14,22 @@ use crate::segments::SegmentQuery;
 use crate::spool::SpoolWriter;
 use crate::{Error, Snapshot, Spool, Subcluster};
 
-/// The answer to a request.
+/// The response to a fetch request.
 pub struct FetchAnswer {
-    /// The packet lines before the pack.
+    /// The pkt-lines that precede the pack.
     pub lines: Vec<u8>,
-    /// The pack, if one follows. It is not divided into side-band packets yet.
+    /// The pack, if any, without side-band framing.
     pub pack: Option<Spool>,
 }
 
 impl Subcluster {
-    /// Answers one request of a fetch. `end` is the end of the batch of haves in protocol versions
-    /// 0 and 1, and `None` in version 2. A large pack is spooled into `spool_dir`.
-    /// `should_continue` tells whether the client still waits; a pack that other clients may wait
-    /// for too is finished in any case.
+    /// Serves one fetch request. `end` is how the batch of haves ended in protocol v0 and v1, and `None` in v2. A large
+    /// pack is spooled to `spool_dir`. `should_continue` returns false once the client has disconnected, but a pack
+    /// that other clients may be waiting for is always finished.
     ///
     /// # Errors
-    /// [`Error::InProgress`] if another request is building the same pack: the caller should wait
-    /// for that and ask again. Others if the request is invalid or an object cannot be read.
+    /// [`Error::InProgress`] if another request is building the same pack, in which case the caller should wait and
+    /// retry. Other errors if the request is invalid or an object cannot be read.
     pub fn fetch(
         &self,
         request: &FetchRequest,
@@ -69,12 +68,12 @@ impl Fetch<'_> {
         let FetchRequest { wants: wanted, haves, shallow, filter, .. } = self.request;
         tracing::trace!(
             subcluster = %self.subcluster.name(),
-            "a fetch wants {} objects and has {}, {} of them known here; {} shallow, filter {filter:?}: {}",
+            "fetch with {} wants, {} haves ({} common), {} shallow, filter {filter:?}: {}",
             wanted.len(),
             haves.len(),
             negotiated.common.len(),
             shallow.len(),
-            if negotiated.pack_follows { "the pack follows" } else { "it is to name more" },
+            if negotiated.pack_follows { "sending pack" } else { "negotiation continues" },
         );
         let pack = match negotiated.pack_follows {
             true => Some(self.pack(&wants, cut.as_ref(), &negotiated, spool_dir)?),
@@ -94,7 +93,7 @@ impl Fetch<'_> {
         Ok(match end {
             None => answer_v2(self.request, update, &mut known),
             Some(end) => {
-                // Clients of version 0 expect `shallow` lines only if they asked to deepen.
+                // A v0 client expects `shallow` lines only if it requested `deepen`.
                 let update = update.filter(|_| self.request.deepen.is_some());
                 answer_v0(self.request, end, update, &mut known)
             }
@@ -166,8 +165,7 @@ impl Fetch<'_> {
     }
 }
 
-/// Builds a pack. A large one is spooled into `spool_dir`. Ends early if the client does not wait
-/// any more.
+/// Writes a pack, spooling a large one to `spool_dir`. Stops early if the client disconnects.
 pub(crate) fn spool(
     builder: &mut git2::PackBuilder<'_>,
     spool_dir: &Path,
@@ -175,8 +173,7 @@ pub(crate) fn spool(
 ) -> Result<Spool, Error> {
     let mut writer = SpoolWriter::new(spool_dir);
     let mut result: Result<(), Error> = Ok(());
-    // libgit2 reports progress while it searches for deltas, and calls this afterwards with the
-    // content.
+    // libgit2 calls this only after the delta search, during which it calls the progress callback.
     let built = builder.foreach(|bytes| {
         result = match should_continue() {
             true => writer.write_all(bytes).map_err(Into::into),
@@ -184,7 +181,7 @@ pub(crate) fn spool(
         };
         result.is_ok()
     });
-    // The error of libgit2 says only that the callback has failed.
+    // Prefer our error, because libgit2 reports only that the callback failed.
     result?;
     built.map_err(|error| match should_continue() {
         true => error.into(),

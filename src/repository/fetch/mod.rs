@@ -1,7 +1,6 @@
-//! Answers to fetches: what the client has, which objects it lacks, and the pack with them.
+//! The server side of a fetch: negotiation, object selection and pack generation.
 //!
-//! Packs are put together from `segments` where these fit; others are built from a selection of
-//! objects.
+//! Packs are assembled from `segments` where possible, and otherwise built from the selected objects.
 
 pub(super) mod answer;
 mod negotiator;

@@ -1,15 +1,14 @@
-//! Which objects of a client the repository has, for the negotiation of a fetch.
+//! Looks up a client's haves during fetch negotiation.
 
 use std::collections::HashSet;
 
 use ecconfigd_git::protocol::{Id, ObjectLookup};
 use git2::{Odb, OdbLookupFlags, Oid, Repository};
 
-/// Maximum number of commits that are read in one request to find out whether the negotiation can
-/// end. Reaching it costs the client one more round.
+/// Maximum number of commits read per request to decide whether the server is ready. Hitting it costs the client another
+/// round.
 const MAX_STEPS: usize = 100_000;
 
-/// Looks up objects for a negotiation.
 pub(super) struct Negotiator<'a> {
     repository: &'a Repository,
     odb: Odb<'a>,
@@ -21,8 +20,7 @@ impl<'a> Negotiator<'a> {
     /// `wants` must be commits.
     pub(crate) fn new(repository: &'a Repository, wants: &'a [Oid]) -> Result<Self, git2::Error> {
         let odb = repository.odb()?;
-        // Refreshing once is enough: without it, libgit2 would look for new packs for each object
-        // that only the client has.
+        // Refresh once here, or libgit2 would rescan the packs for every have that the server lacks.
         odb.refresh()?;
         Ok(Self { repository, odb, wants, steps: MAX_STEPS })
     }
@@ -52,8 +50,7 @@ impl ObjectLookup for Negotiator<'_> {
         if common.is_empty() || self.steps == 0 {
             return false;
         }
-        // Each object that only the client has makes this look at all common objects: without a
-        // limit, a hostile request could take hours.
+        // Every unknown have scans all common objects, so without a limit a hostile request could take hours.
         self.steps = self.steps.saturating_sub(common.len());
         let common: HashSet<Oid> = common.iter().map(|&id| id.into()).collect();
         self.wants.iter().all(|&want| self.reaches(want, &common).unwrap_or(false))

@@ -1,4 +1,4 @@
-//! The selection of the objects that go into a pack.
+//! Selects the objects for a pack.
 
 use std::collections::HashSet;
 
@@ -9,7 +9,7 @@ use super::shallow::{self, Cut};
 use crate::objects::tree_walk::{self, TreeVisitor};
 use crate::{Error, Snapshot};
 
-/// The objects that a client wants, sorted by type.
+/// A client's wants, grouped by type.
 #[derive(Default)]
 pub(crate) struct Wants {
     /// Commits, including those that wanted tags point to.
@@ -21,7 +21,6 @@ pub(crate) struct Wants {
 }
 
 impl Wants {
-    /// Wants only these commits.
     pub(crate) fn commits(commits: Vec<Oid>) -> Self {
         Self { commits, ..Self::default() }
     }
@@ -40,7 +39,7 @@ impl Wants {
         let odb = repository.odb()?;
         let mut seen = HashSet::new();
         for id in ids {
-            // A loop and not a recursion: a chain of tags may be longer than the stack is deep.
+            // Iterate, because a long chain of tags could overflow the stack.
             let mut next = Some(id);
             while let Some(id) = next.take_if(|id| seen.insert(*id)) {
                 next = wants.add(repository, &odb, id)?;
@@ -56,7 +55,7 @@ impl Wants {
         odb: &Odb<'_>,
         id: Oid,
     ) -> Result<Option<Oid>, Error> {
-        // git clients look for exactly this text.
+        // git clients match this text exactly.
         let unknown = |_| Error::NotFound(format!("upload-pack: not our ref {id}"));
         let (_, kind) = odb.read_header(id).map_err(unknown)?;
         match kind {
@@ -78,12 +77,11 @@ enum Step {
     Visit(Oid),
 }
 
-/// The commits to send, and the parents that deltas may build upon.
+/// The commits to send, and the parents that the client will have.
 struct Commits {
     /// Parents come before their children, as [`tree_walk::walk_new`] requires.
     send: Vec<Oid>,
-    /// In a shallow fetch, the commits that the client has or gets. `None` if the client has every
-    /// parent.
+    /// In a shallow fetch, the commits that the client has or will receive. `None` if it has every parent.
     available: Option<HashSet<Oid>>,
 }
 
@@ -97,8 +95,7 @@ impl Commits {
         walk.set_sorting(tree_walk::PARENTS_FIRST)?;
         wants.iter().try_for_each(|&id| walk.push(id))?;
         for &id in common {
-            // An object that both sides have may be a tag or a blob. Hiding it fails then, and is
-            // not needed.
+            // This fails harmlessly if the common object is a tag or a blob.
             let _ = walk.hide(id);
         }
         Ok(Self { send: walk.collect::<Result<_, _>>()?, available: None })
@@ -151,9 +148,8 @@ pub(crate) struct Selection<'a> {
 }
 
 impl Selection<'_> {
-    /// Calls `add` for each object, with the name of its file or directory, and returns the
-    /// selected commits. Objects that a commit shares with its parents are left out, so that the
-    /// work grows with the pack and not with the repository. An object may be added twice.
+    /// Calls `add` for each object with its file name, and returns the selected commits. Objects that a commit shares
+    /// with its parents are skipped, so the cost depends on the size of the pack. An object may be added twice.
     pub(crate) fn visit(
         &self,
         repository: &Repository,
@@ -222,8 +218,7 @@ impl Selection<'_> {
     }
 }
 
-/// All annotated tags with the object that each finally points to, including tags that only other
-/// tags point to.
+/// All annotated tags with their peeled targets, including nested tags.
 pub(super) fn annotated_tags(repository: &Repository, snapshot: &Snapshot) -> Vec<(Oid, Oid)> {
     let mut tags = Vec::new();
     let references = snapshot.refs().iter();
@@ -238,14 +233,13 @@ pub(super) fn annotated_tags(repository: &Repository, snapshot: &Snapshot) -> Ve
     tags
 }
 
-/// Adds an object to a pack, with the name of its file or directory if it has one.
+/// Adds an object to a pack, with its file name if it has one.
 pub(super) type Add<'a> = dyn FnMut(Oid, Option<&str>) -> Result<(), Error> + 'a;
 
 struct ObjectVisitor<'a, 'p, 'f> {
     odb: Odb<'a>,
     filter: Filter,
-    /// The client has named the directories: they are sent in any case, and their depth does not
-    /// count.
+    /// Whether the root trees are explicit wants, which are always sent and do not count toward the depth.
     is_named: bool,
     add: &'p mut Add<'f>,
 }
@@ -264,7 +258,7 @@ impl<'a, 'p, 'f> ObjectVisitor<'a, 'p, 'f> {
 impl TreeVisitor for ObjectVisitor<'_, '_, '_> {
     fn tree(&mut self, tree: &Tree<'_>, path: &[u8]) -> Result<(), Error> {
         match self.filter.trees || self.is_named && path.is_empty() {
-            // libgit2 searches for deltas among objects with the same name.
+            // libgit2 uses the name as a hint for choosing delta bases.
             true => (self.add)(tree.id(), name(path)),
             false => Ok(()),
         }

@@ -1,4 +1,4 @@
-//! Shallow histories: at which commits the history of a client ends.
+//! Computes the shallow boundary of a client's history.
 //!
 //! The rules are those of `deepen`, `send_shallow` and `send_unshallow` in git's upload-pack.c.
 
@@ -9,19 +9,18 @@ use git2::{ObjectType, Oid, Repository};
 
 use crate::{Error, RefValue, Snapshot};
 
-/// Where the history of the client ends after this fetch.
+/// The client's shallow boundary after this fetch.
 #[derive(Debug, Default)]
 pub(crate) struct Cut {
-    /// The changes that the client is told.
+    /// The `shallow` and `unshallow` lines to send.
     pub(crate) update: ShallowUpdate,
-    /// The commits at which the history ends: their parents are not sent.
+    /// The shallow commits, whose parents are not sent.
     pub(crate) ends: HashSet<Oid>,
-    /// Commits that must be sent because the history of the client becomes deeper.
+    /// The parents of unshallowed commits, which must be sent.
     pub(super) uncovered: Vec<Oid>,
 }
 
-/// Where the history ends after this request. `None` if neither side has a shallow history. `wants`
-/// must be commits.
+/// Returns `None` if the client is not shallow and does not ask to be. `wants` must be commits.
 pub(crate) fn cut(
     repository: &Repository,
     request: &FetchRequest,
@@ -29,7 +28,7 @@ pub(crate) fn cut(
     snapshot: &Snapshot,
 ) -> Result<Option<Cut>, Error> {
     let odb = repository.odb()?;
-    // A history can only end at a commit that the repository has.
+    // Ignore shallow lines that do not name a commit in this repository.
     let is_commit = |&id: &Oid| matches!(odb.read_header(id), Ok((_, ObjectType::Commit)));
     let client: HashSet<Oid> =
         request.shallow.iter().map(|&id| Oid::from(id)).filter(is_commit).collect();
@@ -41,8 +40,7 @@ pub(crate) fn cut(
         }
         Some(Deepen::Depth(depth)) => by_depth(repository, wants, *depth)?,
         Some(Deepen::Relative(depth)) => {
-            // From any reference, not only from what is wanted now (`get_reachable_list` in git's
-            // upload-pack.c).
+            // Start from every ref, not only the wants (`get_reachable_list` in git's upload-pack.c).
             let ends = reachable(repository, &client, snapshot)?;
             by_depth(repository, &ends, depth.saturating_add(1))?
         }
@@ -54,7 +52,7 @@ pub(crate) fn cut(
     range.compare(repository, &client).map(Some)
 }
 
-/// The commits of the new history: those with all of their parents, and those at its end.
+/// The selected commits: those whose parents are all selected, and those on the boundary.
 #[derive(Default)]
 struct Range {
     inside: HashSet<Oid>,
@@ -122,12 +120,12 @@ fn by_limits(
         if !seen.insert(id) || !is_selected(id)? {
             continue;
         }
-        let mut whole = true;
+        let mut has_all_parents = true;
         for parent in repository.find_commit(id)?.parent_ids() {
-            whole &= is_selected(parent)?;
+            has_all_parents &= is_selected(parent)?;
             stack.push(parent);
         }
-        match whole {
+        match has_all_parents {
             true => _ = range.inside.insert(id),
             false => range.boundary.push(id),
         }
@@ -148,14 +146,17 @@ fn excluded(
         let candidates = [name.clone(), format!("refs/tags/{name}"), format!("refs/heads/{name}")];
         let found = candidates.iter().find_map(|name| snapshot.get(name));
         let found = found.ok_or_else(|| {
-            Error::NotFound(format!("git upload-pack: deepen-not is not a ref: {name}"))
+            Error::NotFound(format!(
+                "git upload-pack: deepen-not is not a ref: {}",
+                name.escape_debug()
+            ))
         })?;
         starts.push(tip(found));
     }
     ancestors(repository, &starts, &HashSet::new())
 }
 
-/// The commits among `targets` that any reference reaches.
+/// The commits in `targets` that are reachable from any ref.
 fn reachable(
     repository: &Repository,
     targets: &HashSet<Oid>,
@@ -163,7 +164,7 @@ fn reachable(
 ) -> Result<Vec<Oid>, Error> {
     let mut walk = repository.revwalk()?;
     for reference in snapshot.refs() {
-        // A tag may point to a directory or a file, which has no history.
+        // A tag may point to a tree or a blob, which has no history.
         let _ = walk.push(tip(reference));
     }
     let mut reached = Vec::new();
@@ -179,7 +180,7 @@ fn tip(reference: &RefValue) -> Oid {
     reference.peeled.unwrap_or(reference.target).into()
 }
 
-/// All commits that can be reached from `starts`, including these, without the parents of `ends`.
+/// All commits reachable from `starts`, inclusive, without walking past `ends`.
 pub(crate) fn ancestors(
     repository: &Repository,
     starts: &[Oid],

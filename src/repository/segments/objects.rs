@@ -13,18 +13,17 @@ use crate::fetch::selection::{Selection, Wants};
 use crate::objects::pack_reuse::StoredEntries;
 use crate::{Error, Snapshot, Spool, SpoolWriter};
 
-/// The objects that some commits reach and others do not, with the names by which libgit2 searches
-/// for deltas.
+/// The objects reachable from some commits but not from others, with name hints for libgit2's delta search.
 #[derive(Default)]
 pub(super) struct Objects {
-    /// Commits. Parents come before their children.
+    /// Parents come before their children.
     pub(super) commits: Vec<Oid>,
     list: Vec<(Oid, Option<String>)>,
     ids: HashSet<Oid>,
 }
 
 impl Objects {
-    /// Finds the objects by comparing the directories of each commit with those of its parents.
+    /// Finds the objects by comparing each commit's tree with its parents' trees.
     pub(super) fn between(
         repository: &Repository,
         bases: &[Oid],
@@ -78,7 +77,7 @@ impl Objects {
         Ok(sorted(parents))
     }
 
-    /// Builds a pack of the objects, with a search for deltas.
+    /// Builds a pack with a full delta search.
     pub(super) fn build(&self, repository: &Repository, spool_dir: &Path) -> Result<Spool, Error> {
         let mut builder = repository.packbuilder()?;
         for (id, name) in &self.list {
@@ -87,7 +86,7 @@ impl Objects {
         answer::spool(&mut builder, spool_dir, &|| true)
     }
 
-    /// Builds a pack with the deltas that the repository has, which is quicker and may be larger.
+    /// Builds a pack that reuses the stored deltas. This is faster, but the pack may be larger.
     pub(super) fn copy(&self, repository: &Repository, spool_dir: &Path) -> Result<Spool, Error> {
         let copied = || {
             let stored = StoredEntries::find(&repository.path().join("objects"), &self.ids).ok()?;
@@ -98,7 +97,7 @@ impl Objects {
                 .ok()?;
             out.finish().ok()
         };
-        // `git gc` may have replaced a pack. Any other error is met again, and reported as usual.
+        // `git gc` may have replaced a pack. Any other error will recur in `build`, which reports it.
         copied().map_or_else(|| self.build(repository, spool_dir), Ok)
     }
 

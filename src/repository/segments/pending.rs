@@ -11,16 +11,16 @@ use super::segment_file::Segment;
 use super::segment_store::Pending;
 use crate::{Error, Quarantine, RefUpdate, Spool};
 
-/// A change of more references gets no segments: each would take a walk that hides all other references, and
-/// one walk answers a fetch of all of them.
+/// A change to more refs than this gets no segments. Each segment needs its own walk, whereas a single walk serves a
+/// fetch of all of them.
 const MAX_SEGMENTS_PER_CHANGE: usize = 8;
-/// Maximum number of changes that wait for their segments. Nobody has fetched them, and whoever does gets one pack built.
+/// Beyond this many pending changes, the queue is dropped. No client has fetched them, and one pack can serve them all.
 const MAX_PENDING: usize = 128;
-/// If more changes wait than these, they come faster than anybody fetches them.
+/// More pending changes than this means that they arrive faster than clients fetch them.
 const FEW_PENDING: usize = 8;
 
 impl Segments {
-    /// Whether segments should be built only for those who ask, until the repository is quiet.
+    /// Whether to build segments only on demand until the repository is quiet.
     pub(crate) fn has_backlog(&self) -> bool {
         self.pending_count() > FEW_PENDING
     }
@@ -30,13 +30,12 @@ impl Segments {
         self.store.pending.lock().len()
     }
 
-    /// Notes accepted changes. Their segments are built by the first request that needs them, or by
-    /// [`Segments::build_pending`]. `kept` are the commits that references pointed to before the
-    /// change.
+    /// Queues an accepted change. Its segments are built by the first request that needs them, or by
+    /// [`Segments::build_pending`]. `old_tips` are the commits that the refs pointed to before the change.
     pub(crate) fn note_change(
         &self,
         updates: &[RefUpdate],
-        kept: &[Oid],
+        old_tips: &[Oid],
         quarantine: Option<&Quarantine>,
     ) {
         if updates.len() > MAX_SEGMENTS_PER_CHANGE {
@@ -49,10 +48,10 @@ impl Segments {
         for update in updates.iter().filter(|update| !update.new.is_zero()) {
             let tip = Oid::from(update.new);
             let bases = match update.old.is_zero() {
-                true => kept.to_vec(),
+                true => old_tips.to_vec(),
                 false => vec![update.old.into()],
             };
-            if !kept.contains(&tip) {
+            if !old_tips.contains(&tip) {
                 let pushed = quarantine.and_then(Quarantine::pushed).cloned();
                 let inline = quarantine.and_then(Quarantine::inline).cloned();
                 pending.insert(tip, Pending { bases, pushed, inline });
@@ -60,7 +59,7 @@ impl Segments {
         }
     }
 
-    /// Builds the segments of all changes that were accepted so far. Blocks.
+    /// Builds the segments of all pending changes. Blocks.
     pub(crate) fn build_pending(&self, repository: &Repository, spool_dir: &Path) {
         loop {
             let pending = self.store.pending.lock().keys().next().copied();
@@ -73,7 +72,7 @@ impl Segments {
         }
     }
 
-    /// Like [`Segments::build_pending`], for a client that waits.
+    /// Like [`Segments::build_pending`], but does not wait for builds by other requests.
     ///
     /// # Errors
     /// Only [`Error::InProgress`].
@@ -88,7 +87,7 @@ impl Segments {
             .try_for_each(|tip| self.build_pending_segment(repository, tip, spool_dir))
     }
 
-    /// Builds the segment of one change, if that is possible.
+    /// Builds the segment of one change, if possible.
     ///
     /// # Errors
     /// Only [`Error::InProgress`].
@@ -99,9 +98,8 @@ impl Segments {
         spool_dir: &Path,
     ) -> Result<(), Error> {
         let Some(pending) = self.store.pending.lock().get(&tip).cloned() else { return Ok(()) };
-        // The cache makes sure that only one request builds a segment, and that the others wait for
-        // it.
-        let key = key(&[&[tip]], "settle");
+        // The cache ensures that only one request builds the segment while the others wait.
+        let key = key(&[&[tip]], "pending");
         let made = self.answers.get(key, || {
             if self.store.pending.lock().contains_key(&tip)
                 && let Some(segment) = self.build(repository, tip, &pending, spool_dir)?
@@ -115,7 +113,7 @@ impl Segments {
         }
         self.store.pending.lock().remove(&tip);
         if let Err(error) = made {
-            tracing::debug!("the segment of {tip} cannot be built: {error}");
+            tracing::debug!("cannot build the segment for {tip}: {error}");
         }
         Ok(())
     }
@@ -127,7 +125,7 @@ impl Segments {
         pending: &Pending,
         spool_dir: &Path,
     ) -> Result<Option<Segment>, Error> {
-        // Tags are not part of segments: each answer adds them.
+        // Tags are not stored in segments, but added to each response.
         if repository.find_commit(tip).is_err() {
             return Ok(None);
         }
@@ -136,8 +134,8 @@ impl Segments {
             return Ok(None);
         }
         let mut bases = objects.boundary(repository)?;
-        // Of the commits before the change, clients have one and what it reaches. If the new tip does
-        // not reach that one, an answer must not bring it.
+        // A client that has the old tip has everything reachable from it. Use it as the base only if the new tip
+        // descends from it, or a response would include unwanted objects.
         if let [old] = pending.bases[..]
             && bases.contains(&old)
         {

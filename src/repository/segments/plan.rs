@@ -1,4 +1,4 @@
-//! The question that a fetch asks the segments, and the choice of those from which its answer is assembled.
+//! Chooses the segments that make up the pack for a fetch.
 
 use std::collections::HashSet;
 use std::io;
@@ -12,20 +12,20 @@ use super::segment_file::Segment;
 use super::segment_store::SegmentState;
 use super::table::Table;
 
-/// Segments, each after those that it depends on.
+/// Segments in dependency order.
 #[derive(Debug, Default)]
 pub(super) struct SegmentPlan {
     pub(super) segments: Vec<Arc<Segment>>,
 }
 
 impl SegmentPlan {
-    /// The number of segments that a base made of these would contain.
+    /// The `joined` count of a base built from these segments.
     pub(super) fn joined(&self) -> u32 {
         let before: u32 = self.segments.iter().map(|segment| segment.joined).sum();
         before + self.segments.len() as u32
     }
 
-    /// The table of a base made of these.
+    /// The table of a base built from these segments.
     pub(super) fn table(&self, tips: &[Oid]) -> io::Result<Table> {
         let mut ids = Vec::new();
         for segment in &self.segments {
@@ -36,9 +36,8 @@ impl SegmentPlan {
     }
 }
 
-/// What a client wants and has.
+/// A client's wants and common haves.
 pub(super) struct CommitRange<'a, N> {
-    /// The wanted commits.
     pub(super) wants: &'a [Oid],
     pub(super) common: &'a [Oid],
     /// Returns the revision number of a commit, if it is a revision of the live configuration.
@@ -46,14 +45,14 @@ pub(super) struct CommitRange<'a, N> {
 }
 
 impl<N: Fn(Oid) -> Option<u64>> CommitRange<'_, N> {
-    /// The common commits without those that others reach.
+    /// The common commits, without revisions that are ancestors of another.
     pub(super) fn useful_common(&self) -> Vec<Oid> {
         let newest = self.newest(self.common);
         let is_useful = |&&id: &&Oid| (self.number)(id).is_none_or(|number| number == newest);
         self.common.iter().filter(is_useful).copied().collect()
     }
 
-    /// The wanted commits without those that others reach.
+    /// The wants, without revisions that are ancestors of another.
     pub(super) fn tips(&self) -> Vec<Oid> {
         let newest = self.newest(self.wants);
         let is_tip = |&&id: &&Oid| (self.number)(id).is_none_or(|number| number >= newest);
@@ -64,11 +63,11 @@ impl<N: Fn(Oid) -> Option<u64>> CommitRange<'_, N> {
         commits.iter().filter_map(|&id| (self.number)(id)).max().unwrap_or(0)
     }
 
-    /// The segments for the answer. `None` if no segments fit.
+    /// Returns `None` if the existing segments do not cover the range.
     pub(super) fn plan(&self, state: &SegmentState) -> Option<SegmentPlan> {
         let tips = self.tips();
         if !self.common.is_empty() {
-            // If the client has only a part of a segment, its pack must be built.
+            // A client that has only part of a segment needs a custom pack.
             if self.common.iter().any(|id| state.is_inner(id)) {
                 return None;
             }
@@ -80,7 +79,7 @@ impl<N: Fn(Oid) -> Option<u64>> CommitRange<'_, N> {
         plans.min_by_key(|plan| plan.segments.len())
     }
 
-    /// The plan that begins with this base. The base must not contain commits that are not wanted.
+    /// The plan that starts with this base, unless the base contains unwanted commits.
     fn on(&self, state: &SegmentState, tips: &[Oid], base: &Arc<Segment>) -> Option<SegmentPlan> {
         let (mut segments, reached) = self.walk(state, tips, &base.tips)?;
         let newest = self.newest(tips);
@@ -94,17 +93,17 @@ impl<N: Fn(Oid) -> Option<u64>> CommitRange<'_, N> {
         Some(SegmentPlan { segments })
     }
 
-    /// The segments from `there` to `tips`, each after those that it depends on, and the commits on the way.
+    /// The segments from `haves` to `tips` in dependency order, and the commits visited.
     fn walk(
         &self,
         state: &SegmentState,
         tips: &[Oid],
-        there: &[Oid],
+        haves: &[Oid],
     ) -> Option<(Vec<Arc<Segment>>, HashSet<Oid>)> {
-        let newest = self.newest(there);
-        let there: HashSet<Oid> = there.iter().copied().collect();
+        let newest = self.newest(haves);
+        let haves: HashSet<Oid> = haves.iter().copied().collect();
         let is_there = |id: Oid| {
-            there.contains(&id) || (self.number)(id).is_some_and(|number| number <= newest)
+            haves.contains(&id) || (self.number)(id).is_some_and(|number| number <= newest)
         };
         let (mut segments, mut reached) = (Vec::new(), HashSet::new());
         let mut stack: Vec<Step> = tips.iter().map(|&tip| Step::To(tip)).collect();
@@ -130,19 +129,18 @@ enum Step {
     Take(Arc<Segment>),
 }
 
-/// A fetch of complete histories.
+/// A fetch that is neither shallow nor filtered.
 pub(crate) struct SegmentQuery<'a, N> {
     pub(crate) repository: &'a Repository,
     /// The wanted commits.
     pub(crate) wants: &'a [Oid],
     pub(crate) common: &'a [Oid],
-    /// Tags that are sent in any case.
+    /// Tags that are always sent.
     pub(crate) tags: &'a [Oid],
-    /// Tags that are sent if the commit is sent to which they point: pairs of tag and commit.
+    /// Pairs of tag and commit. The tag is sent if its commit is (`include-tag`).
     pub(crate) tags_of: &'a [(Oid, Oid)],
     /// Returns the revision number of a commit, if it is a revision of the live configuration.
     pub(crate) number: N,
-    /// The directory into which large packs are spooled.
     pub(crate) spool_dir: &'a Path,
 }
 
@@ -157,7 +155,7 @@ impl<N> SegmentQuery<'_, N> {
         self.tags_of.iter().map(|(tag, _)| *tag).collect()
     }
 
-    /// The tags that belong to these objects.
+    /// The tags to send along with these objects.
     pub(super) fn tags_sent(&self, sent: &HashSet<Oid>) -> Vec<Oid> {
         let with_commits =
             self.tags_of.iter().filter(|(_, commit)| sent.contains(commit)).map(|(tag, _)| *tag);

@@ -14,11 +14,10 @@ use crate::{Error, InlinePack};
 
 const HEAD: u64 = 12;
 
-/// The part of a pack that was pushed. After it come the objects with which this server completed a
-/// thin pack.
+/// The part of a pack that the client pushed. It is followed by the delta bases that complete a thin pack.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PushedPack {
-    /// The name of the whole pack.
+    /// The name of the completed pack.
     pub pack: String,
     /// The number of pushed objects.
     pub objects: u32,
@@ -27,8 +26,8 @@ pub struct PushedPack {
 }
 
 impl PushedPack {
-    /// The pushed part as a pack. `None` unless it has exactly these objects, and was completed
-    /// only with objects that `bases` reach.
+    /// Returns the pushed part as a pack, provided that it contains exactly these objects and all its external delta
+    /// bases are reachable from `bases`.
     pub(super) fn segment(
         &self,
         repository: &Repository,
@@ -61,7 +60,7 @@ impl PushedPack {
         Ok(Some(self.entries(pack)?))
     }
 
-    /// Reads the pushed part as a pack with a header and a hash of its own.
+    /// Reads the pushed part as a pack with its own header and trailer.
     fn entries(&self, mut file: Box<dyn Read>) -> io::Result<impl Read + use<>> {
         let mut head = *b"PACK\0\0\0\x02\0\0\0\0";
         head[8..].copy_from_slice(&self.objects.to_be_bytes());
@@ -75,7 +74,7 @@ impl PushedPack {
     }
 }
 
-/// Whether the directories of these commits contain all these objects.
+/// Whether the trees of these commits contain all these objects.
 fn do_commits_hold(
     repository: &Repository,
     commits: &[Oid],

@@ -1,4 +1,4 @@
-//! A segment as a file.
+//! Segment files.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -10,24 +10,23 @@ use sha1::{Digest, Sha1};
 
 use super::table::{FOOTER_LEN, Footer, Table};
 
-/// The names of unfinished files begin with this. The next start removes them.
+/// The name prefix of temporary files, which are removed at startup.
 pub(crate) const UNFINISHED_PREFIX: &str = ".new-";
-/// The extension of segment files.
 pub(super) const EXTENSION: &str = "segment";
 
-/// A pack of the objects that some commits reach and others do not. It is immutable and always
-/// stays valid, because the same ids always stand for the same objects.
+/// A pack of the objects that are reachable from some commits but not from others. It never becomes invalid, because
+/// objects are immutable.
 #[derive(Debug)]
 pub(super) struct Segment {
     pub(super) path: PathBuf,
     /// The length of the pack at the beginning of the file, in bytes.
     pub(super) pack: u64,
-    /// This field and the three that follow are those of [`Table`].
+    /// See [`Table`] for this field and the next three.
     pub(super) bases: Vec<Oid>,
     pub(super) tips: Vec<Oid>,
     pub(super) inner: Vec<Oid>,
     pub(super) joined: u32,
-    /// The length of the whole file, in bytes.
+    /// The size of the file, in bytes.
     pub(super) length: u64,
 }
 
@@ -44,13 +43,12 @@ impl Segment {
         Ok(read_table(&File::open(&self.path)?)?.0.ids)
     }
 
-    /// Whether the client needs no other objects to use the pack.
+    /// Whether the pack is self-contained.
     pub(super) fn is_base(&self) -> bool {
         self.bases.is_empty()
     }
 
-    /// Writes a segment into `dir`. The file is not synced: its hashes reveal damage after a crash,
-    /// and it can be built again.
+    /// Writes a segment to `dir` without syncing it. After a crash, its checksums reveal corruption and it is rebuilt.
     pub(super) fn write(dir: &Path, mut pack: impl Read, table: &Table) -> io::Result<Self> {
         make_dir(dir)?;
         let mut file = tempfile::Builder::new().prefix(UNFINISHED_PREFIX).tempfile_in(dir)?;
@@ -72,7 +70,6 @@ impl Segment {
     }
 }
 
-/// Creates the directory of the segments if it does not exist.
 pub(crate) fn make_dir(dir: &Path) -> io::Result<()> {
     match std::fs::create_dir(dir) {
         Err(e) if e.kind() != io::ErrorKind::AlreadyExists => Err(e),
@@ -80,7 +77,7 @@ pub(crate) fn make_dir(dir: &Path) -> io::Result<()> {
     }
 }
 
-/// The name depends only on the commits: the same commits give the same name.
+/// The name depends only on the bases and tips.
 fn name(table: &Table) -> String {
     let mut hash = Sha1::new();
     for list in [&table.bases, &table.tips] {
@@ -94,14 +91,14 @@ fn name(table: &Table) -> String {
 
 fn read_table(file: &File) -> io::Result<(Table, u64, u64)> {
     let length = file.metadata()?.len();
-    let cut = || io::Error::new(io::ErrorKind::InvalidData, "the segment is incomplete");
+    let truncated = || io::Error::new(io::ErrorKind::InvalidData, "the segment is incomplete");
     let mut footer = [0; FOOTER_LEN];
-    file.read_exact_at(&mut footer, length.checked_sub(FOOTER_LEN as u64).ok_or_else(cut)?)?;
+    file.read_exact_at(&mut footer, length.checked_sub(FOOTER_LEN as u64).ok_or_else(truncated)?)?;
     let footer = Footer::decode(&footer)?;
     if footer.pack.checked_add(footer.table()) != Some(length) {
-        return Err(cut());
+        return Err(truncated());
     }
-    let mut bytes = vec![0; usize::try_from(footer.table()).map_err(|_| cut())?];
+    let mut bytes = vec![0; usize::try_from(footer.table()).map_err(|_| truncated())?];
     file.read_exact_at(&mut bytes, footer.pack)?;
     Ok((Table::decode(&bytes, &footer)?, footer.pack, length))
 }

@@ -1,4 +1,4 @@
-//! The segments of a repository: the files in its directory, and what is known of them in memory.
+//! The segment files of a repository, and their in-memory index.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::fs;
@@ -13,34 +13,30 @@ use super::pushed::PushedPack;
 use super::segment_file::{EXTENSION, Segment};
 use crate::InlinePack;
 
-/// Maximum number of segments of changes, and their total size in bytes. For a node that is further
-/// behind, a pack is built.
+/// The limits on the number and total size of change segments. A node that is further behind gets a custom pack.
 const MAX_UPDATES: usize = 1000;
 const MAX_UPDATE_BYTES: u64 = 128 << 20;
-/// Maximum number of base packs: one for all branches, one for `boot` alone, and one for other
-/// clones.
+/// Maximum number of base packs: one for all branches, one for only `boot`, and one for other clones.
 const MAX_BASES: usize = 3;
 
-/// The segments of a repository.
 pub(super) struct SegmentStore {
     pub(super) dir: PathBuf,
     state: Mutex<SegmentState>,
-    /// Accepted changes whose segments have not been built yet, by their tips.
+    /// Accepted changes whose segments have not been built yet, by tip.
     pub(super) pending: Mutex<HashMap<Oid, Pending>>,
 }
 
 #[derive(Default)]
 pub(super) struct SegmentState {
     loaded: bool,
-    /// The segments of changes, by their tips.
+    /// The change segments, by tip.
     updates: HashMap<Oid, Arc<Segment>>,
-    /// Commits within a segment. A client whose history ends at one of them needs a pack of its
-    /// own.
+    /// Commits in the middle of a segment. A client that has one of them as its tip needs a custom pack.
     inner: HashSet<Oid>,
-    /// The tips of the segments of changes, oldest first.
+    /// The tips of the change segments, oldest first.
     order: VecDeque<Oid>,
     bytes: u64,
-    /// Base packs. The one that was used last is the last one.
+    /// Base packs, least recently used first.
     pub(super) bases: Vec<Arc<Segment>>,
     /// The tips for which a new base should be built in the background.
     pub(super) requested_base: Option<Vec<Oid>>,
@@ -52,7 +48,7 @@ pub(super) struct Pending {
     /// The commits that existed before the change.
     pub(super) bases: Vec<Oid>,
     pub(super) pushed: Option<PushedPack>,
-    /// The content of that pack if it is small: it may never have been a file.
+    /// The pushed pack, if it is small. It may never have been written as a file of its own.
     pub(super) inline: Option<InlinePack>,
 }
 
@@ -61,7 +57,7 @@ impl SegmentStore {
         Self { dir, state: Mutex::default(), pending: Mutex::default() }
     }
 
-    /// What is known of the segments. The first call reads the directory.
+    /// The index. The first call reads the directory.
     pub(super) fn state(&self) -> MutexGuard<'_, SegmentState> {
         let mut state = self.state.lock();
         if !state.loaded {
@@ -73,23 +69,23 @@ impl SegmentStore {
         state
     }
 
-    /// Forgets what is known, so that the directory is read again.
+    /// Discards the index, so that the directory is read again.
     pub(super) fn reread(&self) {
         let mut state = self.state.lock();
         *state = SegmentState::default();
     }
 
-    /// Adds a segment, and removes the oldest ones above the limits.
+    /// Adds a segment, and evicts the oldest ones if a limit is exceeded.
     pub(super) fn add(&self, segment: Segment) -> Arc<Segment> {
         let segment = Arc::new(segment);
         self.state().add(segment.clone());
         segment
     }
 
-    /// Removes a damaged segment.
+    /// Removes a corrupt segment.
     pub(super) fn remove(&self, segment: &Segment) {
         tracing::debug!(
-            "{} is damaged or missing, and will be built again when it is needed",
+            "segment {} is corrupt or missing and will be rebuilt on demand",
             segment.path.display()
         );
         let mut state = self.state();
@@ -140,12 +136,12 @@ impl SegmentState {
         self.updates.get(&tip)
     }
 
-    /// Whether this commit lies within a segment, before its tip.
+    /// Whether this commit is in a segment but is not its tip.
     pub(super) fn is_inner(&self, commit: &Oid) -> bool {
         self.inner.contains(commit)
     }
 
-    /// Marks a base as the one that was used last.
+    /// Marks a base as the most recently used.
     pub(super) fn mark_used(&mut self, base: &Segment) {
         if let Some(index) = self.bases.iter().position(|known| known.path == base.path) {
             let base = self.bases.remove(index);
@@ -161,7 +157,7 @@ impl SegmentState {
     }
 }
 
-/// Reads all segments in the directory, and removes damaged ones.
+/// Reads all segments in the directory, and removes corrupt ones.
 fn load(dir: &Path) -> Vec<Arc<Segment>> {
     let Ok(entries) = fs::read_dir(dir) else { return Vec::new() };
     let mut found = Vec::new();

@@ -11,7 +11,7 @@ const HASH: usize = 20;
 /// The last byte is the version of the format.
 const MAGIC: &[u8; 8] = b"ECSEGM\0\x02";
 
-/// The content of a segment: all objects that `tips` reach and `bases` do not.
+/// The contents of a segment: all objects that are reachable from `tips` but not from `bases`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Table {
     /// Commits whose objects the client must have, sorted. Empty for a base pack.
@@ -22,7 +22,7 @@ pub(super) struct Table {
     pub(super) inner: Vec<Oid>,
     /// The ids of all objects, sorted.
     pub(super) ids: Vec<Oid>,
-    /// The number of segments that were joined since the last search for deltas.
+    /// The number of segments joined since the last delta search.
     pub(super) joined: u32,
 }
 
@@ -56,7 +56,7 @@ impl Table {
         bytes
     }
 
-    /// Decodes what [`Table::encode`] has written. `footer` is the decoded end of `bytes`.
+    /// `footer` is the decoded end of `bytes`.
     pub(super) fn decode(bytes: &[u8], footer: &Footer) -> io::Result<Self> {
         let (content, hash) = bytes.split_last_chunk::<HASH>().ok_or_else(damaged)?;
         if Sha1::digest(content)[..] != hash[..] {
@@ -73,7 +73,6 @@ impl Table {
 }
 
 impl Footer {
-    /// Decodes the footer.
     pub(super) fn decode(bytes: &[u8; FOOTER_LEN]) -> io::Result<Self> {
         let number = |at: usize| {
             u32::from_be_bytes(bytes[at..at + 4].try_into().expect("the slice has four bytes"))
@@ -93,7 +92,7 @@ impl Footer {
 }
 
 fn damaged() -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, "the segment is damaged")
+    io::Error::new(io::ErrorKind::InvalidData, "corrupt segment")
 }
 
 #[cfg(test)]
@@ -105,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_is_read_as_it_was_written_and_damage_is_noticed() {
+    fn table_round_trips_and_corruption_is_detected() {
         let table = Table {
             bases: vec![id(1)],
             tips: vec![id(2), id(3)],

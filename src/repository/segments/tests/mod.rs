@@ -1,4 +1,4 @@
-//! Fetches that come before the segments of accepted changes are built.
+//! Fetches that arrive before the segments of accepted changes have been built.
 
 use git2::{Oid, Repository, Signature, Time};
 use tempfile::TempDir;
@@ -39,7 +39,7 @@ fn fetch(segments: &Segments, dir: &TempDir, repository: &Repository, want: Oid)
 }
 
 #[test]
-fn what_is_not_settled_yet_costs_no_new_base() {
+fn pending_changes_do_not_cause_a_new_base() {
     let (dir, repository, history) = repository(4);
     let segments = Segments::new(dir.path());
     fetch(&segments, &dir, &repository, history[0]);
