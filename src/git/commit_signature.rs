@@ -1,20 +1,20 @@
-//! Signatures of commits by SSH keys, as git makes them with `gpg.format = ssh`: gitformat-signature(5), and
-//! PROTOCOL.sshsig of OpenSSH.
+//! SSH signatures on commits, as created by git with `gpg.format = ssh`. See gitformat-signature(5) and OpenSSH's
+//! PROTOCOL.sshsig.
 
 use ssh_key::public::KeyData;
 use ssh_key::{HashAlg, PublicKey, SshSig};
 
-/// What git has ssh-keygen sign for: a signature for another purpose does not count.
+/// The SSH signature namespace that git uses. A signature in any other namespace is invalid.
 pub const NAMESPACE: &str = "git";
 
-/// What the signature of a commit proves.
+/// The result of verifying a commit's signature.
 #[derive(Debug, PartialEq, Eq)]
 pub enum CommitSignature {
-    /// There is none by an SSH key.
+    /// The commit has no SSH signature.
     Missing,
-    /// It does not fit the commit.
+    /// The signature does not match the commit.
     Invalid,
-    /// This key has made it.
+    /// A valid signature by this key.
     By(KeyData),
 }
 
@@ -38,8 +38,8 @@ impl CommitSignature {
     }
 }
 
-/// The first signature in the header of a commit, and the commit without it. libgit2's `git_commit_extract_signature`
-/// reads up to a zero byte, and so beyond the end of a commit that is in memory (`impl__read` in its odb_mempack.c).
+/// Splits a commit into its first signature and the signed payload. libgit2's `git_commit_extract_signature` scans for
+/// a NUL byte, so it reads past the end of an in-memory commit (`impl__read` in odb_mempack.c).
 fn split_signature(commit: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
     const FIELD: &[u8] = b"gpgsig ";
     let lines = |from: usize| commit[from..].split_inclusive(|&byte| byte == b'\n');
@@ -54,8 +54,8 @@ fn split_signature(commit: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
     Some((signature, [&commit[..start], &commit[end..]].concat()))
 }
 
-/// The key in the line of a `.pub` file. None if it is none, or one whose signatures cannot be verified here: that
-/// must be known before it is the only key that may commit.
+/// Parses a line of a `.pub` file. Also returns `None` for a key type that cannot be verified here, so that such a key
+/// cannot become the only signer and lock everyone out.
 pub fn public_key(line: &str) -> Option<KeyData> {
     use ssh_key::public::EcdsaPublicKey::{NistP256, NistP384};
     let key = PublicKey::from_openssh(line.trim()).ok()?.key_data().clone();
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_but_the_first_signature_in_the_header_is_signed() {
+    fn payload_excludes_only_the_first_signature_header() {
         let (signature, signed) =
             split_signature(b"tree 1\ngpgsig a\n b\ngpgsig c\n\n x\0y").unwrap();
         assert_eq!(signature, b"a\nb\n");

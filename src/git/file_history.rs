@@ -1,9 +1,9 @@
-//! The versions of one file along the first parents of a commit.
+//! The versions of one file in a commit's first-parent history.
 
-/// What a commit has at a path.
+/// The state of a path in a commit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CommittedFile {
-    /// Nothing.
+    /// The path does not exist.
     Missing,
     /// A directory, a symbolic link or a submodule.
     NotRegular,

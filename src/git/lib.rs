@@ -1,4 +1,4 @@
-//! Git's formats: the wire protocol, packs and commit signatures, and the settings of libgit2.
+//! git's wire protocol, pack format and commit signatures, and libgit2's global options.
 //!
 //! Invariant: it knows nothing about subclusters or revisions. Without the feature `libgit2` it does no I/O and
 //! does not link libgit2, so that the pure crates can use [`protocol::Id`].

@@ -1,4 +1,4 @@
-//! libgit2's settings, some of which git2 has no safe wrapper for.
+//! libgit2 options, some of which have no safe wrapper in git2.
 
 use std::fs::File;
 use std::io::Write;
@@ -9,25 +9,25 @@ use std::sync::OnceLock;
 use git2::{ConfigLevel, Error, Repository};
 use rustix::fs::{MemfdFlags, memfd_create};
 
-/// Objects that libgit2 may keep parsed, in bytes, for all repositories together.
+/// Size limit of libgit2's object cache across all repositories, in bytes.
 const OBJECT_CACHE: isize = 16 << 20;
-/// The largest directory among them, in bytes. With libgit2's own 4 kB, a push would unpack and hash a directory of more
-/// than a hundred files again at each of its checks.
+/// Size limit of a cached tree, in bytes. With the default of 4 kB, every push check would inflate and hash a directory
+/// of more than about a hundred files again.
 const MAX_CACHED_TREE: usize = 4 << 20;
-/// The largest object that a pushed pack may hold, in bytes. Whoever reads it needs that much
-/// memory, and whoever unpacks a delta twice as much.
+/// Maximum size of an object in a pushed pack, in bytes. Reading an object takes this much memory, and resolving a
+/// delta takes twice as much.
 pub const MAX_OBJECT: usize = 128 << 20;
-/// Objects in one pushed pack.
+/// Maximum number of objects in a pushed pack.
 pub const MAX_OBJECTS: usize = 2_000_000;
 
-/// Sets them. Must be called once, before any repository is opened and while the process has one
-/// thread: libgit2 does not guard its settings.
+/// Sets the global options. Call this once, before opening any repository and while the process is single-threaded,
+/// because libgit2 does not synchronize access to them.
 ///
 /// # Errors
-/// If libgit2 refuses a setting.
+/// If libgit2 rejects an option.
 pub fn configure() -> Result<(), Error> {
     use libgit2_sys as raw;
-    // git2 initialises libgit2 at its first use, which would otherwise come after the settings.
+    // git2 initializes libgit2 on first use, which must happen before the options are set.
     let _ = git2::Version::get();
     let options = [
         (raw::GIT_OPT_SET_PACK_MAX_OBJECTS, MAX_OBJECTS),
@@ -40,26 +40,22 @@ pub fn configure() -> Result<(), Error> {
     read_no_configuration()
 }
 
-/// Makes durable whatever libgit2 writes from now on: it leaves all of it to the system by default.
-/// The same conditions as for [`configure`].
+/// Makes libgit2 fsync everything that it writes, which is off by default. Same preconditions as [`configure`].
 ///
 /// # Errors
-/// If libgit2 refuses the setting.
+/// If libgit2 rejects the option.
 pub fn sync_everything() -> Result<(), Error> {
     set(libgit2_sys::GIT_OPT_ENABLE_FSYNC_GITDIR as libc_int, 1)
 }
 
-/// What holds for repositories that are opened here, whatever their own configuration says. Logs of
-/// references are not for libgit2 to write, which would sync them, too. Whoever builds a pack compares
-/// ten objects at a time, and would hold that many of the largest: no more than 32 MiB of them are
-/// compared, and none above 16 MiB, for which libgit2 takes the size of its cache of deltas
-/// (`packbuilder_config` in its pack-objects.c).
+/// Overrides the configuration of every repository opened here. Reflogs are off because libgit2 would sync them. The
+/// delta search holds a window of ten objects, so the window is limited to 32 MiB and objects above 16 MiB are skipped.
+/// libgit2 reads that threshold from `deltaCacheSize` (`packbuilder_config` in pack-objects.c).
 const SETTINGS: &str = "[core]\n\tlogAllRefUpdates = false\n\
                         [pack]\n\twindowMemory = 33554432\n\tdeltaCacheSize = 16777216\n";
 const SYNC: &str = "core.fsyncObjectFiles";
 
-/// Opens a bare repository that is written to: references and packs are synced as libgit2 writes them,
-/// but for what its indexer writes.
+/// Opens a bare repository for writing. libgit2 syncs refs and packs, except for packs written by its indexer.
 ///
 /// # Errors
 /// If `path` is not a readable repository.
@@ -68,7 +64,7 @@ pub fn open(path: &Path) -> Result<Repository, Error> {
     open_with(path, FILE.get_or_init(|| settings(true)), true)
 }
 
-/// Opens a bare repository whose references are written without waiting for the disk.
+/// Opens a bare repository that writes refs without syncing them.
 ///
 /// # Errors
 /// If `path` is not a readable repository.
@@ -80,14 +76,14 @@ pub fn open_without_sync(path: &Path) -> Result<Repository, Error> {
 fn open_with(path: &Path, settings: &Option<File>, sync: bool) -> Result<Repository, Error> {
     let repository = Repository::open_bare(path)?;
     let mut config = repository.config()?;
-    // libgit2 takes settings from files only.
+    // libgit2 reads configuration only from files.
     if let Some(file) = settings {
         let path = format!("/proc/self/fd/{}", file.as_raw_fd());
         config.add_file(path.as_ref(), ConfigLevel::App, true)?;
     }
     match config.get_bool(SYNC) {
         Ok(synced) if synced == sync => Ok(repository),
-        _ => Err(Error::from_str("libgit2 cannot be given its settings: is /proc mounted?")),
+        _ => Err(Error::from_str("cannot configure libgit2; check that /proc is mounted")),
     }
 }
 
@@ -103,14 +99,14 @@ type libc_int = std::ffi::c_int;
 #[expect(unsafe_code, reason = "git2 does not wrap these options")]
 fn set(option: libc_int, value: usize) -> Result<(), Error> {
     // SAFETY: each option takes one argument, an int for syncing and a size_t for the others; on
-    // all Linux ABIs a variadic int is read from the slot of a size_t. The caller is alone.
+    // all Linux ABIs a variadic int is read from the slot of a size_t. No other thread uses libgit2 yet.
     match unsafe { libgit2_sys::git_libgit2_opts(option, value) } {
         0 => Ok(()),
         _ => Err(Error::last_error(-1)),
     }
 }
 
-#[expect(unsafe_code, reason = "the wrapper is unsafe because the setting is not guarded")]
+#[expect(unsafe_code, reason = "libgit2 does not synchronize access to this option")]
 fn set_object_cache() -> Result<(), Error> {
     // SAFETY: no other thread uses libgit2 yet.
     unsafe { git2::opts::set_cache_object_limit(git2::ObjectType::Tree, MAX_CACHED_TREE) }?;
@@ -118,10 +114,9 @@ fn set_object_cache() -> Result<(), Error> {
     unsafe { git2::opts::set_cache_max_size(OBJECT_CACHE) }
 }
 
-/// Nobody's `~/.gitconfig` or `/etc/gitconfig` has a say in how repositories are kept here; under
-/// the service's protections they could not even be looked for. Whose the repositories are is
-/// the file system's business.
-#[expect(unsafe_code, reason = "the wrappers are unsafe because the settings are not guarded")]
+/// Ignores `~/.gitconfig` and `/etc/gitconfig`, which must not affect these repositories and are inaccessible in the
+/// service's sandbox. Also disables the ownership check, leaving access control to the file system.
+#[expect(unsafe_code, reason = "libgit2 does not synchronize access to these options")]
 fn read_no_configuration() -> Result<(), Error> {
     use git2::ConfigLevel::{Global, ProgramData, System, XDG};
     for level in [ProgramData, System, XDG, Global] {
@@ -137,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_opened_is_synced_and_keeps_no_logs_whatever_its_configuration_says() {
+    fn sync_and_reflog_settings_override_the_repository_config() {
         let dir = tempfile::tempdir().unwrap();
         let mut config = Repository::init_bare(dir.path()).unwrap().config().unwrap();
         config.set_bool(SYNC, false).unwrap();

@@ -1,29 +1,29 @@
-//! The header of an entry in a pack of the repository (gitformat-pack(5)), for those who copy entries.
+//! Parses pack entry headers (gitformat-pack(5)) so that entries can be copied between packs.
 
 use git2::Oid;
 
 use super::writer::HASH;
 
-/// The type of a delta that gives the distance to its base.
+/// The entry type of a delta that refers to its base by offset.
 pub const OFS_DELTA: u8 = 6;
-/// The type of a delta that gives the id of its base.
+/// The entry type of a delta that refers to its base by ID.
 pub const REF_DELTA: u8 = 7;
-/// Maximum number of bytes in a header: a length and an id.
+/// Maximum size of a header, in bytes: a size and an ID.
 pub const MAX_HEADER: usize = 10 + HASH;
 
-/// What stands before the compressed content.
+/// The header that precedes an entry's compressed data.
 pub struct EntryHeader {
-    /// Its length where it was read, in bytes.
+    /// The header's length in the source pack, in bytes.
     pub length: usize,
     /// The base, if the entry is a delta.
     pub base: Option<Oid>,
-    /// The header with which the entry may stand anywhere: it names its base, and not the distance to it.
+    /// A position-independent form of the header, with OFS_DELTA converted to REF_DELTA.
     pub movable: Vec<u8>,
 }
 
 impl EntryHeader {
-    /// Reads the header of the entry at the offset `start` from its first bytes. `objects` are those of the pack, sorted
-    /// by their offsets. `None` if it is damaged.
+    /// Parses the header of the entry at offset `start`. `objects` lists the pack's objects, sorted by offset. Returns
+    /// `None` if the header is corrupt.
     pub fn parse(entry: &[u8], start: u64, objects: &[(Oid, u64)]) -> Option<Self> {
         let (size, rest) = split_number(entry)?;
         let (base, length) = match size[0] >> 4 & 7 {
@@ -45,7 +45,7 @@ impl EntryHeader {
     }
 }
 
-/// A number ends with the first byte whose highest bit is not set.
+/// Splits off a varint, which ends at the first byte without the high bit.
 fn split_number(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     Some(bytes.split_at(bytes.iter().position(|byte| byte & 0x80 == 0)? + 1))
 }

@@ -21,9 +21,8 @@ impl PackIndex {
     /// If the file cannot be read or is not an index of version 2.
     pub fn read(path: &Path) -> io::Result<Self> {
         let bytes = std::fs::read(path)?;
-        Self::parse(&bytes).ok_or_else(|| {
-            io::Error::new(io::ErrorKind::InvalidData, "the index of a pack is damaged")
-        })
+        Self::parse(&bytes)
+            .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "corrupt pack index"))
     }
 
     /// Parses a version 2 index (gitformat-pack(5)). Returns `None` if it is truncated or of another version.
@@ -36,8 +35,8 @@ impl PackIndex {
             let id = rest.get(ids + index * HASH..)?.get(..HASH)?;
             let offset = match number(rest, offsets + index * 4)? {
                 offset if offset & LARGE == 0 => u64::from(offset),
-                place => {
-                    let at = large + (place & !LARGE) as usize * 8;
+                flagged => {
+                    let at = large + (flagged & !LARGE) as usize * 8;
                     u64::from(number(rest, at)?) << 32 | u64::from(number(rest, at + 4)?)
                 }
             };
@@ -46,7 +45,7 @@ impl PackIndex {
         objects.collect::<Option<_>>().map(Self)
     }
 
-    /// The CRC-32 of the entry of an object. `bytes` are those from which this index was parsed.
+    /// The CRC-32 of an object's entry. `bytes` must be the data that this index was parsed from.
     pub fn checksum(&self, bytes: &[u8], id: Oid) -> Option<u32> {
         let position = self.0.binary_search_by_key(&id, |(id, _)| *id).ok()?;
         number(bytes, HEAD + FANOUT + self.0.len() * HASH + position * 4)

@@ -1,4 +1,4 @@
-//! Makes one pack of several by copying their entries: nothing is unpacked, and no deltas are searched.
+//! Merges packs by copying their entries, without inflating them or searching for deltas.
 
 use std::collections::HashSet;
 
@@ -8,14 +8,14 @@ use super::entry::EntryHeader;
 use super::index::PackIndex;
 use super::writer::{HASH, IndexedPack, PackWriter};
 
-/// One pack that has each object of these packs once. `None` if one of them is damaged.
+/// Merges packs, dropping duplicate objects. Returns `None` if any of them is corrupt.
 pub fn merge(packs: &[IndexedPack]) -> Option<IndexedPack> {
     let mut all = Vec::new();
     for pack in packs {
         all.extend(entries(pack)?);
     }
-    // Of the copies of an object a whole one is taken, or else that of the first pack. So the base of a delta is
-    // whole, or from the same pack or an earlier one, and deltas form no circle.
+    // Among duplicates, prefer an undeltified copy, then the copy from the first pack. A delta base is then either
+    // undeltified or from the same or an earlier pack, so there are no cycles.
     all.sort_by_key(|(_, header, _)| header.base.is_some());
     let (mut writer, mut written) = (PackWriter::default(), HashSet::new());
     for (id, header, entry) in all.iter().filter(|(id, ..)| written.insert(*id)) {

@@ -1,5 +1,5 @@
-//! Packs and their indexes as bytes (gitformat-pack(5)), on the server and on a node. libgit2 unpacks and compresses
-//! every object that it moves into another pack; here entries are copied as they are.
+//! The pack and index formats (gitformat-pack(5)), used by both the server and the nodes. This code copies entries
+//! unchanged, whereas libgit2 inflates and recompresses every object that it moves to another pack.
 
 mod entry;
 mod index;

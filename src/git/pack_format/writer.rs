@@ -1,5 +1,5 @@
-//! Writes a pack and its index in memory, from entries that are compressed already (gitformat-pack(5)). libgit2
-//! writes an index only to a file, and compresses every object anew.
+//! Writes a pack and its index in memory from already compressed entries (gitformat-pack(5)). libgit2 can write an
+//! index only to a file, and recompresses every object.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -13,9 +13,9 @@ use sha1::{Digest, Sha1};
 
 use crate::pack_intake::publish_from_memory;
 
-/// Bytes of the header of a pack.
+/// The length of a pack header, in bytes.
 const HEADER: usize = 12;
-/// Bytes of the hash at the end of a pack or an index.
+/// The length of the trailing checksum of a pack or an index, in bytes.
 pub const HASH: usize = 20;
 
 /// A pack and its index in memory.
@@ -28,13 +28,13 @@ pub struct IndexedPack {
 }
 
 impl IndexedPack {
-    /// The name that git gives it: the hash at its end.
+    /// The pack's name, which is its trailing checksum.
     pub fn name(&self) -> String {
         let hash = self.pack.last_chunk::<HASH>().and_then(|hash| Oid::from_bytes(hash).ok());
         hash.map(|hash| hash.to_string()).unwrap_or_default()
     }
 
-    /// Publishes both in the repository whose objects lie in `objects`. `sync` is called for each file before.
+    /// Publishes both files to the object directory `objects`, calling `sync` on each first.
     ///
     /// # Errors
     /// If a file cannot be written, or `sync` fails.
@@ -42,25 +42,25 @@ impl IndexedPack {
         publish_from_memory(objects, &self.name(), [&self.pack, &self.index], sync)
     }
 
-    /// Whether both have the right hashes and belong together.
+    /// Whether both checksums are correct and the index belongs to the pack.
     pub fn is_intact(&self) -> bool {
         let both = verified(&self.pack).zip(verified(&self.index));
         both.is_some_and(|(pack, index)| index.ends_with(&self.pack[pack.len()..]))
     }
 }
 
-/// What stands before the hash at the end of a file, if that hash is right.
+/// The content without its trailing checksum, if the checksum is correct.
 pub fn verified(file: &[u8]) -> Option<&[u8]> {
     let (content, hash) = file.split_last_chunk::<HASH>()?;
     (Sha1::digest(content)[..] == *hash).then_some(content)
 }
 
-/// The entry of an object that is no delta.
+/// Encodes an object as an undeltified pack entry.
 ///
 /// # Errors
 /// If the content cannot be compressed.
 pub fn whole_entry(kind: ObjectType, content: &[u8]) -> io::Result<Vec<u8>> {
-    // libgit2 numbers the types as packs do.
+    // libgit2's type numbers match the pack format's.
     let mut byte = (kind.raw() as u8) << 4 | (content.len() & 15) as u8;
     let (mut entry, mut length) = (Vec::new(), content.len() >> 4);
     while length > 0 {
@@ -73,7 +73,7 @@ pub fn whole_entry(kind: ObjectType, content: &[u8]) -> io::Result<Vec<u8>> {
     encoder.finish()
 }
 
-/// A pack that is being written. It must stay below 2 GiB, from where an index needs another table.
+/// A pack under construction. It must stay below 2 GiB, because the index has no table of 64-bit offsets.
 pub struct PackWriter {
     pack: Vec<u8>,
     /// Id, checksum and offset of each entry.

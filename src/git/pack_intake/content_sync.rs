@@ -1,4 +1,4 @@
-//! Syncing the content of files in the background.
+//! Syncs file contents in the background.
 
 use std::fs::File;
 use std::io;
@@ -8,16 +8,15 @@ use std::thread::{self, JoinHandle};
 
 use parking_lot::Mutex;
 
-/// Some open files and whether their content is on the disk yet.
+/// A set of open files and the state of their sync.
 pub struct ContentSync(Mutex<State>);
 
 enum State {
-    /// Nobody has begun: the first caller of [`ContentSync::wait`] syncs the files.
+    /// Not started. The first caller of [`ContentSync::wait`] syncs the files.
     Pending(Arc<[File]>),
     InBackground(JoinHandle<io::Result<()>>),
     Done,
-    /// For good: the system may report a file as synced at the second attempt although its content
-    /// was lost at the first (fsync(2)).
+    /// Permanent, because a retry can report success even though the data was lost (fsync(2)).
     Failed(io::ErrorKind, String),
 }
 
@@ -31,7 +30,7 @@ impl ContentSync {
         Ok(Self(Mutex::new(State::Pending(files))))
     }
 
-    /// Begins to sync the files in the background, so that [`ContentSync::wait`] takes less time.
+    /// Starts syncing in the background, so that [`ContentSync::wait`] returns sooner.
     pub fn start(&self) {
         let mut state = self.0.lock();
         let State::Pending(files) = &*state else { return };
@@ -42,7 +41,7 @@ impl ContentSync {
         }
     }
 
-    /// Returns when the content of all files is on the disk. Blocks.
+    /// Blocks until the content of all files is durable.
     ///
     /// # Errors
     /// If a sync has failed. Every later call fails too.
@@ -52,7 +51,7 @@ impl ContentSync {
             State::Pending(files) => sync(&files),
             State::InBackground(background) => background
                 .join()
-                .unwrap_or_else(|_| Err(io::Error::other("the thread that synced files panicked"))),
+                .unwrap_or_else(|_| Err(io::Error::other("the sync thread panicked"))),
             State::Done => Ok(()),
             State::Failed(kind, text) => Err(io::Error::new(kind, text)),
         };
@@ -72,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_may_be_moved_or_removed_meanwhile() {
+    fn files_can_be_moved_or_removed_before_the_sync() {
         let dir = tempfile::tempdir().unwrap();
         let [one, other] = ["one", "other"].map(|name| dir.path().join(name));
         for start in [ContentSync::start, |_: &ContentSync| {}] {
@@ -89,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn what_could_not_be_synced_once_is_never_taken_for_synced() {
+    fn sync_failure_is_permanent() {
         // A pipe cannot be synced.
         let (_reader, writer) = std::io::pipe().unwrap();
         let file = File::from(std::os::fd::OwnedFd::from(writer));

@@ -1,4 +1,4 @@
-//! The directories in which packs are received, and what killed processes leave of them.
+//! Creates the directories that packs are received into, and cleans them up after a crash.
 
 use std::fs::{self, DirEntry};
 use std::io;
@@ -8,10 +8,10 @@ use std::time::Duration;
 use ecconfigd_base::files::if_present;
 use tempfile::TempDir;
 
-/// The names of incoming directories begin with this, as those of git's own do.
+/// The name prefix of incoming directories, as in git's quarantine.
 pub const INCOMING_PREFIX: &str = "incoming-";
 
-/// Creates a directory below `objects` in which a pack can be received. Dropping it deletes it.
+/// Creates a directory in `objects` to receive a pack. It is deleted on drop.
 ///
 /// # Errors
 /// If the directory cannot be created.
@@ -19,9 +19,8 @@ pub fn create_incoming_dir(objects: &Path) -> io::Result<TempDir> {
     tempfile::Builder::new().prefix(INCOMING_PREFIX).tempdir_in(objects)
 }
 
-/// Removes the files and directories in `dir` whose names begin with `prefix` and which have not
-/// been changed for `min_age`: no process may still use them. If a killed process has published
-/// only the pack of a pair, and its index lies here, the pack is removed from `objects` too.
+/// Removes the entries of `dir` that start with `prefix` and are older than `min_age`. The caller must ensure that they
+/// are no longer in use. If a crash left an index here after its pack was published, the pack is removed too.
 ///
 /// # Errors
 /// If a directory cannot be read or a file cannot be removed.
@@ -57,8 +56,7 @@ fn is_older(entry: &DirEntry, min_age: Duration) -> bool {
     min_age.is_zero() || age().is_some_and(|age| age > min_age)
 }
 
-/// A pack is published before its index. If the index is still in `incoming`, nothing uses the
-/// pack.
+/// A pack is published before its index, so it is unused if the index is still in `incoming`.
 fn remove_half_published(incoming: &Path, packs: &Path) -> io::Result<()> {
     let Some(entries) = if_present(fs::read_dir(incoming))? else { return Ok(()) };
     for entry in entries {
@@ -73,7 +71,7 @@ fn remove_half_published(incoming: &Path, packs: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Removes the pack of this index if the index is not there.
+/// Removes the pack that belongs to this index, unless the index exists.
 fn remove_pack_without(index: &Path) -> io::Result<()> {
     if index.exists() {
         return Ok(());
@@ -86,20 +84,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pack_from_memory_whose_index_was_not_published_is_removed() {
+    fn in_memory_pack_without_a_published_index_is_removed() {
         let dir = tempfile::tempdir().unwrap();
         let objects = dir.path();
         fs::create_dir(objects.join("pack")).unwrap();
-        let gone = ["incoming-xpack-1.idx", "pack/pack-1.pack", "incoming-xpack-2.idx"];
+        let removed = ["incoming-xpack-1.idx", "pack/pack-1.pack", "incoming-xpack-2.idx"];
         let kept = ["pack/pack-2.pack", "pack/pack-2.idx"];
-        gone.iter().chain(&kept).for_each(|name| fs::write(objects.join(name), "").unwrap());
+        removed.iter().chain(&kept).for_each(|name| fs::write(objects.join(name), "").unwrap());
         remove_abandoned(objects, INCOMING_PREFIX, objects, Duration::ZERO).unwrap();
-        assert!(gone.iter().all(|name| !objects.join(name).exists()));
+        assert!(removed.iter().all(|name| !objects.join(name).exists()));
         assert!(kept.iter().all(|name| objects.join(name).exists()));
     }
 
     #[test]
-    fn the_published_half_of_a_pack_goes_with_its_index_and_no_other_pack() {
+    fn only_half_published_packs_are_removed() {
         let dir = tempfile::tempdir().unwrap();
         let (packs, incoming) = (dir.path().join("pack"), dir.path().join("incoming-1/pack"));
         fs::create_dir_all(&packs).unwrap();
@@ -112,7 +110,7 @@ mod tests {
             touch(&incoming, &format!("not.{extension}"));
         }
         touch(&incoming, "again.idx");
-        touch(&packs, "somebodys.pack");
+        touch(&packs, "unrelated.pack");
         let remove =
             |min_age| remove_abandoned(dir.path(), INCOMING_PREFIX, dir.path(), min_age).unwrap();
         remove(Duration::from_secs(60));
@@ -121,7 +119,7 @@ mod tests {
         let left = fs::read_dir(&packs).unwrap().map(|entry| entry.unwrap().file_name());
         let mut left: Vec<_> = left.map(|name| name.into_string().unwrap()).collect();
         left.sort();
-        assert_eq!(left, ["again.idx", "again.pack", "somebodys.pack"]);
+        assert_eq!(left, ["again.idx", "again.pack", "unrelated.pack"]);
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
     }
 }

@@ -1,9 +1,8 @@
 //! How a pack enters a repository, on the server and on a node.
 //!
-//! A pack is received in an incoming directory below `objects`, where neither git nor libgit2 looks
-//! for objects ([`create_incoming_dir`]). When its content and that of its index are on the disk
-//! ([`ContentSync`]), both files are published: they get their names in `objects/pack`
-//! ([`PackFiles`]). What a killed process left on the way is removed later ([`remove_abandoned`]).
+//! A pack is received into an incoming directory under `objects`, which git and libgit2 ignore
+//! ([`create_incoming_dir`]). Once the pack and its index are synced ([`ContentSync`]), both are published by moving
+//! them to `objects/pack` ([`PackFiles`]). Leftovers from a crash are removed later ([`remove_abandoned`]).
 
 mod content_sync;
 mod incoming_dir;

@@ -1,4 +1,4 @@
-//! A pack and its index on their way into a repository.
+//! Publishes a pack and its index to a repository.
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, ErrorKind, Write};
@@ -9,19 +9,17 @@ use ecconfigd_base::files::{Owner, sync_dir};
 
 use super::{ContentSync, INCOMING_PREFIX, create_incoming_dir};
 
-/// The files of a pack, in the order in which they are published. git and libgit2 look for the
-/// index first, so the pack must be there before it.
+/// git and libgit2 discover a pack through its index, so the pack must be published first.
 const PUBLISH_ORDER: [&str; 2] = ["pack", "idx"];
 
-/// A pack and its index that lie outside of `objects/pack`.
+/// A pack and its index that are not yet in `objects/pack`.
 pub struct PackFiles<'a> {
     stem: PathBuf,
     name: &'a str,
 }
 
 impl<'a> PackFiles<'a> {
-    /// The two files whose path is `stem` with the extension `pack` or `idx`. `name` is the name of
-    /// the pack: 40 hexadecimal digits.
+    /// `stem` is the path of both files without the extension. `name` is the pack's 40-digit checksum.
     pub fn new(stem: PathBuf, name: &'a str) -> Self {
         Self { stem, name }
     }
@@ -34,7 +32,7 @@ impl<'a> PackFiles<'a> {
         ContentSync::new(PUBLISH_ORDER.map(|extension| self.stem.with_added_extension(extension)))
     }
 
-    /// Gives both files to this owner.
+    /// Changes the owner of both files.
     ///
     /// # Errors
     /// If this process may not change the owner.
@@ -44,8 +42,8 @@ impl<'a> PackFiles<'a> {
         })
     }
 
-    /// Publishes both files in the repository whose objects lie in `objects` by moving them there.
-    /// A file that has been moved already is passed over. Durable after [`PackFiles::sync_names`].
+    /// Moves both files into the object directory `objects`, skipping any that was already moved. The result is durable
+    /// after [`PackFiles::sync_names`].
     ///
     /// # Errors
     /// If a file cannot be renamed.
@@ -56,7 +54,7 @@ impl<'a> PackFiles<'a> {
         })
     }
 
-    /// Like [`PackFiles::publish_by_move`], but both files stay where they are too.
+    /// Like [`PackFiles::publish_by_move`], but creates hard links.
     ///
     /// # Errors
     /// If a link cannot be created.
@@ -84,7 +82,7 @@ impl<'a> PackFiles<'a> {
     }
 }
 
-/// Writes a pack and its index, and publishes them. `sync` is called for each file before.
+/// Writes and publishes a pack and its index, calling `sync` on each file first.
 ///
 /// # Errors
 /// If a file cannot be written, or `sync` fails.
@@ -107,7 +105,7 @@ pub fn publish_from_memory(
         written.push((file, objects.join("pack").join(published)));
     }
     for (file, published) in written {
-        // A durable file must not give way to one that is not.
+        // Never replace a durable file with an unsynced one.
         if published.exists() {
             file.as_file().sync_all()?;
         }
@@ -116,8 +114,7 @@ pub fn publish_from_memory(
     Ok(())
 }
 
-/// Links `name` to a file. Another file of that name is replaced: a loss of power may have emptied
-/// it.
+/// Hard-links `name` to `file`. An existing file is replaced, because a power loss may have emptied it.
 fn link_over(file: &Path, name: &Path, objects: &Path) -> io::Result<()> {
     match fs::hard_link(file, name) {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
@@ -127,8 +124,8 @@ fn link_over(file: &Path, name: &Path, objects: &Path) -> io::Result<()> {
     if inode(file)? == inode(name)? {
         return Ok(());
     }
-    let beside = create_incoming_dir(objects)?;
-    let new = beside.path().join("new");
+    let temporary = create_incoming_dir(objects)?;
+    let new = temporary.path().join("new");
     fs::hard_link(file, &new)?;
     fs::rename(new, name)
 }

@@ -1,5 +1,4 @@
-//! The first answer to a client: the capabilities of the server and, before version 2, its
-//! references.
+//! The initial advertisement: the server's capabilities and, before protocol v2, its refs.
 
 use super::{AGENT, Id, pkt};
 
@@ -41,19 +40,19 @@ impl Service {
     }
 }
 
-/// A reference as clients see it.
+/// An advertised ref.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Advertised<'a> {
     /// The full name, such as `refs/heads/boot`.
     pub name: &'a str,
-    /// The object that the reference points to.
+    /// The object that the ref points to.
     pub target: Id,
-    /// The object that an annotated tag finally points to.
+    /// The peeled target, if the ref points to an annotated tag.
     pub peeled: Option<Id>,
 }
 
-/// The body of `info/refs?service=…` in versions 0 and 1. `head` is the branch that HEAD points to;
-/// like git, the server tells it only to clients that fetch.
+/// The body of `info/refs?service=…` in protocol v0 and v1. `head` is the branch that `HEAD` points to. As in git, it
+/// is advertised only for fetches.
 pub fn advertise<'a>(
     service: Service,
     version: Version,
@@ -96,8 +95,7 @@ fn ref_line(out: &mut Vec<u8>, id: Id, name: &str, capabilities: Option<String>)
     }
 }
 
-/// The body of `info/refs?service=git-upload-pack` in version 2: the commands of the server,
-/// without references.
+/// The body of `info/refs?service=git-upload-pack` in protocol v2, which lists capabilities but no refs.
 pub fn advertise_v2() -> Vec<u8> {
     let mut out = Vec::new();
     pkt::line(&mut out, "version 2");
@@ -117,13 +115,13 @@ pub enum Version {
     V0,
     /// The original protocol, with an additional line `version 1`.
     V1,
-    /// The protocol with commands and sections, and without an advertisement of references.
+    /// The command-based protocol, which has no initial ref advertisement.
     V2,
 }
 
 impl Version {
-    /// Reads the value of the header: a list of keys and values, separated by colons. The highest
-    /// known version counts (`determine_protocol_version_server` in git's protocol.c).
+    /// Parses the header's colon-separated parameters. The highest known version wins
+    /// (`determine_protocol_version_server` in git's protocol.c).
     pub fn from_header(value: &[u8]) -> Self {
         value
             .split(|&byte| byte == b':')
@@ -146,13 +144,13 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_repository_still_tells_its_capabilities() {
+    fn empty_repository_advertises_capabilities() {
         let body = advertise(Service::ReceivePack, Version::V0, "refs/heads/boot", [].into_iter());
         assert!(text(&body).contains(&format!("{} capabilities^{{}}\0report-status", Id::ZERO)));
     }
 
     #[test]
-    fn a_fetching_client_is_told_where_head_points_and_what_tags_peel_to() {
+    fn fetch_advertisement_includes_head_and_peeled_tags() {
         let (commit, tag) = (Id::from_bytes([1; 20]), Id::from_bytes([2; 20]));
         let refs = [
             Advertised { name: "refs/heads/boot", target: commit, peeled: None },
@@ -167,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn the_highest_known_version_wins() {
+    fn highest_known_version_wins() {
         for (header, version) in [
             ("", Version::V0),
             ("version=1", Version::V1),

@@ -1,12 +1,12 @@
-//! Requests that eccfg and other members send: commands of version 2, and the head of a push.
+//! Encodes the requests that eccfg and other members send: protocol v2 commands, and the command list of a push.
 
 use super::{AGENT, Id, RefCommand, pkt};
 
-/// The capability of servers that take options with a push.
+/// The capability for `git push -o`.
 pub const PUSH_OPTIONS: &str = "push-options";
 
-/// The body of a `fetch` for all objects that `wants` reach and `haves` do not, without further
-/// negotiation. The server may answer with a thin pack.
+/// A `fetch` request, without negotiation, for the objects that are reachable from `wants` but not from `haves`. The
+/// server may respond with a thin pack.
 pub fn encode_fetch(wants: &[Id], haves: &[Id]) -> Vec<u8> {
     let wants = wants.iter().map(|id| format!("want {id}"));
     let haves = haves.iter().map(|id| format!("have {id}"));
@@ -14,13 +14,12 @@ pub fn encode_fetch(wants: &[Id], haves: &[Id]) -> Vec<u8> {
     command("fetch", allowed.into_iter().chain(wants).chain(haves))
 }
 
-/// The body of an `ls-refs` for the references whose names begin with one of these prefixes.
+/// An `ls-refs` request for the refs that start with one of these prefixes.
 pub fn encode_ls_refs(prefixes: &[&str]) -> Vec<u8> {
     command("ls-refs", prefixes.iter().map(|prefix| format!("ref-prefix {prefix}")))
 }
 
-/// The head of a push of one reference. The pack follows it. Options are for servers that advertise
-/// [`PUSH_OPTIONS`].
+/// The part of a single-ref push that precedes the pack. Pass options only if the server advertises [`PUSH_OPTIONS`].
 pub fn encode_push_head(change: &RefCommand, options: &[String]) -> Vec<u8> {
     let RefCommand { old, new, name } = change;
     let mut capabilities =
@@ -58,7 +57,7 @@ mod tests {
     const TWO: Id = Id::from_bytes([2; 20]);
 
     #[test]
-    fn what_is_asked_for_is_what_the_server_reads() {
+    fn server_parses_encoded_fetch_and_ls_refs() {
         let Ok(Some(V2Command::Fetch(fetch))) = parse_v2(&encode_fetch(&[ONE], &[TWO])[..]) else {
             panic!("no fetch")
         };
@@ -68,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn options_come_between_the_change_and_the_pack() {
+    fn options_come_between_the_commands_and_the_pack() {
         let change = RefCommand { old: ONE, new: TWO, name: "refs/heads/boot".into() };
         let options = ["force-invalid=it must".to_owned()];
         let body = [encode_push_head(&change, &options), b"PACK".to_vec()].concat();
@@ -77,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_is_what_the_server_reads() {
+    fn server_parses_encoded_push() {
         let change = RefCommand { old: ONE, new: TWO, name: "refs/heads/boot".into() };
         let body = [encode_push_head(&change, &[]), b"PACK".to_vec()].concat();
         let (request, pack) = PushRequest::parse(&body[..]).unwrap();

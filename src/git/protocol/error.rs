@@ -1,28 +1,28 @@
-//! Errors in data from the network.
+//! Protocol errors.
 
 use std::io;
 
-/// A request or an answer that git's protocol does not allow. The texts are for clients.
+/// A request or response that violates the git protocol. The messages are shown to clients.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The length of a packet line is not a number of four hexadecimal digits, or out of range.
-    #[error("malformed request: a packet line has a bad length")]
+    /// A pkt-line length is not four hexadecimal digits, or is out of range.
+    #[error("protocol error: bad pkt-line length")]
     BadLength,
-    /// The input ends within a packet line, or before the request is complete.
-    #[error("malformed request: it ends too early")]
+    /// The input ends in the middle of a pkt-line or a message.
+    #[error("protocol error: unexpected end of data")]
     Truncated,
-    /// A line that the protocol does not allow at this place, shortened and escaped.
-    #[error("malformed request: unexpected line \"{0}\"")]
+    /// A line that is not allowed at this point, truncated and escaped.
+    #[error("protocol error: unexpected line \"{0}\"")]
     UnexpectedLine(String),
     /// The request has more items than its limit allows.
-    #[error("too many {what} in one request: the limit is {limit}")]
+    #[error("too many {what} in one request (limit {limit})")]
     TooMany {
         /// The items, in the plural.
         what: &'static str,
         /// The limit.
         limit: usize,
     },
-    /// A filter that the server cannot apply, in git's words.
+    /// An invalid or unsupported filter. The message starts with git's own wording.
     #[error(
         "{0}; this server supports blob:none, blob:limit=SIZE, tree:DEPTH, object:type=TYPE, and combine:FILTER+FILTER"
     )]
@@ -30,11 +30,11 @@ pub enum Error {
     /// The server does not support this feature.
     #[error("{0} is not supported by this server")]
     Unsupported(String),
-    /// The server has refused to answer, with this reason.
+    /// The server sent an `ERR` line with this reason.
     #[error("{0}")]
     Refused(String),
     /// The input cannot be read.
-    #[error("the request could not be read")]
+    #[error("cannot read the git protocol stream")]
     Io(#[from] io::Error),
 }
 

@@ -1,4 +1,4 @@
-//! The content of a request for a pack, in any version of the protocol.
+//! A fetch request, independent of the protocol version.
 
 use super::limits::{MAX_DEEPEN_NOT, MAX_HAVES, MAX_REF_NAME, MAX_SHALLOWS, MAX_WANTS};
 use super::{Error, Filter, Id, Sideband};
@@ -6,9 +6,9 @@ use super::{Error, Filter, Id, Sideband};
 /// One request for a pack.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct FetchRequest {
-    /// The objects that the client wants, with everything that they reach.
+    /// The objects that the client wants, including everything reachable from them.
     pub wants: Vec<Id>,
-    /// The objects that the client has, with everything that they reach.
+    /// The objects that the client has, including everything reachable from them.
     pub haves: Vec<Id>,
     /// The client wants the pack now, without further negotiation.
     pub done: bool,
@@ -16,17 +16,17 @@ pub struct FetchRequest {
     pub wait_for_done: bool,
     /// Commits whose parents the client does not have.
     pub shallow: Vec<Id>,
-    /// Where the history of the client is to end.
+    /// The requested shallow boundary.
     pub deepen: Option<Deepen>,
-    /// Which objects are left out.
+    /// The partial clone filter.
     pub filter: Filter,
     /// The client also wants annotated tags of the commits that are sent.
     pub include_tag: bool,
     /// The client wants no progress messages.
     pub no_progress: bool,
-    /// The side-band format of the answer.
+    /// The side-band format of the response.
     pub sideband: Sideband,
-    /// Version 0: the format of acknowledgements.
+    /// Version 0: the format of acknowledgments.
     pub multi_ack: MultiAck,
     /// Version 0: the pack may follow `ready` without `done`.
     pub no_done: bool,
@@ -37,19 +37,18 @@ pub struct FetchRequest {
 pub enum Deepen {
     /// After this number of commits, counted from the wants.
     Depth(u32),
-    /// This number of commits below the end of the client's history.
+    /// This many commits beyond the client's current shallow boundary.
     Relative(u32),
-    /// By date, by excluded references, or both.
+    /// By date, by excluded refs, or both.
     Limits {
-        /// Only commits that are not older than this time, in seconds since 1970.
+        /// Excludes commits older than this Unix timestamp.
         since: Option<i64>,
-        /// No commits that these references reach.
+        /// Excludes commits that are reachable from these refs.
         not: Vec<String>,
     },
 }
 
-/// The depth that stands for the complete history, which `--unshallow` sends (`INFINITE_DEPTH` in
-/// git's shallow.h).
+/// The depth that `--unshallow` sends to request the full history (`INFINITE_DEPTH` in git's shallow.h).
 pub(super) const INFINITE_DEPTH: u32 = 0x7fff_ffff;
 
 impl Deepen {
@@ -67,7 +66,7 @@ pub enum MultiAck {
     Single,
     /// With `continue` after each common object.
     Continue,
-    /// With `common` after each common object, and `ready` when these are enough.
+    /// With `common` after each common object, and `ready` once the server can build a pack.
     Detailed,
 }
 
@@ -80,7 +79,7 @@ impl FetchRequest {
         push_id(&mut self.haves, hex, line, "haves", MAX_HAVES)
     }
 
-    /// Reads a line that limits what is sent: `shallow`, `filter` or `deepen`. Any other is an error.
+    /// Parses a `shallow`, `filter` or `deepen` line. Any other line is an error.
     pub(super) fn take_restriction(&mut self, line: &[u8]) -> Result<(), Error> {
         if let Some(hex) = line.strip_prefix(b"shallow ") {
             return push_id(&mut self.shallow, hex, line, "shallow commits", MAX_SHALLOWS);
@@ -107,7 +106,7 @@ impl FetchRequest {
         } else if let Some(name) = rest.strip_prefix("-not ").filter(|n| n.len() <= MAX_REF_NAME) {
             let not = self.limits().1;
             if not.len() == MAX_DEEPEN_NOT {
-                return Err(Error::TooMany { what: "excluded references", limit: MAX_DEEPEN_NOT });
+                return Err(Error::TooMany { what: "deepen-not refs", limit: MAX_DEEPEN_NOT });
             }
             not.push(name.to_owned());
         } else {
@@ -116,7 +115,7 @@ impl FetchRequest {
         Ok(())
     }
 
-    /// Makes the depth relative to the end of the client's history.
+    /// Makes the depth relative to the client's shallow boundary.
     pub(super) fn make_relative(&mut self) {
         self.deepen = Some(match self.deepen {
             Some(Deepen::Depth(depth) | Deepen::Relative(depth)) => Deepen::Relative(depth),
@@ -134,7 +133,7 @@ impl FetchRequest {
         }
     }
 
-    /// Ends the request: `deepen-relative` without a depth has no meaning.
+    /// Normalizes the request: `deepen-relative` without a depth has no effect.
     pub(super) fn finish(mut self) -> Self {
         if self.deepen == Some(Deepen::Relative(0)) {
             self.deepen = None;

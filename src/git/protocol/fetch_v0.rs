@@ -1,6 +1,5 @@
-//! The body of a `git-upload-pack` request over HTTP in versions 0 and 1: the wants, followed by
-//! one batch of haves. The server keeps no state between requests, so that the client repeats
-//! everything in each of them.
+//! Parses a protocol v0 or v1 `git-upload-pack` request: the wants, then one batch of haves. HTTP is stateless, so the
+//! client repeats its state in every request.
 
 use std::io::Read;
 
@@ -13,7 +12,7 @@ pub enum BatchEnd {
     Flush,
     /// The client wants the pack.
     Done,
-    /// The request ended after the wants, as the first one of a shallow fetch does.
+    /// The request ended after the wants, as the first request of a shallow fetch does.
     Silence,
 }
 
@@ -53,7 +52,7 @@ fn want_line(request: &mut FetchRequest, line: &[u8]) -> Result<(), Error> {
     }
 }
 
-/// Reads the capabilities of the client. Like git, the server ignores those that it did not offer.
+/// Like git, this ignores unknown capabilities.
 fn take_capabilities(request: &mut FetchRequest, capabilities: &[u8]) {
     for word in capabilities.split(|&byte| byte == b' ') {
         match word {
@@ -116,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn wants_capabilities_and_haves_are_read() {
+    fn parses_wants_capabilities_and_haves() {
         let want = format!("want {HEX} multi_ack_detailed no-done side-band-64k include-tag");
         let have = format!("have {HEX}");
         let (request, end) =
@@ -131,27 +130,27 @@ mod tests {
     }
 
     #[test]
-    fn a_shallow_clone_first_sends_its_wants_alone() {
+    fn first_shallow_request_has_only_wants() {
         let want = format!("want {HEX}");
         let (_, end) = parse(&body(&[&want, "deepen 1", "0000"])[..]).unwrap().unwrap();
         assert_eq!(end, BatchEnd::Silence);
     }
 
     #[test]
-    fn an_empty_request_asks_for_nothing() {
+    fn empty_request_wants_nothing() {
         assert!(parse(&b"0000"[..]).unwrap().is_none());
         assert!(parse(&b""[..]).unwrap().is_none());
     }
 
     #[test]
-    fn lines_that_do_not_belong_are_refused() {
+    fn unexpected_lines_are_rejected() {
         for lines in [&["want xyz", "0000"][..], &["hello", "0000"], &["deepen -1", "0000"]] {
             assert!(parse(&body(lines)[..]).is_err(), "{lines:?}");
         }
     }
 
     #[test]
-    fn more_wants_than_the_limit_are_refused() {
+    fn too_many_wants_are_rejected() {
         let want = format!("want {HEX}");
         let lines = vec![want.as_str(); super::super::limits::MAX_WANTS + 1];
         assert!(matches!(parse(&body(&lines)[..]), Err(Error::TooMany { what: "wants", .. })));
@@ -159,7 +158,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_lines_make_the_parser_panic(lines in prop::collection::vec("(want |have |deepen|deepen-not |shallow |filter |done|0000)[ 0-9a-f]{0,44}", 0..8)) {
+        fn arbitrary_lines_do_not_panic(lines in prop::collection::vec("(want |have |deepen|deepen-not |shallow |filter |done|0000)[ 0-9a-f]{0,44}", 0..8)) {
             let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
             let _ = parse(&body(&lines)[..]);
         }

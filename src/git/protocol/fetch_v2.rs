@@ -1,4 +1,4 @@
-//! The body of a request in version 2: one command with its capabilities and arguments.
+//! Parses a protocol v2 request: one command with its capabilities and arguments.
 
 use std::io::Read;
 
@@ -7,13 +7,13 @@ use super::{Error, FetchRequest, LsRefs, Pkt, PktReader, Sideband};
 /// A command of version 2.
 #[derive(Debug, PartialEq, Eq)]
 pub enum V2Command {
-    /// Asks for references.
+    /// Lists refs.
     LsRefs(LsRefs),
-    /// Asks for a pack.
+    /// Requests a pack.
     Fetch(FetchRequest),
 }
 
-/// Reads a request. Returns `None` if it is empty, as one that probes the connection.
+/// Parses a request. Returns `None` if it is empty, as a connection probe is.
 ///
 /// # Errors
 /// If the request is invalid, incomplete or exceeds a limit.
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fetch_is_read() {
+    fn parses_fetch() {
         let want = format!("want {HEX}");
         let lines = [
             "command=fetch",
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn other_commands_and_cut_requests_are_refused() {
+    fn unknown_commands_and_truncated_requests_are_rejected() {
         for lines in [
             &["command=object-info", "0000"][..],
             &["command=fetch"],
@@ -150,7 +150,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_input_makes_the_parser_panic(bytes: Vec<u8>) {
+        fn arbitrary_input_does_not_panic(bytes: Vec<u8>) {
             let mut input = body(&["command=fetch", "0001"]);
             input.extend(bytes);
             let _ = parse(&input[..]);

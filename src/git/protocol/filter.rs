@@ -1,29 +1,29 @@
-//! What a partial clone leaves out (`--filter` in git-rev-list(1)).
+//! Partial clone filters (`--filter` in git-rev-list(1)).
 
 use percent_encoding::percent_decode;
 
 use super::Error;
 use super::limits::MAX_FILTER;
 
-/// Which objects a client gets. Those that it names are sent in any case.
+/// Which objects to send. Explicit wants are always sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Filter {
-    /// Commits that are not named, but reached.
+    /// Whether to send commits.
     pub commits: bool,
-    /// The same for tags.
+    /// Whether to send tags.
     pub tags: bool,
-    /// Directories.
+    /// Whether to send trees.
     pub trees: bool,
-    /// Files.
+    /// Whether to send blobs.
     pub blobs: bool,
-    /// Files must have fewer bytes than this.
+    /// Blobs of this size or larger are omitted.
     pub size_limit: u64,
-    /// Directories and files must lie less deep than this. The root directory has the depth 0.
+    /// Trees and blobs at this depth or deeper are omitted. The root tree has depth 0.
     pub depth_limit: u64,
 }
 
 impl Filter {
-    /// Leaves nothing out.
+    /// Omits nothing.
     pub const ALL: Self = Self {
         commits: true,
         tags: true,
@@ -33,14 +33,14 @@ impl Filter {
         depth_limit: u64::MAX,
     };
 
-    /// Reads a filter specification, with git's words for what is wrong with it.
+    /// Parses a filter-spec. Errors use git's wording.
     pub(super) fn parse(spec: &[u8]) -> Result<Self, Error> {
         if spec.len() > MAX_FILTER {
             return Err(invalid(spec));
         }
         let mut filter = Self::ALL;
         let mut specs = vec![spec.to_vec()];
-        // A loop and not a recursion: combined filters may be nested.
+        // Iterate, because deeply nested filters could overflow the stack.
         while let Some(spec) = specs.pop() {
             match spec.strip_prefix(b"combine:") {
                 Some(parts) => {
@@ -53,7 +53,7 @@ impl Filter {
         Ok(filter)
     }
 
-    /// Leaves out what another filter does, too.
+    /// Intersects this filter with another.
     fn restrict(&mut self, spec: &[u8]) -> Result<(), Error> {
         let invalid = || invalid(spec);
         let text = std::str::from_utf8(spec).map_err(|_| invalid())?;
@@ -92,7 +92,7 @@ fn invalid(spec: &[u8]) -> Error {
     Error::Filter(format!("invalid filter-spec '{shown}'"))
 }
 
-/// A number as in git's configuration: with `k`, `m` or `g` for its units.
+/// Parses a number with an optional `k`, `m` or `g` suffix, as in git-config(1).
 fn number(text: &str) -> Option<u64> {
     let (digits, shift) = match text.as_bytes().last()?.to_ascii_lowercase() {
         b'k' => (&text[..text.len() - 1], 10),
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn combined_filters_leave_out_what_any_of_them_does() {
+    fn combined_filter_omits_what_any_part_omits() {
         let both = Filter { size_limit: 1024, depth_limit: 2, ..Filter::ALL };
         assert_eq!(parsed("combine:blob:limit=1k+tree:2"), both);
         assert_eq!(parsed("combine:combine%3Atree:2%2Btree:5+blob:limit=1024"), both);
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_filter_is_refused_in_gits_words() {
+    fn invalid_filters_are_rejected_with_gits_wording() {
         let deep = "combine:".repeat(MAX_FILTER);
         for (spec, expected) in [
             ("sparse:oid=boot", "filter 'sparse:oid' not supported; "),

@@ -1,16 +1,15 @@
-//! Object ids.
+//! Object IDs.
 
 use std::fmt;
 
 use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 
-/// A SHA-1 object id, written as 40 lower-case hexadecimal digits.
+/// A SHA-1 object ID, displayed as 40 lowercase hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Id([u8; 20]);
 
 impl Id {
-    /// The id that stands for "no object": the old value of a new reference, and the new value of a
-    /// deleted one.
+    /// The null ID: the old value of a created ref, and the new value of a deleted one.
     pub const ZERO: Self = Self([0; 20]);
     /// The number of hexadecimal digits of an id.
     pub const HEX_LEN: usize = 40;
@@ -63,8 +62,9 @@ impl serde::Serialize for Id {
 impl<'de> serde::Deserialize<'de> for Id {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let hex = String::deserialize(deserializer)?;
-        Self::from_hex(hex.as_bytes())
-            .ok_or_else(|| serde::de::Error::custom("an object id has 40 hexadecimal digits"))
+        Self::from_hex(hex.as_bytes()).ok_or_else(|| {
+            serde::de::Error::custom("invalid object ID: expected 40 hexadecimal digits")
+        })
     }
 }
 
@@ -89,13 +89,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_reads_back_as_it_was_written() {
+    fn hex_round_trips() {
         let hex = "0123456789abcdef0123456789abcdef01234567";
         assert_eq!(Id::from_hex(hex.as_bytes()).unwrap().to_string(), hex);
     }
 
     #[test]
-    fn too_short_too_long_and_other_letters_are_no_id() {
+    fn wrong_length_and_non_hex_digits_are_rejected() {
         for hex in ["", "0123", "+123456789abcdef0123456789abcdef01234567", &"0".repeat(41)] {
             assert!(Id::from_hex(hex.as_bytes()).is_none(), "{hex}");
         }

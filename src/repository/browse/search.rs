@@ -1,4 +1,4 @@
-//! Looks for a text in the names and lines of the files of a revision.
+//! Searches the file names and contents of a revision.
 
 use std::time::Instant;
 
@@ -9,23 +9,22 @@ use super::files::object_at;
 use super::history::TIME_LIMIT;
 use crate::{Error, Subcluster};
 
-/// Maximum number of hits.
 const MAX_HITS: usize = 200;
-/// Maximum number of characters of a line that are shown.
+/// Maximum length of a displayed line, in characters.
 const MAX_LINE: usize = 300;
 
-/// Where the text stands.
+/// A search match.
 pub struct SearchHit {
     /// The file.
     pub path: String,
-    /// The number of the line and its beginning; none if the text is in the name of the file.
+    /// The line number and the truncated line, or `None` for a match in the file name.
     pub line: Option<(usize, String)>,
 }
 
-/// The first hits below a directory, in upper or lower case, and whether these are all. Blocks.
+/// Searches a directory recursively, ignoring case. Returns the first matches and whether they are complete. Blocks.
 ///
 /// # Errors
-/// [`Error::NotFound`] if there is no such revision.
+/// [`Error::NotFound`] if the revision does not exist.
 pub fn search(
     subcluster: &Subcluster,
     revision: u64,
@@ -52,7 +51,7 @@ pub fn search(
     })
 }
 
-/// The paths and objects in a directory, the first last.
+/// The paths and objects in a directory, in reverse order.
 fn entries(repository: &Repository, path: &str, id: Oid) -> Result<Vec<(String, Oid)>, Error> {
     let (tree, slash) = (repository.find_tree(id)?, if path.is_empty() { "" } else { "/" });
     let entries = tree.iter().rev().filter(|entry| entry.kind() != Some(ObjectType::Commit));
