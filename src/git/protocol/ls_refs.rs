@@ -1,9 +1,9 @@
-//! The command `ls-refs` of version 2.
+//! The protocol v2 `ls-refs` command.
 
 use super::limits::MAX_REF_PREFIXES;
 use super::{Advertised, Error, pkt};
 
-/// The references that a client wants to see.
+/// The arguments of an `ls-refs` request.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct LsRefs {
     peel: bool,
@@ -33,8 +33,7 @@ impl LsRefs {
         Ok(())
     }
 
-    /// The answer: HEAD, which points to the branch `head`, and then the other references that
-    /// match.
+    /// Encodes the response: `HEAD`, which points to the branch `head`, followed by the matching refs.
     pub fn answer<'a>(
         &self,
         head: &str,
@@ -80,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn prefixes_choose_and_symrefs_are_told() {
+    fn filters_by_prefix_and_reports_symrefs() {
         let commit = Id::from_bytes([1; 20]);
         let refs = ["refs/heads/boot", "refs/heads/running"].map(|name| Advertised {
             name,
@@ -96,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_repository_says_where_head_will_be() {
+    fn empty_repository_reports_unborn_head() {
         let answer = ls_refs(&["symrefs", "unborn"]).answer("refs/heads/boot", [].into_iter());
         assert_eq!(answer, b"002eunborn HEAD symref-target:refs/heads/boot\n0000");
     }

@@ -1,8 +1,8 @@
-//! How servers tell nodes who the members of the cluster are.
+//! The headers with which servers announce the cluster's members to nodes.
 //!
-//! A client sends the tag of the list that it knows. If the server has another list, it adds that to its
-//! response. The list is `KEY HOST:PORT, …`, with an entry for each member. The address is missing while the
-//! cluster does not know it. A standalone server has an empty list.
+//! A client sends the tag of its cached list. If the server's list differs, the response includes it. The format is
+//! `KEY HOST:PORT, …`, with one entry per member. An address that is not yet known is omitted. A standalone server has
+//! an empty list.
 
 use sha2::{Digest, Sha256};
 

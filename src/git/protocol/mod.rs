@@ -1,11 +1,9 @@
-//! git's wire format, without sockets, repositories or threads: requests are decoded into values,
-//! and answers are encoded into bytes. All input is treated as hostile.
+//! git's wire protocol, without sockets, repositories or threads. All input is treated as hostile.
 //!
-//! Beside the server's half stands the client's, for eccfg and for other members: `client_request`
-//! encodes requests, and `server_response` decodes answers.
+//! Most modules implement the server side. `client_request` and `server_response` implement the client side, for eccfg
+//! and other members.
 //!
-//! The formats are those of git's `gitprotocol-common(5)`, `gitprotocol-pack(5)`,
-//! `gitprotocol-v2(5)` and `gitprotocol-http(5)`.
+//! See `gitprotocol-common(5)`, `gitprotocol-pack(5)`, `gitprotocol-v2(5)` and `gitprotocol-http(5)`.
 
 mod advertisement;
 mod client_request;

@@ -1,20 +1,20 @@
-//! The negotiation of a fetch: the answer to the client's haves before the pack.
+//! Fetch negotiation: the response to the client's haves, which precedes the pack.
 
 use super::{BatchEnd, FetchRequest, Id, MultiAck, pkt};
 
-/// Looks up the objects of a client in a repository.
+/// Looks up a client's haves in a repository.
 pub trait ObjectLookup {
     /// Whether the repository has this object.
     fn has(&mut self, id: Id) -> bool;
-    /// Whether every want can be reached from one of these common objects. A pack that is built now
-    /// is then not much larger than necessary (`ok_to_give_up` in git's upload-pack.c).
+    /// Whether every want has one of these common objects as an ancestor, so that further negotiation would not shrink
+    /// the pack much (`ok_to_give_up` in git's upload-pack.c).
     fn is_enough(&mut self, common: &[Id]) -> bool;
 }
 
 /// The result of one round.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Negotiated {
-    /// The packet lines of the answer.
+    /// The pkt-lines of the response.
     pub lines: Vec<u8>,
     /// The objects that both sides have.
     pub common: Vec<Id>,
@@ -22,19 +22,18 @@ pub struct Negotiated {
     pub pack_follows: bool,
 }
 
-/// Changes of the commits at which the client's history ends.
+/// Changes to the client's shallow boundary.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct ShallowUpdate {
-    /// Commits at which the history ends from now on.
+    /// Commits that become shallow.
     pub shallow: Vec<Id>,
-    /// Commits whose parents are sent now.
+    /// Commits that are no longer shallow, because their parents are being sent.
     pub unshallow: Vec<Id>,
 }
 
 impl ShallowUpdate {
-    /// Writes the lines without a newline. They are the only lines that git writes in this way
-    /// (`send_shallow` in its upload-pack.c), and libgit2 as a client refuses a newline here
-    /// (`shallow_pkt` in its smart_pkt.c).
+    /// These lines have no trailing newline. git omits it here (`send_shallow` in upload-pack.c), and a libgit2 client
+    /// rejects it (`shallow_pkt` in smart_pkt.c).
     fn write(&self, out: &mut Vec<u8>) {
         for id in &self.shallow {
             pkt::data(out, format!("shallow {id}").as_bytes());
@@ -45,9 +44,8 @@ impl ShallowUpdate {
     }
 }
 
-/// The answer in versions 0 and 1: the shallow lines if the history is shallow, and then the lines
-/// of `get_common_commits` in git's upload-pack.c. There must be at most one NAK: clients fail at a
-/// second one.
+/// One round of protocol v0 or v1: any shallow lines, then the lines of `get_common_commits` in git's upload-pack.c.
+/// Clients fail on a second NAK, so there is at most one.
 pub fn answer_v0(
     request: &FetchRequest,
     end: BatchEnd,
@@ -64,11 +62,11 @@ pub fn answer_v0(
     }
     let mut batch = Batch { lines, common: Vec::new(), missed: false, ready: false };
     for &have in &request.haves {
-        batch.take(have, request.multi_ack, known);
+        batch.add_have(have, request.multi_ack, known);
     }
     let pack_follows = match end {
         BatchEnd::Done => batch.finish(request.multi_ack),
-        _ => batch.pause(request, known),
+        _ => batch.flush(request, known),
     };
     Negotiated { lines: batch.lines, common: batch.common, pack_follows }
 }
@@ -81,7 +79,7 @@ struct Batch {
 }
 
 impl Batch {
-    fn take(&mut self, have: Id, multi_ack: MultiAck, known: &mut impl ObjectLookup) {
+    fn add_have(&mut self, have: Id, multi_ack: MultiAck, known: &mut impl ObjectLookup) {
         if known.has(have) {
             self.common.push(have);
             match multi_ack {
@@ -95,8 +93,7 @@ impl Batch {
         self.missed = true;
         if multi_ack != MultiAck::Single && (self.ready || known.is_enough(&self.common)) {
             self.ready = true;
-            // A `ready` for an object that the server does not have makes the client stop offering
-            // its ancestors.
+            // Acknowledging an object that the server lacks stops the client from offering its ancestors.
             let state = if multi_ack == MultiAck::Detailed { " ready" } else { " continue" };
             self.ack(have, state);
         }
@@ -106,8 +103,8 @@ impl Batch {
         pkt::line(&mut self.lines, format_args!("ACK {id}{state}"));
     }
 
-    /// Answers a flush. Returns whether the pack follows immediately.
-    fn pause(&mut self, request: &FetchRequest, known: &mut impl ObjectLookup) -> bool {
+    /// Responds to a flush-pkt. Returns whether the pack follows immediately.
+    fn flush(&mut self, request: &FetchRequest, known: &mut impl ObjectLookup) -> bool {
         let last = self.common.last().copied();
         if let (MultiAck::Detailed, false, Some(last)) = (request.multi_ack, self.missed, last)
             && known.is_enough(&self.common)
@@ -137,8 +134,7 @@ impl Batch {
     }
 }
 
-/// The answer in version 2: the sections before the pack, and the title `packfile` if the pack
-/// follows.
+/// One round of protocol v2: the sections before the pack, and the `packfile` header if the pack follows.
 pub fn answer_v2(
     request: &FetchRequest,
     shallow: Option<&ShallowUpdate>,
@@ -217,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clone_gets_one_nak_and_its_pack() {
+    fn clone_gets_one_nak_and_a_pack() {
         let round =
             answer_v0(&request(&[], MultiAck::Detailed), BatchEnd::Done, None, &mut Having(vec![]));
         assert_eq!(words(&round.lines), ["NAK"]);
@@ -225,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_in_common_yet_gets_one_nak_and_no_pack() {
+    fn no_common_objects_yields_one_nak_and_no_pack() {
         let round = answer_v0(
             &request(&[1, 2], MultiAck::Detailed),
             BatchEnd::Flush,
@@ -237,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn common_objects_are_acknowledged_and_the_last_one_again_at_done() {
+    fn last_common_object_is_acknowledged_again_on_done() {
         let round = answer_v0(
             &request(&[1, 2], MultiAck::Detailed),
             BatchEnd::Done,
@@ -252,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn with_no_done_the_pack_follows_ready() {
+    fn pack_follows_ready_with_no_done() {
         let mut asked = request(&[1], MultiAck::Detailed);
         asked.no_done = true;
         let round = answer_v0(&asked, BatchEnd::Flush, None, &mut Having(vec![id(1)]));
@@ -268,17 +264,17 @@ mod tests {
     }
 
     #[test]
-    fn the_first_request_of_a_shallow_clone_hears_of_the_cut_alone() {
+    fn first_shallow_request_gets_only_the_boundary() {
         let update = ShallowUpdate { shallow: vec![id(3)], unshallow: vec![] };
         let asked = request(&[], MultiAck::Detailed);
         let round = answer_v0(&asked, BatchEnd::Silence, Some(&update), &mut Having(vec![]));
         assert_eq!(words(&round.lines), [format!("shallow {}", id(3)), "Flush".into()]);
-        assert!(round.lines.starts_with(b"0034"), "there is a newline, which libgit2 refuses");
+        assert!(round.lines.starts_with(b"0034"), "libgit2 rejects a trailing newline");
         assert!(!round.pack_follows);
     }
 
     #[test]
-    fn version_2_tells_ready_and_goes_on_to_the_pack() {
+    fn v2_sends_the_pack_after_ready() {
         let round = answer_v2(&request(&[1], MultiAck::Single), None, &mut Having(vec![id(1)]));
         let expected =
             ["acknowledgments", &format!("ACK {}", id(1)), "ready", "Delimiter", "packfile"];
@@ -287,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn version_2_says_nak_when_nothing_is_common() {
+    fn v2_sends_nak_without_common_objects() {
         let round = answer_v2(&request(&[1], MultiAck::Single), None, &mut Having(vec![]));
         assert_eq!(words(&round.lines), ["acknowledgments", "NAK", "Flush"]);
         assert!(!round.pack_follows);

@@ -1,5 +1,4 @@
-//! Packet lines: four hexadecimal digits with the length, followed by the content
-//! (`gitprotocol-common(5)`).
+//! pkt-lines: a length in four hexadecimal digits, followed by the payload (`gitprotocol-common(5)`).
 
 use std::fmt::Display;
 use std::io::{ErrorKind, Read, Write};
@@ -7,23 +6,23 @@ use std::io::{ErrorKind, Read, Write};
 use super::Error;
 use super::limits::MAX_PKT;
 
-/// Maximum length of the content of a packet line, in bytes.
+/// Maximum length of a pkt-line's payload, in bytes.
 pub const MAX_DATA: usize = MAX_PKT - 4;
 
-/// One packet line.
+/// One pkt-line.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Pkt<'a> {
-    /// Content. [`PktReader::read`] removes the newline at its end.
+    /// A payload. [`PktReader::read`] strips its trailing newline.
     Data(&'a [u8]),
     /// `0000`, the end of a message.
     Flush,
     /// `0001`, the end of a section.
     Delimiter,
-    /// `0002`, the end of an answer on a connection that stays open.
+    /// `0002`, the end of a response on a stateless connection.
     ResponseEnd,
 }
 
-/// Reads packet lines. Reads no byte of the input after the last line.
+/// Reads pkt-lines, and never reads ahead.
 pub struct PktReader<R> {
     input: R,
     line: Vec<u8>,
@@ -35,7 +34,7 @@ impl<R: Read> PktReader<R> {
         Self { input, line: Vec::new() }
     }
 
-    /// Reads the next packet line. Returns `None` if the input ends before it.
+    /// Reads the next pkt-line. Returns `None` at the end of the input.
     ///
     /// # Errors
     /// If the line is invalid or incomplete, or the input cannot be read.
@@ -65,7 +64,7 @@ impl<R: Read> PktReader<R> {
         }
     }
 
-    /// The input after the last packet line, such as a pack.
+    /// The remaining input, such as a pack.
     pub fn into_inner(self) -> R {
         self.input
     }
@@ -98,7 +97,7 @@ fn truncated(error: std::io::Error) -> Error {
     }
 }
 
-/// Appends a packet line with this content of at most [`MAX_DATA`] bytes.
+/// Appends a pkt-line with a payload of at most [`MAX_DATA`] bytes.
 pub fn data(out: &mut Vec<u8>, content: &[u8]) {
     debug_assert!(content.len() <= MAX_DATA);
     // Writing to a Vec cannot fail.
@@ -106,7 +105,7 @@ pub fn data(out: &mut Vec<u8>, content: &[u8]) {
     out.extend_from_slice(content);
 }
 
-/// Appends a packet line with this text and a newline.
+/// Appends a pkt-line with this text and a newline.
 pub fn line(out: &mut Vec<u8>, text: impl Display) {
     data(out, format!("{text}\n").as_bytes());
 }
@@ -128,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_read_back_as_written() {
+    fn lines_round_trip() {
         let mut bytes = Vec::new();
         line(&mut bytes, "want x");
         data(&mut bytes, b"");
@@ -143,14 +142,14 @@ mod tests {
     }
 
     #[test]
-    fn what_follows_the_lines_is_left_alone() {
+    fn reader_does_not_read_ahead() {
         let mut reader = PktReader::new(&b"0000PACKdata"[..]);
         assert_eq!(reader.read().unwrap(), Some(Pkt::Flush));
         assert_eq!(reader.into_inner(), b"PACKdata");
     }
 
     #[test]
-    fn bad_lengths_are_refused() {
+    fn bad_lengths_are_rejected() {
         for bad in ["0003", "+004", "zzzz", "fff1", "ffff", "-001", "00 4"] {
             let result = PktReader::new(bad.as_bytes()).read().map(|_| ());
             assert!(matches!(result, Err(Error::BadLength)), "{bad}");
@@ -158,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn an_end_within_a_line_is_an_error() {
+    fn truncated_line_is_an_error() {
         for cut in ["00", "000", "0008abc"] {
             let result = PktReader::new(cut.as_bytes()).read().map(|_| ());
             assert!(matches!(result, Err(Error::Truncated)), "{cut}");
@@ -167,7 +166,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_input_makes_the_reader_panic_or_run_for_ever(bytes: Vec<u8>) {
+        fn arbitrary_input_does_not_panic_or_hang(bytes: Vec<u8>) {
             let mut reader = PktReader::new(&bytes[..]);
             let mut lines = 0;
             while let Ok(Some(_)) = reader.read() {

@@ -1,5 +1,4 @@
-//! The head of a `git-receive-pack` request: the references that are to change. The pack follows
-//! it.
+//! Parses the part of a `git-receive-pack` request that precedes the pack: the commands and the push options.
 
 use std::io::Read;
 
@@ -8,56 +7,56 @@ use super::limits::{
 };
 use super::{Error, Id, Pkt, PktReader, Sideband};
 
-/// The HTTP header with which a client allows the server to put its commit on top of newer ones. As a header it
-/// needs no question before.
+/// The HTTP header that allows the server to rebase the pushed commit. Unlike a push option, it needs no prior request
+/// for the server's capabilities.
 pub const REBASE_HEADER: &str = "x-config-rebase";
-/// The option with which an administrator has an invalid configuration go live. Its value is the reason.
+/// The push option that deploys a configuration despite validation errors. Its value is the reason.
 pub const FORCE_INVALID: &str = "force-invalid";
-/// The option of a push that has all nodes run the new revision at once.
+/// The push option that deploys the revision to all nodes immediately.
 pub const NOW: &str = "now";
-/// The push option that names the waves in which this revision goes out, separated by commas.
+/// The push option that lists the waves of this revision's rollout, separated by commas.
 pub const WAVES: &str = "waves";
-/// The push option that says for how many seconds each wave of this revision is watched.
+/// The push option that sets the bake time of each wave, in seconds.
 pub const BAKE: &str = "bake";
 
-/// A request for a push.
+/// A push request, without its pack.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PushRequest {
-    /// The references to change.
+    /// The ref updates.
     pub commands: Vec<RefCommand>,
     /// The report that the client wants.
     pub reporting: Reporting,
-    /// The side-band format of the answer.
+    /// The side-band format of the response.
     pub sideband: Sideband,
     /// Either all commands are applied, or none.
     pub atomic: bool,
-    /// What the person has given with `git push -o`.
+    /// The values of `git push -o`.
     pub options: Vec<String>,
-    /// The client sends options after the commands, perhaps none.
+    /// Whether a possibly empty list of options follows the commands.
     pub(super) brings_options: bool,
-    /// There were more commands than [`MAX_COMMANDS`]. The first ones are there, for a report.
+    /// Whether there were more than [`MAX_COMMANDS`] commands. The first ones are retained for the status report.
     pub has_too_many: bool,
 }
 
-/// One reference to change.
+/// One ref update.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RefCommand {
-    /// The value that the client last saw; zero to create the reference.
+    /// The value that the client last saw, or zero to create the ref.
     pub old: Id,
-    /// The new value; zero to delete the reference.
+    /// The new value, or zero to delete the ref.
     pub new: Id,
     /// The full name.
     pub name: String,
 }
 
-/// The format of the report on a push.
+/// The format of the status report.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Reporting {
     /// The client wants no report.
     #[default]
     Silent,
-    /// `report-status` or `report-status-v2`. The answer is the same, because this server never
-    /// changes a reference in another way than requested.
+    /// `report-status` or `report-status-v2`. They are equivalent here, because the server never reports a different
+    /// update than the one requested.
     Status,
 }
 
@@ -74,8 +73,7 @@ impl PushRequest {
         loop {
             match lines.read()? {
                 Some(Pkt::Data(line)) if line.starts_with(b"shallow ") => {
-                    // The client has a shallow history. The server checks that no object is missing
-                    // in any case.
+                    // These can be ignored, because connectivity is always checked.
                     shallows += 1;
                     if shallows > MAX_SHALLOWS {
                         return Err(Error::TooMany {
@@ -97,14 +95,14 @@ impl PushRequest {
         Ok((request, lines.into_inner()))
     }
 
-    /// Refuses a request with more commands than its limit allows.
+    /// Rejects a request with too many commands.
     ///
     /// # Errors
     /// [`Error::TooMany`].
     pub fn check_count(&self) -> Result<(), Error> {
         let (what, limit) = match self.atomic {
-            true => ("references that change all or none", MAX_ATOMIC_COMMANDS),
-            false => ("references", MAX_COMMANDS),
+            true => ("refs with --atomic", MAX_ATOMIC_COMMANDS),
+            false => ("refs", MAX_COMMANDS),
         };
         match self.has_too_many || self.commands.len() > limit {
             true => Err(Error::TooMany { what, limit }),
@@ -112,7 +110,7 @@ impl PushRequest {
         }
     }
 
-    /// Whether a pack follows. git sends none if all commands delete references.
+    /// Whether a pack follows. git sends none if every command is a deletion.
     pub fn brings_pack(&self) -> bool {
         self.commands.iter().any(|command| !command.new.is_zero())
     }
@@ -145,7 +143,7 @@ impl PushRequest {
     }
 }
 
-/// Reads the section behind the commands, up to its own flush.
+/// Reads the options that follow the commands, up to their flush-pkt.
 fn read_options(lines: &mut PktReader<impl Read>) -> Result<Vec<String>, Error> {
     let mut options = Vec::new();
     loop {
@@ -166,7 +164,7 @@ impl RefCommand {
         let (old, rest) = line.split_at_checked(Id::HEX_LEN)?;
         let (new, name) = rest.strip_prefix(b" ")?.split_at_checked(Id::HEX_LEN)?;
         let name = std::str::from_utf8(name.strip_prefix(b" ")?).ok()?;
-        // The name is written to the log, where a newline could begin a forged line.
+        // The name is logged, so a newline could forge a log entry.
         if name.len() > MAX_REF_NAME || name.chars().any(char::is_control) {
             return None;
         }
@@ -182,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn commands_capabilities_and_the_start_of_the_pack_are_found() {
+    fn parses_commands_and_capabilities_up_to_the_pack() {
         let (old, new) = (Id::ZERO, Id::from_bytes([1; 20]));
         let mut body = Vec::new();
         let first = format!("{old} {new} refs/heads/boot\0 report-status-v2 side-band-64k atomic");
@@ -199,7 +197,7 @@ mod tests {
         assert!(request.atomic && request.brings_pack());
     }
 
-    /// The head of a push with these options, by a client that has said so or not.
+    /// A push request with this capability and these options.
     fn with_options(capability: &str, options: &[&str]) -> Vec<u8> {
         let mut body = Vec::new();
         let new = Id::from_bytes([1; 20]);
@@ -212,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn options_follow_the_commands_if_the_client_says_so() {
+    fn options_are_parsed_only_with_the_capability() {
         let body = with_options("push-options", &["force-invalid=a b", "other"]);
         let (request, rest) = PushRequest::parse(&body[..]).unwrap();
         assert_eq!(
@@ -228,23 +226,23 @@ mod tests {
     }
 
     #[test]
-    fn options_are_bounded_and_have_an_end() {
+    fn options_must_be_limited_and_terminated() {
         let body = with_options("push-options", &["x"; MAX_PUSH_OPTIONS + 1]);
         let error = PushRequest::parse(&body[..]).unwrap_err().to_string();
-        assert_eq!(error, "too many push options in one request: the limit is 16");
-        let whole = with_options("push-options", &["x"]);
-        let options_end = whole.len() - b"0000PACK".len();
-        assert!(matches!(PushRequest::parse(&whole[..options_end]), Err(Error::Truncated)));
+        assert_eq!(error, "too many push options in one request (limit 16)");
+        let complete = with_options("push-options", &["x"]);
+        let options_end = complete.len() - b"0000PACK".len();
+        assert!(matches!(PushRequest::parse(&complete[..options_end]), Err(Error::Truncated)));
     }
 
     #[test]
-    fn a_probe_changes_nothing() {
+    fn probe_has_no_commands() {
         let (request, _) = PushRequest::parse(&b"0000"[..]).unwrap();
         assert!(request.commands.is_empty());
     }
 
     #[test]
-    fn certificates_and_names_that_are_not_utf8_are_refused() {
+    fn push_certificates_and_non_utf8_names_are_rejected() {
         for line in [&b"push-cert\0x"[..], &[b'a'; 20], &[0xff; 90]] {
             let mut body = Vec::new();
             pkt::data(&mut body, line);
@@ -255,12 +253,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_input_makes_the_parser_panic(bytes: Vec<u8>) {
+        fn arbitrary_input_does_not_panic(bytes: Vec<u8>) {
             let _ = PushRequest::parse(&bytes[..]);
         }
 
         #[test]
-        fn whatever_options_come_the_pack_is_left(options: Vec<String>) {
+        fn arbitrary_options_leave_the_pack_unread(options: Vec<String>) {
             let options: Vec<&str> = options.iter().map(String::as_str).take(MAX_PUSH_OPTIONS).collect();
             let body = with_options("push-options", &options);
             let (request, rest) = PushRequest::parse(&body[..]).unwrap();
@@ -268,7 +266,7 @@ mod tests {
         }
 
         #[test]
-        fn no_command_line_makes_the_parser_panic(line in "[0-9a-f]{38,42} [0-9a-f]{38,42} ?[a-z/\\x00]{0,20}") {
+        fn arbitrary_commands_do_not_panic(line in "[0-9a-f]{38,42} [0-9a-f]{38,42} ?[a-z/\\x00]{0,20}") {
             let mut body = Vec::new();
             pkt::line(&mut body, line);
             pkt::flush(&mut body);

@@ -1,18 +1,17 @@
-//! The report on a push (`report-status` in `gitprotocol-pack(5)`).
+//! The status report of a push (`report-status` in `gitprotocol-pack(5)`).
 
 use super::{Band, PushRequest, Reporting, pkt};
 
-/// The result for one reference.
+/// The result for one ref.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RefResult {
     /// The full name.
     pub name: String,
-    /// The reason, if the reference was not changed.
+    /// The reason, if the update was rejected. It must be a single line.
     pub refused: Option<String>,
 }
 
-/// The body of the answer to a push. `unpack` is the result for the pack as a whole. git shows
-/// `message` to the user after `remote:`.
+/// Encodes the response to a push. `unpack` is the result for the pack. git prints `message` with the prefix `remote:`.
 pub fn report(
     request: &PushRequest,
     unpack: Result<(), &str>,
@@ -20,13 +19,13 @@ pub fn report(
     message: &str,
 ) -> Vec<u8> {
     let mut out = Vec::new();
-    // eccfg takes what one packet brings for one line.
+    // eccfg treats each packet as one line.
     for line in message.split_inclusive('\n') {
         request.sideband.write(&mut out, Band::Progress, line.as_bytes());
     }
     if request.reporting == Reporting::Status {
         let status = status_lines(unpack, results);
-        // Within a side-band, the report is a stream of its own and ends with its own flush.
+        // Inside a side-band, the report is a nested stream with its own flush-pkt.
         request.sideband.write(&mut out, Band::Data, &status);
     }
     request.sideband.finish(&mut out);
@@ -62,7 +61,7 @@ mod tests {
         "000eunpack ok\n0014ok refs/heads/a\n0020ng refs/heads/b fetch first\n0000";
 
     #[test]
-    fn the_report_goes_into_sideband_1_exactly_when_the_client_asked_for_it() {
+    fn report_uses_sideband_1_only_if_requested() {
         let mut request = PushRequest { reporting: Reporting::Status, ..Default::default() };
         let bare = report(&request, Ok(()), &results(), "");
         assert_eq!(String::from_utf8(bare).unwrap(), STATUS);
@@ -73,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_asked_for_no_report_gets_none() {
+    fn no_report_is_sent_unless_requested() {
         assert!(report(&PushRequest::default(), Ok(()), &results(), "").is_empty());
     }
 }

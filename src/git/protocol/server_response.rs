@@ -1,30 +1,29 @@
-//! Decodes answers of a server: references, packs and reports. The server may be another program,
-//! and the answer may be incomplete.
+//! Decodes server responses: refs, packs and status reports. The server may be another implementation, and the response
+//! may be truncated.
 
 use std::io::Read;
 
 use super::{Band, Error, Id, Pkt, PktReader, RefResult};
 
-/// Reads the packets of an answer, each with its band.
+/// Demultiplexes the side-band packets of a response.
 pub struct SidebandReader<R> {
     lines: PktReader<R>,
 }
 
-/// The report on a push.
+/// The status report of a push.
 #[derive(Debug, PartialEq, Eq)]
 pub struct PushReport {
-    /// The result for the pack as a whole.
+    /// The result for the pack.
     pub unpack: Result<(), String>,
-    /// The result for each reference.
+    /// The result for each ref.
     pub results: Vec<RefResult>,
 }
 
 impl<R: Read> SidebandReader<R> {
-    /// Reads the answer to a fetch up to the beginning of the pack.
+    /// Reads a fetch response up to the start of the pack.
     ///
     /// # Errors
-    /// [`Error::Refused`] with the server's reason if it sends no pack; others if the answer is
-    /// invalid.
+    /// [`Error::Refused`] if the server sent an `ERR` line, or another error if the response is invalid.
     pub fn of_pack(input: R) -> Result<Self, Error> {
         let mut lines = PktReader::new(input);
         loop {
@@ -39,15 +38,15 @@ impl<R: Read> SidebandReader<R> {
         }
     }
 
-    /// Reads an answer that consists only of side-band packets.
+    /// Reads a response that consists only of side-band packets.
     pub fn new(input: R) -> Self {
         Self { lines: PktReader::new(input) }
     }
 
-    /// Reads the next packet. Returns `None` at the end of the answer.
+    /// Reads the next packet. Returns `None` at the end of the response.
     ///
     /// # Errors
-    /// If the answer is invalid or incomplete.
+    /// If the response is invalid or truncated.
     pub fn packet(&mut self) -> Result<Option<(Band, &[u8])>, Error> {
         match self.lines.read_raw()? {
             Some(Pkt::Flush) => Ok(None),
@@ -102,12 +101,10 @@ impl PushReport {
     }
 }
 
-/// Decodes the answer to an `ls-refs`: the full names of the references, and the objects that they
-/// point to.
+/// Decodes an `ls-refs` response into full ref names and their targets.
 ///
 /// # Errors
-/// [`Error::Refused`] with the server's reason if it sends no references; others if the answer is
-/// invalid.
+/// [`Error::Refused`] if the server sent an `ERR` line, or another error if the response is invalid.
 pub fn read_refs(input: impl Read) -> Result<Vec<(String, Id)>, Error> {
     let mut lines = PktReader::new(input);
     let mut refs = Vec::new();
@@ -156,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pack_comes_whole_with_the_newlines_that_are_its_own() {
+    fn pack_data_keeps_trailing_newlines() {
         let mut body = Vec::new();
         for line in ["acknowledgments", "ready"] {
             pkt::line(&mut body, line);
@@ -176,32 +173,32 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_is_told() {
+    fn err_line_is_returned_as_an_error() {
         let mut body = Vec::new();
         pkt::line(&mut body, "ERR not our ref");
         for refused in
             [SidebandReader::of_pack(&body[..]).map(|_| ()), read_refs(&body[..]).map(|_| ())]
         {
-            let Err(Error::Refused(why)) = refused else { panic!("no reason") };
-            assert_eq!(why, "not our ref");
+            let Err(Error::Refused(reason)) = refused else { panic!("no reason") };
+            assert_eq!(reason, "not our ref");
         }
     }
 
     #[test]
-    fn what_the_server_reports_is_read() {
+    fn status_report_round_trips() {
         let request = PushRequest { reporting: Reporting::Status, ..Default::default() };
         let refused = Some("fetch first".to_owned());
         let results = [RefResult { name: "refs/heads/boot".into(), refused }];
         let body = report(&request, Ok(()), &results, "");
         let read = PushReport::parse(&body).unwrap();
         assert_eq!(read, PushReport { unpack: Ok(()), results: results.to_vec() });
-        let body = report(&request, Err("no room"), &[], "");
-        assert_eq!(PushReport::parse(&body).unwrap().unpack, Err("no room".to_owned()));
+        let body = report(&request, Err("disk full"), &[], "");
+        assert_eq!(PushReport::parse(&body).unwrap().unpack, Err("disk full".to_owned()));
         assert!(matches!(PushReport::parse(&body[..body.len() - 4]), Err(Error::Truncated)));
     }
 
     #[test]
-    fn the_references_that_the_server_names_are_read() {
+    fn ls_refs_response_round_trips() {
         let refs = [Advertised { name: "refs/heads/boot", target: ONE, peeled: None }];
         let body = LsRefs::default().answer("refs/heads/boot", refs.into_iter());
         let expected = [("HEAD".to_owned(), ONE), ("refs/heads/boot".to_owned(), ONE)];
@@ -211,7 +208,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_answer_makes_a_reader_panic(bytes: Vec<u8>, line in "[0-9a-f]{39,41} ?[a-z/ ]{0,20}") {
+        fn arbitrary_responses_do_not_panic(bytes: Vec<u8>, line in "[0-9a-f]{39,41} ?[a-z/ ]{0,20}") {
             let mut framed = Vec::new();
             pkt::line(&mut framed, line);
             framed.extend(&bytes);

@@ -1,23 +1,22 @@
-//! Side-bands: several streams in one answer, for the pack, for progress messages and for errors
-//! (`gitprotocol-common(5)`).
+//! Side-bands, which multiplex the pack, progress messages and errors in one response (`gitprotocol-common(5)`).
 
 use super::pkt::{self, MAX_DATA};
 
 /// The stream to which a packet belongs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Band {
-    /// The pack, or the report on a push.
+    /// The pack, or the status report of a push.
     Data = 1,
     /// Messages for the user, which git shows after `remote:`.
     Progress = 2,
-    /// An error message that ends the answer.
+    /// A fatal error, which ends the response.
     Fatal = 3,
 }
 
 /// The side-band format that the client supports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Sideband {
-    /// No side-bands: the answer consists of the pack, and an error can only cut it off.
+    /// No side-bands. The response is the raw pack, and an error can only truncate it.
     #[default]
     None,
     /// Packets up to 1000 bytes (`side-band`).
@@ -53,7 +52,7 @@ impl Sideband {
         }
     }
 
-    /// Appends the end of the answer.
+    /// Appends the final flush-pkt.
     pub fn finish(self, out: &mut Vec<u8>) {
         if self != Self::None {
             pkt::flush(out);
@@ -66,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn packets_are_as_long_as_the_client_allows() {
+    fn packets_use_the_negotiated_maximum_size() {
         for (sideband, longest) in [(Sideband::Small, 1000), (Sideband::Large, 65520)] {
             let mut out = Vec::new();
             sideband.write(&mut out, Band::Data, &[7; 200_000]);
@@ -77,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn without_sidebands_a_pack_goes_out_bare_and_progress_not_at_all() {
+    fn without_sidebands_only_the_raw_pack_is_sent() {
         let mut out = Vec::new();
         Sideband::None.write(&mut out, Band::Progress, b"counting");
         Sideband::None.write(&mut out, Band::Data, b"PACK");
