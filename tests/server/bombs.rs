@@ -1,5 +1,4 @@
-//! Small pushes of the nodes' account that would cost much: they are refused before anything is
-//! made of them, and whatever becomes of them, administrators get through.
+//! Pack bombs pushed by a node account are rejected before they are unpacked, and never block administrators.
 
 use std::time::{Duration, Instant};
 
@@ -10,11 +9,11 @@ use crate::fixture::post::{post, push_body, request_type};
 use crate::fixture::{Raw, Reply, Server, authorization, eventually};
 
 const BASE: usize = 65_536;
-/// A delta each byte of which makes 64 KiB.
+/// A one-byte delta instruction that copies 64 KiB.
 const COPY: u8 = 0x80;
 
 #[test]
-fn what_a_push_of_a_node_unpacks_to_is_limited() {
+fn node_pushes_are_limited_by_unpacked_size() {
     let server = Server::start();
     let blob = vec![b'b'; BASE];
     let id = Oid::hash_object(ObjectType::Blob, &blob).unwrap();
@@ -28,29 +27,25 @@ fn what_a_push_of_a_node_unpacks_to_is_limited() {
     };
     let zeros = vec![0; 33 << 20];
     for (what, pack, why) in [
-        ("one delta of 118 MB", many(1, 1800), "an object in the pack is too large"),
-        ("forty of 7 MB", many(40, 110), "the pack unpacks to too much: the limit is 268435456"),
-        ("zeros", Pack::new().object(BLOB, &zeros).bytes(), "an object in the pack is too large"),
-        ("a chain", chain(300), "the pack costs too much work to unpack: the limit is 1073741824"),
-        ("deltas by name", by_name(4_097), "too many deltas whose base is named"),
-        (
-            "a million objects",
-            Pack::new().claiming(1_000_000),
-            "too many objects: the limit is 50000",
-        ),
+        ("one delta of 118 MB", many(1, 1800), "object is too large"),
+        ("forty of 7 MB", many(40, 110), "pack is too large when unpacked (limit 268435456"),
+        ("zeros", Pack::new().object(BLOB, &zeros).bytes(), "object is too large"),
+        ("a chain", chain(300), "pack is too expensive to unpack (limit 1073741824"),
+        ("ref deltas", by_name(4_097), "too many ref deltas"),
+        ("a million objects", Pack::new().claiming(1_000_000), "too many objects (limit 50000"),
     ] {
         let start = Instant::now();
         let told = push(&server, "ecuser", &pack).text();
         assert!(told.contains(why), "{what}: {told}");
         assert!(start.elapsed() < Duration::from_secs(20), "{what} took {:?}", start.elapsed());
     }
-    // Administrators may push whole histories.
+    // Administrators may push entire histories.
     let told = push(&server, "admin", &many(5, 1800)).text();
-    assert!(!told.contains("the pack"), "{told}");
+    assert!(!told.contains("(limit ") && !told.contains("corrupt pack"), "{told}");
 }
 
 #[test]
-fn deltas_that_make_the_same_object_end() {
+fn deltas_that_produce_the_same_object_are_rejected() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     let blob = vec![b'b'; BASE];
@@ -58,7 +53,7 @@ fn deltas_that_make_the_same_object_end() {
     let same = delta(BASE, BASE, &[COPY]);
     let twice = delta(BASE, 2 * BASE, &[COPY, COPY]);
     let pack = || Pack::new().object(BLOB, &blob);
-    // Two deltas whose bases are each other, and not in the pack.
+    // Two deltas of a thin pack that are each other's base.
     let (one, other) = ("0123456789abcdef\n", "0123456789abcdef\nand more\n");
     clone.write("one", one);
     clone.push_file("other", other);
@@ -69,31 +64,31 @@ fn deltas_that_make_the_same_object_end() {
         ("one delta twice", pack().ref_delta(id, &twice).ref_delta(id, &twice)),
         ("an object and a delta", pack().ref_delta(id, &same)),
         (
-            "a base from outside and a delta",
+            "an external base and a delta",
             Pack::new().ref_delta(id_of(other), &of_other).ref_delta(id_of(one), &to_other),
         ),
     ] {
         for account in ["ecuser", "admin"] {
             let told = push(&server, account, &pack.bytes()).text();
-            assert!(told.contains("an object is in it twice"), "{what}: {told}");
+            assert!(told.contains("corrupt pack: duplicate object"), "{what}: {told}");
         }
     }
 }
 
 #[test]
-fn a_pack_that_is_nearly_nothing_behind_gzip_is_not_read_to_its_end() {
+fn endless_empty_deflate_blocks_are_rejected() {
     let server = Server::start();
-    // Empty blocks of deflate before one byte.
+    // Empty deflate blocks, followed by one byte.
     let empty = [&[0x78, 1][..], &[0, 0, 0, 0xff, 0xff].repeat(4 << 20), &[1, 1, 0, 0xfe, 0xff, 1]];
     let pack = Pack::new().raw(BLOB, 1, &empty.concat()).bytes();
     let told = push(&server, "ecuser", &pack).text();
-    assert!(told.contains("an object is longer packed than unpacked"), "{told}");
+    assert!(told.contains("compressed object is larger than its content"), "{told}");
 }
 
 #[test]
-fn a_push_ends_when_its_client_has_gone_and_administrators_get_through() {
+fn expensive_pushes_do_not_block_administrators_and_stop_on_disconnect() {
     let server = Server::start();
-    // Each push takes as much work as a node may cause.
+    // Each push is close to a node's work limit.
     let pack = chain(40);
     let clients: Vec<Raw> = (0..40)
         .map(|_| {
@@ -114,14 +109,14 @@ fn a_push_ends_when_its_client_has_gone_and_administrators_get_through() {
     });
 }
 
-/// Objects of a megabyte, each made of the one before it.
+/// A delta chain of 1 MiB objects.
 fn chain(length: usize) -> Vec<u8> {
     const SIZE: usize = 1_048_577;
     let content = vec![0; SIZE];
     let mut pack = Pack::new().raw(BLOB, SIZE, &zlib(&content));
     let mut before = pack.length();
     for number in 0..length {
-        // All but the last bytes, which are other ones each time.
+        // Copy all but the last four bytes, which differ in each object.
         let last = (number as u32).to_be_bytes();
         let keep = SIZE - 4;
         let copy = [0xf0, keep as u8, (keep >> 8) as u8, (keep >> 16) as u8];
@@ -133,7 +128,7 @@ fn chain(length: usize) -> Vec<u8> {
     pack.bytes()
 }
 
-/// Small objects, each made of the one before it and after it in the pack, which it names.
+/// A chain of small ref deltas, each stored before its base.
 fn by_name(count: usize) -> Vec<u8> {
     let content = |number: usize| format!("{number:08}");
     let id =
@@ -156,7 +151,7 @@ fn body(pack: &[u8]) -> Vec<u8> {
     push_body("0".repeat(40), "1".repeat(40), "refs/heads/running", pack)
 }
 
-/// The same push, as it goes over the wire.
+/// The same push as a raw HTTP request.
 fn head(server: &Server, account: &str, pack: &[u8]) -> Vec<u8> {
     let body = body(pack);
     let head = format!(

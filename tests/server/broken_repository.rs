@@ -1,5 +1,4 @@
-//! One repository that cannot be read: the others are served, people are told, and it is served
-//! again as soon as it is fixed.
+//! An unreadable repository is reported, does not affect the others, and is served again as soon as it is repaired.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -10,7 +9,7 @@ use nix::unistd::geteuid;
 
 use crate::fixture::{Options, Raw, Server, assert_no_server_path, authorization, fails, succeeds};
 
-/// Kinds of damage to the directory of a repository.
+/// Corrupts a repository directory.
 type Damage = fn(&Path);
 
 const DAMAGES: &[(&str, Damage)] = &[
@@ -23,7 +22,9 @@ const DAMAGES: &[(&str, Damage)] = &[
     ("without references", |path| fs::remove_dir_all(path.join("refs")).unwrap()),
     ("a broken configuration", |path| fs::write(path.join("config"), "[[[").unwrap()),
     ("an empty branch", |path| fs::write(path.join("refs/heads/boot"), "").unwrap()),
-    ("a branch of nonsense", |path| fs::write(path.join("refs/heads/boot"), "nonsense\n").unwrap()),
+    ("a branch with invalid content", |path| {
+        fs::write(path.join("refs/heads/boot"), "nonsense\n").unwrap()
+    }),
     ("a branch at a commit that is missing", |path| {
         fs::write(path.join("refs/heads/boot"), "1".repeat(40)).unwrap();
     }),
@@ -35,16 +36,16 @@ const DAMAGES: &[(&str, Damage)] = &[
         fs::remove_dir_all(path).unwrap();
         fs::write(path, "").unwrap();
     }),
-    ("a link to nowhere", |path| {
+    ("a dangling symlink", |path| {
         fs::remove_dir_all(path).unwrap();
         symlink("/nowhere/at/all", path).unwrap();
     }),
 ];
 
 #[test]
-fn one_that_is_broken_at_the_start_keeps_nobody_else_from_being_served() {
+fn repository_corrupt_at_startup_does_not_affect_the_others() {
     let mut server = Server::start();
-    // A start restores branches from this file.
+    // Startup would recover from this one by resetting the branch.
     let damages = DAMAGES.iter().filter(|(what, _)| !what.ends_with("commit that is missing"));
     for (what, damage) in damages {
         server.stop();
@@ -53,17 +54,17 @@ fn one_that_is_broken_at_the_start_keeps_nobody_else_from_being_served() {
         damage(&spare.path);
         server = server.start_again(Options::default());
         assert_broken(&server, what);
-        // Requests do not change that.
+        // Requests do not log the error again.
         assert_eq!(errors(&server.log()[logged..]), 1, "{what}: {}", &server.log()[logged..]);
         spare.fix();
         assert_mended(&server, what);
-        assert_eq!(server.log()[logged..].matches("can be read again").count(), 1, "{what}");
+        assert_eq!(server.log()[logged..].matches("is readable again").count(), 1, "{what}");
     }
     assert_works(&server, "default");
 }
 
 #[test]
-fn one_that_breaks_under_way_is_told_of_at_the_next_reload() {
+fn corruption_at_runtime_is_reported_on_reload() {
     let mut server = Server::start();
     for (what, damage) in DAMAGES {
         let logged = server.log().len();
@@ -83,12 +84,12 @@ fn one_that_breaks_under_way_is_told_of_at_the_next_reload() {
 }
 
 #[test]
-fn one_that_breaks_under_way_and_is_mended_works_again_by_itself() {
+fn repaired_repository_is_served_without_a_reload() {
     let server = Server::start();
     for (what, damage) in DAMAGES {
         let spare = Spare::keep(&server);
         damage(&spare.path);
-        // The server may still have some of it in memory, but must not send anything wrong.
+        // The server may respond from memory, but must not send wrong data.
         for path in ["boot/default/ecelerity.conf", "info/refs?service=git-upload-pack"] {
             let reply = server.curl(&format!("/config/default/{path}")).send();
             let is_true = reply.text().contains("ecelerity.conf: the mail server")
@@ -102,10 +103,9 @@ fn one_that_breaks_under_way_and_is_mended_works_again_by_itself() {
     assert_works(&server, "default");
 }
 
-/// Opening clears away what a killed server left: two that do so at once would clear away what the
-/// other does.
+/// Opening a repository removes crash leftovers, so concurrent opens would remove each other's files.
 #[test]
-fn one_that_is_mended_is_opened_once() {
+fn repaired_repository_is_opened_only_once() {
     let mut server = Server::start();
     let spare = Spare::keep(&server);
     // With this many branches, opening takes a while.
@@ -128,11 +128,11 @@ fn one_that_is_mended_is_opened_once() {
     for raw in &mut clients {
         assert_eq!(raw.reply().unwrap().status, 200);
     }
-    assert_eq!(server.log().matches("can be read again").count(), 1, "{}", server.log());
+    assert_eq!(server.log().matches("is readable again").count(), 1, "{}", server.log());
 }
 
 #[test]
-fn one_of_subversion_is_told_as_that_and_left_alone() {
+fn subversion_repository_is_reported_and_left_untouched() {
     let mut server = Server::start();
     server.stop();
     let repository = server.repository("default");
@@ -143,8 +143,8 @@ fn one_of_subversion_is_told_as_that_and_left_alone() {
     fs::write(repository.join("format"), "5\n").unwrap();
     let mut server = server.start_again(Options::default());
     assert_broken(&server, "Subversion");
-    let told = "it is a Subversion repository of the original; the others are served, \
-                move this one away and run `systemctl restart ecconfigd`, which makes a new global and default";
+    let told = "contains a Subversion repository from the original ecconfigd (other subclusters are not affected); \
+         move it away and run `systemctl restart ecconfigd`, which recreates global and default";
     assert!(server.log().contains(told), "{}", server.log());
     assert!(repository.join("format").exists() && !repository.join("objects").exists());
     fs::rename(&repository, server.root.join("away")).unwrap();
@@ -153,7 +153,7 @@ fn one_of_subversion_is_told_as_that_and_left_alone() {
 }
 
 #[test]
-fn one_that_the_server_may_not_read_is_told_of() {
+fn repository_without_read_permission_is_reported() {
     if geteuid().is_root() {
         eprintln!("skipped: root may read everything");
         return;
@@ -170,21 +170,21 @@ fn one_that_the_server_may_not_read_is_told_of() {
     assert_mended(&server, "without permission");
 }
 
-/// A repository that is going to be damaged, and the copy that replaces it afterwards.
+/// A repository that is about to be corrupted, and an intact copy to restore it from.
 struct Spare {
     path: std::path::PathBuf,
     whole: std::path::PathBuf,
 }
 
 impl Spare {
-    fn keep(server: &Server) -> Self {
+    fn create(server: &Server) -> Self {
         let (path, whole) = (server.repository("default"), server.root.join("whole"));
         let copied = std::process::Command::new("cp").arg("-a").arg(&path).arg(&whole).output();
         succeeds(copied.unwrap());
         Self { path, whole }
     }
 
-    fn fix(self) {
+    fn restore(self) {
         match self.path.symlink_metadata().unwrap().is_dir() {
             true => fs::remove_dir_all(&self.path).unwrap(),
             false => fs::remove_file(&self.path).unwrap(),
@@ -233,7 +233,7 @@ fn assert_works(server: &Server, subcluster: &str) {
 }
 
 #[test]
-fn settings_that_cannot_be_read_at_the_start_do_not_allow_the_shared_password() {
+fn unreadable_settings_at_startup_disable_the_shared_password() {
     let mut server = Server::start();
     server.git().clone_of("global").push_file("ecconfigd.conf", "shared_node_password = off\n");
     server.stop();

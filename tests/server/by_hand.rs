@@ -1,5 +1,4 @@
-//! The repositories are real ones: what an administrator does to them with git, beside the running
-//! server, disturbs nobody.
+//! Administrators can run git directly on the repositories while the server is running.
 
 use std::fs;
 use std::process::{Command, Output};
@@ -14,7 +13,7 @@ fn by_hand(server: &Server, arguments: &[&str]) -> Output {
 }
 
 #[test]
-fn repositories_whose_names_cannot_be_served_are_told() {
+fn repositories_with_invalid_names_are_logged() {
     let server = Server::start();
     for name in ["UPPER", "dot.git"] {
         let copy = Command::new("cp")
@@ -25,12 +24,12 @@ fn repositories_whose_names_cannot_be_served_are_told() {
     }
     server.signal(Signal::SIGHUP);
     for name in ["UPPER", "dot.git"] {
-        server.wait_for_log(&format!("is not served, for \"{name}\" is no name"));
+        server.wait_for_log(&format!("\"{name}\" is not a valid subcluster name"));
     }
 }
 
 #[test]
-fn gc_by_hand_disturbs_neither_readers_nor_writers() {
+fn manual_gc_does_not_disturb_readers_or_writers() {
     let server = Server::start();
     let writer = server.git().clone_of("default");
     for round in 0..12 {
@@ -46,7 +45,7 @@ fn gc_by_hand_disturbs_neither_readers_nor_writers() {
 }
 
 #[test]
-fn a_commit_made_by_hand_is_served_after_a_reload() {
+fn manual_commit_is_served_after_a_reload() {
     let mut server = Server::start();
     let tree = succeeds(by_hand(&server, &["rev-parse", "boot^{tree}"]));
     let commit = succeeds(by_hand(
@@ -73,7 +72,7 @@ fn a_commit_made_by_hand_is_served_after_a_reload() {
 }
 
 #[test]
-fn git_log_and_reflog_show_who_did_what() {
+fn log_shows_the_author_and_reflog_shows_the_pusher() {
     let server = Server::start();
     server.git().clone_of("default").push_file("default/a.conf", "a\n");
     let log = succeeds(by_hand(&server, &["log", "--format=%an %s", "boot"]));
@@ -83,7 +82,7 @@ fn git_log_and_reflog_show_who_did_what() {
 }
 
 #[test]
-fn each_branch_has_a_reflog_and_head_that_of_boot() {
+fn every_branch_has_a_reflog_and_head_follows_boot() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     let (old, _) = (clone.rev("boot"), clone.push_file("default/a.conf", "a\n"));
@@ -96,7 +95,7 @@ fn each_branch_has_a_reflog_and_head_that_of_boot() {
     }
     let zero = "0".repeat(40);
     assert!(last("refs/heads/topic/one").starts_with(&format!("{zero} {new} admin ")));
-    // No reference log prevents a branch with the directory's name.
+    // A leftover reflog must not block a branch with its directory's name.
     succeeds(clone.git(&["push", "--quiet", "origin", ":topic/one"]));
     succeeds(clone.git(&["push", "--quiet", "origin", "boot:topic"]));
     assert!(last("refs/heads/topic").starts_with(&format!("{zero} {new} admin ")));
@@ -105,20 +104,20 @@ fn each_branch_has_a_reflog_and_head_that_of_boot() {
 }
 
 #[test]
-fn a_repository_that_keeps_no_reflogs_gets_none() {
+fn no_reflog_is_created_when_reflogs_are_disabled() {
     let server = Server::start();
     succeeds(by_hand(&server, &["config", "core.logAllRefUpdates", "false"]));
     let clone = server.git().clone_of("default");
     clone.push_file("default/a.conf", "a\n");
     succeeds(clone.git(&["push", "--quiet", "origin", "boot:topic"]));
     assert!(!server.repository("default").join("logs/refs/heads/topic").exists());
-    // git skips the missing ones.
+    // Existing reflogs are still appended to.
     let reflog = succeeds(by_hand(&server, &["reflog", "--format=%gs", "boot"]));
     assert_eq!(reflog.lines().next(), Some("push"));
     assert_eq!(reflog.lines().count(), 2, "{reflog}");
 }
 
-/// Commits something to `boot` in the bare repository, which the server is not told.
+/// Commits to `boot` in the bare repository without notifying the server.
 fn commit_by_hand(server: &Server) -> String {
     let tree = succeeds(by_hand(server, &["rev-parse", "boot^{tree}"]));
     let who = ["-c", "user.name=Jane", "-c", "user.email=jane@example.com"];
@@ -129,7 +128,7 @@ fn commit_by_hand(server: &Server) -> String {
 }
 
 #[test]
-fn who_pushes_after_a_commit_by_hand_is_told_to_fetch_and_finds_it() {
+fn push_after_a_manual_commit_is_rejected_until_the_client_fetches() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     let commit = commit_by_hand(&server);
@@ -143,7 +142,7 @@ fn who_pushes_after_a_commit_by_hand_is_told_to_fetch_and_finds_it() {
 }
 
 #[test]
-fn a_branch_that_leads_nowhere_is_left_out_and_named_in_the_log() {
+fn branch_with_a_missing_target_is_ignored_and_logged() {
     let mut server = Server::start();
     let broken = server.state("repo/default/refs/heads/broken");
     std::fs::write(broken, "0123456789abcdef0123456789abcdef01234567\n").unwrap();
@@ -151,24 +150,22 @@ fn a_branch_that_leads_nowhere_is_left_out_and_named_in_the_log() {
     server.wait_for("READY=1");
     let refs = succeeds(server.git().run(&["ls-remote", &server.git().url("default")]));
     assert!(refs.contains("refs/heads/boot") && !refs.contains("broken"), "{refs}");
-    assert!(
-        server.log().contains("refs/heads/broken of subcluster default points to a missing object")
-    );
+    assert!(server.log().contains("ignoring refs/heads/broken in subcluster default"));
 }
 
 #[test]
-fn a_note_of_a_change_that_somebody_has_overtaken_is_given_up() {
+fn stale_intent_record_is_discarded() {
     let mut server = Server::start();
-    let note = server.state("repo/default/ecconfigd-entry.json");
+    let record = server.state("repo/default/ecconfigd-entry.json");
     server.stop();
     let (one, two) = ("1".repeat(40), "2".repeat(40));
     let update = format!(r#"{{"name":"refs/heads/boot","old":"{one}","new":"{two}"}}"#);
     let entry = format!(
         r#"{{"subcluster":"default","updates":[{update}],"pack":null,"who":"jane","from":"::1","when":0}}"#
     );
-    std::fs::write(&note, entry).unwrap();
+    std::fs::write(&record, entry).unwrap();
     let server = server.start_again(Options::default());
-    assert!(server.log().contains("is given up: refs/heads/boot has been changed since"));
-    assert!(!note.exists());
+    assert!(server.log().contains("because refs/heads/boot has changed since"));
+    assert!(!record.exists());
     server.git().clone_of("default").push_file("default/a.conf", "a\n");
 }

@@ -1,24 +1,24 @@
-//! Clone, commit and push, with every git, protocol version and version of HTTP.
+//! Clone, commit and push with every git version, protocol version and HTTP version.
 
 use crate::fixture::{Git, Server, all_gits, fails, succeeds};
 
-/// Every way in which git may speak to this server.
+/// Every combination of git version, protocol version and HTTP version.
 fn every_way(server: &Server) -> Vec<Git> {
-    let mut ways = Vec::new();
+    let mut clients = Vec::new();
     for program in all_gits() {
         for protocol in ["0", "1", "2"] {
             for http in ["HTTP/1.1", "HTTP/2"] {
                 let git = server.git().program(&program);
                 let git = git.option(&format!("protocol.version={protocol}"));
-                ways.push(git.option(&format!("http.version={http}")));
+                clients.push(git.option(&format!("http.version={http}")));
             }
         }
     }
-    ways
+    clients
 }
 
 #[test]
-fn each_git_clones_pushes_and_fetches_in_each_way() {
+fn every_client_can_clone_push_and_fetch() {
     let server = Server::start();
     for (number, git) in every_way(&server).into_iter().enumerate() {
         let (one, other) = (git.clone_of("default"), git.clone_of("default.git"));
@@ -34,7 +34,7 @@ fn each_git_clones_pushes_and_fetches_in_each_way() {
 }
 
 #[test]
-fn a_push_tells_the_revision_it_became() {
+fn push_reports_the_new_revision() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     clone.write("default/ecelerity.conf", "# two\n");
@@ -46,7 +46,7 @@ fn a_push_tells_the_revision_it_became() {
 }
 
 #[test]
-fn the_one_who_comes_second_is_told_in_gits_own_words() {
+fn stale_push_is_rejected_with_fetch_first() {
     let server = Server::start();
     let (one, other) = (server.git().clone_of("default"), server.git().clone_of("default"));
     one.push_file("default/a.conf", "a\n");

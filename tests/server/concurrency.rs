@@ -1,4 +1,4 @@
-//! Many clients at once: no acknowledged change is lost, and none is applied twice.
+//! With many concurrent clients, no acknowledged change is lost or applied twice.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -7,16 +7,16 @@ use std::thread;
 
 use crate::fixture::{Clone, Server, scaled, succeeds};
 
-/// How often a client that came too late fetches, rebases and pushes again.
+/// How many times a rejected client fetches, rebases and retries.
 const TRIES: usize = 3;
-/// How many of them try at a time: if all tried at once, one of them would win again.
+/// How many clients retry concurrently. If all of them did, only one would win each round.
 const AT_A_TIME: usize = 4;
-/// Number of clients that push to branches of their own, and of readers meanwhile.
+/// The number of clients that push to their own branches, and the number of concurrent readers.
 const BRANCHES: usize = 20;
 const READERS: usize = 2;
 
 #[test]
-fn each_of_many_pushers_to_one_branch_is_acknowledged_or_refused() {
+fn concurrent_pushes_to_one_branch_are_committed_or_rejected() {
     let pushers = scaled(60, 200);
     let server = Server::start();
     let late = Mutex::new(Vec::new());
@@ -44,7 +44,7 @@ fn each_of_many_pushers_to_one_branch_is_acknowledged_or_refused() {
 }
 
 #[test]
-fn pushers_to_branches_of_their_own_do_not_hinder_each_other_nor_readers() {
+fn pushes_to_separate_branches_do_not_block_each_other_or_readers() {
     let server = Server::start();
     let all_pushed = AtomicBool::new(false);
     let results = thread::scope(|scope| {
@@ -66,7 +66,7 @@ fn pushers_to_branches_of_their_own_do_not_hinder_each_other_nor_readers() {
     server.fsck("default");
 }
 
-/// Has the clients fetch, rebase and push, and returns those that succeeded.
+/// Makes the clients fetch, rebase and push, and returns those that succeeded.
 fn try_again(late: &Mutex<Vec<(usize, Clone)>>) -> Vec<usize> {
     let take = || late.lock().unwrap().pop();
     let run = || {
@@ -86,7 +86,7 @@ fn try_again(late: &Mutex<Vec<(usize, Clone)>>) -> Vec<usize> {
     })
 }
 
-/// Clones again and again: each time all is whole, and nothing is gone that was there before.
+/// Clones repeatedly, checking that each clone passes fsck and that no ref disappears.
 fn read_until(server: &Server, is_done: &AtomicBool) {
     let mut seen = BTreeSet::new();
     while !is_done.load(Ordering::Relaxed) {
@@ -99,8 +99,7 @@ fn read_until(server: &Server, is_done: &AtomicBool) {
     }
 }
 
-/// Gives each pusher a clone with a commit, which has the pusher's number as its subject, and
-/// starts all of them in the same moment.
+/// Gives each pusher a clone with one commit, whose subject is the pusher's number, and starts them simultaneously.
 fn all_at_once(
     server: &Server,
     pushers: usize,
@@ -127,7 +126,7 @@ fn push(clone: &Clone, refspec: &str) -> bool {
     output.status.success()
 }
 
-/// The clients whose commits a branch has, each as often as the branch has it.
+/// The pusher numbers of the commits on a branch, including any duplicates.
 fn numbers(server: &Server, branch: &str) -> Vec<usize> {
     let log = server.bare("default", &["log", "--format=%s", branch]);
     log.lines().filter_map(|subject| subject.parse().ok()).collect()

@@ -1,5 +1,4 @@
-//! Packs become few by themselves, and nobody notices: neither who pushes and clones meanwhile, nor
-//! who kills the server, nor who runs `git repack`.
+//! Background repacking is safe during pushes, clones, crashes and a manual `git repack`.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -9,7 +8,7 @@ use std::time::Duration;
 
 use crate::fixture::{Clone, Options, Random, Server, eventually, rounds, succeeds};
 
-/// More pushes than the number of packs that is tolerated.
+/// Enough pushes to exceed the pack limit.
 const PUSHES: usize = 40;
 
 fn packs(server: &Server) -> usize {
@@ -45,7 +44,7 @@ fn objects(server: &Server) -> BTreeSet<String> {
 }
 
 #[test]
-fn many_pushes_leave_few_packs_and_every_object() {
+fn repack_reduces_packs_and_keeps_every_object() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     push(&clone, PUSHES);
@@ -61,7 +60,7 @@ fn many_pushes_leave_few_packs_and_every_object() {
 }
 
 #[test]
-fn readers_and_writers_and_a_repack_by_hand_go_on_meanwhile() {
+fn repack_runs_alongside_readers_writers_and_git_repack() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     let done = AtomicBool::new(false);
@@ -76,8 +75,7 @@ fn readers_and_writers_and_a_repack_by_hand_go_on_meanwhile() {
         });
         scope.spawn(|| {
             while !is_done() {
-                // The part of `git gc` that repacks. The whole command would also lock branches now
-                // and then.
+                // Only the repack step of `git gc`, because the full command also locks refs.
                 server.bare("default", &["repack", "-A", "-d", "-q"]);
                 thread::sleep(Duration::from_millis(300));
             }
@@ -90,7 +88,7 @@ fn readers_and_writers_and_a_repack_by_hand_go_on_meanwhile() {
 }
 
 #[test]
-fn a_server_killed_while_packs_become_one_loses_nothing() {
+fn crash_during_repack_loses_nothing() {
     let mut random = Random::new();
     let mut server = Server::start();
     let mut clone = server.git().clone_of("default");
@@ -108,7 +106,7 @@ fn a_server_killed_while_packs_become_one_loses_nothing() {
                     }
                 }
             });
-            // A random moment for the kill, so there is no event to wait for.
+            // Kill at a random time, so there is no event to wait for.
             thread::sleep(Duration::from_millis(300).mul_f64(1.0 + random.fraction()));
             server.kill();
             pushing.join().unwrap();
@@ -124,16 +122,16 @@ fn a_server_killed_while_packs_become_one_loses_nothing() {
 }
 
 #[test]
-fn packs_that_were_removed_do_not_stay_open() {
+fn removed_packs_are_closed() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     for number in 0..60 {
         clone.push_file("number", number.to_string());
     }
-    // Only root may look into a process that cannot be dumped.
+    // Only root can read the maps of a non-dumpable process.
     let maps =
         || std::fs::read_to_string(format!("/proc/{}/maps", server.pid())).unwrap_or_default();
-    server.wait_for_log("have been consolidated");
-    // Those of the last consolidation may have been opened again just before they were removed.
+    server.wait_for_log("packs into one");
+    // The packs from the last repack may have been reopened just before they were removed.
     eventually("few are open", || maps().matches(".pack (deleted)").count() < 30);
 }

@@ -1,8 +1,7 @@
-//! The server is killed at random moments of pushes. What was acknowledged is there afterwards,
-//! what belongs together is there together, and nothing else is left.
+//! Kills the server at random points during pushes. Acknowledged pushes must survive, atomic pushes must stay atomic,
+//! and no temporary files may remain.
 //!
-//! `ECCONFIGD_TEST_ROUNDS` tells how often it is killed, `ECCONFIGD_TEST_SEED` from which number
-//! the moments are drawn.
+//! `ECCONFIGD_TEST_ROUNDS` sets the number of kills, and `ECCONFIGD_TEST_SEED` seeds their timing.
 
 use std::collections::HashSet;
 use std::fs;
@@ -13,13 +12,13 @@ use std::time::Duration;
 
 use crate::fixture::{Clone, Options, Random, Server, rounds};
 
-/// The latest moment for a kill after the first push that is acknowledged.
+/// The maximum delay between the first acknowledged push and the kill.
 const LATEST: Duration = Duration::from_millis(200);
-/// Number of clients that change several branches together, beside the one that writes `boot`.
+/// The number of clients that push several branches atomically, in addition to the client that pushes `boot`.
 const ATOMIC_PUSHERS: usize = 3;
 
 #[test]
-fn a_killed_server_keeps_what_it_acknowledged_and_nothing_half_done() {
+fn crash_preserves_acknowledged_pushes_and_atomicity() {
     let rounds = rounds(8, 30);
     let mut random = Random::new();
     let mut server = Server::start();
@@ -35,7 +34,7 @@ fn a_killed_server_keeps_what_it_acknowledged_and_nothing_half_done() {
                 scope.spawn(move || pusher.push_until_it_fails(url, &acknowledged));
             }
             first.recv().unwrap();
-            // A random moment for the kill, so there is no event to wait for.
+            // Kill at a random time, so there is no event to wait for.
             thread::sleep(LATEST.mul_f64(random.fraction()));
             server.kill();
         });
@@ -49,8 +48,8 @@ fn a_killed_server_keeps_what_it_acknowledged_and_nothing_half_done() {
     println!("{rounds} kills left {left:?}; {acknowledged} pushes were acknowledged");
 }
 
-/// Somebody who commits and pushes for as long as the server answers. The first one writes `boot`,
-/// the others two branches of their own, and a third that odd commits make and even ones delete.
+/// A client that commits and pushes until the server stops responding. Pusher 0 writes `boot`. Each of the others
+/// writes two branches of its own, and a third that odd commits create and even commits delete.
 struct Pusher {
     number: usize,
     clone: Clone,
@@ -117,16 +116,16 @@ impl Pusher {
         let list = server.bare("default", &["rev-list", branch]);
         let history: HashSet<&str> = list.lines().collect();
         let lost = self.acknowledged.iter().find(|id| !history.contains(id.as_str()));
-        assert_eq!(lost, None, "lost of {branch}");
+        assert_eq!(lost, None, "a commit is missing from {branch}");
     }
 }
 
-/// The files that killed servers left, which show that kills came during pushes.
+/// Counts the files left by crashes, to show that the kills happened during pushes.
 #[derive(Debug, Default)]
 struct Leftovers {
     quarantines: usize,
     locks: usize,
-    journals: usize,
+    intent_records: usize,
 }
 
 impl Leftovers {
@@ -134,7 +133,7 @@ impl Leftovers {
         let name = path.file_name().unwrap().to_string_lossy();
         self.quarantines += usize::from(name.starts_with("incoming-"));
         self.locks += usize::from(name.ends_with(".lock"));
-        self.journals += usize::from(name == "ecconfigd-entry.json");
+        self.intent_records += usize::from(name == "ecconfigd-entry.json");
         if path.is_dir() {
             fs::read_dir(path).unwrap().for_each(|entry| self.count(&entry.unwrap().path()));
         }

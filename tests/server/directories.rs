@@ -1,4 +1,4 @@
-//! Indexes of directories: HTML for people, JSON for programs.
+//! Directory listings in HTML and JSON.
 
 use std::os::unix::fs::PermissionsExt;
 
@@ -9,7 +9,7 @@ use crate::fixture::{Clone, Reply, Server, succeeds};
 const ROOT: &str = "/config/default/boot/";
 
 #[test]
-fn programs_get_json_with_name_kind_size_and_id() {
+fn json_listing_has_name_kind_size_and_id() {
     let (server, clone) = site();
     let reply = json_of(&server, ROOT);
     assert_eq!(reply.header("content-type"), Some("application/json"));
@@ -29,7 +29,7 @@ fn programs_get_json_with_name_kind_size_and_id() {
 }
 
 #[test]
-fn people_get_links_that_lead_to_what_they_name() {
+fn html_listing_has_working_links() {
     let (server, _clone) = site();
     let page = server.curl(ROOT).header("Accept: text/html,*/*;q=0.8").send();
     assert_eq!(page.header("content-type"), Some("text/html; charset=utf-8"));
@@ -41,7 +41,7 @@ fn people_get_links_that_lead_to_what_they_name() {
 }
 
 #[test]
-fn json_is_for_those_who_name_it() {
+fn json_is_served_only_when_explicitly_accepted() {
     let server = Server::start();
     for (accept, is_json) in [
         ("application/json", true),
@@ -59,7 +59,7 @@ fn json_is_for_those_who_name_it() {
 }
 
 #[test]
-fn hostile_names_stay_text() {
+fn hostile_names_are_escaped() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     let hostile = [
@@ -99,7 +99,7 @@ fn hostile_names_stay_text() {
 }
 
 #[test]
-fn an_address_without_its_slash_leads_to_the_one_with_it() {
+fn directory_without_trailing_slash_redirects() {
     let (server, _clone) = site();
     for (from, to) in [
         ("/config", "/config/"),
@@ -118,7 +118,7 @@ fn an_address_without_its_slash_leads_to_the_one_with_it() {
 }
 
 #[test]
-fn directories_are_had_at_any_revision() {
+fn directories_can_be_listed_at_any_revision() {
     let (server, clone) = site();
     succeeds(clone.git(&["rm", "-r", "--quiet", "dir"]));
     clone.push_file("new", "new\n");

@@ -1,4 +1,4 @@
-//! Malformed packet lines and packs: the answer tells what is wrong, and nothing is changed.
+//! Malformed pkt-lines and packs get a descriptive error and change nothing.
 
 use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,7 +16,7 @@ const HELLO: &[u8] = b"hello";
 const SAME: &[u8] = &[5, 5, 0x90, 5];
 
 #[test]
-fn damaged_packs_are_refused_and_leave_nothing() {
+fn corrupt_packs_are_rejected_without_leftovers() {
     let server = Server::start();
     let before = state(&server);
     for (what, pack, words) in damaged_packs() {
@@ -29,7 +29,7 @@ fn damaged_packs_are_refused_and_leave_nothing() {
     assert_unharmed(&server);
 }
 
-/// Packs with one fault each, and the message that tells of it.
+/// Packs with one defect each, and the expected error.
 fn damaged_packs() -> Vec<(&'static str, Vec<u8>, &'static str)> {
     let good = || a_commit().0;
     let bytes = good().bytes();
@@ -48,49 +48,45 @@ fn damaged_packs() -> Vec<(&'static str, Vec<u8>, &'static str)> {
     let padded = |length: u8| [&[0x80 | length][..], &[0x80; 7], &[0]].concat();
     let long_header = [padded(5), padded(1), vec![1, b'x']].concat();
     vec![
-        ("no pack", Vec::new(), "the pack is missing"),
-        ("half a header", bytes[..8].to_vec(), "the pack is missing"),
-        ("another magic", changed(0, 1), "does not begin"),
-        ("another version", changed(7, 0xf), "does not begin"),
-        ("a wrong hash", changed(bytes.len() - 1, 1), "packfile trailer mismatch"),
-        ("no hash", bytes[..bytes.len() - 20].to_vec(), "ends too early"),
-        ("half of it", bytes[..bytes.len() / 2].to_vec(), "ends too early"),
-        ("more than its end", [&bytes[..], b"x"].concat(), "goes on after its end"),
-        ("too few objects", good().claiming(4), "the pack is damaged"),
-        ("too many objects", good().claiming(2), "goes on after its end"),
-        ("millions of objects", good().claiming(2_000_000), "the pack is damaged"),
-        ("absurdly many objects", good().claiming(u32::MAX), "too many objects"),
-        ("a broken stream", changed(16, 0xff), "cannot be unpacked"),
-        (
-            "a match before the start",
-            good().raw(BLOB, 3, &before_start).bytes(),
-            "cannot be unpacked",
-        ),
-        ("a delta that git refuses", good().ref_delta(hello, &[5, 0]).bytes(), "too short"),
-        ("padded lengths", good().ref_delta(hello, &long_header).bytes(), "the pack is damaged"),
-        ("kind 0", good().raw(0, 5, &zlib(HELLO)).bytes(), "a kind that does not exist"),
-        ("kind 5", good().raw(5, 5, &zlib(HELLO)).bytes(), "a kind that does not exist"),
-        ("less than said", good().raw(BLOB, 20, &zlib(b"hallo")).bytes(), "not as long as"),
-        ("more than said", good().raw(BLOB, 2, &zlib(b"hallo")).bytes(), "not as long as"),
-        ("absurdly long", good().raw(BLOB, 1 << 60, &zlib(b"x")).bytes(), "absurd length"),
+        ("no pack", Vec::new(), "missing pack"),
+        ("half a header", bytes[..8].to_vec(), "missing pack"),
+        ("wrong signature", changed(0, 1), "bad signature"),
+        ("wrong version", changed(7, 0xf), "unsupported version"),
+        ("wrong trailer", changed(bytes.len() - 1, 1), "packfile trailer mismatch"),
+        ("no trailer", bytes[..bytes.len() - 20].to_vec(), "unexpected end of data"),
+        ("truncated", bytes[..bytes.len() / 2].to_vec(), "unexpected end of data"),
+        ("trailing junk", [&bytes[..], b"x"].concat(), "junk at the end"),
+        ("too few objects", good().claiming(4), "corrupt pack"),
+        ("too many objects", good().claiming(2), "junk at the end"),
+        ("millions of objects", good().claiming(2_000_000), "corrupt pack"),
+        ("billions of objects", good().claiming(u32::MAX), "too many objects"),
+        ("corrupt zlib stream", changed(16, 0xff), "cannot inflate"),
+        ("a match before the start", good().raw(BLOB, 3, &before_start).bytes(), "cannot inflate"),
+        ("a delta that git rejects", good().ref_delta(hello, &[5, 0]).bytes(), "truncated delta"),
+        ("padded lengths", good().ref_delta(hello, &long_header).bytes(), "corrupt pack"),
+        ("type 0", good().raw(0, 5, &zlib(HELLO)).bytes(), "unknown object type"),
+        ("type 5", good().raw(5, 5, &zlib(HELLO)).bytes(), "unknown object type"),
+        ("shorter than declared", good().raw(BLOB, 20, &zlib(b"hallo")).bytes(), "does not match"),
+        ("longer than declared", good().raw(BLOB, 2, &zlib(b"hallo")).bytes(), "does not match"),
+        ("huge size", good().raw(BLOB, 1 << 60, &zlib(b"x")).bytes(), "size is out of range"),
         ("too long", good().raw(BLOB, 1 << 30, &zlib(b"x")).bytes(), "is too large"),
         ("a long commit", good().raw(COMMIT, 100 << 20, &zlib(b"x")).bytes(), "is too large"),
         ("an object twice", good().object(BLOB, HELLO).bytes(), "duplicate object"),
         ("no base", good().ref_delta(unknown, SAME).bytes(), "missing delta bases"),
         ("itself as base", good().ref_delta(world, SAME).bytes(), "missing delta bases"),
         (
-            "bases in a circle",
+            "a delta cycle",
             Pack::new().ref_delta(hello, &to_world).ref_delta(world, &from_world).bytes(),
             "missing delta bases",
         ),
-        ("a base before the pack", good().ofs_delta(127, SAME).bytes(), "base is not in it"),
-        ("no distance to the base", good().ofs_delta(0, SAME).bytes(), "base is not in it"),
-        ("a base within an object", good().ofs_delta(3, SAME).bytes(), "base is not in it"),
+        ("a base before the pack", good().ofs_delta(127, SAME).bytes(), "delta base offset"),
+        ("no distance to the base", good().ofs_delta(0, SAME).bytes(), "delta base offset"),
+        ("a base within an object", good().ofs_delta(3, SAME).bytes(), "delta base offset"),
         ("a delta beyond its base", good().ref_delta(hello, &beyond).bytes(), "apply delta"),
         ("a delta for another", good().ref_delta(hello, &from_world).bytes(), "apply delta"),
-        ("an empty delta", good().ref_delta(hello, b"").bytes(), "too short"),
+        ("an empty delta", good().ref_delta(hello, b"").bytes(), "truncated delta"),
         (
-            "a delta to an absurd length",
+            "a delta with a huge result",
             good().ref_delta(hello, &delta(5, 1 << 50, &[0x90, 5])).bytes(),
             "is too large",
         ),
@@ -98,7 +94,7 @@ fn damaged_packs() -> Vec<(&'static str, Vec<u8>, &'static str)> {
 }
 
 #[test]
-fn malformed_objects_are_refused_and_leave_nothing() {
+fn malformed_objects_are_rejected_without_leftovers() {
     let server = Server::start();
     let before = state(&server);
     let a_tree = tree(&[("100644", "a", blob(HELLO))]);
@@ -110,14 +106,14 @@ fn malformed_objects_are_refused_and_leave_nothing() {
         ("a tree of nonsense", in_commit(b"nonsense".into(), vec![])),
         ("a tree cut short", in_commit(a_tree[..15].to_vec(), vec![(BLOB, HELLO.into())])),
         (
-            "a directory that is called a file",
+            "a tree with a file mode",
             in_commit(tree(&[("100644", "a", id(TREE, &a_tree))]), vec![(TREE, a_tree.clone())]),
         ),
         (
-            "a file that is called a directory",
+            "a blob with a directory mode",
             in_commit(tree(&[("40000", "a", blob(HELLO))]), vec![(BLOB, HELLO.into())]),
         ),
-        ("a file that is not there", in_commit(tree(&[("100644", "a", blob(b"no"))]), vec![])),
+        ("a missing blob", in_commit(tree(&[("100644", "a", blob(b"no"))]), vec![])),
         ("a tag of nonsense", vec![(TAG, b"object nonsense\n".to_vec())]),
         ("a tag of a file", vec![(BLOB, HELLO.into()), (TAG, tag(blob(HELLO), "blob"))]),
         ("a tag of nothing", vec![(TAG, tag(blob(b"no"), "commit"))]),
@@ -136,7 +132,7 @@ fn malformed_objects_are_refused_and_leave_nothing() {
 }
 
 #[test]
-fn malformed_fetches_are_refused() {
+fn malformed_fetches_are_rejected() {
     let server = Server::start();
     let head = head(&server);
     let want = line(format!("want {head} side-band-64k"));
@@ -184,7 +180,7 @@ fn malformed_fetches_are_refused() {
 }
 
 #[test]
-fn well_formed_fetches_of_what_cannot_be_are_told_so() {
+fn unsatisfiable_fetches_get_an_err_line() {
     let server = Server::start();
     let head = head(&server);
     let file = server.git().clone_of("default").rev("HEAD:default/ecelerity.conf");
@@ -203,7 +199,7 @@ fn well_formed_fetches_of_what_cannot_be_are_told_so() {
         assert!(reply.text().contains(words), "{}", reply.text());
         assert!(reply.body.len() < 1000, "{words}");
     }
-    // A history cannot be cut at a file, so this id is ignored.
+    // A blob cannot be shallow, so this line is ignored.
     let odd = fetch_v2([format!("want {head}"), format!("shallow {file}"), "done".into()]);
     assert!(fetch(&server, "2", &odd).text().contains("packfile"));
     let odd = asking(format!("shallow {file}"));
@@ -213,7 +209,7 @@ fn well_formed_fetches_of_what_cannot_be_are_told_so() {
 }
 
 #[test]
-fn malformed_pushes_are_refused() {
+fn malformed_pushes_are_rejected() {
     let server = Server::start();
     let before = state(&server);
     let (_, commit) = a_commit();
@@ -241,7 +237,7 @@ fn malformed_pushes_are_refused() {
 }
 
 #[test]
-fn names_that_no_reference_may_have_are_refused() {
+fn invalid_ref_names_are_rejected() {
     let server = Server::start();
     let head = head(&server);
     let before = state(&server);
@@ -275,7 +271,7 @@ fn names_that_no_reference_may_have_are_refused() {
 }
 
 #[test]
-fn nobody_writes_lines_of_their_own_into_the_log() {
+fn clients_cannot_forge_log_entries() {
     let server = Server::start();
     let (_, commit) = a_commit();
     let forged = "2026-01-01T00:00:00Z  INFO admin committed revision 9 of default";
@@ -289,7 +285,7 @@ fn nobody_writes_lines_of_their_own_into_the_log() {
 }
 
 #[test]
-fn broken_gzip_is_the_clients_fault() {
+fn corrupt_gzip_is_a_client_error() {
     let server = Server::start();
     let before = state(&server);
     let (pack, commit) = a_commit();
@@ -312,14 +308,14 @@ fn broken_gzip_is_the_clients_fault() {
         let curl = server.curl("/config/default/git-receive-pack");
         let curl = curl.header("Content-Encoding: gzip");
         let reply = post(curl, &request_type("receive-pack"), body);
-        assert!(reply.text().contains("unpack the pack is damaged"), "{reply:?}");
+        assert!(reply.text().contains("unpack corrupt pack"), "{reply:?}");
     }
     assert_eq!(state(&server), before);
     assert_unharmed(&server);
 }
 
 #[test]
-fn bombs_do_not_fill_the_memory() {
+fn decompression_bombs_do_not_exhaust_memory() {
     let server = Server::start();
     let before = state(&server);
     let (_, commit) = a_commit();
@@ -330,7 +326,7 @@ fn bombs_do_not_fill_the_memory() {
     let peak = Memory::watch(&server, || {
         let unpacks_to_more = Pack::new().raw(BLOB, 10, &packed).bytes();
         let reply = push(&server, commit, &unpacks_to_more);
-        assert!(reply.text().contains("not as long as"), "{reply:?}");
+        assert!(reply.text().contains("size does not match"), "{reply:?}");
         let doubles = Pack::new().raw(BLOB, zeros.len(), &packed).ref_delta(base, &twice);
         let reply = push(&server, commit, &doubles.bytes());
         assert!(reply.text().contains("is too large"), "{reply:?}");
@@ -342,7 +338,7 @@ fn bombs_do_not_fill_the_memory() {
         let curl = curl.header("Content-Encoding: gzip");
         let body = push_body(Oid::ZERO_SHA1, commit, "refs/heads/x", &zeros);
         let reply = post(curl, &request_type("receive-pack"), gzip(&body));
-        assert!(reply.text().contains("does not begin"), "{reply:?}");
+        assert!(reply.text().contains("bad signature"), "{reply:?}");
     });
     assert!(peak < 100 << 20, "the server took {} MiB", peak >> 20);
     assert_eq!(state(&server), before);
@@ -350,7 +346,7 @@ fn bombs_do_not_fill_the_memory() {
 }
 
 #[test]
-fn tags_upon_tags_do_not_overflow_the_stack() {
+fn deeply_nested_tags_do_not_overflow_the_stack() {
     let server = Server::start();
     let mut pack = Pack::new();
     let mut target = (Oid::from_str(&head(&server)).unwrap(), "commit");
@@ -366,9 +362,9 @@ fn tags_upon_tags_do_not_overflow_the_stack() {
     assert_unharmed(&server);
 }
 
-/// Ten directories in each directory, ten deep, and yet only ten objects.
+/// Ten levels with ten entries each, in only ten tree objects.
 #[test]
-fn trees_that_unfold_without_end_are_refused() {
+fn tree_bombs_are_rejected() {
     let server = Server::start();
     let before = state(&server);
     let mut pack = Pack::new().object(BLOB, HELLO);
@@ -391,9 +387,9 @@ fn trees_that_unfold_without_end_are_refused() {
     assert_unharmed(&server);
 }
 
-/// Each object that only the client has would be compared with all that both have.
+/// Without a limit, each unknown have would be compared with every common one.
 #[test]
-fn haves_without_end_are_answered_soon() {
+fn huge_have_list_is_processed_quickly() {
     let server = Server::start();
     let head = head(&server);
     let known = server.git().clone_of("default").rev("HEAD:default/ecelerity.conf");
@@ -408,7 +404,7 @@ fn haves_without_end_are_answered_soon() {
 }
 
 #[test]
-fn a_push_that_is_cut_off_leaves_nothing() {
+fn truncated_push_has_no_leftovers() {
     let server = Server::start();
     let before = state(&server);
     let (pack, commit) = a_commit();
@@ -465,14 +461,14 @@ fn tag(target: Oid, kind: &str) -> Vec<u8> {
     format!("object {target}\ntype {kind}\ntag x\ntagger {who}\n\nMessage\n").into_bytes()
 }
 
-/// A tree, what it needs, and a commit of it at the end.
+/// Appends a tree and a commit for it to `objects`.
 fn in_commit(tree: Vec<u8>, mut objects: Objects) -> Objects {
     let commit = commit(id(TREE, &tree));
     objects.extend([(TREE, tree), (COMMIT, commit)]);
     objects
 }
 
-/// A valid pack, and the commit that it has.
+/// A valid pack, and the ID of its commit.
 fn a_commit() -> (Pack, Oid) {
     let tree = tree(&[("100644", "a", blob(HELLO))]);
     let commit = commit(id(TREE, &tree));
@@ -507,7 +503,7 @@ fn head(server: &Server) -> String {
     reply.header("x-config-commit").unwrap().to_owned()
 }
 
-/// Everything a refused push could change: references and objects, quarantines and spooled bytes.
+/// Everything that a rejected push could change: refs, objects, quarantines and spool files.
 fn state(server: &Server) -> Vec<String> {
     let mut found = Vec::new();
     let mut dirs = vec![server.state("repo/default"), server.state("tmp")];
@@ -526,24 +522,24 @@ fn state(server: &Server) -> Vec<String> {
     found
 }
 
-/// The repository is whole, people can still do their work, and nobody was alarmed.
+/// Checks that the repository passes fsck and accepts pushes, and that no error was logged.
 #[track_caller]
 fn assert_unharmed(server: &Server) {
     server.fsck("default");
     let clone = server.git().clone_of("default");
     succeeds(clone.git(&["fsck", "--full", "--strict"]));
     clone.push_file("default/after.conf", "# after\n");
-    let alarms: Vec<String> =
+    let errors: Vec<String> =
         server.log().lines().filter(|line| line.contains("ERROR")).map(str::to_owned).collect();
-    assert!(alarms.is_empty(), "{alarms:?}");
+    assert!(errors.is_empty(), "{errors:?}");
     assert!(!server.log().contains("panicked"), "{}", server.log());
 }
 
-/// Samples how much memory the server has for itself (proc_pid_status(5)).
+/// Samples the server's anonymous resident memory (proc_pid_status(5)).
 struct Memory;
 
 impl Memory {
-    /// The peak in bytes while `work` is done.
+    /// The peak usage while `work` runs, in bytes.
     fn watch(server: &Server, work: impl FnOnce()) -> u64 {
         let (status, done) = (format!("/proc/{}/status", server.pid()), AtomicBool::new(false));
         thread::scope(|scope| {

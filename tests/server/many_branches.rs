@@ -3,7 +3,7 @@
 use crate::fixture::{Server, fails, succeeds};
 
 #[test]
-fn all_come_to_clones_and_fetches_and_a_bad_one_is_refused_alone() {
+fn only_the_invalid_branch_is_rejected_and_the_others_can_be_fetched() {
     let server = Server::start();
     let (clone, other) = (server.git().clone_of("default"), server.git().clone_of("default"));
     for (kind, bad) in [("first", None), ("second", Some(7))] {
@@ -27,12 +27,12 @@ fn all_come_to_clones_and_fetches_and_a_bad_one_is_refused_alone() {
 }
 
 #[test]
-fn the_same_content_under_a_harmless_name_hides_no_forbidden_file() {
+fn forbidden_file_is_detected_when_its_blob_also_has_another_name() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     for path in ["a", "z/.gitattributes"] {
         clone.write(path, "* text\n");
     }
     clone.commit("Twice");
-    assert!(fails(clone.git(&["push"])).contains("has git convert files"));
+    assert!(fails(clone.git(&["push"])).contains("enables content conversion"));
 }
